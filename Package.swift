@@ -49,11 +49,11 @@ let package = Package(
   products: [
     .executable(name: "unum", targets: ["UnumCLI"]),
     .executable(name: "unum-sim", targets: ["UnumSimulationCLI"]),
-    // `Unum` exports types of the core, and the comparison of APIs (`.ci/api`) sees only the targets that a product names.
-    .library(name: "Unum", targets: ["Unum", "UnumCore"]),
+    // Libraries export the types of other targets, and `.ci/api` compares only the targets that a product names.
+    .library(name: "Unum", targets: ["Unum", "UnumCore", "UnumTypes"]),
     .library(name: "UnumHTTP", targets: ["UnumHTTP"]),
     .library(name: "UnumHummingbird", targets: ["UnumHummingbird"]),
-    .library(name: "UnumClient", targets: ["UnumClient"]),
+    .library(name: "UnumClient", targets: ["UnumClient", "UnumTypes"]),
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
@@ -69,7 +69,8 @@ let package = Package(
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
   ],
   targets: [
-    .target(name: "UnumCore", exclude: ["README.md"], swiftSettings: strict + optimised),
+    .target(name: "UnumTypes", swiftSettings: strict + optimised),
+    .target(name: "UnumCore", dependencies: ["UnumTypes"], exclude: ["README.md"], swiftSettings: strict + optimised),
     .target(
       name: "UnumSimulation", dependencies: ["UnumCore"], exclude: ["README.md"], swiftSettings: strict + optimised),
     // Helpers that the libraries and the program share. They are no products, and know nothing of nodes.
@@ -78,7 +79,8 @@ let package = Package(
     .target(
       name: "Unum",
       dependencies: [
-        "UnumCore", "UnumFiles", "UnumText", crypto, lifecycle, locks, logging, metrics, nio, nioHTTP, nioPosix, system,
+        "UnumCore", "UnumFiles", "UnumText", "UnumTypes", crypto, lifecycle, locks, logging, metrics, nio, nioHTTP,
+        nioPosix, system,
       ],
       swiftSettings: strict),
     .target(
@@ -86,10 +88,11 @@ let package = Package(
       dependencies: [
         "Unum", "UnumCore", "UnumText", crypto, httpTypes, lifecycle, locks, logging, nio, nioHTTP, nioPosix, nioSSL,
       ],
-      exclude: ["Page/page.png"],
+      exclude: ["Reports/Page/page.png"],
       resources: [
-        .embedInCode("Page/page.html"), .embedInCode("Page/page.css"), .embedInCode("Page/page.js"),
-        .embedInCode("Page/openapi.json"),
+        .embedInCode("Reports/Page/page.html"), .embedInCode("Reports/Page/page.css"),
+        .embedInCode("Reports/Page/page.js"),
+        .embedInCode("Reports/Page/openapi.json"),
       ],
       swiftSettings: strict),
     .target(
@@ -98,7 +101,7 @@ let package = Package(
       swiftSettings: strict),
     .target(
       name: "UnumClient",
-      dependencies: ["UnumCore", "UnumFiles", httpClient, lifecycle, locks, nio, nioHTTP, nioPosix, nioSSL, system],
+      dependencies: ["UnumFiles", "UnumTypes", httpClient, lifecycle, locks, nio, nioHTTP, nioPosix, nioSSL, system],
       swiftSettings: strict),
     .executableTarget(
       name: "UnumCLI",
@@ -142,7 +145,7 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(
       name: "UnumClientTests",
-      dependencies: ["UnumClient", "UnumCore", httpClient, lifecycle, locks, logging, nio, nioPosix],
+      dependencies: ["UnumClient", httpClient, lifecycle, locks, logging, nio, nioPosix],
       swiftSettings: strict),
     .testTarget(
       name: "UnumCLITests",
@@ -168,15 +171,18 @@ if Context.environment["UNUM_SANITIZE"] != nil {
 
 // `Tests/Fuzz/run` builds only the fuzzer. Its program has libFuzzer's `main`, which no other build could link.
 if Context.environment["UNUM_FUZZ"] != nil {
-  // A program cannot be linked into another, so the fuzzer takes only the part of `unum` that reads options, as a
+  // A program cannot be linked into another, so the fuzzer takes only the layers of `unum` that read options, as a
   // library.
   package.products = [.executable(name: "fuzz", targets: ["fuzz"])]
   package.targets.removeAll { $0.type == .executable || $0.type == .test }
   package.targets += [
     .target(
       name: "UnumCLI",
-      dependencies: ["Unum", "UnumFiles", "UnumHTTP", "UnumText", logging, system],
-      sources: ["Configuration"], swiftSettings: strict),
+      dependencies: [
+        "Unum", "UnumFiles", "UnumHTTP", "UnumText", arguments, lifecycle, locks, logging, nio, nioPosix, signals,
+        system,
+      ],
+      exclude: ["Program", "Commands", "Connection"], swiftSettings: strict),
     .target(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict),
     .executableTarget(
       name: "fuzz", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Program", swiftSettings: strict,

@@ -1,7 +1,5 @@
 // An object of figures that the program prints and never reads, and so needs no type of its own.
 
-import UnumCore
-
 #if canImport(FoundationEssentials)
   import FoundationEssentials
 #else
@@ -36,10 +34,6 @@ struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
     // Only a number that is not finite cannot be encoded, and we have none.
     return String(decoding: (try? encoder.encode(self)) ?? Data("null".utf8), as: UTF8.self)
   }
-}
-
-extension Duration {
-  var inMilliseconds: Double { Double(microseconds) / 1000 }
 }
 
 extension Double {

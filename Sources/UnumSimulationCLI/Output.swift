@@ -15,41 +15,18 @@ struct Failure: Error, CustomStringConvertible {
   let description: String
 }
 
-/// Standard output, or a file that stays open until the program ends.
-struct Output {
-  static let standard = Output(name: "standard output", descriptor: .standardOutput)
+/// Standard output for results, and standard error for progress.
+enum Output {
   static let showsProgress = isatty(STDERR_FILENO) == 1
-
-  let name: String
-  let descriptor: FileDescriptor
 
   /// Writes progress to standard error.
   static func show(_ text: String) { _ = try? FileDescriptor.standardError.writeAll(text.utf8) }
 
-  func write(_ text: String) throws {
+  static func write(_ text: String) throws {
     do {
-      try descriptor.writeAll(text.utf8)
+      try FileDescriptor.standardOutput.writeAll(text.utf8)
     } catch {
-      throw Failure(description: "\(name): cannot be written: \(error)")
-    }
-  }
-
-  func replace(with text: String) throws {
-    // This fails for a pipe or a terminal, which have no length to cut.
-    try? descriptor.resize(to: 0)
-    try write(text)
-  }
-}
-
-extension Output {
-  /// Opens or creates a file. It keeps its content until that is replaced.
-  init(path: String) throws {
-    name = path
-    do {
-      descriptor = try .open(
-        FilePath(path), .writeOnly, options: .create, permissions: FilePermissions(rawValue: 0o666))
-    } catch {
-      throw Failure(description: "\(path): cannot be written: \(error)")
+      throw Failure(description: "standard output: cannot be written: \(error)")
     }
   }
 }

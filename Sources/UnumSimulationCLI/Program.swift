@@ -9,8 +9,8 @@ struct Program: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "unum-sim",
     abstract: "Simulate clusters of Unum in virtual time.",
-    discussion: "Try it: unum-sim forecast --nodes 50 --loss 5% --delay 1ms..20ms --kill 3",
-    subcommands: [ForecastCommand.self, TrialsCommand.self])
+    discussion: "Try it: unum-sim trials --count 20",
+    subcommands: [TrialsCommand.self])
 
   /// Refuses a repeated option. ArgumentParser would keep the last value and drop the others in silence.
   func validate() throws {

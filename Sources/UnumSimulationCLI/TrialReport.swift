@@ -16,22 +16,22 @@ struct TrialReport {
     let nodes = plan.nodes.map(String.init) ?? "\(TrialSweep.sizes.lowerBound) to \(TrialSweep.sizes.upperBound)"
     let trials = plan.count == 1 ? "1 trial" : "\(plan.count) trials"
     let voters = plan.hasVoters ? " with voters" : ""
-    var lines = ["\(trials) of \(nodes) nodes\(voters), \(Quantity.text(plan.faults)) of faults, \(seeds)", ""]
+    var lines = ["\(trials) of \(nodes) nodes\(voters), \(plan.faults.inLargestUnit) of faults, \(seeds)", ""]
     lines.append(row("Held", "\(sweep.trials - sweep.broken.count) of \(sweep.trials)"))
     if sweep.settling.count > 0 {
       lines.append(
         row(
           "Settled",
-          "\(Quantity.short(sweep.settling.median)) s after the faults (median), "
-            + "\(Quantity.short(sweep.settling.percentile(99))) (99 %), "
-            + "\(Quantity.short(sweep.settling.greatest)) (worst)"))
+          "\(sweep.settling.median.inThreeDigits) s after the faults (median), "
+            + "\(sweep.settling.percentile(99).inThreeDigits) (99 %), "
+            + "\(sweep.settling.greatest.inThreeDigits) (worst)"))
     }
     if plan.hasVoters { lines += votingLines }
     if let slowness { lines.append(row("TOO SLOW", slowness)) }
     lines.append(
-      row("Simulated", "\(Quantity.short(nodeHours)) node-hours, \(sweep.steps) steps, rules checked after each"))
+      row("Simulated", "\(nodeHours.inThreeDigits) node-hours, \(sweep.steps) steps, rules checked after each"))
     lines.append(row("Hash", "\(String(sweep.hash, radix: 16)) of everything that happened"))
-    lines.append(row("Speed", "\(Quantity.short(speed)) simulated seconds per second"))
+    lines.append(row("Speed", "\(speed.inThreeDigits) simulated seconds per second"))
     lines += faultLines
     for broken in sweep.broken.prefix(TrialReport.mostBroken) {
       lines += ["", "BROKEN seed \(broken.seed): \(broken.violation)", "  \(plan.replay(of: broken.seed))"]
@@ -91,6 +91,11 @@ struct TrialReport {
     return (lines + [line]).enumerated().map { row($0.offset == 0 ? "Faults" : "", $0.element) }
   }
 
+  /// A line of the report: a name in a column that fits the longest one, and then the text.
+  private func row(_ name: String, _ text: String) -> String {
+    name + String(repeating: " ", count: 15 - name.count) + text
+  }
+
   /// The width of the text to the right of the names.
   private static let width = 63
 
@@ -116,4 +121,12 @@ struct TrialReport {
   }
 
   private func settling(_ seconds: Double) -> Double? { sweep.settling.count > 0 ? (seconds * 1000).printable : nil }
+}
+
+extension Double {
+  /// This positive number for people: `1234`, `12.3`, `1.23`, `0.123`.
+  var inThreeDigits: String {
+    let scale: Double = self >= 99.95 ? 1 : self >= 9.995 ? 10 : self >= 0.9995 ? 100 : 1000
+    return scale == 1 ? "\(Int64(rounded()))" : "\((self * scale).rounded() / scale)"
+  }
 }

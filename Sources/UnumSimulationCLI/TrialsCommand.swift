@@ -37,6 +37,8 @@ struct TrialsCommand: AsyncParsableCommand {
   private static let mostTrials = 10_000_000
   /// The time of a trial grows with the square of its nodes.
   private static let mostNodes = 50
+  /// Simulating an hour of faults takes a few minutes.
+  private static let mostSeconds = 3600
 
   var plan: TrialPlan {
     TrialPlan(count: count, first: seed, nodes: nodes, faults: .seconds(seconds), hasVoters: voters)
@@ -45,16 +47,16 @@ struct TrialsCommand: AsyncParsableCommand {
   func validate() throws {
     try check("--count", count, in: 1...Self.mostTrials)
     try check("--nodes", nodes, in: 2...Self.mostNodes)
-    try check("--seconds", seconds, in: 1...ForecastCommand.mostSeconds)
+    try check("--seconds", seconds, in: 1...Self.mostSeconds)
     try check("--seed", seed, in: 0...UInt64.max - UInt64(Self.mostTrials))
   }
 
   func run() async throws {
     if format == .trace {
-      for number in 0..<count { try Output.standard.write(plan.trace(of: number).joined(separator: "\n") + "\n") }
+      for number in 0..<count { try Output.write(plan.trace(of: number).joined(separator: "\n") + "\n") }
     }
     let report = await report()
-    try Output.standard.write((format == .json ? report.json : report.text) + "\n")
+    try Output.write((format == .json ? report.json : report.text) + "\n")
     if !report.sweep.broken.isEmpty || report.slowness != nil { throw ExitCode.failure }
   }
 

@@ -52,7 +52,7 @@ def write_core(copy):
 def compiler(folder, *options):
     """The command that compiles a copy of the core, with the language features that the package turns on."""
     command = ["swiftc", "-wmo", "-module-name", "UnumCore", "-parse-as-library", "-suppress-warnings", "-swift-version", "6"]
-    command += ["-package-name", "unum", "-I", str(NUMBER)]
+    command += ["-package-name", "unum", "-I", str(NUMBER), "-I", str(ROOT / ".build" / "debug" / "Modules")]
     for feature in re.findall(r'enableUpcomingFeature\("(\w+)"\)', (ROOT / "Package.swift").read_text()):
         command += ["-enable-upcoming-feature", feature]
     return [*command, *options, *(str(path) for path in sorted(folder.rglob("*.swift")))]
@@ -70,6 +70,8 @@ def compile_errors():
 
 def valid(mutants, wanted, say):
     """A copy with the first of these mutants that compile, and those mutants. Remembers those that do not."""
+    # The core imports `UnumTypes`.
+    debug_build("--target", "UnumTypes")
     texts, chosen, keys = sources(), [], {mutant.number: mutant.key for mutant in mutants}
     known = set(INVALID.read_text().split("\n")) if INVALID.exists() else set()
     left_out = {mutant.number for mutant in mutants if mutant.key in known}

@@ -263,7 +263,7 @@ def test_the_program_says_what_troubleshooting_quotes():
 
 
 def test_troubleshooting_has_every_reason_why_voters_do_not_agree():
-    cases = re.search(r"enum AgreementProblem.*?\n}", swift("Sources/UnumCore"), re.S)[0]
+    cases = re.search(r"enum ConsensusProblem.*?\n}", swift("Sources/UnumCore"), re.S)[0]
     reasons = {re.sub("[A-Z]", r"_\g<0>", case).lower() for case in re.findall(r"^  case (\w+)", cases, re.M)}
     assert listed("Troubleshooting.md", "503") == reasons
 
@@ -271,7 +271,7 @@ def test_troubleshooting_has_every_reason_why_voters_do_not_agree():
 def test_the_guide_and_openapi_have_every_state_of_a_voter(start):
     voter = start("--voters", "a", name="a", disk=True)
     states = set(re.findall(r'^unum_voter_state.*state="(\w+)"', voter.ask("GET /metrics").text, re.M))
-    schema = voter.ask("GET /openapi.json").json["components"]["schemas"]["agreement"]["properties"]["voters"]["items"]
+    schema = voter.ask("GET /openapi.json").json["components"]["schemas"]["consensus"]["properties"]["voters"]["items"]
     assert listed("Voters.md", "state") == set(schema["properties"]["state"]["enum"]) == states
 
 

@@ -17,7 +17,7 @@ from loopback import ROOT, meanwhile, run, tool, until, write_secret
 
 MONITORING = ROOT / "deploy/monitoring"
 ALERTS = set(re.findall(r"- alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
-VOTERS_ALERTS = {"UnumMajorityLost", "UnumAgreementFailing", "UnumVoterCannotVote"}
+VOTERS_ALERTS = {"UnumMajorityLost", "UnumConsensusFailing", "UnumVoterCannotVote"}
 SETTINGS_ALERTS = {"UnumSizeTooSmall", "UnumSecretsRefused"}
 GRAPHS = [target for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"] for target in panel["targets"]]
 
@@ -203,6 +203,6 @@ def test_the_alerts_of_voters_fire_when_two_of_three_are_killed_and_when_they_re
     two.start()
     until(lambda: two.value() == "2")
     three.start()
-    prometheus.expect("UnumAgreementFailing")
+    prometheus.expect("UnumConsensusFailing")
     one.start()
     until(lambda: prometheus.firing() <= {"UnumSuspicions"}, within=60)

@@ -15,7 +15,7 @@ import subprocess
 import pytest
 
 from loopback import JSON, meanwhile, tool, until
-from test_voters import UNKNOWN, Cluster, add, agreement, await_problem, is_ready, read, unable, unum
+from test_voters import UNKNOWN, Cluster, add, consensus, await_problem, is_ready, read, unable, unum
 
 BLOCK = 4096
 # Seconds that no test waits for.
@@ -101,7 +101,7 @@ def test_a_voter_that_loses_any_one_block_of_its_file_issues_no_number_twice(sta
 def test_a_start_on_an_empty_directory_while_a_voter_is_away_gets_no_seat_and_takes_none(cluster):
     cluster.kill("a")
     before = succeeds(lambda: add(cluster["b"]))
-    proposer = until(lambda: agreement(cluster["b"])["proposer"])
+    proposer = until(lambda: consensus(cluster["b"])["proposer"])
     name = "bc".replace(proposer, "")
     cluster.kill(name)
     empty = cluster.start(name, place="empty")

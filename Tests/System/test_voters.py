@@ -59,7 +59,7 @@ class Cluster(dict):
 
     def proposer(self):
         add(self["a"], 0)
-        return agreement(self["a"])["proposer"]
+        return consensus(self["a"])["proposer"]
 
 
 def add(node, amount=1, *fields):
@@ -70,13 +70,13 @@ def read(node):
     return node.ask("GET /get?linearizable", JSON)
 
 
-def agreement(node):
-    return node.ask("GET /members", JSON).json["agreement"]
+def consensus(node):
+    return node.ask("GET /members", JSON).json["consensus"]
 
 
 def unable(node):
     """The states of the voters that cannot vote, as this node sees them."""
-    return {voter["name"]: voter["state"] for voter in agreement(node)["voters"] if voter["state"] != "voting"}
+    return {voter["name"]: voter["state"] for voter in consensus(node)["voters"] if voter["state"] != "voting"}
 
 
 def is_ready(node):
@@ -163,7 +163,7 @@ def test_members_and_metrics_say_who_votes_and_who_proposes(shared):
         proposer, members = shared.proposer(), shared["a"].ask("GET /members", JSON).json["members"]
         roles = {"a": "voter", "b": "voter", "c": "voter", "d": "follower", proposer: "proposer"}
         proposing = [name for name, node in shared.items() if node.metrics()["unum_is_proposer"]]
-        named = {agreement(node)["proposer"] for node in shared.values()}
+        named = {consensus(node)["proposer"] for node in shared.values()}
         return {member["name"]: member["role"] for member in members} == roles and proposing == [*named] == [proposer]
 
     # On a busy machine the proposer may change between two questions.
@@ -217,7 +217,7 @@ def test_a_node_with_another_list_says_so_and_stays_outside(start, tmp_path):
 def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat(cluster):
     twin = cluster.start("c", place="twin")
     line = until(lambda: re.search(r".*the same voter's name, c;.*", cluster["a"].log()))[0]
-    assert twin.address in line and cluster["c"].address in line and agreement(cluster["a"])["duplicated"] == ["c"]
+    assert twin.address in line and cluster["c"].address in line and consensus(cluster["a"])["duplicated"] == ["c"]
     assert add(twin).status == 503
     assert [add(cluster[name]).json["value"] for name in "abc"] == [43, 44, 45]
     assert cluster["a"].log().count("the same voter's name") == 1
@@ -268,7 +268,7 @@ def test_without_a_majority_writes_are_refused_promptly_and_reads_go_on(cluster)
     until(lambda: cluster["d"].stamp() == before)
     cluster.kill("bc")
     for node in cluster["a"], cluster["d"]:
-        until(lambda: unable(node) == {"b": "away", "c": "away"} and agreement(node)["problem"])
+        until(lambda: unable(node) == {"b": "away", "c": "away"} and consensus(node)["problem"])
         for line in "POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=999999.9":
             begun, answer = time.monotonic(), node.ask(line, JSON)
             assert time.monotonic() - begun < 1 and answer.problem == (503, "no_majority")
@@ -371,7 +371,7 @@ def crc32c(data):
 
 
 def forged(cluster, address, incarnation, body):
-    """A datagram of the kind `agreement`, as `Wire.swift` describes it. Only a member could know the cookie."""
+    """A datagram of the kind `consensus`, as `Wire.swift` describes it. Only a member could know the cookie."""
     host, port = address.split(":")
     head = struct.pack(">BBQBBBQQq40x", 2, 0, cluster_hash(f"{cluster.name}\n0.42\na\nb\nc"), 2, 13, 1, incarnation, FAR, 666)
     data = head + struct.pack(">B4sHH", 4, socket.inet_aton(host), int(port), len(body)) + body + b"\0"
@@ -397,5 +397,5 @@ def test_datagrams_from_a_non_member_change_nothing_even_in_a_voters_name(shared
             # Only this one has a flaw. Once it is counted, the node has read the others, and understood them.
             outsider.send(forged(shared, voter["address"], 1, bodies[0][:-1]))
             assert until(lambda: count("malformed") - malformed) == 1
-        assert read(node).stamp == node.stamp() == before and agreement(node)["ballot"] < FAR
+        assert read(node).stamp == node.stamp() == before and consensus(node)["ballot"] < FAR
     assert add(shared["d"], 0).status == 200

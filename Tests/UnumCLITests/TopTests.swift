@@ -63,10 +63,10 @@ struct TopTests {
     let members = [("a", "proposer"), ("b", "voter"), ("x", "follower")].enumerated().map { number, pair in
       member(pair.0, number + 1, "alive", "current").replacing("{", with: "{\"role\":\"\(pair.1)\",")
     }
-    let agreement =
-      #","agreement":{"voters":[{"name":"a","state":"voting"},{"name":"b","state":"voting"},"#
+    let consensus =
+      #","consensus":{"voters":[{"name":"a","state":"voting"},{"name":"b","state":"voting"},"#
       + #"{"name":"c","state":"disk_hung"}],"duplicated":["b"],"proposer":"a","problem":"no_seat"}"#
-    let lines = try picture(members, more: agreement).lines(rows: 24, columns: 80, at: .now)
+    let lines = try picture(members, more: consensus).lines(rows: 24, columns: 80, at: .now)
     #expect(
       lines[3...4] == [
         "Voters: a (proposes), b (voting), c (disk hung)", "WRITES FAIL: no seat. Several members are named b",

@@ -2,7 +2,6 @@
 
 import Testing
 import UnumClient
-import UnumCore
 
 @Suite(.timeLimit(.minutes(20))) struct AgreedWriteTests {
   private static let stamp = Stamp(generation: 3, value: -5)

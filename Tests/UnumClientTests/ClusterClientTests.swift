@@ -5,7 +5,6 @@ import NIOConcurrencyHelpers
 import NIOCore
 import Testing
 import UnumClient
-import UnumCore
 
 @Suite(.timeLimit(.minutes(20))) struct ClusterClientTests {
   private static let cut = FakeNode.Reply.close(

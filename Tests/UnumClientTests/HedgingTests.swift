@@ -2,7 +2,6 @@
 
 import NIOConcurrencyHelpers
 import Testing
-import UnumCore
 
 @testable import UnumClient
 

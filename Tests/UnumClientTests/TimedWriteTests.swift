@@ -2,7 +2,6 @@
 
 import Testing
 import UnumClient
-import UnumCore
 
 @Suite(.timeLimit(.minutes(20))) struct TimedWriteTests {
   private static let stamp = Stamp(generation: 7, value: 1, timer: Stamp.Timer(duration: .seconds(60), then: -2))

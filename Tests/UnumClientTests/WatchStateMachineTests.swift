@@ -1,7 +1,6 @@
 // What a watch reports, in made-up time.
 
 import Testing
-import UnumCore
 
 @testable import UnumClient
 

@@ -46,10 +46,10 @@ import Testing
   /// Expects that no line of code in these sources meets the condition. A line that interpolates code into a string is
   /// read whole.
   static func expectNone(
-    _ folder: String, _ what: String, except exempt: String? = nil, at location: SourceLocation = #_sourceLocation,
+    _ folder: String, _ what: String, at location: SourceLocation = #_sourceLocation,
     where isWrong: (String) -> Bool
   ) {
-    let sources = sources.filter { $0.file.path.hasPrefix("\(folder)/") && $0.file.path != exempt }
+    let sources = sources.filter { $0.file.path.hasPrefix("\(folder)/") }
     #expect(sources.count > 0, "no files in \(folder)")
     for (file, code) in sources {
       for (number, line) in code.enumerated() {
@@ -64,15 +64,15 @@ import Testing
     let words = [
       "Clock", ".random(in", ".shuffled()", ".randomElement", "Hasher", "hashValue", "async ", "await ", "Task",
     ]
-    // That file only declares what the node and the client share.
-    Self.expectNone("Sources/UnumCore", "not pure", except: "Sources/UnumCore/API/ValueStore.swift") { code in
+    Self.expectNone("Sources/UnumCore", "not pure") { code in
       words.contains { code.contains($0) } && !code.contains("effectiveClock") && !code.contains("latestClock")
     }
   }
 
   /// We can simulate the core because it can reach nothing.
-  @Test func `the core imports nothing`() {
-    Self.expectNone("Sources/UnumCore", "an import") { Self.imported(by: $0) != nil }
+  @Test func `the core imports nothing but the shared types, which import nothing`() {
+    Self.expectNone("Sources/UnumCore", "an import") { Self.imported(by: $0) ?? "UnumTypes" != "UnumTypes" }
+    Self.expectNone("Sources/UnumTypes", "an import") { Self.imported(by: $0) != nil }
   }
 
   /// Their order differs in every process, so no run could be replayed.
@@ -137,7 +137,8 @@ import Testing
   @Test func `only the files that talk to the operating system import its C library`() {
     let libraries: [Substring] = ["Glibc", "Musl", "Darwin", "CMalloc"]
     let places = [
-      "Sources/Unum/System/", "Sources/UnumFiles/", "Sources/UnumCLI/Process/", "/SessionFile.swift",
+      "Sources/Unum/Primitives/System/", "Sources/UnumFiles/", "Sources/UnumCLI/Process/",
+      "Sources/UnumCLI/Primitives/", "/SessionFile.swift",
       "UnumSimulationCLI/Output.swift",
     ]
     let importers = Self.sources.filter { $0.code.compactMap(Self.imported).contains { libraries.contains($0) } }

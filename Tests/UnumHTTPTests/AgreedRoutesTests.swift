@@ -40,7 +40,7 @@ private struct TestServer {
     var settings = UnumNode.Configuration(
       seeds: seed?.server.node.address.map { ["\($0)"] } ?? [], name: name, bind: "127.0.0.1:0")
     (settings.voters, settings.dataDirectory) = (voters, voters.contains(name) ? directory : nil)
-    (settings.tuning.firstStampTimeout, settings.tuning.agreementTimeout) = (.milliseconds(100), timeout)
+    (settings.tuning.firstStampTimeout, settings.tuning.consensusTimeout) = (.milliseconds(100), timeout)
     settings.traceMemory = 1 << 20
     var configuration = UnumServer.Configuration(address: "127.0.0.1:0")
     configuration.routes.tokens = tokens
@@ -181,7 +181,7 @@ private struct TestServer {
     _ = try await voter.ask("POST /add/1", #"If-Match: "9.9""#)
     let members = try await voter.ask("GET /members", json).body
     #expect(members.contains(/"name":"a","role":"proposer"/) && members.contains(/"name":"d","role":"follower"/))
-    #expect(members.contains(/"agreement":\{"ballot":\d+,"duplicated":\[\],"problem":null,"proposer":"a","round":/))
+    #expect(members.contains(/"consensus":\{"ballot":\d+,"duplicated":\[\],"problem":null,"proposer":"a","round":/))
     for one in [voter, other] {
       try await eventually("it knows who votes and proposes") {
         try await one.ask("GET /members").has(200, "\nThe voters are a; all can vote; a proposes.\n")
@@ -194,10 +194,10 @@ private struct TestServer {
     let page = try MetricsPage(await voter.ask("GET /metrics").body)
     #expect(["unum_voters", "unum_voters_active", "unum_is_proposer"].allSatisfy { page.value($0) == 1 })
     #expect(page.value("unum_consensus_operations_total", ["outcome": "condition_failed"]) == 1)
-    #expect(page.value("unum_datagrams_total", ["kind": "agreement", "direction": "received"]) ?? 0 > 0)
+    #expect(page.value("unum_datagrams_total", ["kind": "consensus", "direction": "received"]) ?? 0 > 0)
     let trace = try voter.server.node.trace(last: .seconds(600), about: nil)
     let lines = Array(AnyIterator(trace.nextLines).joined())
-    #expect(lines.contains { $0.text.contains(/^agreement of \d+ bytes from .*: ./) } && trace.finish().isExact)
+    #expect(lines.contains { $0.text.contains(/^consensus of \d+ bytes from .*: ./) } && trace.finish().isExact)
     try await other.stop()
     try await voter.stop()
   }

@@ -4,7 +4,7 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-extension AgreedOperation {
+extension ConsensusOperation {
   /// What the guide promises. The sweep asks the core, so without this a mistake of the core would be its own judge.
   fileprivate func outcome(changing stamp: inout Stamp) -> AgreedOutcome {
     if let condition, condition != stamp { return .conditionFailed(stamp) }
@@ -49,20 +49,21 @@ extension ClientHistory {
     var history = ClientHistory(initial: Stamp(generation: UInt64(generator.below(3)), value: 42))
     var (stamp, stamps) = (history.initial, [history.initial])
     for number in 0...generator.below(7) {
-      let set: AgreedOperation.Change = .set(Int64(number + 1) * spacing)
+      let set: ConsensusOperation.Change = .set(Int64(number + 1) * Schedule.valueSpacing)
       var changes = [.read, .read, set, set, .add(1), .add(1), .add(1), .add(.max)]
       if hasTimers {
-        let value = Int64(number + 1) * spacing
+        let value = Int64(number + 1) * Schedule.valueSpacing
         changes += [nil, nil, 5, 6].map { .setTimed(value, for: .seconds(1), then: $0) }
         changes += [.setBit(40, to: true), .setBit(40, to: false)]
         if generator.chance(0.4) { stamp = stamp.end ?? stamp }
       }
-      var operation = AgreedOperation(changes[generator.below(changes.count)])
+      var operation = ConsensusOperation(changes[generator.below(changes.count)])
       let near = stamps[max(0, stamps.count - 1 - generator.below(3))]
       if generator.chance(0.3) {
         operation.condition = near
         // The client saw it somewhere, at some time.
-        history.entries.append(Entry(AgreedOperation(.read), start: -9_000, end: 99_000 + number, outcome: .done(near)))
+        history.entries.append(
+          Entry(ConsensusOperation(.read), start: -9_000, end: 99_000 + number, outcome: .done(near)))
       } else if generator.chance(0.05) {
         operation.condition = Stamp(generation: stamp.generation, value: -1)
       }
@@ -114,22 +115,22 @@ extension ClientHistory {
     let timed = Stamp(generation: 1, value: 7, timer: Stamp.Timer(duration: .seconds(1), then: 42))
     var history = ClientHistory(initial: .initial)
     history.entries = [
-      .init(AgreedOperation(.setTimed(7, for: .seconds(1), then: nil)), start: 1, end: 2, outcome: .done(timed)),
-      .init(AgreedOperation(.read), start: 5, end: 6, outcome: .done(Stamp(generation: 2, value: 42))),
+      .init(ConsensusOperation(.setTimed(7, for: .seconds(1), then: nil)), start: 1, end: 2, outcome: .done(timed)),
+      .init(ConsensusOperation(.read), start: 5, end: 6, outcome: .done(Stamp(generation: 2, value: 42))),
     ]
     #expect(history.flaw == nil)
     history.entries[1].outcome = .done(Stamp(generation: 3, value: 42))
     history.entries.append(
-      .init(AgreedOperation(.set(8)), start: 3, end: 4, outcome: .done(Stamp(generation: 2, value: 8))))
+      .init(ConsensusOperation(.set(8)), start: 3, end: 4, outcome: .done(Stamp(generation: 2, value: 8))))
     #expect(history.flaw?.hasPrefix("no operation can have written generation 3") == true)
   }
 
   @Test func `a write with an unknown outcome explains one generation, and not two`() {
     var history = ClientHistory(initial: .initial)
     history.entries = [
-      .init(AgreedOperation(.add(1)), start: 1, end: 2, outcome: .unknown(.timeout)),
-      .init(AgreedOperation(.read), start: 3, end: 4, outcome: .done(.initial)),
-      .init(AgreedOperation(.read), start: 5, end: 6, outcome: .done(Stamp(generation: 1, value: 43))),
+      .init(ConsensusOperation(.add(1)), start: 1, end: 2, outcome: .unknown(.timeout)),
+      .init(ConsensusOperation(.read), start: 3, end: 4, outcome: .done(.initial)),
+      .init(ConsensusOperation(.read), start: 5, end: 6, outcome: .done(Stamp(generation: 1, value: 43))),
     ]
     #expect(history.flaw == nil)
     history.entries[2].outcome = .done(Stamp(generation: 2, value: 44))

@@ -7,7 +7,7 @@ import UnumSimulation
 private let suspicious: [FaultKind] = [.pause, .loss, .crash, .writes]
 
 enum MemberPlants {
-  static let all: [Plant] = ofMembers + ofAgreement
+  static let all: [Plant] = ofMembers + ofConsensus
 
   private static let ofMembers: [Plant] = [
     Plant(
@@ -150,7 +150,7 @@ enum MemberPlants {
     },
   ]
 
-  private static let ofAgreement: [Plant] = [
+  private static let ofConsensus: [Plant] = [
     Plant("nothing is read from the socket", .neverIsolated) { bug in
       bug.plant(hearing: { event in event.isReceived ? nil : event })
     },

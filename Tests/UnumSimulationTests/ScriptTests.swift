@@ -36,7 +36,7 @@ private struct Disagreement: Error, CustomStringConvertible {
     }
   }
 
-  /// Far above the time of any agreement: the slowest, after a partition, takes a few seconds.
+  /// Far above the time of any consensus: the slowest, after a partition, takes a few seconds.
   private static let timeLimit: Duration = .seconds(60)
 
   private func simulated(_ script: Script) async throws {

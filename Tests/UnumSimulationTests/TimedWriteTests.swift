@@ -132,7 +132,7 @@ import UnumSimulation
     var cluster = cluster(5, voters: [0, 1, 2])
     let end = write(for: .seconds(5), on: 4, &cluster)
     cluster.run(until: end - .milliseconds(milliseconds))
-    let name = cluster.status(of: 0).agreement?.proposer
+    let name = cluster.status(of: 0).consensus?.proposer
     cluster.perform(.crash(try #require((0..<3).first { "n\($0)" == name })))
     try expectEnd(at: end, within: .milliseconds(100), &cluster)
   }

@@ -28,7 +28,7 @@ enum VoterPlants {
         guard case .received(let bytes, let source) = event, var message = try? Wire.decode(bytes, cluster: cluster)
         else { return event }
         if message.sender.cookie != 0 { cookies[message.sender.address] = message.sender.cookie }
-        guard case .agreement(.prepare) = message.body, message.sender.cookie == 0,
+        guard case .consensus(.prepare) = message.body, message.sender.cookie == 0,
           let cookie = cookies[message.sender.address]
         else { return event }
         message.sender.cookie = cookie
@@ -36,14 +36,14 @@ enum VoterPlants {
       })
     },
     plant("operations wait too long", .answeredInTime, under: [.operations, .outage]) { bug in
-      bug.plant(setting: { $0.agreementTimeout *= 2 })
+      bug.plant(setting: { $0.consensusTimeout *= 2 })
     },
     plant("a read is answered with what its node showed", .historyIsLinearizable, under: [.operations, .outage]) {
       bug in
       var shown = Stamp.initial
       var reads: [RequestID: Stamp] = [:]
       bug.plant { event, effects in
-        if case .operationRequested(AgreedOperation(.read), let request, _) = event { reads[request] = shown }
+        if case .operationRequested(ConsensusOperation(.read), let request, _) = event { reads[request] = shown }
         for case .publish(let stamp) in effects { shown = stamp }
         return effects.answering { reads[$0].map { .done($0) } ?? $1 }
       }
@@ -62,7 +62,7 @@ enum VoterPlants {
         return file
       }
       bug.effects = { host, event, effects in
-        if case .operationRequested(AgreedOperation(.read), let request, _) = event { reads.insert(request) }
+        if case .operationRequested(ConsensusOperation(.read), let request, _) = event { reads.insert(request) }
         return effects.answering { request, outcome in
           guard case .done = outcome, !reads.contains(request), let old = stored[host] else { return outcome }
           return .done(old)
@@ -78,15 +78,15 @@ enum VoterPlants {
       var last: [Effect] = []
       bug.plant { event, effects in
         if let store = effects.last(where: { $0.votes != nil }) { last = [store] }
-        guard case .operationRequested(AgreedOperation(.read), _, _) = event else { return effects }
+        guard case .operationRequested(ConsensusOperation(.read), _, _) = event else { return effects }
         return effects + last
       }
     },
     plant("each live voter is shown as voting", .votersAreShownTruly, under: []) { bug in
       bug.status = { _, status in
         var status = status
-        for (seat, voter) in (status.agreement?.voters ?? []).enumerated() where voter.state != .away {
-          status.agreement?.voters[seat].state = .voting
+        for (seat, voter) in (status.consensus?.voters ?? []).enumerated() where voter.state != .away {
+          status.consensus?.voters[seat].state = .voting
         }
         return status
       }
@@ -98,7 +98,7 @@ enum VoterPlants {
       bug in
       bug.effects = { _, _, effects in
         effects.retold(in: cluster) { message, _ in
-          if case .agreement(.prepare) = message.body { message.timeLeft = nil }
+          if case .consensus(.prepare) = message.body { message.timeLeft = nil }
         }
       }
     },
@@ -112,7 +112,7 @@ enum VoterPlants {
       bug.event = { _, event in
         guard waiting == 0, case .received(let bytes, _) = event,
           let message = try? Wire.decode(bytes, cluster: cluster),
-          case .agreement(.accept(_, let state)) = message.body, state.stamp == message.stamp.end
+          case .consensus(.accept(_, let state)) = message.body, state.stamp == message.stamp.end
         else { return event }
         return nil
       }
@@ -124,9 +124,9 @@ enum VoterPlants {
         }
       }
     },
-    plant("a node that does not vote forwards nothing", .agreementResumes) { bug in
+    plant("a node that does not vote forwards nothing", .consensusResumes) { bug in
       bug.plant(on: 3) { _, effects in
-        effects.filter { if case .send(let bytes, _) = $0 { Peek(bytes)?.kind != .agreement } else { true } }
+        effects.filter { if case .send(let bytes, _) = $0 { Peek(bytes)?.kind != .consensus } else { true } }
       }
     },
   ]

@@ -56,7 +56,7 @@ import Testing
     #expect(disk.restored.stamp == timed && disk.votes.identity == 0x1111)
     #expect(disk.votes.promised == Ballot(counter: 9, proposer: 2 << 56 | 5))
     #expect(disk.votes.accepted == Ballot(counter: 8, proposer: 1 << 56 | 6))
-    #expect(disk.votes.state == AgreedState(round: 30, stamp: timed, seats: seats))
+    #expect(disk.votes.state == ConsensusState(round: 30, stamp: timed, seats: seats))
   }
 
   @Test func `the encrypted datagrams of every release decrypt to its plain ones`() throws {

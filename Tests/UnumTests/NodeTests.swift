@@ -223,7 +223,7 @@ import UnumCore
   }
 
   @Test func `a wrong setting is named before anything is opened`() async throws {
-    let cases: [(StartError.Setting, (inout UnumNode.Configuration) -> Void)] = [
+    let cases: [(ConfigurationKey, (inout UnumNode.Configuration) -> Void)] = [
       (.bind, { $0.bind = "localhost" }), (.advertise, { $0.advertise = "0.0.0.0" }), (.seeds, { $0.seeds = ["a b"] }),
       (.notifyPeers, { $0.notifyPeers = ["a:0"] }), (.name, { $0.name = "" }), (.cluster, { $0.cluster = "a\nb" }),
       (.size, { $0.size = 0 }), (.dataDirectory, { $0.dataDirectory = "" }),

@@ -26,7 +26,7 @@ import UnumCore
     try await TestNode.start(name, joining: seed, log: log, on: loops) { configuration in
       configuration.voters = voters
       configuration.dataDirectory = voters.contains(name) ? "\(directory)/\(name)" : nil
-      configuration.tuning.agreementTimeout = .seconds(60)
+      configuration.tuning.consensusTimeout = .seconds(60)
       change(&configuration)
     }
   }

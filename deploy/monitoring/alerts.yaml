@@ -62,7 +62,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reaches no majority of voters that can vote"
           description: "It refuses writes, but answers /get. Its /members says why each voter cannot vote."
-      - alert: UnumAgreementFailing
+      - alert: UnumConsensusFailing
         expr: unum_consensus_failing == 1 and unum_voters_active > unum_voters / 2
         for: 1m
         annotations:

@@ -192,17 +192,17 @@ tests:
             exp_annotations:
               summary: "a reaches no majority of voters that can vote"
               description: "It refuses writes, but answers /get. Its /members says why each voter cannot vote."
-      - {eval_time: 8m, alertname: UnumAgreementFailing, exp_alerts: []}
+      - {eval_time: 8m, alertname: UnumConsensusFailing, exp_alerts: []}
       - {eval_time: 13m, alertname: UnumMajorityLost, exp_alerts: []}
       - eval_time: 13m
-        alertname: UnumAgreementFailing
+        alertname: UnumConsensusFailing
         exp_alerts:
           - exp_labels: {instance: a}
             exp_annotations:
               summary: "a reaches a majority of the voters, but cannot write"
               description: >-
                 Its log says why: its disk has no seat yet, or a voter's disk was restored from a copy.
-      - {eval_time: 18m, alertname: UnumAgreementFailing, exp_alerts: []}
+      - {eval_time: 18m, alertname: UnumConsensusFailing, exp_alerts: []}
   # The disk of b hangs for a while, and two nodes say so.
   - interval: 1m
     input_series:

@@ -52,7 +52,7 @@ extension Agent {
     if let written = disk?.written { published.change(.value) { $0.stamp = written.stamp } }
     var bound: UDPTransport?
     do {
-      if let disk { try configuration.checkOwner(of: disk) }
+      if let disk { try configuration.checkOwner(of: disk.votes, at: disk.path) }
       let datagrams = try await bind(configuration.bind, on: loop)
       bound = datagrams
       if let failure = await datagrams.sendToItself() {
@@ -87,7 +87,7 @@ extension Agent {
     let (advertised, signatures) = bindings.withLockedValue { ($0.found, $0.signatures) }
     let identity = Identity(
       address: advertised.address, name: configuration.name, httpPort: advertised.httpPort(of: http),
-      version: SoftwareVersion(text: UnumNode.version))
+      version: SoftwareVersion(text: Release.version))
     logStart(of: identity, advertised, http: http, isOpen: isOpen)
     let notifier = Notifier(
       peers: configuration.notify, name: identity.name, cluster: configuration.cluster, loop: loop, threads: threads,

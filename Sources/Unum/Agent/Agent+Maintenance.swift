@@ -48,7 +48,7 @@ extension Agent {
   var sendingProblem: String? {
     guard let refusal = datagrams.currentCounts.lastRefusal, .now - refusal.time < .seconds(10) else { return nil }
     return "this machine refuses to send datagrams to \(refusal.target) (\(refusal.error)); check its firewall and "
-      + "routes, and the setting `bind`"
+      + "routes, and the address that the node binds"
   }
 
   /// Logs that problem, every ten minutes while it lasts, and schedules itself again. Runs on the loop.

@@ -56,7 +56,7 @@ final class Agent: Sendable {
     tracer = Tracer(log: log)
     let identity = Identity(
       address: advertised.address, name: configuration.name, httpPort: 0,
-      version: SoftwareVersion(text: UnumNode.version))
+      version: SoftwareVersion(text: Release.version))
     let signatures = keys.map { NotifySignatures($0, cluster: configuration.cluster) }
     bindings = NIOLockedValueBox(Bindings(identity: identity, found: advertised, signatures: signatures))
     timer = .makeEmptyBox(eventLoop: datagrams.loop)
@@ -69,14 +69,14 @@ final class Agent: Sendable {
 
   // MARK: Client requests; each completion is called exactly once, on any thread
 
-  func write(_ change: Write.Change, by writer: History.Source?, completion: @escaping UnumNode.Completion) {
+  func write(_ change: Write.Change, by writer: History.Source?, completion: @escaping WriteCompletion) {
     request(for: .init(request: .write, writer: writer, completion: completion)) { .writeRequested(change, $0) }
   }
 
   /// Only with voters.
   func propose(
-    _ operation: AgreedOperation, by writer: History.Source?, within timeout: Duration?,
-    completion: @escaping UnumNode.Completion
+    _ operation: ConsensusOperation, by writer: History.Source?, within timeout: Duration?,
+    completion: @escaping WriteCompletion
   ) {
     let client = AgentState.Client(
       request: operation.change == .read ? .read : .agreedWrite, writer: writer, completion: completion)
@@ -85,7 +85,7 @@ final class Agent: Sendable {
 
   func notify(
     _ stamp: Stamp, _ lineage: Lineage, by notifier: String, via client: History.Client?,
-    completion: @escaping UnumNode.Completion
+    completion: @escaping WriteCompletion
   ) {
     request(for: .init(request: .write, completion: completion), via: client) {
       .notified(stamp, lineage, by: notifier, $0)
@@ -95,7 +95,7 @@ final class Agent: Sendable {
   /// Calls back once enough members hold this stamp, or after this time, or as soon as the request is cancelled.
   func waitForCopies(
     of stamp: Stamp, _ goal: CopyGoal, within time: Duration, until cancellation: Cancellation,
-    completion: @escaping UnumNode.Completion
+    completion: @escaping WriteCompletion
   ) {
     let client = AgentState.Client(request: .copies(of: stamp), completion: completion)
     let identity = request(for: client) { .copiesWanted(stamp, goal, within: time, $0) }
@@ -103,7 +103,7 @@ final class Agent: Sendable {
   }
 
   /// Who can vote now; nil without voters, and before `begin`.
-  var agreement: AgreementStatus? { core.withLockedValue { $0.node?.agreement } }
+  var consensus: ConsensusStatus? { core.withLockedValue { $0.node?.consensusStatus } }
 
   /// What is left of this stamp's timer; nil unless the node holds that stamp.
   func timeLeft(of stamp: Stamp) -> Duration? {
@@ -167,7 +167,7 @@ extension Agent {
 
   func give(_ answer: Answer, to client: AgentState.Client?) {
     guard let client else { return }
-    let result = answer.result(of: client.request, voters: agreement)
+    let result = answer.result(of: client.request, voters: consensus)
     if let writer = client.writer, case .success(let written) = result {
       let isRepetition = history.withLockedValue { $0.add(written.stamp, from: writer, at: Now.timeOfDay) }
       log.write(accepted: written.stamp, from: writer, isRepetition: isRepetition)

@@ -2,6 +2,9 @@
 
 import UnumCore
 
+/// Gets the result of a request, once and on any thread. A read or a merge gets its stamp in the same form as a write.
+package typealias WriteCompletion = @Sendable (Result<WriteResult, StoreError>) -> Void
+
 /// Everything that the node's lock guards.
 struct AgentState {
   /// What is left to do after the lock is released.
@@ -38,7 +41,7 @@ struct AgentState {
     let request: Request
     /// Who writes, if this is a write. The log and the history then show an accepted stamp as written here.
     var writer: History.Source?
-    let completion: UnumNode.Completion
+    let completion: WriteCompletion
   }
 
   /// What clients see. We change it under the node's lock, so they see changes in the order in which they happened.

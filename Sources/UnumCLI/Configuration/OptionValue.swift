@@ -94,7 +94,7 @@ struct OptionValue {
   }
 
   /// The names of the voters, or none for the word `none`. Empty items stay, for the library to refuse: `"$A,$B,$C"`
-  /// with unset variables must not become a shorter list, or turn agreement off.
+  /// with unset variables must not become a shorter list, or turn consensus off.
   var voters: [String] {
     label.lowercased() == "none"
       ? [] : text.split(separator: ",", omittingEmptySubsequences: false).map(OptionValue.trimmed)

@@ -1,6 +1,5 @@
 // What `unum serve` runs with, and where its defaults differ from those of the libraries.
 
-import Logging
 import Unum
 import UnumHTTP
 
@@ -18,18 +17,4 @@ struct ServeConfiguration: Sendable {
     // partition would be gone by the time somebody asks.
     node.traceMemory = 8 << 20
   }
-}
-
-/// How the log is written.
-struct LogSettings: Equatable, Sendable {
-  var level = Logger.Level.info
-  var format = LogFormat.text
-}
-
-/// How lines are written.
-enum LogFormat: String, CaseIterable, Sendable {
-  /// `2026-11-21T04:37:52.123Z info message key=value`, for people.
-  case text
-  /// One JSON object on each line, for machines.
-  case json
 }

@@ -69,17 +69,39 @@ struct Setting: Sendable {
     return setting
   }
 
+  /// The setting that a user probably means by a word such as `seeds` or `CLUSTER_ADDR`: its name, its variable, or
+  /// what other programs call it.
+  static func called(_ word: some StringProtocol) -> Setting? {
+    let word = word.lowercased().replacing("_", with: "-")
+    return switch word {
+    case "seed", "seeds", "peer", "peers", "retry-join": named("join")
+    case "v", "verbose", "debug", "q", "quiet": logLevel
+    default: all.first { $0.name == word || $0.variable.lowercased().replacing("_", with: "-") == word }
+    }
+  }
+
   /// The option for a setting of the library.
-  static func of(_ setting: StartError.Setting) -> Setting {
+  static func of(_ setting: ConfigurationKey) -> Setting {
     switch setting {
     case .seeds: named("join")
     case .notifyPeers: named("notify")
     case .dataDirectory: named("data")
+    case .startsAlone: named("alone")
+    case .keys: named("key-file")
+    case .mode: named("encrypt")
+    case .tokens: named("token-file")
+    case .opensNotify: named("open-notify")
+    case .allowedHosts: named("allowed-host")
+    case .showsTraces: named("trace-from")
+    case .traceMemory: named("trace-memory")
     case .bind, .advertise, .name, .cluster, .size, .voters, .initial, .http, .https: named(setting.rawValue)
     }
   }
 
   var flag: String { "--\(name)" }
+
+  /// The flag with its variable, as messages name the option.
+  var fullName: String { "\(flag) (\(variable))" }
 
   var isList: Bool { if case .list = value { true } else { false } }
 
@@ -121,17 +143,18 @@ struct GivenOptions {
       _ = try configuration.server.secureBindAddress()
     } catch {
       let setting = error.settings.first.map(Setting.of)
-      let culprit = setting.map { given($0)?.description ?? "without \($0.flag) (\($0.variable))" }
+      let culprit = setting.map { given($0)?.description ?? "without \($0.fullName)" }
       throw ConfigurationError(given: culprit ?? "the options", problem: error.problem, remedy: error.remedy)
     }
     return configuration
   }
 }
 
-extension StartError {
-  /// The error in one line that names options.
-  var namingOptions: String {
-    UnumCLI.Setting.namingOptions(
-      in: description { "\(UnumCLI.Setting.of($0).flag) (\(UnumCLI.Setting.of($0).variable))" })
+extension GivenOptions {
+  /// These flags, and the environment of this process.
+  static func ofProcess(_ flags: [String: String?]) -> GivenOptions {
+    var options = GivenOptions(flags: flags.compactMapValues { $0 })
+    for setting in Setting.all { options.environment[setting.variable] = CurrentProcess.variable(setting.variable) }
+    return options
   }
 }

@@ -4,8 +4,6 @@
 // each script gets a line that adds the word if the first one is an option. Hand-written scripts would need an edit for
 // every new option.
 
-import ArgumentParser
-
 enum Completions {
   /// For each shell, a line that only its script has, and what comes after it.
   private static var additions: [(line: String, next: String)] {
@@ -36,10 +34,4 @@ enum Completions {
     }
     return text
   }
-}
-
-extension CompletionKind {
-  /// For arguments that no shell can guess, such as the address of a node. Without any kind, zsh would show a message
-  /// instead of completing an option that the user has begun.
-  static var nothing: CompletionKind { .shellCommand("true") }
 }

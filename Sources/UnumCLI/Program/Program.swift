@@ -25,11 +25,14 @@ enum Program {
       CurrentProcess.end(failure)
     }
     do {
-      try SubcommandDescriptor.refuseUnknown(in: CommandLine.arguments.dropFirst())
+      try UsageError.refuseUnknownCommand(in: CommandLine.arguments.dropFirst())
       var command = try RootCommand.parseAsRoot(ownArguments)
       try RepeatedOption.refuseAny(in: CommandLine.arguments.dropFirst())
       if command is LockCommand || command is WatchCommand { _ = Launcher.shared }
-      warnOfVariables(for: command)
+      // Commands that run nodes warn in their log, which may be JSON.
+      if !(command is ServeCommand || command is LocalCommand) {
+        for warning in UnknownVariables.clientWarnings { Terminal.printError(warning) }
+      }
       if var command = command as? any AsyncParsableCommand {
         try await command.run()
       } else {
@@ -53,14 +56,6 @@ enum Program {
     }
   }
 
-  /// Commands that run nodes do this in their log, which may be JSON.
-  private static func warnOfVariables(for command: any ParsableCommand) {
-    guard !(command is ServeCommand || command is LocalCommand),
-      let subcommand = SubcommandDescriptor.all.first(where: { $0.type == type(of: command) })
-    else { return }
-    for warning in UnknownVariables.warnings(for: subcommand) { Terminal.printError(warning) }
-  }
-
   /// Prints what happened, and returns the status to end with.
   private static func status(after error: any Error) -> Int32 {
     switch error {
@@ -68,7 +63,7 @@ enum Program {
       Terminal.printError(error.description)
       return usage
     case let error as StartError:
-      Terminal.printError(error.namingOptions)
+      Terminal.printError(error.description { Setting.of($0).fullName })
       return error.cause == .data ? data : failure
     case is LocalPortInUse, is OutputFailure:
       Terminal.printError(String(describing: error))
@@ -89,10 +84,8 @@ enum Program {
       Terminal.say(Completions.completed(RootCommand.shortened(message)))
     } else {
       let first = message.split(separator: "\n").first.map(String.init) ?? String(describing: error)
-      let command = SubcommandDescriptor.selected(by: CommandLine.arguments.dropFirst().first)
-      let line = UnknownOption.explanation(for: first, command: command) ?? first
-      let help = first.hasPrefix("Unknown command") ? "unum --help" : "unum help \(command.name)"
-      Terminal.printError(code == .validationFailure ? "\(line) (see \(help))" : line)
+      let arguments = CommandLine.arguments.dropFirst()
+      Terminal.printError(code == .validationFailure ? UsageError.line(for: first, arguments: arguments) : first)
     }
     return code.rawValue
   }

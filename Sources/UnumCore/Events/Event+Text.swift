@@ -64,22 +64,6 @@ extension Effect {
   }
 }
 
-extension Stamp {
-  package var inWords: String {
-    "\(value) of generation \(generation)"
-      + (timer.map { " (for \($0.duration.inLargestUnit), then \($0.then))" } ?? "")
-  }
-}
-
-extension Duration {
-  /// A timer's duration as people give it: in the largest unit that divides it, as in `30m` or `1500ms`.
-  package var inLargestUnit: String {
-    let units: [(name: String, size: UInt32)] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)]
-    let unit = units.first { wholeMilliseconds.isMultiple(of: $0.size) } ?? ("ms", 1)
-    return "\(wholeMilliseconds / unit.size)\(unit.name)"
-  }
-}
-
 /// The name of a datagram's kind, if it has one, and its length.
 private func datagram(_ bytes: [UInt8]) -> String {
   let kind = Peek(bytes)?.kind?.name

@@ -14,8 +14,8 @@ package enum Event: Equatable, Sendable {
   case writeRequested(Write.Change, RequestID)
   /// A client asks for an operation that the voters agree on; the cluster must have some. With voters `writeRequested`
   /// is one, too. The answer is `Answer.agreed`, or a refusal, and comes within this time, or else within
-  /// `Settings.agreementTimeout`.
-  case operationRequested(AgreedOperation, RequestID, within: Duration? = nil)
+  /// `Settings.consensusTimeout`.
+  case operationRequested(ConsensusOperation, RequestID, within: Duration? = nil)
   /// A peer, or anybody who can reach us, told us the value through `/notify`; the Go tutorial's program and people
   /// send no lineage. Answered at once by `Effect.answer`.
   case notified(Stamp, Lineage = .unknown, by: String, RequestID)

@@ -17,7 +17,7 @@ extension Node {
   package var probeInterval: Duration { settings.period * (1 + detector.probe.localHealth) * context.slowdown }
 
   /// The voters as this node sees them; nil if the cluster has none.
-  package var agreement: AgreementStatus? { consensus?.status(shown: stamp) }
+  package var consensusStatus: ConsensusStatus? { consensus?.status(shown: stamp) }
   /// What this voter's disk is known to have; nil if it does not vote.
   package var votes: VoterRecord? { consensus?.voter?.acceptor.synced }
 
@@ -30,8 +30,8 @@ extension Node {
     var views = Member.all(
       in: context.members, ourselves: context.ourselves, stamp: register.stamp, since: register.changed,
       at: real.monotonic - context.stalled)
-    let agreement = agreement
-    for index in views.indices { views[index].role = agreement?.role(of: views[index]) }
+    let consensus = consensusStatus
+    for index in views.indices { views[index].role = consensus?.role(of: views[index]) }
     let count = ConvergenceCount(of: views.compactMap(\.convergence))
     let ceiling = Ceiling(wall: real.wall, released: context.settings.released).tolerated
     let clocksAhead = views.count { !$0.isSelf && $0.incarnation > ceiling && $0.isActive }
@@ -41,7 +41,7 @@ extension Node {
       isLeaving: lifecycle.isLeaving, members: views, convergence: count, sets: register.ownWrites.accepted,
       overwrittenWrites: register.ownWrites.overwritten, unknownWrites: register.ownWrites.unknown,
       clocksAhead: clocksAhead, retractions: register.retractions, localHealth: detector.probe.localHealth,
-      counters: outbox.counters, agreement: agreement)
+      counters: outbox.counters, consensus: consensus)
   }
 
   /// Where members are, and where lost ones were. The first few include some of both.

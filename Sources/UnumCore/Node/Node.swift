@@ -109,7 +109,7 @@ package struct Node: Equatable, Sendable {
     case .dropped(let reason, let source): lifecycle.dropped(reason, from: source, context, into: &outbox)
     case .operationRequested(let operation, let request, let timeout): ask(operation, request, within: timeout)
     case .writeRequested(let change, let request) where context.settings.voters != nil:
-      ask(AgreedOperation(change), request, within: nil)
+      ask(ConsensusOperation(change), request, within: nil)
     case .writeRequested(let change, let request):
       replica.set(
         change, request, readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context,
@@ -139,7 +139,7 @@ package struct Node: Equatable, Sendable {
     }
   }
 
-  private mutating func ask(_ operation: AgreedOperation, _ request: RequestID, within timeout: Duration?) {
+  private mutating func ask(_ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?) {
     precondition(context.settings.voters != nil, "only voters agree")
     consensus?.request(operation, request, within: timeout, readiness: lifecycle.readiness, context, into: &outbox)
   }
@@ -173,7 +173,7 @@ package struct Node: Equatable, Sendable {
     admission.receive(incoming, &context, into: &outbox)
     let isStampTaken = replica.receive(incoming, &context, into: &outbox)
     lifecycle.receive(incoming, isStampTaken: isStampTaken, context, into: &outbox)
-    if case .agreement(let message) = incoming.message.body {
+    if case .consensus(let message) = incoming.message.body {
       consensus?.receive(message, incoming, shown: replica.register.stamp, &context, using: &generator, into: &outbox)
     }
     gossip.compareLists(with: incoming, context, into: &outbox)

@@ -11,7 +11,7 @@ extension Message {
     case .notice(.unreachable): parts.append("nobody answers at your address")
     case .notice(.taken): parts.append("another process answers at your address")
     case .page(let more): parts.append(more ? "more follows" : "that is all")
-    case .agreement(let message): parts.append(message.inWords)
+    case .consensus(let message): parts.append(message.inWords)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail, .pull: break
     }
     return (parts + rumours.map(\.inWords)).joined(separator: "; ")

@@ -80,7 +80,7 @@ package struct Message: Equatable, Sendable {
   /// The kinds of datagram; the raw value is the byte on the wire. One that we do not know is read as `gossip`.
   package enum Kind: UInt8, CaseIterable, Sendable {
     case ping = 1
-    case ack, misdirected, join, pingRequest, indirectAck, nack, gossip, pull, page, notice, directMail, agreement
+    case ack, misdirected, join, pingRequest, indirectAck, nack, gossip, pull, page, notice, directMail, consensus
 
     /// The name in `/metrics`, which is published: it stays the same when a case is renamed.
     package var name: String {
@@ -97,7 +97,7 @@ package struct Message: Equatable, Sendable {
       case .page: "page"
       case .notice: "notice"
       case .directMail: "direct_mail"
-      case .agreement: "agreement"
+      case .consensus: "consensus"
       }
     }
   }
@@ -135,7 +135,7 @@ package struct Message: Equatable, Sendable {
     /// `Push`).
     case directMail
     /// Only in a cluster with voters (see `Consensus`).
-    indirect case agreement(AgreementMessage)
+    indirect case consensus(ConsensusMessage)
 
     package var kind: Kind {
       switch self {
@@ -151,7 +151,7 @@ package struct Message: Equatable, Sendable {
       case .page: .page
       case .notice: .notice
       case .directMail: .directMail
-      case .agreement: .agreement
+      case .consensus: .consensus
       }
     }
   }
@@ -170,7 +170,7 @@ extension Message.Body {
   var isAnswer: Bool {
     switch self {
     case .ack, .misdirected, .indirectAck, .nack, .page, .notice: true
-    case .ping, .join, .pingRequest, .gossip, .directMail, .pull, .agreement: false
+    case .ping, .join, .pingRequest, .gossip, .directMail, .pull, .consensus: false
     }
   }
 }

@@ -31,7 +31,7 @@
 //                   page      1 byte (bit 0: there are more records)
 //                   notice    1 byte: `AdvertisedAddressProblem`
 //                   ack       8 bytes of a challenge, or nothing; never with D
-//                   agreement see `Wire+Agreement.swift`
+//                   consensus see `Wire+Consensus.swift`
 //                   misdirected, join, nack, gossip, direct mail   nothing
 //              D  8 bytes if the sender's flags say so: its disk's generation. That stamp's hash may follow in 2.
 //                 They count among the bytes for the kind; they are not read if the kind is unknown
@@ -82,8 +82,6 @@ package enum Wire {
   package static let foldings = 0...3
   /// No member can have a higher incarnation: a quarter of the range, so that adding to one never overflows.
   package static let maximumIncarnation: UInt64 = 1 << 62
-  /// No stamp can have a higher generation: a double holds integers exactly up to here. The ceiling is below it.
-  package static let maximumGeneration: UInt64 = 1 << 53
   /// Where the body begins.
   package static let headerSize = 10
   /// The size of the answer to a datagram that we do not understand: see `Header.answer`.

@@ -57,7 +57,7 @@ struct WireDecoder {
     let incarnation = try self.incarnation()
     let generation = try integer(UInt64.self)
     var stamp = Stamp(generation: generation & ~Wire.timedBit, value: Int64(bitPattern: try integer()))
-    guard stamp.generation <= Wire.maximumGeneration else { throw DecodeError(.stamp) }
+    guard stamp.generation <= Stamp.maximumGeneration else { throw DecodeError(.stamp) }
     let lineage = Lineage(recent: try integer(), older: try integer())
     let digest = try integer(UInt64.self)
     let nonce = try integer(UInt64.self)
@@ -131,7 +131,7 @@ struct WireDecoder {
     case .nack: return .nack
     case .gossip: return .gossip
     case .directMail: return .directMail
-    case .agreement: return .agreement(try agreementMessage())
+    case .consensus: return .consensus(try consensusMessage())
     case .pull: return try pull()
     case .page:
       let flags = try integer(UInt8.self)

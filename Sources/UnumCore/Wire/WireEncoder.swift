@@ -80,7 +80,7 @@ extension Wire {
     case .indirectAck(let target, _): size(of: target) + 8
     case .pull(let after, let buckets): 1 + (after.map { size(of: $0) } ?? 0) + buckets.count * 8
     case .page, .notice: 1
-    case .agreement(let message): size(of: message)
+    case .consensus(let message): size(of: message)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail: 0
     }
   }
@@ -187,7 +187,7 @@ struct WireEncoder {
       put(UInt8(more ? 1 : 0))
     case .notice(let refused):
       put(refused.rawValue)
-    case .agreement(let message):
+    case .consensus(let message):
       put(message)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail:
       break

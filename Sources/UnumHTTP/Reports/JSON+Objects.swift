@@ -11,25 +11,6 @@ extension JSON {
     func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
   }
 
-  /// An object that has a stamp's fields, with `left_ms` beside them if the stamp's timer runs on this node.
-  struct WithTimeLeft<Object: Encodable>: Encodable {
-    private enum CodingKeys: CodingKey { case leftMs }
-
-    private let object: Object
-    private let timeLeft: Duration?
-
-    init(_ object: Object, _ timeLeft: Duration?) {
-      self.object = object
-      self.timeLeft = timeLeft
-    }
-
-    func encode(to encoder: any Encoder) throws {
-      try object.encode(to: encoder)
-      var fields = encoder.container(keyedBy: CodingKeys.self)
-      try fields.encodeIfPresent(timeLeft?.wholeMilliseconds, forKey: .leftMs)
-    }
-  }
-
   /// The response of `/members`.
   struct Members: Encodable {
     let cluster: String
@@ -42,7 +23,7 @@ extension JSON {
     let overwrittenWrites: UInt64
     let unknownWrites: UInt64
     let localHealth: Int
-    let agreement: Agreement?
+    let consensus: Consensus?
     let warning: String?
 
     init(_ overview: Overview, httpsPort: UInt16? = nil) {
@@ -52,7 +33,7 @@ extension JSON {
       size = overview.size
       warning = overview.warning
       members = status.members
-      agreement = status.agreement.map(Agreement.init)
+      consensus = status.consensus.map(Consensus.init)
       stamp = overview.stamp.map { WithTimeLeft($0, status.timeLeft) }
       convergence = [
         "current": status.convergence.current, "behind": status.convergence.behind,
@@ -66,13 +47,8 @@ extension JSON {
   }
 
   /// The voters, in `/members`.
-  struct Agreement: Encodable {
-    struct Voter: Encodable {
-      let name: String
-      let state: String
-    }
-
-    let voters: [Voter]
+  struct Consensus: Encodable {
+    let voters: [VoterStatus]
     let duplicated: [String]
     @OrNull var proposer: String?
     @OrNull var problem: String?
@@ -80,8 +56,8 @@ extension JSON {
     let round: UInt64
     let summary: String
 
-    init(_ status: AgreementStatus) {
-      voters = status.voters.map { Voter(name: $0.name, state: $0.state.word) }
+    init(_ status: ConsensusStatus) {
+      voters = status.voters
       duplicated = status.duplicated
       ballot = status.ballot
       round = status.round

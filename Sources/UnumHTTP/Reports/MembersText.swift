@@ -19,7 +19,7 @@ enum MembersText {
       let keys = status.members.map { $0.encryptionKey.map { $0.description } ?? "-" }
       rows = zip(rows, ["KEY"] + keys).map { $0 + [$1] }
     }
-    if status.agreement != nil {
+    if status.consensus != nil {
       rows = zip(rows, ["ROLE"] + status.members.map { $0.role?.rawValue ?? "-" }).map { $0 + [$1] }
     }
     let lines = [
@@ -36,15 +36,15 @@ enum MembersText {
   }
 
   /// One line about the voters; empty without any.
-  static func voters(_ status: StatusSnapshot) -> String { status.agreement.map { $0.summary + "\n" } ?? "" }
+  static func voters(_ status: StatusSnapshot) -> String { status.consensus.map { $0.summary + "\n" } ?? "" }
 
   /// Why this node's value may not be the cluster's, or its writes fail; nil if all is well.
   static func warning(_ status: StatusSnapshot, _ readiness: DetailedNodeState, size: Int?) -> String? {
     guard readiness.isReady else { return "Not ready: \(readiness.inWords)" }
-    if let problem = status.agreement?.problem { return "Writes fail: \(problem.inWords)" }
+    if let problem = status.consensus?.problem { return "Writes fail: \(problem.inWords)" }
     let risk = "so the value may be out of date"
     guard readiness.serving != .alone else { return "Cut off: no other member is active, \(risk)" }
-    guard status.agreement == nil else { return nil }
+    guard status.consensus == nil else { return nil }
     let active = status.members.filter(\.isActive)
     // Without a size, the members that have died tell how many there should be. One may be back at another address.
     let missing = Set(status.members.filter { $0.status == .dead }.map(\.name)).subtracting(active.map(\.name))
@@ -58,7 +58,7 @@ enum MembersText {
     let active = status.members.count(where: \.isActive)
     guard let size, active > size else { return nil }
     return "The size is too small: \(active) members are active, so both sides of a partition may confirm a majority; "
-      + "raise the setting `size` on all nodes"
+      + "raise it on all nodes"
   }
 
   /// The cells of a member's row. A name with spaces is quoted, so nobody can forge a column.
@@ -90,7 +90,7 @@ enum MembersText {
   private static func initialValues(_ status: StatusSnapshot) -> String {
     let differ = status.members.contains { $0.convergence == .behind && $0.stamp?.generation == 0 }
     guard differ, status.stamp.generation == 0 else { return "" }
-    return "Initial values differ until somebody writes; give all nodes the same setting `initialValue`.\n"
+    return "Initial values differ until somebody writes; give all nodes the same initial value.\n"
   }
 
   private static func collisions(_ status: StatusSnapshot) -> String {
@@ -127,7 +127,7 @@ extension StatusSnapshot {
   }
 }
 
-extension AgreementStatus {
+extension ConsensusStatus {
   /// One sentence: who can vote, why the others cannot, who proposes, and whether writes fail.
   var summary: String {
     let able = voting.count == voters.count ? "all" : voting.isEmpty ? "none" : UntrustedText.list(voting)

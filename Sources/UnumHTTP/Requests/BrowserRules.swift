@@ -99,7 +99,7 @@ struct BrowserRules: Sendable {
       throw HTTPProblem(
         .misdirectedRequest, "other_host",
         "This node does not answer browsers under the name \"\(UntrustedText.visible(host?.host ?? ""))\": "
-          + "ask for its IP address or localhost, or allow the name with the setting `allowedHosts`.")
+          + "ask for its IP address or localhost, or allow the name.", about: [.allowedHosts])
     }
     let writes = request.route.isWrite || request.route == .notify || request["seen"] != nil
     // A page of another site gains nothing by a false User-Agent: that takes CORS, so its request has an Origin.

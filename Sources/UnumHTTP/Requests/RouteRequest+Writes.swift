@@ -159,7 +159,7 @@ extension RouteRequest {
   /// How long the node may wait for other nodes, which are the voters and then the holders of copies; nil if the client
   /// does not say.
   func timeout(hasVoters: Bool) throws(HTTPProblem) -> Duration? {
-    guard let time = try time("timeout", longest: hasVoters ? Settings.longestAgreementTimeout : WaitTime.longest)
+    guard let time = try time("timeout", longest: hasVoters ? Settings.longestConsensusTimeout : WaitTime.longest)
     else { return nil }
     guard try isLinearizable() || route.isWrite else {
       throw .badRequest(
@@ -167,9 +167,7 @@ extension RouteRequest {
     }
     guard !route.isWrite || hasVoters || self["wait"] != nil else {
       throw .badRequest(
-        "Nothing was written: without the setting `voters`, timeout= is only for copies; "
-          + "say how many too, as in wait=majority."
-      )
+        "Nothing was written: without voters, timeout= is only for copies; say how many too, as in wait=majority.")
     }
     return time
   }

@@ -14,16 +14,19 @@ struct HTTPProblem: Error, Sendable {
   var reason: String
   /// What was wrong, and how to fix it.
   var detail: String
+  /// The settings that the detail advises to change. The routes append their names.
+  var settings: [ConfigurationKey]
   var fields = ResponseFields()
   /// What is known of a write that waited for copies.
   var receipt: Receipt?
   /// The current stamp, if it is the reason.
   var current: Stamp?
 
-  init(_ status: HTTPResponse.Status, _ reason: String, _ detail: String) {
+  init(_ status: HTTPResponse.Status, _ reason: String, _ detail: String, about settings: [ConfigurationKey] = []) {
     self.status = status
     self.reason = reason
     self.detail = detail
+    self.settings = settings
   }
 
   static func badRequest(_ detail: String) -> HTTPProblem { HTTPProblem(.badRequest, "bad_request", detail) }
@@ -54,15 +57,16 @@ struct HTTPProblem: Error, Sendable {
     let detail =
       switch error.code {
       case .noSize:
-        "Nothing was written: wait=majority needs the cluster's size. Start the nodes with the setting `size`, or say "
-          + "how many copies you want, as in wait=2 or wait=all."
+        "Nothing was written: wait=majority needs the cluster's size. Start the nodes with a size, or say how "
+          + " many copies you want, as in wait=2 or wait=all."
       case .noVoters:
         "Nothing was done: /add, If-Match and ?linearizable need voters, because without them any node may write at "
-          + "any time. Start the nodes with the setting `voters`, or use plain /set and /get."
+          + "any time. Start the nodes with voters, or use plain /set and /get."
       default: error.description
       }
     let reason = error.code.rawValue
     self = error.code.isRetryable ? .notNow(reason, detail) : HTTPProblem(error.code.status, reason, detail)
+    settings = error.code == .noSize ? [.size] : error.code == .noVoters ? [.voters] : []
     receipt = error.receipt
     current = error.current
   }

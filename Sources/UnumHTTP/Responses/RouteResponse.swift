@@ -105,3 +105,24 @@ struct ResponseFields: Sendable {
 extension ResponseFields: ExpressibleByDictionaryLiteral {
   init(dictionaryLiteral fields: (String, String)...) { for (name, value) in fields { add(name, value) } }
 }
+
+extension JSON {
+  /// An object that has a stamp's fields, with `left_ms` beside them if the stamp's timer runs on this node.
+  struct WithTimeLeft<Object: Encodable>: Encodable {
+    private enum CodingKeys: CodingKey { case leftMs }
+
+    private let object: Object
+    private let timeLeft: Duration?
+
+    init(_ object: Object, _ timeLeft: Duration?) {
+      self.object = object
+      self.timeLeft = timeLeft
+    }
+
+    func encode(to encoder: any Encoder) throws {
+      try object.encode(to: encoder)
+      var fields = encoder.container(keyedBy: CodingKeys.self)
+      try fields.encodeIfPresent(timeLeft?.wholeMilliseconds, forKey: .leftMs)
+    }
+  }
+}

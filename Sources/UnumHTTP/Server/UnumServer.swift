@@ -58,7 +58,7 @@ public final class UnumServer: Service {
   private let limits: HTTPLimits
   private let loop: any EventLoop
   /// The real addresses of the listeners, once all are open.
-  private let bound = NIOLockedValueBox<[StartError.Setting: Address]>([:])
+  private let bound = NIOLockedValueBox<[ConfigurationKey: Address]>([:])
   private let certificate: NIOLockedValueBox<ServerCertificate?>
 
   /// The limit for requests in progress at a stop. Two seconds is ample for any request of ours.
@@ -112,7 +112,7 @@ public final class UnumServer: Service {
         )
       }
       let addresses = [
-        StartError.Setting.http: try configuration.bindAddress(), .https: try configuration.secureBindAddress(),
+        ConfigurationKey.http: try configuration.bindAddress(), .https: try configuration.secureBindAddress(),
       ]
       try await serve(at: addresses.compactMapValues { $0 })
     }
@@ -126,7 +126,7 @@ public final class UnumServer: Service {
     try await loop.submit { [node] in _ = node.current }.get()
   }
 
-  private func serve(at addresses: [StartError.Setting: Address]) async throws {
+  private func serve(at addresses: [ConfigurationKey: Address]) async throws {
     let (jobs, queue) = AsyncThrowingStream.makeStream(of: ConnectionTable.Job.self)
     let table = try await loop.submit { [self] in
       NIOLoopBound(ConnectionTable(routes: routes, limits: limits, loop: loop, jobs: queue), eventLoop: loop)
@@ -205,7 +205,8 @@ public final class UnumServer: Service {
       "HTTPS \(secureAddress), with a certificate that is valid until \(expiry)",
       metadata: ["event": "https_started", "address": "\(secureAddress)"])
     guard isOpen, !secureAddress.isLoopback else { return }
-    let warning = "Anyone who can reach HTTPS at \(secureAddress) can replace the value: require a token (`tokens`)"
-    node.logger.warning("\(node.configuration.renameSettings(warning))", metadata: ["event": "unauthenticated"])
+    let warning = "Anyone who can reach HTTPS at \(secureAddress) can replace the value: require a token"
+    node.logger.warning(
+      "\(node.configuration.message(warning, about: [.tokens]))", metadata: ["event": "unauthenticated"])
   }
 }

@@ -25,7 +25,7 @@ extension Cluster {
   func name(of host: Int) -> String { Host.name(hosts[host].namesake ?? host) }
 
   mutating func operate(
-    _ change: AgreedOperation.Change, if expectation: OperationCondition?, within timeout: Duration?, on host: Int
+    _ change: ConsensusOperation.Change, if expectation: OperationCondition?, within timeout: Duration?, on host: Int
   ) {
     let condition = expectation.map { expectation in
       switch expectation {
@@ -34,7 +34,7 @@ extension Cluster {
       case .wrongValue: Stamp(generation: stamp(of: host).generation, value: -1)
       }
     }
-    handle(.operationRequested(AgreedOperation(change, if: condition), nextRequest(), within: timeout), on: host)
+    handle(.operationRequested(ConsensusOperation(change, if: condition), nextRequest(), within: timeout), on: host)
   }
 
   /// Whether this voter may lose its seat (see `Roles`).
@@ -90,10 +90,10 @@ extension Cluster {
     guard let record = votes(on: voter) else { return }
     handle(.timePassed, on: host)
     guard hosts[host].activity == .running else { return }
-    let before = (nodes[host].votes, nodes[host].agreement)
+    let before = (nodes[host].votes, nodes[host].consensusStatus)
     let forgery = adversary.forgedVote(to: host, as: voter, knowing: record, targets)
     let effects = handle(.received(forgery.bytes, from: forgery.source), on: host, moreFollow: true)
-    if effects.contains(where: \.takesPartInAgreement) || before != (nodes[host].votes, nodes[host].agreement) {
+    if effects.contains(where: \.takesPartInConsensus) || before != (nodes[host].votes, nodes[host].consensusStatus) {
       breaks(
         .unverifiedPeersHaveNoVote, host, "acts on a consensus message from \(forgery.source), without a cookie")
     }
@@ -102,10 +102,10 @@ extension Cluster {
 }
 
 extension Effect {
-  fileprivate var takesPartInAgreement: Bool {
+  fileprivate var takesPartInConsensus: Bool {
     switch self {
     case .storeVotes, .publish, .answer: true
-    case .send(let bytes, _): Peek(bytes)?.kind == .agreement
+    case .send(let bytes, _): Peek(bytes)?.kind == .consensus
     default: false
     }
   }

@@ -1,9 +1,8 @@
 // One runner for everything that we measure. It builds a cluster, lets it come up, and hands it over. If a rule was
 // broken meanwhile, it throws that rule, because the figures of such a run would mean nothing.
 //
-// The measurements are in its extensions: detection, the value, and how a cluster joins and heals. `Scenario` runs
-// several phases on the same runner. A trial asks whether a cluster survives, not how fast it is, and has a runner of
-// its own.
+// The measurements are in its extensions: detection, the value, and how a cluster joins and heals. A trial asks
+// whether a cluster survives, not how fast it is, and has a runner of its own.
 
 package import UnumCore
 

@@ -65,9 +65,9 @@ struct QuorumCheck {
     for voter in voters {
       cluster.perform(.slowDisk(voter, .seconds(3)))
       // Only voters that wait at the same time can preempt each other's ballots.
-      cluster.perform(.operate(voter, .add(1), if: nil, within: Settings.longestAgreementTimeout))
+      cluster.perform(.operate(voter, .add(1), if: nil, within: Settings.longestConsensusTimeout))
     }
-    VotingCheck.checkAdds(on: voters, timeout: Settings.longestAgreementTimeout, &cluster)
+    VotingCheck.checkAdds(on: voters, timeout: Settings.longestConsensusTimeout, &cluster)
   }
 
   // MARK: What nodes say
@@ -77,12 +77,12 @@ struct QuorumCheck {
   }
 
   /// Waits until each node reports the expected status.
-  private static func demand(_ cluster: inout Cluster, _ isTrue: (_ host: Int, AgreementStatus, [Member]) -> Bool) {
+  private static func demand(_ cluster: inout Cluster, _ isTrue: (_ host: Int, ConsensusStatus, [Member]) -> Bool) {
     let end = cluster.time + .seconds(10)
     for host in cluster.running {
       while cluster.violation == nil {
         let view = cluster.status(of: host)
-        guard let status = view.agreement, !isTrue(host, status, view.members) else { break }
+        guard let status = view.consensus, !isTrue(host, status, view.members) else { break }
         if cluster.time >= end { return cluster.breaks(.votersAreShownTruly, host, "shows \(status.inWords)") }
         cluster.run(for: .milliseconds(250))
       }
@@ -90,7 +90,7 @@ struct QuorumCheck {
   }
 
   /// A node that does not vote sees what the first group sees, which is the best.
-  private func isTrue(at host: Int, _ status: AgreementStatus, _ members: [Member]) -> Bool {
+  private func isTrue(at host: Int, _ status: ConsensusStatus, _ members: [Member]) -> Bool {
     let group = groups.first { $0.contains(host) } ?? groups[0]
     let hasQuorum = 2 * group.count { disks[$0] == nil } > status.voters.count
     guard status.problem == (hasQuorum ? nil : .noMajority) else { return false }
@@ -110,7 +110,7 @@ struct QuorumCheck {
   }
 }
 
-extension AgreementStatus {
+extension ConsensusStatus {
   fileprivate var inWords: String {
     let states = voters.map { "\($0.name) \($0.state)" }.joined(separator: ", ")
     return "\(states); proposer \(proposer ?? "none"); problem \(problem.map { "\($0)" } ?? "none")"

@@ -86,7 +86,7 @@ package struct TrialSweep: Sendable {
     trial.roles = roles
     if shape.chance(0.2) { trial.grace = .zero }
     // Short deadlines pass in the middle of a round, and long ones outlast a voter's seat.
-    trial.settings.agreementTimeout = .milliseconds([100, 2000, 2000, 10_000][shape.below(4)])
+    trial.settings.consensusTimeout = .milliseconds([100, 2000, 2000, 10_000][shape.below(4)])
     return trial
   }
 

@@ -66,7 +66,7 @@ enum VotingCheck {
     guard let decided = cluster.invariants.voting?.ledger.newest(on: disks).stamp else { return }
     for host in cluster.running {
       if cluster.stamp(of: host) != decided {
-        cluster.breaks(.agreementResumes, host, "shows \(cluster.stamp(of: host)), and the disks have \(decided)")
+        cluster.breaks(.consensusResumes, host, "shows \(cluster.stamp(of: host)), and the disks have \(decided)")
       }
       if case .ready = cluster.nodes[host].readinessState { continue }
       cluster.breaks(.readyInTheEnd, host, "serves writes, and is not ready")
@@ -90,7 +90,7 @@ enum VotingCheck {
         }
         if cluster.time >= end, tries >= leastTries || timeout != nil {
           let why = outcome?.inWords ?? "no answer"
-          return cluster.breaks(.agreementResumes, host, "an add on a quiet network fails: \(why)")
+          return cluster.breaks(.consensusResumes, host, "an add on a quiet network fails: \(why)")
         }
         cluster.run(for: .milliseconds(100))
       }
@@ -103,7 +103,7 @@ enum VotingCheck {
       let stamp = cluster.stamp(of: host)
       let left = hosts.compactMap { cluster.status(of: $0).timeLeft }.max() ?? .zero
       // An attempt from the time of the faults may have to time out first.
-      let end = cluster.time + left + cluster.hosts[host].settings.agreementTimeout + recovery
+      let end = cluster.time + left + cluster.hosts[host].settings.consensusTimeout + recovery
       while cluster.violation == nil, cluster.stamp(of: host) == stamp, canDecide(cluster, among: hosts) {
         guard cluster.time < end else {
           return cluster.breaks(.timersEndWithQuorum, host, "shows \(stamp.inWords) long after its time")
@@ -122,7 +122,7 @@ enum VotingCheck {
     for host in cluster.running {
       let outcome = ask(.read, on: host, &cluster)
       if outcome != .done(cluster.stamp(of: host)) {
-        cluster.breaks(.agreementResumes, host, "a read on a quiet network fails: \(outcome?.inWords ?? "no answer")")
+        cluster.breaks(.consensusResumes, host, "a read on a quiet network fails: \(outcome?.inWords ?? "no answer")")
       }
       if cluster.lastSync != lastSync { cluster.breaks(.readsNeedNoSync, host, "a read makes a disk sync") }
     }
@@ -135,12 +135,12 @@ enum VotingCheck {
 
   /// Waits for the answer, or until it is overdue.
   private static func ask(
-    _ change: AgreedOperation.Change, on host: Int, within timeout: Duration? = nil, _ cluster: inout Cluster
+    _ change: ConsensusOperation.Change, on host: Int, within timeout: Duration? = nil, _ cluster: inout Cluster
   ) -> AgreedOutcome? {
     guard cluster.violation == nil, let entry = cluster.invariants.voting?.history.entries.count else { return nil }
     cluster.perform(.operate(host, change, if: nil, within: timeout))
     guard canDecide(cluster) else { return nil }
-    let end = cluster.time + (timeout ?? cluster.hosts[host].settings.agreementTimeout) * 2 + .seconds(2)
+    let end = cluster.time + (timeout ?? cluster.hosts[host].settings.consensusTimeout) * 2 + .seconds(2)
     // `run` moves the time to its end, so we take short steps.
     while cluster.violation == nil, cluster.time < end, cluster.invariants.owesAnswer(host) {
       cluster.run(for: .milliseconds(5))

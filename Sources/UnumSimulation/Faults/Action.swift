@@ -91,7 +91,7 @@ package enum Action: Equatable, Sendable {
   // Only with voters.
 
   /// A client asks for an operation, perhaps with a timeout of its own.
-  case operate(Int, AgreedOperation.Change, if: OperationCondition?, within: Duration? = nil)
+  case operate(Int, ConsensusOperation.Change, if: OperationCondition?, within: Duration? = nil)
   /// The host gets an empty disk; for a voter that is down.
   case wipe(Int)
   /// The host gets an empty directory in place of its disk, or its disk again; for a voter that is down.

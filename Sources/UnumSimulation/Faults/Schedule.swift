@@ -8,6 +8,9 @@ package import UnumCore
 
 /// What will be done to a cluster, and when.
 package struct Schedule: Sendable {
+  /// The distance between the values that clients of voters set: more than the adds of any trial.
+  package static let valueSpacing: Int64 = 1_000_000
+
   /// The planned actions, not sorted by time.
   package private(set) var planned: [(time: Instant, action: Action)] = []
   /// When all faults have ended.
@@ -83,7 +86,7 @@ package struct Schedule: Sendable {
     planned += episodes.planned
     var value: Int64 = 0
     func next() -> Int64 {
-      value += ClientHistory.spacing
+      value += Schedule.valueSpacing
       return value
     }
     for (index, (_, action)) in planned.enumerated() {

@@ -56,7 +56,7 @@ extension Episodes {
   mutating func addBurst(around time: Instant, on host: Int? = nil) {
     let host = host ?? generator.below(hosts)
     for _ in 0...generator.below(generator.chance(0.005) ? 80 : 3) {
-      let change: AgreedOperation.Change =
+      let change: ConsensusOperation.Change =
         generator.chance(0.02) ? .add(.max) : generator.pick([.read, .set(0), .add(1), .add(1)])
       let condition: OperationCondition? =
         generator.chance(0.25) ? generator.pick([.shown, .shown, .committed, .wrongValue]) : nil

@@ -5,7 +5,7 @@
 // claims, an operation with an unknown outcome that could have written it. Clients make that easy:
 //
 // - They add 1, or so much that it always overflows.
-// - Each sets a multiple of `spacing` that nobody else sets. So a value says which set it comes from, and how many adds
+// - Each sets a multiple of `Schedule.valueSpacing` that nobody else sets. So a value says which set it comes from, and how many adds
 //   have followed.
 // - A condition is a stamp that the history has as an answer, or one that can never be.
 //
@@ -17,13 +17,13 @@ package import UnumCore
 package struct ClientHistory: Sendable {
   /// One operation. Its times only order events, and no two are equal.
   package struct Entry: Sendable {
-    package var operation: AgreedOperation
+    package var operation: ConsensusOperation
     package var start: Int
     package var end: Int
     /// Nil without an answer, which is the same as an unknown outcome.
     package var outcome: AgreedOutcome?
 
-    package init(_ operation: AgreedOperation, start: Int, end: Int = .max, outcome: AgreedOutcome? = nil) {
+    package init(_ operation: ConsensusOperation, start: Int, end: Int = .max, outcome: AgreedOutcome? = nil) {
       self.operation = operation
       self.start = start
       self.end = end
@@ -56,10 +56,7 @@ package struct ClientHistory: Sendable {
     }
   }
 
-  /// More than the adds of any trial.
-  package static let spacing: Int64 = 1_000_000
-
-  /// Its value is above 0 and far below `spacing`.
+  /// Its value is above 0 and far below `Schedule.valueSpacing`.
   package let initial: Stamp
   package var entries: [Entry] = []
 
@@ -105,7 +102,7 @@ private struct HistorySweep {
   /// The highest generation in any answer so far.
   private var floor: UInt64
   /// Open writes that have started and explain no generation yet: those that fit only one, and how many fit any.
-  private var constrained: [AgreedOperation] = []
+  private var constrained: [ConsensusOperation] = []
   private var spareAdds = 0
   private var spareSets = 0
   private let initial: Stamp
@@ -146,7 +143,7 @@ private struct HistorySweep {
     var stamp = seen
     while values[stamp.generation] == nil {
       values[stamp.generation] = stamp.value
-      if stamp.value.isMultiple(of: ClientHistory.spacing) {
+      if stamp.value.isMultiple(of: Schedule.valueSpacing) {
         guard seenSets.insert(stamp.value).inserted else { throw HistoryFlaw(words: "\(stamp.value) was set twice") }
         return
       }
@@ -159,7 +156,7 @@ private struct HistorySweep {
   /// The stamp of a generation, with a value that fits nothing if nobody saw it.
   private func known(_ generation: UInt64) -> Stamp { Stamp(generation: generation, value: values[generation] ?? .min) }
 
-  private mutating func offer(_ operation: AgreedOperation) {
+  private mutating func offer(_ operation: ConsensusOperation) {
     switch operation.change {
     case .add(1) where operation.condition == nil: spareAdds += 1
     case .set(let value) where operation.condition == nil && !seenSets.contains(value): spareSets += 1
@@ -194,7 +191,7 @@ private struct HistorySweep {
       constrained.remove(at: index)
     } else if value == nil, spareSets > 0 {
       spareSets -= 1
-    } else if value?.isMultiple(of: ClientHistory.spacing) != true, spareAdds > 0 {
+    } else if value?.isMultiple(of: Schedule.valueSpacing) != true, spareAdds > 0 {
       spareAdds -= 1
     } else {
       return false
@@ -202,7 +199,7 @@ private struct HistorySweep {
     return true
   }
 
-  private func fits(_ operation: AgreedOperation, _ generation: UInt64) -> Bool {
+  private func fits(_ operation: ConsensusOperation, _ generation: UInt64) -> Bool {
     var stamp = known(generation - 1)
     guard case .done = operation.apply(to: &stamp) else { return false }
     return values[generation].map { $0 == stamp.value } ?? !seenSets.contains(stamp.value)

@@ -16,7 +16,7 @@ struct CommitLedger {
   }
 
   private struct Proposal {
-    var state: AgreedState
+    var state: ConsensusState
     /// The disks that have synced it.
     var disks: [UInt64] = []
     var isCommitted = false
@@ -30,7 +30,7 @@ struct CommitLedger {
   private var seated: Set<UInt64> = []
   private var stamps: Set<Stamp>
   /// The committed state of the highest round; nil before the bootstrap.
-  private(set) var last: AgreedState?
+  private(set) var last: ConsensusState?
   /// The greatest committed stamp.
   private(set) var stamp: Stamp
   private var lastBallot: Ballot?
@@ -49,12 +49,12 @@ struct CommitLedger {
   func hasSeated(_ disk: UInt64) -> Bool { seated.contains(disk) }
 
   /// The newest state that any of these disks has.
-  func newest(on disks: [UInt64]) -> AgreedState {
+  func newest(on disks: [UInt64]) -> ConsensusState {
     let newest = disks.compactMap { records[$0] }.max { ($0.accepted, $0.state.round) < ($1.accepted, $1.state.round) }
     return newest?.state ?? .blank
   }
 
-  static func isQuorum(_ disks: [UInt64], of state: AgreedState) -> Bool {
+  static func isQuorum(_ disks: [UInt64], of state: ConsensusState) -> Bool {
     let count = state.seats.count { disks.contains($0.holder) }
     return state.round == 1 ? count == state.seats.count : 2 * count > state.seats.count
   }
@@ -84,7 +84,7 @@ struct CommitLedger {
   }
 
   /// A slow disk may complete a quorum long after a later ballot has built on that state.
-  private mutating func commit(_ state: AgreedState, in ballot: Ballot, _ findings: inout Findings) {
+  private mutating func commit(_ state: ConsensusState, in ballot: Ballot, _ findings: inout Findings) {
     let old = last ?? state
     let oldBallot = lastBallot ?? ballot
     let isLater = state.round > old.round
@@ -104,7 +104,7 @@ struct CommitLedger {
 
   /// Any quorum of a state must intersect any quorum of the next. Schedules that break this and also lose a write are
   /// too rare to wait for, so we check the cause.
-  private mutating func checkSeats(of state: AgreedState, in id: ProposalID, _ findings: inout Findings) {
+  private mutating func checkSeats(of state: ConsensusState, in id: ProposalID, _ findings: inout Findings) {
     seatings[state.round, default: []].insert(state.holders)
     guard state.round > 1 else { return }
     seated.formUnion(state.holders)
@@ -130,7 +130,7 @@ struct CommitLedger {
   }
 }
 
-extension AgreedState {
+extension ConsensusState {
   /// The disk in each seat.
   fileprivate var holders: [UInt64] { seats.map(\.holder) }
 }

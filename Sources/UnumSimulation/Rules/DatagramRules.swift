@@ -66,7 +66,7 @@ struct DatagramRules {
   private static func isAnswer(_ kind: Message.Kind?) -> Bool {
     switch kind {
     case .ping, .join, .notice: false
-    case .ack, .misdirected, .pingRequest, .indirectAck, .nack, .gossip, .directMail, .pull, .page, .agreement, nil:
+    case .ack, .misdirected, .pingRequest, .indirectAck, .nack, .gossip, .directMail, .pull, .page, .consensus, nil:
       true
     }
   }
@@ -76,7 +76,7 @@ struct DatagramRules {
   private static func isLarge(_ kind: Message.Kind?) -> Bool {
     switch kind {
     case .gossip, .directMail, .pull, .page: true
-    case .ping, .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .notice, .agreement, nil: false
+    case .ping, .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .notice, .consensus, nil: false
     }
   }
 }

@@ -79,7 +79,7 @@ struct HistoryMatching {
   }
 
   /// Whether this operation can have made this generation.
-  private func fits(_ operation: AgreedOperation, _ generation: UInt64) -> Bool {
+  private func fits(_ operation: ConsensusOperation, _ generation: UInt64) -> Bool {
     guard var stamp = stamps[generation - 1] ?? operation.condition else {
       return stamps[generation].map { operation.change?.canMake($0) == true } ?? true
     }

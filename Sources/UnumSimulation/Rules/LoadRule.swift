@@ -41,7 +41,7 @@ extension Message.Kind {
   var isRequest: Bool {
     switch self {
     case .ping, .join, .pingRequest, .pull: true
-    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice, .agreement: false
+    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice, .consensus: false
     }
   }
 }

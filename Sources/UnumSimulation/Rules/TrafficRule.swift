@@ -30,7 +30,7 @@ struct TrafficRule {
     }
     if case .copiesWanted = step.event { awaited = step.time }
     for effect in step.effects { if case .send = effect { sent += 1 } }
-    if settings.voters != nil { checkAgreement(step, &findings) }
+    if settings.voters != nil { checkConsensus(step, &findings) }
     // A ping-req allows a ping, a nack and an answer; a newcomer's join allows an ack and three pings; and whatever an
     // unverified peer sends, we may ask who it is.
     let forCopies = awaited.map { step.time - $0 < .seconds(2) } ?? false ? TrafficRule.forCopies : 0
@@ -39,15 +39,15 @@ struct TrafficRule {
   }
 
   /// Rounds come as fast as clients ask, so consensus has a limit of its own.
-  private mutating func checkAgreement(_ step: Step, _ findings: inout Findings) {
+  private mutating func checkConsensus(_ step: Step, _ findings: inout Findings) {
     switch step.event {
     case .operationRequested, .writeRequested, .stored: agreeing.causes += 1
-    case .received(let bytes, _) where Peek(bytes)?.kind == .agreement: agreeing.causes += 1
+    case .received(let bytes, _) where Peek(bytes)?.kind == .consensus: agreeing.causes += 1
     default: break
     }
-    for case .send(let bytes, _) in step.effects where Peek(bytes)?.kind == .agreement { agreeing.sent += 1 }
+    for case .send(let bytes, _) in step.effects where Peek(bytes)?.kind == .consensus { agreeing.sent += 1 }
     guard agreeing.sent > TrafficRule.forResends + TrafficRule.forRound * agreeing.causes else { return }
-    findings.broken(.trafficIsBounded, "\(agreeing.sent) datagrams about agreement in a second")
+    findings.broken(.trafficIsBounded, "\(agreeing.sent) datagrams about consensus in a second")
   }
 
   /// A commit and the next proposal, to five voters and a node with a duplicate name.

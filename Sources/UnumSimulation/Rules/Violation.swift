@@ -152,7 +152,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case writable
     /// If a quorum of the newest state's seats can talk, operations succeed on every node that reaches them, and all
     /// show the last commit.
-    case agreementResumes
+    case consensusResumes
     /// While nobody writes, a read makes no disk sync.
     case readsNeedNoSync
     /// Within ten seconds each node of an idle cluster says who can vote, why the others cannot, and whether a write

@@ -54,7 +54,7 @@ struct VotingRules {
   mutating func note(synced record: VoterRecord, _ findings: inout Findings) -> Bool {
     guard ledger.note(synced: record, &findings) else { return false }
     let end = tick()
-    history.entries.append(.init(AgreedOperation(.read), start: -end, end: end, outcome: .done(record.state.stamp)))
+    history.entries.append(.init(ConsensusOperation(.read), start: -end, end: end, outcome: .done(record.state.stamp)))
     return true
   }
 
@@ -65,7 +65,7 @@ struct VotingRules {
     checkTime(step, &findings)
     if let disk, !ledger.hasSeated(disk) { checkUnready(step, &findings) }
     switch step.event {
-    case .writeRequested(let change, let request): begin(AgreedOperation(change), request, within: nil, shown, step)
+    case .writeRequested(let change, let request): begin(ConsensusOperation(change), request, within: nil, shown, step)
     case .operationRequested(let operation, let request, let timeout):
       begin(operation, request, within: timeout, shown, step)
     default: break
@@ -101,7 +101,7 @@ struct VotingRules {
       if case .ready = state { ready.insert(step.host) } else { ready.remove(step.host) }
     }
     guard step.event == .timePassed, ready.contains(step.host), ledger.last != nil else { return }
-    let isYoung = step.time - starts[step.host, default: step.time] < settings.agreementTimeout * 0.99
+    let isYoung = step.time - starts[step.host, default: step.time] < settings.consensusTimeout * 0.99
     if isYoung || step.stamp > history.initial { findings.broken(.readyOnlyWithSeat, "is ready, and never had a seat") }
   }
 
@@ -109,7 +109,7 @@ struct VotingRules {
   /// slow, so we look only at steps that store a promise, as a proposer does when it begins.
   private mutating func checkBallots(in step: Step, _ findings: inout Findings) {
     for case .send(let bytes, _) in step.effects {
-      guard case .agreement(.prepare(let ballot))? = try? Wire.decode(bytes, cluster: cluster).body else { continue }
+      guard case .consensus(.prepare(let ballot))? = try? Wire.decode(bytes, cluster: cluster).body else { continue }
       let author = authors.updateValue(processes[step.host], forKey: [ballot.counter, ballot.proposer])
       if author ?? processes[step.host] != processes[step.host] {
         findings.broken(.decisionsAreFinal, "begins ballot \(ballot.counter), which another process began before")
@@ -130,10 +130,10 @@ struct VotingRules {
   }
 
   private mutating func begin(
-    _ operation: AgreedOperation, _ request: RequestID, within timeout: Duration?, _ shown: Stamp, _ step: Step
+    _ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?, _ shown: Stamp, _ step: Step
   ) {
     // A timer may be late by just less than a stall, and clocks drift.
-    let deadline = step.time + ((timeout ?? settings.agreementTimeout) + settings.stallThreshold) * 1.01
+    let deadline = step.time + ((timeout ?? settings.consensusTimeout) + settings.stallThreshold) * 1.01
     waiting[step.host].append(Waiting(request: request, entry: history.entries.count, deadline: deadline, shown: shown))
     history.entries.append(.init(operation, start: tick()))
   }

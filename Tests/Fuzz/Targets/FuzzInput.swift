@@ -58,7 +58,7 @@ struct FuzzInput {
     case 5: return clock &- UInt64(byte())
     case 6: return ceiling.forUnverifiedPeers &- 2 &+ UInt64(below(4))
     case 7: return ceiling.forMembers &- 2 &+ UInt64(below(4))
-    case 8: return Wire.maximumGeneration &- 1 &+ UInt64(below(3))
+    case 8: return Stamp.maximumGeneration &- 1 &+ UInt64(below(3))
     case 9: return Wire.maximumIncarnation &- 2 &+ UInt64(below(4))
     case 10: return UInt64(byte())
     default: return integer()
@@ -124,7 +124,7 @@ struct FuzzInput {
   private mutating func body(near clock: UInt64) -> Message.Body {
     // The last kind has bytes of its own, so that it does not change what the others mean in the corpus.
     let (choice, kinds) = (Int(byte()), Message.Kind.allCases.dropLast())
-    return switch choice < 240 ? kinds[choice % kinds.count] : .agreement {
+    return switch choice < 240 ? kinds[choice % kinds.count] : .consensus {
     case .ping: .ping(target: address())
     case .ack: .ack
     case .misdirected: .misdirected
@@ -134,7 +134,7 @@ struct FuzzInput {
     case .nack: .nack
     case .gossip: .gossip
     case .directMail: .directMail
-    case .agreement: .agreement(agreement(near: clock))
+    case .consensus: .consensus(consensus(near: clock))
     case .pull: .pull(after: flag() ? address() : nil, buckets: buckets())
     case .page: .page(more: flag())
     case .notice: .notice(flag() ? .taken : .unreachable)

@@ -142,7 +142,7 @@ extension Message.Kind {
   fileprivate var isRequest: Bool {
     switch self {
     case .ping, .join, .pingRequest, .pull: true
-    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice, .agreement: false
+    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice, .consensus: false
     }
   }
 }

@@ -143,7 +143,7 @@ struct History {
     case .pingRequest(let target, _):
       message.body = input.flag() ? .indirectAck(target: target, incarnation: FuzzInput.wall) : .nack
     case .pull: message.body = .page(more: input.flag())
-    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice, .agreement: break
+    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice, .consensus: break
     }
     if input.byte() < 200 {
       message.rumours.insert(

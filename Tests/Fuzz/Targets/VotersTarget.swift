@@ -27,8 +27,8 @@ private struct VoterHistory {
   private var time: Int64 = 0
   private var synced: VoterRecord
   private var storing: VoterRecord?
-  /// The node's last messages about agreement, newest last.
-  private var said: [(message: AgreementMessage, to: Address)] = []
+  /// The node's last messages about consensus, newest last.
+  private var said: [(message: ConsensusMessage, to: Address)] = []
   private var requests: UInt64 = 0
   private var unanswered: Set<RequestID> = []
 
@@ -42,7 +42,7 @@ private struct VoterHistory {
     (cluster, synced) = (Hash.of(settings.clusterIdentity), VoterRecord(identity: FuzzInput.disk(0)))
     if bits & 4 == 0 {
       let seats = names.indices.map { Seat(holder: FuzzInput.disk($0), round: 1) }
-      synced.state = AgreedState(round: 2, stamp: .initial, seats: seats)
+      synced.state = ConsensusState(round: 2, stamp: .initial, seats: seats)
     }
     // Member number n has the name of seat n, and the last may have any voter's name once more.
     let isVoter = bits & 8 == 0
@@ -64,7 +64,7 @@ private struct VoterHistory {
       try step()
       try pass(.zero)
     }
-    if !unanswered.isEmpty { try pass(node.settings.agreementTimeout) }
+    if !unanswered.isEmpty { try pass(node.settings.consensusTimeout) }
     try expect(unanswered.isEmpty, "a client was not answered by its deadline")
   }
 
@@ -105,7 +105,7 @@ private struct VoterHistory {
     try handle(.stored)
   }
 
-  private mutating func anything() -> AgreementMessage { input.agreement(seats: voters.names.count, near: now.wall) }
+  private mutating func anything() -> ConsensusMessage { input.consensus(seats: voters.names.count, near: now.wall) }
 
   /// What might follow one of the node's last messages. Random numbers would never match it.
   private mutating func answer() throws(BrokenRule) {
@@ -116,7 +116,7 @@ private struct VoterHistory {
     try hear(sequel(to: message, from: number, disk: disk), from: members[number])
   }
 
-  private mutating func sequel(to message: AgreementMessage, from seat: Int, disk: UInt64) -> AgreementMessage {
+  private mutating func sequel(to message: ConsensusMessage, from seat: Int, disk: UInt64) -> ConsensusMessage {
     var (record, state) = (synced, synced.state)
     record.identity = disk
     switch message {
@@ -149,9 +149,9 @@ private struct VoterHistory {
   }
 
   /// The node's timers wait until we have looked at what the datagram itself has done.
-  private mutating func hear(_ message: AgreementMessage, from member: Record) throws(BrokenRule) {
+  private mutating func hear(_ message: ConsensusMessage, from member: Record) throws(BrokenRule) {
     let before = node.consensus?.voter
-    try handle(datagram(.agreement(message), from: member.address), moreFollow: true)
+    try handle(datagram(.consensus(message), from: member.address), moreFollow: true)
     let after = node.consensus?.voter
     try expect(
       voters.seat(of: member.name) != nil
@@ -164,7 +164,7 @@ private struct VoterHistory {
   /// Somebody who is no member, or claims a member's address without its cookie.
   private mutating func hearUnverifiedPeer() throws(BrokenRule) {
     let (before, stamp, message) = (node.consensus, node.stamp, anything())
-    try handle(datagram(.agreement(message), from: FuzzInput.member(input.below(8)), cookie: 1), moreFollow: true)
+    try handle(datagram(.consensus(message), from: FuzzInput.member(input.below(8)), cookie: 1), moreFollow: true)
     try expect(
       node.consensus == before && node.stamp == stamp, "an unverified peer has changed something with \(message)")
     try handle(.timePassed)
@@ -203,7 +203,7 @@ private struct VoterHistory {
       }
       guard case .send(let bytes, let to) = effect else { continue }
       guard let message = try? Wire.decode(bytes, cluster: cluster) else { throw BrokenRule("we sent \(bytes)") }
-      if case .agreement(let message) = message.body { try checkSaying(message, size: bytes.count, to: to) }
+      if case .consensus(let message) = message.body { try checkSaying(message, size: bytes.count, to: to) }
       if !moreFollow, message.body.kind == .ping, let number = members.firstIndex(where: { $0.address == to }),
         silent >> number & 1 == 0
       {
@@ -226,7 +226,7 @@ private struct VoterHistory {
     storing = record
   }
 
-  private mutating func checkSaying(_ message: AgreementMessage, size: Int, to address: Address) throws(BrokenRule) {
+  private mutating func checkSaying(_ message: ConsensusMessage, size: Int, to address: Address) throws(BrokenRule) {
     try expect(size <= Wire.safePlainSize, "a datagram of \(size) bytes")
     if case .vote(let record) = message {
       try expect(record == synced, "a vote of \(record), and the disk has \(synced)")

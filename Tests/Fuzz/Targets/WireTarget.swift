@@ -17,7 +17,7 @@ enum WireTarget {
     try expect(size <= Wire.maximumSize, "\(size) bytes were decoded")
     try checkIncarnation(message.sender.incarnation)
     try checkAddress(message.sender.address)
-    try expect(message.stamp.generation <= Wire.maximumGeneration, "generation \(message.stamp.generation)")
+    try expect(message.stamp.generation <= Stamp.maximumGeneration, "generation \(message.stamp.generation)")
     try expect(message.rumours.count * Wire.smallestRecord <= size, "\(message.rumours.count) records in \(size) bytes")
     try expect(message.paddedSize == 0 || message.paddedSize == size, "\(message.paddedSize) is not the size \(size)")
     switch message.body {
@@ -28,7 +28,7 @@ enum WireTarget {
     case .pull(let after, let buckets):
       if let after { try checkAddress(after) }
       try expect([128, 64, 32, 16].contains(buckets.count), "\(buckets.count) buckets")
-    case .agreement(let message): try checkLimits(message)
+    case .consensus(let message): try checkLimits(message)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail, .page, .notice: break
     }
     for record in message.rumours {
@@ -39,7 +39,7 @@ enum WireTarget {
     }
   }
 
-  private static func checkLimits(_ message: AgreementMessage) throws(BrokenRule) {
+  private static func checkLimits(_ message: ConsensusMessage) throws(BrokenRule) {
     switch message {
     case .accept(_, let state), .commit(let state): try checkLimits(state)
     case .vote(let record):
@@ -55,13 +55,13 @@ enum WireTarget {
   }
 
   /// A seat without a round would not be read back from the disk.
-  private static func checkLimits(_ state: AgreedState) throws(BrokenRule) {
+  private static func checkLimits(_ state: ConsensusState) throws(BrokenRule) {
     try expect((state.round == 0 ? [0] : VoterSet.sizes).contains(state.seats.count), "\(state) was decoded")
     try expect(state.seats.allSatisfy { 0 < $0.round && $0.round <= state.round }, "\(state) was decoded")
   }
 
   /// More would never fit into a voter's batch.
-  private static func checkLimits(_ operations: [AgreedOperation]) throws(BrokenRule) {
+  private static func checkLimits(_ operations: [ConsensusOperation]) throws(BrokenRule) {
     try expect(Wire.size(of: operations) <= Wire.batchRoom, "\(operations.count) operations were decoded")
   }
 
@@ -112,7 +112,7 @@ enum WireTarget {
       addresses.append(target)
       incarnations.append(incarnation)
     case .pull(let after, _): if let after { addresses.append(after) }
-    case .ack, .misdirected, .join, .nack, .gossip, .directMail, .page, .notice, .agreement: break
+    case .ack, .misdirected, .join, .nack, .gossip, .directMail, .page, .notice, .consensus: break
     }
     for record in message.rumours {
       addresses.append(record.address)
@@ -121,7 +121,7 @@ enum WireTarget {
     }
     return addresses.allSatisfy(\.isReachable)
       && incarnations.allSatisfy((1...Wire.maximumIncarnation).contains)
-      && message.stamp.generation <= Wire.maximumGeneration
+      && message.stamp.generation <= Stamp.maximumGeneration
   }
 }
 

@@ -157,11 +157,11 @@ struct NodeFixture {
         let message = peer.message(.nack, nonce: nonce, digest: digest)
         pending.append((time + Int64(deadline) * 800, message, peer.address))
       }
-    case .agreement(.poll(let nonce)):
+    case .consensus(.poll(let nonce)):
       guard var answer = pollAnswers[peer.address] else { return }
       answer.nonce = nonce
       pending.append(
-        (time + 2 * NodeFixture.delay, peer.message(.agreement(.pollAnswer(answer)), digest: digest), peer.address))
+        (time + 2 * NodeFixture.delay, peer.message(.consensus(.pollAnswer(answer)), digest: digest), peer.address))
     default: break
     }
   }

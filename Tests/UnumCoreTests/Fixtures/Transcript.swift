@@ -144,7 +144,7 @@ struct Transcript {
     case .unknownGroup(let address, let member): "has not known \(name(member)), which came with \(name(address))"
     case .sizeTooSmall(let size): "has more than \(size) members"
     case .answersOnlyHTTP(_, let address): "reaches \(name(address)) only by HTTP"
-    case .agreement(let news): "\(news)"
+    case .consensus(let news): "\(news)"
     case .storeFailed(let reason): "has a disk that failed: \(reason)"
     case .storeRecovered: "has a disk that works again"
     case .refuted(let status, let incarnation): "refutes \(status.rawValue), now #\(text(incarnation))"
@@ -173,7 +173,7 @@ struct Transcript {
     case .page(let more): more ? "page and more" : "page"
     case .notice(let refused): "notice \(refused)"
     case .pull(let after, _): "pull\(after.map { " after \(name($0))" } ?? "")"
-    case .agreement(let message): message.inWords
+    case .consensus(let message): message.inWords
     case .ack, .misdirected, .join, .nack, .gossip, .directMail: body.kind.name
     }
   }

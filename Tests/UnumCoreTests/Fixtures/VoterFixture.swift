@@ -14,12 +14,12 @@ struct VoterFixture {
   /// The identity of the disk that has held this seat since the bootstrap.
   static func disk(_ seat: Int) -> UInt64 { 100 + UInt64(seat) }
 
-  static func state(round: UInt64 = 5, stamp: Stamp = stamp, size: Int = 3) -> AgreedState {
-    AgreedState(round: round, stamp: stamp, seats: (0..<size).map { Seat(holder: disk($0), round: 1) })
+  static func state(round: UInt64 = 5, stamp: Stamp = stamp, size: Int = 3) -> ConsensusState {
+    ConsensusState(round: round, stamp: stamp, seats: (0..<size).map { Seat(holder: disk($0), round: 1) })
   }
 
   static func record(
-    _ disk: UInt64, promised: Ballot = ballot, accepted: Ballot = ballot, _ state: AgreedState = state()
+    _ disk: UInt64, promised: Ballot = ballot, accepted: Ballot = ballot, _ state: ConsensusState = state()
   ) -> VoterRecord {
     var record = VoterRecord(identity: disk)
     (record.promised, record.accepted, record.state) = (promised, state.round == 0 ? .zero : accepted, state)
@@ -28,7 +28,7 @@ struct VoterFixture {
 
   /// A working voter's answer to a poll. p1 proposes.
   /// - Parameter state: what it has synced. With a blank one it confirms no poll.
-  static func answer(_ seat: Int, nonce: UInt64 = 0, _ state: AgreedState = .blank) -> PollAnswer {
+  static func answer(_ seat: Int, nonce: UInt64 = 0, _ state: ConsensusState = .blank) -> PollAnswer {
     PollAnswer(
       nonce: nonce, identity: disk(seat), accepted: state.round == 0 ? .zero : ballot, round: state.round,
       highest: .zero,
@@ -41,7 +41,8 @@ struct VoterFixture {
   /// A node that has just started on a disk with this state, and has met the others.
   /// - Parameter name: with another name than p0 it does not vote, and `Peer(10)` has that seat.
   init(
-    _ state: AgreedState = state(), name: String = "p0", seed: UInt64 = 1, _ change: (inout Settings) -> Void = { _ in }
+    _ state: ConsensusState = state(), name: String = "p0", seed: UInt64 = 1,
+    _ change: (inout Settings) -> Void = { _ in }
   ) {
     let size = state.round == 0 ? 3 : state.seats.count
     let record =
@@ -63,7 +64,7 @@ struct VoterFixture {
   }
 
   /// A voter that has taken over, and the state that it has committed.
-  static func proposing(size: Int = 3) throws -> (voting: VoterFixture, ballot: Ballot, state: AgreedState) {
+  static func proposing(size: Int = 3) throws -> (voting: VoterFixture, ballot: Ballot, state: ConsensusState) {
     var voting = seated(size: size)
     voting.askForRound()
     let ballot = try voting.takeOver()
@@ -74,24 +75,24 @@ struct VoterFixture {
     return (voting, ballot, state)
   }
 
-  var status: AgreementStatus? { fixture.node.agreement }
+  var status: ConsensusStatus? { fixture.node.consensusStatus }
   var states: [VoterState]? { status?.voters.map(\.state) }
 
   @discardableResult
-  mutating func hear(_ message: AgreementMessage, from peer: Peer) -> [Effect] {
-    fixture.receive(.agreement(message), from: peer)
+  mutating func hear(_ message: ConsensusMessage, from peer: Peer) -> [Effect] {
+    fixture.receive(.consensus(message), from: peer)
   }
 
   @discardableResult
-  mutating func hear(_ message: AgreementMessage, from number: Int) -> [Effect] { hear(message, from: Peer(number)) }
+  mutating func hear(_ message: ConsensusMessage, from number: Int) -> [Effect] { hear(message, from: Peer(number)) }
 
   @discardableResult
-  mutating func ask(_ change: AgreedOperation.Change, if condition: Stamp? = nil, within timeout: Duration? = nil)
+  mutating func ask(_ change: ConsensusOperation.Change, if condition: Stamp? = nil, within timeout: Duration? = nil)
     -> [Effect]
   {
     requests += 1
     return fixture.handle(
-      .operationRequested(AgreedOperation(change, if: condition), RequestID(requests), within: timeout))
+      .operationRequested(ConsensusOperation(change, if: condition), RequestID(requests), within: timeout))
   }
 
   /// Asks for an operation that takes a round, and changes nothing.
@@ -126,7 +127,7 @@ struct VoterFixture {
   /// A voter promises, and says what it has accepted before.
   @discardableResult
   mutating func promise(
-    _ ballot: Ballot, from seat: Int, disk: UInt64? = nil, accepted: Ballot = ballot, _ state: AgreedState = state()
+    _ ballot: Ballot, from seat: Int, disk: UInt64? = nil, accepted: Ballot = ballot, _ state: ConsensusState = state()
   ) -> [Effect] {
     hear(
       .vote(VoterFixture.record(disk ?? VoterFixture.disk(seat), promised: ballot, accepted: accepted, state)),
@@ -135,7 +136,7 @@ struct VoterFixture {
 
   /// A voter has stored a proposal.
   @discardableResult
-  mutating func store(_ state: AgreedState, in ballot: Ballot, from seat: Int, disk: UInt64? = nil) -> [Effect] {
+  mutating func store(_ state: ConsensusState, in ballot: Ballot, from seat: Int, disk: UInt64? = nil) -> [Effect] {
     promise(ballot, from: seat, disk: disk, accepted: ballot, state)
   }
 
@@ -164,11 +165,13 @@ extension VoterView {
   static let healthy = VoterView(states: [.voting, .voting, .voting], proposer: 1)
 }
 
-extension AgreedState {
+extension ConsensusState {
   var holders: [UInt64] { seats.map(\.holder) }
 
   /// The next round, in which only the first seat changes.
-  func next(holder: UInt64 = VoterFixture.disk(0), batch: UInt64, operations: [AgreedOperation] = []) -> AgreedState {
+  func next(holder: UInt64 = VoterFixture.disk(0), batch: UInt64, operations: [ConsensusOperation] = [])
+    -> ConsensusState
+  {
     var next = self
     next.round += 1
     next.seats[0] = Seat(holder: holder, round: next.round, batch: batch, before: stamp)
@@ -176,28 +179,28 @@ extension AgreedState {
     return next
   }
 
-  func next(applying batch: Batch) -> AgreedState { next(batch: batch.id, operations: batch.operations) }
+  func next(applying batch: Batch) -> ConsensusState { next(batch: batch.id, operations: batch.operations) }
 }
 
 extension [Effect] {
-  /// The messages about agreement apart from polls, and where they go.
-  var messages: [(message: AgreementMessage, to: Address)] {
+  /// The messages about consensus apart from polls, and where they go.
+  var messages: [(message: ConsensusMessage, to: Address)] {
     allLetters.filter { if case .poll = $0.message { false } else { true } }
   }
 
-  var allLetters: [(message: AgreementMessage, to: Address)] {
-    sent.compactMap { if case .agreement(let message) = $0.message.body { (message, $0.to) } else { nil } }
+  var allLetters: [(message: ConsensusMessage, to: Address)] {
+    sent.compactMap { if case .consensus(let message) = $0.message.body { (message, $0.to) } else { nil } }
   }
 
   /// What the messages hold, each once, however often and to however many it was sent.
-  private func distinct<Part: Equatable>(_ part: (AgreementMessage) -> Part?) -> [Part] {
+  private func distinct<Part: Equatable>(_ part: (ConsensusMessage) -> Part?) -> [Part] {
     allLetters.compactMap { part($0.message) }.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
   }
 
   var prepares: [Ballot] { distinct { if case .prepare(let ballot) = $0 { ballot } else { nil } } }
-  var proposals: [AgreedState] { distinct { if case .accept(_, let state) = $0 { state } else { nil } } }
+  var proposals: [ConsensusState] { distinct { if case .accept(_, let state) = $0 { state } else { nil } } }
   var votes: [VoterRecord] { distinct { if case .vote(let record) = $0 { record } else { nil } } }
-  var commits: [AgreedState] { distinct { if case .commit(let state) = $0 { state } else { nil } } }
+  var commits: [ConsensusState] { distinct { if case .commit(let state) = $0 { state } else { nil } } }
   var batches: [Batch] { distinct { if case .submit(_, let batch) = $0 { batch } else { nil } } }
   var polls: [UInt64] { distinct { if case .poll(let nonce) = $0 { nonce } else { nil } } }
   var pollAnswers: [PollAnswer] { distinct { if case .pollAnswer(let answer) = $0 { answer } else { nil } } }
@@ -206,10 +209,10 @@ extension [Effect] {
     distinct { if case .forwardingToken(let forwardingToken, _) = $0 { forwardingToken } else { nil } }
   }
   var forwards: [Forward] { distinct { if case .forward(let forward) = $0 { forward } else { nil } } }
-  var verdicts: [AgreedResults] { distinct { if case .verdict(_, let verdict, _) = $0 { verdict } else { nil } } }
+  var verdicts: [Verdict] { distinct { if case .verdict(_, let verdict, _) = $0 { verdict } else { nil } } }
 
   var outcomes: [AgreedOutcome] { answers.compactMap { if case .agreed(let outcome) = $0 { outcome } else { nil } } }
-  var agreementReports: [AgreementReport] {
-    reports.compactMap { if case .agreement(let news) = $0 { news } else { nil } }
+  var consensusReports: [ConsensusReport] {
+    reports.compactMap { if case .consensus(let news) = $0 { news } else { nil } }
   }
 }

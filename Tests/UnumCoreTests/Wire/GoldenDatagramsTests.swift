@@ -38,7 +38,7 @@ import Testing
     ("gossip", message(.gossip, [records[0]])),
     ("pull", message(.pull(after: v4, buckets: (0..<16).map { $0 }))), ("page", message(.page(more: true), records)),
     ("notice", message(.notice(.taken))), ("direct_mail", message(.directMail)),
-    ("agreement", message(.agreement(.forwardingTokenWanted))),
+    ("consensus", message(.consensus(.forwardingTokenWanted))),
   ]
 
   /// The fields that only some datagrams have.
@@ -74,8 +74,8 @@ import Testing
       Seat(holder: 0x1111, round: 30, batch: 41, before: Stamp(generation: 16, value: 160)),
       Seat(holder: Seat.vacant, round: 28), Seat(holder: 0x3333, round: 29, batch: 43, before: timed),
     ]
-    let state = AgreedState(round: 30, stamp: timed, seats: seats)
-    let operations: [AgreedOperation] = [
+    let state = ConsensusState(round: 30, stamp: timed, seats: seats)
+    let operations: [ConsensusOperation] = [
       .init(.read), .init(.set(1), if: timed), .init(.add(-2)), .init(.setBit(63, to: true)),
       .init(.setTimed(3, for: .seconds(4), then: nil)), .init(.setTimed(5, for: .seconds(6), then: 7)),
     ]
@@ -84,7 +84,7 @@ import Testing
     let answer = PollAnswer(
       nonce: 12, identity: 0x1111, accepted: earlier, round: 30, highest: ballot, disk: .hung, holdsSeat: true,
       isProposing: false, heard: SeatSet(bits: 6), impasse: .belowKnown)
-    let all: [(String, AgreementMessage)] = [
+    let all: [(String, ConsensusMessage)] = [
       ("prepare", .prepare(ballot)), ("accept", .accept(ballot, state)), ("commit", .commit(state)),
       ("vote", .vote(VoterFixture.record(0x1111, promised: ballot, accepted: earlier, state))),
       ("submit", .submit(identity: 0x1111, Batch(id: 41, after: 29, operations: operations))),
@@ -93,7 +93,7 @@ import Testing
       ("verdict", .verdict(id, .applied(before: timed), token)), ("poll", .poll(nonce: 12)),
       ("poll_answer", .pollAnswer(answer)),
     ]
-    return all.map { ($0, message(.agreement($1))) }
+    return all.map { ($0, message(.consensus($1))) }
   }()
 
   private static let all = messages + variants + voting
@@ -141,11 +141,11 @@ import Testing
     #expect(Self.messages.map(\.name) == Message.Kind.allCases.map(\.name))
     let known = (UInt8.min...UInt8.max).filter { number in
       var decoder = WireDecoder([number], from: 0, to: 1)
-      let read = Result { () throws(DecodeError) in try decoder.agreementMessage() }
+      let read = Result { () throws(DecodeError) in try decoder.consensusMessage() }
       return read != .failure(DecodeError(.unsupported))
     }
     let covered = Self.all.compactMap { _, message -> UInt8? in
-      guard case .agreement(let body) = message.body else { return nil }
+      guard case .consensus(let body) = message.body else { return nil }
       var encoder = WireEncoder()
       encoder.put(body)
       return encoder.bytes.first

@@ -41,7 +41,7 @@ import Testing
     .pull(after: v6, buckets: (0..<64).map { $0 * 0x0101_0101 }),
     .pull(after: nil, buckets: .init(repeating: 7, count: 32)),
     .pull(after: v4, buckets: .init(repeating: .max, count: 16)), .page(more: false), .page(more: true),
-    .notice(.unreachable), .notice(.taken), .agreement(.prepare(Ballot(counter: .max, proposer: .max))),
+    .notice(.unreachable), .notice(.taken), .consensus(.prepare(Ballot(counter: .max, proposer: .max))),
   ]
 
   /// One message with each body, with the boundary values of the header in turn.

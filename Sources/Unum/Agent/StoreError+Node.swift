@@ -1,0 +1,154 @@
+// The errors that a node gives its clients, and the one place where the core's answer becomes a result.
+
+import UnumCore
+
+extension Answer {
+  /// - Parameter voters: who can vote, for error messages.
+  func result(of request: AgentState.Request, voters: @autoclosure () -> ConsensusStatus?) -> Result<
+    WriteResult, StoreError
+  > {
+    switch (self, request) {
+    case (.copied(let receipt), _): receipt.result
+    case (_, .copies(let stamp)):
+      .failure(
+        .unknown(
+          "The value is written here, as generation \(stamp.generation), but "
+            + (self == .overloaded ? "too many clients wait for copies to say more" : "this node has stopped")))
+    case (.accepted(let stamp), _), (.agreed(.done(let stamp)), _): .success(WriteResult(stamp: stamp))
+    case (.agreed(.conditionFailed(let stamp)), _): .failure(.conditionFailed(current: stamp))
+    case (.agreed(.overflow(let stamp)), _): .failure(.overflow(current: stamp))
+    case (.timerRunning(let stamp), _), (.agreed(.timerRunning(let stamp)), _): .failure(.timerRunning(current: stamp))
+    case (.agreed(.notApplied(let problem)), _): .failure(.notDone(problem.code, because: problem.inWords(voters())))
+    case (.agreed(.unknown(let problem)), _): .failure(.undecided(because: problem.inWords(voters())))
+    case (.notAgreed(let current), _): .failure(.notAgreed(current: current))
+    case (.aboveCeiling(let ceiling), _): .failure(.aboveCeiling(ceiling))
+    case (.overloaded, _): .failure(.overloaded)
+    case (.notReady(let state), _): .failure(request == .read ? .notRead(state) : .notReady(state))
+    // The agent also gives this answer to all that still wait when it stops.
+    case (.notStored(let reason), .read): .failure(.notDone(.notReady, because: reason))
+    case (.notStored(let reason), .agreedWrite): .failure(.undecided(because: reason))
+    case (.notStored(let reason), .write):
+      .failure(.unknown("This write was not confirmed by the disk (\(reason)), and may still appear after a restart"))
+    }
+  }
+}
+
+extension Receipt {
+  /// An error unless enough members hold the write.
+  var result: Result<WriteResult, StoreError> {
+    var error: StoreError
+    switch outcome {
+    case .copied: return .success(WriteResult(stamp: stamp, receipt: self))
+    case .tooFewCopies:
+      error = StoreError(
+        .tooFewCopies,
+        "The value is written here, as generation \(stamp.generation), but after \(waited.inWords) only "
+          + "\(copies) of the \(needed) members that you want are known to hold it"
+          + "\(behind.isEmpty ? ", and no other is active" : ""). Nothing is undone: the others get it as soon as they "
+          + "can."
+      )
+    case .overwritten:
+      error = StoreError(
+        .overwritten,
+        "The value \(stamp.value) was written here, as generation \(stamp.generation), but a concurrent write "
+          + "has replaced it. Read the value, and write again if you still want yours.")
+    case .unknown:
+      error = .unknown(
+        "The value \(stamp.value) was written here, as generation \(stamp.generation), but this node "
+          + "cannot tell whether the present value was written on top of it")
+    }
+    error.receipt = self
+    return .failure(error)
+  }
+}
+
+extension StoreError {
+  static let overloaded = StoreError(
+    .overloaded, "Too many writes already wait for this node's disk, or for the cluster's value; try again in a second."
+  )
+
+  package static let noSize = StoreError(
+    .noSize,
+    "Nothing was written: a majority needs the cluster's size. Give the nodes one, or wait for a number of copies, or "
+      + "for all."
+  )
+
+  package static let noVoters = StoreError(
+    .noVoters,
+    "Nothing was done: adding, conditional writes, linearizable reads and their timeouts need voters. Start the "
+      + "cluster with some.")
+
+  static func notReady(_ state: DetailedNodeState) -> StoreError {
+    StoreError(
+      .notReady, "Nothing was written, because this node is not ready: \(state.inWords). Write to another node.")
+  }
+
+  static func notRead(_ state: DetailedNodeState) -> StoreError {
+    .notDone(.notReady, because: "this node is not ready: \(state.inWords)")
+  }
+
+  static func aboveCeiling(_ ceiling: UInt64) -> StoreError {
+    var error = StoreError(
+      .aboveCeiling,
+      "The generation would be above \(ceiling), the highest that this node may take now; the limit rises by a million "
+        + "each second, so try again.")
+    error.ceiling = ceiling
+    return error
+  }
+
+  static func invalidTimeout(_ timeout: Duration) -> StoreError {
+    StoreError(
+      .invalid,
+      "Nothing was done: with voters, a timeout is above 0 and at most \(Settings.longestConsensusTimeout.inWords), "
+        + "and \(timeout) is not.")
+  }
+
+  static func conditionFailed(current: Stamp) -> StoreError {
+    StoreError(
+      .conditionFailed,
+      "Nothing was written, because the condition does not hold: the value is \(current.inWords). Try again with "
+        + "\(current.text) if you still want to write.", current: current)
+  }
+
+  static func overflow(current: Stamp) -> StoreError {
+    StoreError(
+      .overflow, "Nothing was written, because the sum does not fit into 64 bits: the value is \(current.inWords).",
+      current: current)
+  }
+
+  static func timerRunning(current: Stamp) -> StoreError {
+    StoreError(
+      .timerRunning,
+      "Nothing was written, because only a whole value can be written while a timer runs: the value is "
+        + "\(current.inWords). Wait for its end, or write a whole value, which cancels the timer.", current: current)
+  }
+
+  static func notAgreed(current: Stamp) -> StoreError {
+    StoreError(
+      .notAgreed,
+      "Nothing was merged, because this cluster takes only values that its voters have agreed on; this node holds "
+        + "\(current.inWords). Write the value instead.", current: current)
+  }
+
+  static func notDone(_ code: Code, because reason: String) -> StoreError {
+    StoreError(code, "Nothing was done, because \(reason). Sending it again is safe, to any node.")
+  }
+
+  fileprivate static func undecided(because reason: String) -> StoreError {
+    .unknown("This write may have taken effect, or may still do so, once at most: \(reason)")
+  }
+
+  fileprivate static func unknown(_ facts: String) -> StoreError {
+    StoreError(
+      .unknown,
+      "\(facts). Sending it again is safe only if it has a condition, and keeps the same one; otherwise both may take "
+        + "effect."
+    )
+  }
+}
+
+extension ConsensusProblem {
+  fileprivate func inWords(_ status: ConsensusStatus?) -> String {
+    inWords(status?.voters ?? [], proposer: status?.proposer)
+  }
+}

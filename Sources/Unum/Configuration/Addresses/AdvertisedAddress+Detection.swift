@@ -1,0 +1,129 @@
+// Finds the address at which peers reach this node when it starts. `AddressSelector` says which of the machine's
+// addresses is best, and the agent checks it periodically afterwards.
+//
+// A machine may have no address yet: after a power cut the servers are up before the router. A node that started then
+// would give up waiting for its seeds, and serve a value that is not the cluster's. So it waits for a while.
+
+package import NIOCore
+import NIOPosix
+import ServiceLifecycle
+import SystemPackage
+import UnumText
+
+extension AdvertisedAddress {
+  /// How to turn a host into addresses.
+  package typealias LookUp = @Sendable (HostPort, any EventLoop) -> EventLoopFuture<[Address]>
+
+  /// How long all seeds' names together may take. A node must start without its name server, and its supervisor must
+  /// not kill it for being slow. Name servers in the same network answer in milliseconds, or after one retry.
+  package static let lookupTimeout: TimeAmount = .seconds(2)
+
+  /// How long to wait for an address that leads to seeds on other machines. A longer wait would cover slower
+  /// routers, but a machine that never gets an address still has local clients, and systemd aborts a start after 90 s.
+  package static let networkTimeout: Duration = .seconds(30)
+
+  /// Checks the configured address, or finds one at which the bound socket can be reached.
+  ///
+  /// All waiting ends at once if the task is cancelled or a graceful shutdown begins.
+  /// - Parameters:
+  ///   - time: for all look-ups together.
+  ///   - onWait: called if it has to wait for the machine's first address.
+  package static func find(
+    configured: ConfiguredAddress?, bound: Address, seeds: [String], loop: any EventLoop,
+    within time: TimeAmount = lookupTimeout, lookUp: LookUp = { NameResolver.lookUp($0, on: $1) },
+    onWait: () -> Void = {}
+  ) async throws -> AdvertisedAddress {
+    func choice(_ scope: Scope? = nil, port: UInt16 = 0) async -> AddressSelector {
+      let lookUps = seeds.map { seed in
+        HostPort(seed, defaultPort: DefaultPort.gossip).map { lookUp($0, loop) } ?? loop.makeSucceededFuture([])
+      }
+      let found = await addresses(lookUps, loop: loop, within: time)
+      return AddressSelector(
+        bound: bound, port: port == 0 ? bound.port : port, scope: scope, seeds: Array(zip(seeds, found)))
+    }
+    func within(_ scope: Scope, port: UInt16) async throws -> AdvertisedAddress {
+      if let found = best(await choice(scope, port: port)) { return found }
+      // A host of containers has hundreds, and the error is one line.
+      let others = machine.filter { !$0.address.isLoopback }.prefix(8)
+      throw StartError.nothingToAdvertise(
+        in: scope.words, bound: bound,
+        others: others.map { "\($0.address.host) on \(UntrustedText.host($0.interface))" })
+    }
+    switch configured {
+    case .literal(let address): return try checked(address, bound: bound)
+    case .network(let network, let port): return try await within(.network(network), port: port)
+    case .name(let name) where machine.contains(where: { $0.interface == name.host }):
+      return try await within(.interface(name.host), port: name.port)
+    case .name(let name):
+      let found = await addresses([lookUp(name, loop)], loop: loop, within: max(time, ownNameTimeout))
+      return try checked(address(of: name, among: Array(found.joined()), bound: bound), bound: bound)
+    case nil:
+      guard bound.isUnspecified else { return AdvertisedAddress(address: bound, source: .bound) }
+      var present = await choice()
+      if present.isPremature(best(present)) {
+        onWait()
+        await waitForNetwork(present)
+        // The name server may be available now.
+        present = await choice()
+      }
+      return best(present)
+        ?? AdvertisedAddress(address: Address(ipv4: 0x7F00_0001, port: bound.port), source: .loopback)
+    }
+  }
+
+  /// A node cannot start without the name that it is to advertise, so it waits for two of the resolver's retries.
+  private static let ownNameTimeout: TimeAmount = .seconds(15)
+
+  private static var machine: [InterfaceAddress] { (try? InterfaceAddress.all()) ?? [] }
+
+  private static func best(_ choice: AddressSelector) -> AdvertisedAddress? {
+    choice.best(of: machine, route: SocketCalls.source)
+  }
+
+  private static func checked(_ configured: Address, bound: Address) throws(StartError) -> AdvertisedAddress {
+    let address = configured.port == 0 ? configured.with(port: bound.port) : configured
+    guard address.isReachable else { throw .notReachable(address) }
+    guard bound.canSend(to: address) else { throw .otherFamily(advertised: address, bound: bound) }
+    return AdvertisedAddress(address: address, source: .configured)
+  }
+
+  /// The address that a host name stands for: one of this machine if there is one, else that of a gateway.
+  private static func address(of name: HostPort, among all: [Address], bound: Address) throws(StartError) -> Address {
+    let real = all.filter { !$0.isLoopback || name.host == "localhost" }
+    let usable = real.filter(bound.canSend)
+    let own = machine.map(\.address)
+    if let address = usable.first(where: { own.contains($0.with(port: 0)) }) ?? usable.first ?? real.first {
+      return address
+    }
+    let reason = all.first.map { "it resolves to \($0.host), which only this machine reaches" } ?? "it does not resolve"
+    throw .unknownName(name.host, reason: reason)
+  }
+
+  /// Returns when the machine has a usable address, or when the time is up.
+  private static func waitForNetwork(_ choice: AddressSelector) async {
+    let deadline = ContinuousClock.now + networkTimeout
+    try? await cancelWhenGracefulShutdown {
+      // Nobody notices half a second, and a check takes only a few system calls.
+      while .now < deadline, choice.isPremature(best(choice)) { try await Task.sleep(for: .milliseconds(500)) }
+    }
+  }
+
+  /// The result of each look-up; empty for a look-up that is not done in time.
+  private static func addresses(
+    _ lookUps: [EventLoopFuture<[Address]>], loop: any EventLoop, within time: TimeAmount
+  ) async -> [[Address]] {
+    // A promise may be completed twice; the second time does nothing.
+    let promises = lookUps.map { _ in loop.makePromise(of: [Address].self) }
+    let giveUp: @Sendable () -> Void = { for promise in promises { promise.succeed([]) } }
+    for (lookUp, promise) in zip(lookUps, promises) { promise.completeWith(lookUp) }
+    let bound = loop.scheduleTask(in: time, giveUp)
+    defer { bound.cancel() }
+    return await withTaskCancellationOrGracefulShutdownHandler {
+      var found: [[Address]] = []
+      for promise in promises { found.append((try? await promise.futureResult.get()) ?? []) }
+      return found
+    } onCancelOrGracefulShutdown: {
+      giveUp()
+    }
+  }
+}

@@ -1,0 +1,128 @@
+// Converts between text, NIO's addresses and the core's form (two 64-bit words and a port).
+
+package import NIOCore
+package import UnumCore
+
+extension Address {
+  /// The core's form of a socket's address, read from its bytes; nil for Unix sockets.
+  package init?(_ socket: SocketAddress) {
+    let address = unsafe socket.withSockAddr { unsafe Address(socketAddress: $0, size: $1) }
+    guard let address else { return nil }
+    self = address
+  }
+
+  /// A numeric address without a port, `10.0.0.1`, `fd00::1` or `[fd00::1]`; nil if it is not one.
+  package init?(ip text: String, port: UInt16) {
+    let bare = text.hasPrefix("[") && text.hasSuffix("]") ? String(text.dropFirst().dropLast()) : text
+    guard let socket = try? SocketAddress(ipAddress: bare, port: Int(port)) else { return nil }
+    self.init(socket)
+  }
+}
+
+extension Address {
+  /// Whether a socket bound to this address can send to that one.
+  package func canSend(to target: Address) -> Bool { isDualStack || isIPv4 == target.isIPv4 }
+
+  /// The address families that a socket bound to it can send to.
+  package var reach: Settings.Reach { isIPv4 ? .ipv4 : isDualStack ? .both : .ipv6 }
+}
+
+extension SocketAddress {
+  /// NIO's form of an address.
+  package init(_ address: Address) throws {
+    try self.init(ipAddress: address.host, port: Int(address.port))
+  }
+}
+
+/// A host and a port as people write them.
+package struct HostPort: Equatable, Sendable {
+  package var host: String
+  package var port: UInt16
+
+  /// Parses `host`, `host:port`, `v4:port`, `v6` or `[v6]:port`; nil if it is none of them, or the port is not a number
+  /// from 0 to 65535.
+  package init?(_ text: String, defaultPort: UInt16) {
+    let colons = text.filter { $0 == ":" }.count
+    if text.hasPrefix("["), let close = text.firstIndex(of: "]") {
+      host = String(text[text.index(after: text.startIndex)..<close])
+      let rest = text[text.index(after: close)...]
+      guard rest.isEmpty || rest.hasPrefix(":") else { return nil }
+      guard let port = rest.isEmpty ? defaultPort : HostPort.port(rest.dropFirst()) else { return nil }
+      self.port = port
+    } else if colons == 1, let colon = text.firstIndex(of: ":") {
+      host = String(text[..<colon])
+      guard let port = HostPort.port(text[text.index(after: colon)...]) else { return nil }
+      self.port = port
+    } else {
+      host = text
+      port = defaultPort
+    }
+    guard !host.isEmpty, host.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else { return nil }
+    guard !host.contains(where: { $0 == "[" || $0 == "]" }) else { return nil }
+  }
+
+  /// Digits only, because the standard library would also take a sign.
+  private static func port(_ text: Substring) -> UInt16? {
+    text.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) } ? UInt16(text) : nil
+  }
+}
+
+// MARK: Validating input
+
+extension HostPort {
+  /// The longest host name in DNS, as text (RFC 1035, section 2.3.4).
+  private static let longestName = 253
+
+  /// A host and a port, with only the characters that either may have; brackets are for IPv6.
+  init?(typed text: String, defaultPort: UInt16) {
+    let letters = UInt8(ascii: "a")...UInt8(ascii: "z")
+    let isPlain = { (byte: UInt8) in letters.contains(byte | 0x20) || "0123456789.:-_[]".utf8.contains(byte) }
+    guard text.utf8.allSatisfy(isPlain) else { return nil }
+    self.init(text, defaultPort: defaultPort)
+    if text.hasPrefix("["), !host.contains(":") { return nil }
+  }
+
+  /// The address, if the host is an IP literal.
+  var address: Address? { Address(ip: host, port: port) }
+
+  /// Whether a seed or peer is plausible: a reachable numeric address, or a possible name with a port other than 0. A
+  /// text whose last label is a number is not a name (RFC 1123, section 2.1): `10.0.0.300` is a typing error.
+  package static func isPlausible(_ text: String, defaultPort: UInt16) -> Bool {
+    guard let parsed = HostPort(typed: text, defaultPort: defaultPort) else { return false }
+    if let address = parsed.address { return address.isReachable }
+    let isName = parsed.host.utf8.count <= longestName && !parsed.host.contains(":") && parsed.port != 0
+    let last = parsed.host.split(separator: ".").last ?? ""
+    return isName && !last.isEmpty && !last.allSatisfy(\.isNumber)
+  }
+
+  /// The port, if it is the only thing wrong with this text; else nil.
+  static func impossiblePort(_ text: String) -> Substring? {
+    guard let colon = text.lastIndex(of: ":") else { return nil }
+    let port = text[text.index(after: colon)...]
+    let isNumber = !port.isEmpty && port.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+    guard isNumber, UInt16(port) == nil, HostPort(typed: String(text[...colon]) + "1", defaultPort: 1) != nil else {
+      return nil
+    }
+    // Keeps the error short.
+    return port.prefix(20)
+  }
+}
+
+extension Address {
+  /// An address to bind: `ip`, `ip:port`, `[v6]:port` or `:port` for all IPv4 addresses. Port 0 takes any free one.
+  package init(listening given: String, defaultPort: UInt16, for setting: ConfigurationKey) throws(StartError) {
+    let isPortAlone = given.hasPrefix(":") && !given.dropFirst().contains(":")
+    let text = isPortAlone ? "0.0.0.0" + given : given
+    let remedy = "give ip, ip:port or [ipv6]:port, such as 0.0.0.0:\(defaultPort) or [::]:\(defaultPort)"
+    guard let address = HostPort(typed: text, defaultPort: defaultPort)?.address else {
+      guard let port = HostPort.impossiblePort(text) else {
+        throw .wrong(setting, "not an IP address and port", remedy)
+      }
+      throw .wrong(setting, "there is no port \(port)", "give one from 1 to 65535, or 0 for any free one")
+    }
+    guard address.isUnspecified || address.with(port: 1).isReachable else {
+      throw .wrong(setting, "a node cannot listen on a multicast or broadcast address", remedy)
+    }
+    self = address
+  }
+}

@@ -1,0 +1,119 @@
+// Resolves a name to all of its IPv4 and IPv6 addresses, without a cache, off the event loops.
+//
+// Rejected: NIO's own resolver, which gives one address of each family (a seed name in a compose file or of a headless
+// service stands for all of its members), and caching answers, because nodes seldom ask for a seed, and seeds move.
+
+import NIOConcurrencyHelpers
+package import NIOCore
+package import NIOPosix
+import UnumFiles
+
+/// Looks up the configured seeds when the node asks for them.
+package final class NameResolver: Sendable {
+  /// Called with each answer: the seed's number, and its addresses or why there are none.
+  package typealias Receiver = @Sendable (Int, [Address], String?) -> Void
+
+  private let seeds: [HostPort?]
+  private let loop: any EventLoop
+  private let threads: NIOThreadPool
+  private let bound: Address
+  private let receiver: Receiver
+  private let state: NIOLockedValueBox<State>
+
+  private struct State {
+    var inFlight: [Bool]
+    var addresses: [[Address]]
+    var failures: UInt64 = 0
+    /// Why the last look-up of a seed gave no address, by its number.
+    var unresolved: [Int: String] = [:]
+  }
+
+  /// The most addresses of one name: as many as an answer over TCP, of 64 KB, can hold. The node chooses which of them
+  /// to contact and when, so that the name server's ordering does not matter.
+  private static let maximumAddresses = 4096
+
+  /// - Parameters:
+  ///   - loop: on which `receiver` is called.
+  ///   - threads: run the blocking calls to the system's resolver.
+  ///   - bound: the address of our socket. Addresses that it cannot send to are left out.
+  package init(
+    seeds: [String], loop: any EventLoop, threads: NIOThreadPool = .singleton, bound: Address,
+    receiver: @escaping Receiver
+  ) {
+    self.seeds = seeds.map { HostPort($0, defaultPort: DefaultPort.gossip) }
+    self.loop = loop
+    self.threads = threads
+    self.bound = bound
+    self.receiver = receiver
+    state = NIOLockedValueBox(State(inFlight: seeds.map { _ in false }, addresses: seeds.map { _ in [] }))
+  }
+
+  /// Look-ups that gave no address.
+  package var failures: UInt64 { state.withLockedValue { $0.failures } }
+
+  /// The seeds whose last look-up gave no address, and why.
+  package var unresolved: [Int: String] { state.withLockedValue { $0.unresolved } }
+
+  /// The last addresses that each seed had.
+  package var addresses: [[Address]] { state.withLockedValue { $0.addresses } }
+
+  /// Looks up the seed, and later calls the receiver once. It does nothing while a look-up of the same seed is in
+  /// progress, because that answer will do. (A resolver that hangs for half a minute must not fill the thread pool with
+  /// one name.)
+  package func resolve(seed: Int) {
+    guard seeds.indices.contains(seed) else { return }
+    guard let host = seeds[seed] else { return deliver(seed, .failure(LookupFailure("not a host or host:port"))) }
+    if let numeric = Address(ip: host.host, port: host.port) { return deliver(seed, .success([numeric])) }
+    let isFirst = state.withLockedValue { state in
+      defer { state.inFlight[seed] = true }
+      return !state.inFlight[seed]
+    }
+    guard isFirst else { return }
+    NameResolver.lookUp(host, on: loop, threads: threads).whenComplete { [self] result in
+      state.withLockedValue { $0.inFlight[seed] = false }
+      deliver(seed, result.mapError { $0 as? LookupFailure ?? LookupFailure("\($0)") })
+    }
+  }
+
+  /// Calls the receiver, always from the loop and never from within `resolve`, so that the caller is not re-entered.
+  private func deliver(_ seed: Int, _ result: Result<[Address], LookupFailure>) {
+    loop.execute { [self] in
+      switch result.flatMap(usable) {
+      case .success(let addresses):
+        state.withLockedValue {
+          $0.unresolved[seed] = nil
+          $0.addresses[seed] = addresses
+        }
+        receiver(seed, addresses, nil)
+      case .failure(let failure):
+        state.withLockedValue { state in
+          state.failures += 1
+          state.unresolved[seed] = failure.reason
+        }
+        receiver(seed, [], failure.reason)
+      }
+    }
+  }
+
+  private func usable(_ addresses: [Address]) -> Result<[Address], LookupFailure> {
+    let usable = addresses.filter { bound.canSend(to: $0) && $0.isReachable }
+    if usable.isEmpty, let other = addresses.first(where: \.isReachable) {
+      let reason = "only to \(other.isIPv4 ? "IPv4" : "IPv6"), such as \(other), but this node is bound to \(bound)"
+      return .failure(LookupFailure("\(reason): a node that binds [::]:\(bound.port) takes both families"))
+    }
+    if usable.isEmpty, !addresses.isEmpty {
+      return .failure(LookupFailure("no address that this socket can send to, only \(addresses[0])"))
+    }
+    return .success(Array(usable.prefix(NameResolver.maximumAddresses)))
+  }
+
+  /// All addresses of a host, in the system's order of preference. A numeric one is returned at once.
+  package static func lookUp(_ host: HostPort, on loop: any EventLoop, threads: NIOThreadPool = .singleton)
+    -> EventLoopFuture<[Address]>
+  {
+    if let numeric = Address(ip: host.host, port: host.port) { return loop.makeSucceededFuture([numeric]) }
+    return threads.runIfActive(eventLoop: loop) {
+      try NameLookup.addresses(of: host.host).compactMap { Address(ip: $0, port: host.port) }
+    }
+  }
+}

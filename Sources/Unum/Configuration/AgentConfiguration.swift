@@ -1,0 +1,152 @@
+// The configuration of a node, parsed and validated.
+//
+// If a value is certainly wrong before a socket is opened, that is an error here. If only the network can tell, as with
+// a seed that does not resolve, it is not: the value may be right in a minute.
+
+package import UnumCore
+import UnumText
+
+/// Everything that an `Agent` needs to know.
+package struct AgentConfiguration: Sendable {
+  /// The address of the UDP socket. Port 0 takes any free one.
+  package let bind: Address
+  /// The address at which peers reach the node; if nil, the agent finds it (see `AdvertisedAddress`).
+  package let advertise: ConfiguredAddress?
+  package let name: String
+  /// The protocol's settings, including the cluster's name, the seeds and the peers to notify.
+  package private(set) var settings: Settings
+  /// The configuration as given, for the settings that need no validation.
+  package let given: NodeConfiguration
+
+  package var cluster: String { settings.cluster }
+  package var seeds: [String] { settings.seeds }
+  package var notify: [String] { settings.notifyPeers }
+  var votes: Bool { settings.voters?.seat(of: name) != nil }
+
+  /// More seeds or peers than this are a mistake: the address book must hold all seeds, and it has 64 entries.
+  private static let maximumHosts = 64
+  /// The largest cluster that has been tried, in the simulation.
+  private static let maximumSize = 10_000
+  /// The upper bound of the report interval: one day.
+  private static let longestInterval: Duration = .seconds(86_400)
+
+  /// Below the ceiling of every clock (see `Ceiling`), and it leaves room for 8 * 10^15 writes.
+  private static let highestInitialGeneration: UInt64 = 1_000_000_000_000_000
+
+  package init(_ given: NodeConfiguration) throws(StartError) {
+    self.given = given
+    bind = try Address(listening: given.bind, defaultPort: DefaultPort.gossip, for: .bind)
+    advertise = try given.advertise.map { [bind] text throws(StartError) in try ConfiguredAddress(text, boundTo: bind) }
+    name = try AgentConfiguration.label(given.name ?? AgentConfiguration.cut(Machine.hostName), .name)
+    settings = given.tuning
+    settings.cluster = try AgentConfiguration.label(given.cluster, .cluster)
+    settings.seeds = try AgentConfiguration.hosts(given.seeds, .seeds, defaultPort: DefaultPort.gossip)
+    settings.notifyPeers = try AgentConfiguration.hosts(given.notifyPeers, .notifyPeers, defaultPort: DefaultPort.http)
+    settings.startsAlone = given.startsAlone
+    settings.reportInterval = min(max(given.reportInterval, .zero), AgentConfiguration.longestInterval)
+    settings.size = given.size
+    if let size = given.size, !(1...AgentConfiguration.maximumSize).contains(size) {
+      throw .wrong(
+        .size, "\(size) is not a number of nodes", "give a whole number from 1 to \(AgentConfiguration.maximumSize)")
+    }
+    if let path = given.dataDirectory, path.isEmpty || !UntrustedText.isVisible(path) {
+      throw .wrong(.dataDirectory, "names no directory", "give the path of one, or leave it out")
+    }
+    settings.voters = try AgentConfiguration.voterSet(given)
+    if votes, given.dataDirectory == nil {
+      throw .wrong(
+        .dataDirectory, "\(UntrustedText.name(name)) is a voter, and a voter must keep its votes on a disk",
+        "give it a directory of its own")
+    }
+  }
+
+  /// Refuses another voter's disk, or a copy of it: two processes would cast that voter's one vote. A follower refuses
+  /// such a disk too, because it is most likely a voter whose host name has changed.
+  func checkOwner(of votes: VoterRecord, at path: String) throws(StartError) {
+    guard let names = settings.voters?.names,
+      let (owner, _) = zip(names, votes.state.seats).first(where: { $1.holder == votes.identity }),
+      owner != name
+    else { return }
+    throw StartError(
+      .data,
+      "\(path) holds the votes of \(UntrustedText.name(owner)), and this node is \(UntrustedText.name(name))",
+      remedy: "if it is that voter, give it that name; otherwise give it a directory of its own, or an empty one,",
+      with: [.name, .dataDirectory])
+  }
+
+  /// The voters and the stamp that they begin with; nil without voters.
+  private static func voterSet(_ given: NodeConfiguration) throws(StartError) -> VoterSet? {
+    let names = given.voters
+    let generation = given.initialGeneration
+    guard generation <= highestInitialGeneration else {
+      throw .wrong(.initial, "generation \(generation) is too high", "give at most \(highestInitialGeneration)")
+    }
+    guard !names.isEmpty else {
+      guard generation > 0 else { return nil }
+      throw StartError(
+        .configuration, "only a cluster with voters can begin at generation \(generation)",
+        remedy: "give the value alone, or name the voters", with: [.initial, .voters])
+    }
+    if let mistake = try mistake(in: names) {
+      throw .wrong(.voters, mistake, "give the names of 1, 3 or 5 different nodes, as in a,b,c")
+    }
+    return VoterSet(names, initial: given.initial)
+  }
+
+  /// What is wrong with a list of voters; nil if nothing is.
+  private static func mistake(in names: [String]) throws(StartError) -> String? {
+    for (index, name) in names.enumerated() {
+      if name.allSatisfy({ $0 == " " }) { return "name number \(index + 1) is blank" }
+      let escaped = UntrustedText.name(try label(name, .voters))
+      // That is a list that was split wrongly, or an address, and no node would have it as its name.
+      if name.contains(where: ", :".contains) { return "\(escaped) has a comma, a space or a colon" }
+      if names[..<index].contains(name) { return "\(escaped) is named twice" }
+    }
+    if names.count == 1, Int(names[0]) != nil { return "\(names[0]) is a number, not a list of names" }
+    return VoterSet.sizes.contains(names.count) ? nil : "\(names.count) names"
+  }
+
+  /// A label for people: not blank, without control characters, at most `Wire.maximumName` bytes of UTF-8.
+  private static func label(_ text: String, _ setting: ConfigurationKey) throws(StartError) -> String {
+    let remedy = "give 1 to \(Wire.maximumName) bytes of text in one line"
+    guard !text.allSatisfy({ $0 == " " }) else { throw .wrong(setting, "is blank", remedy) }
+    guard text.utf8.count <= Wire.maximumName else {
+      throw .wrong(setting, "is \(text.utf8.count) bytes of UTF-8", remedy)
+    }
+    guard UntrustedText.isVisible(text) else { throw .wrong(setting, "has control characters", remedy) }
+    return text
+  }
+
+  /// The system's host name as a label. The operator did not configure it, so a long one is truncated, not refused; an
+  /// empty one becomes "unnamed".
+  package static func cut(_ hostName: String) -> String {
+    var name = ""
+    for character in hostName where UntrustedText.isVisible(String(character)) {
+      guard name.utf8.count + character.utf8.count <= Wire.maximumName else { break }
+      name.append(character)
+    }
+    return name.allSatisfy { $0 == " " } ? "unnamed" : name
+  }
+
+  /// The hosts in order, each once.
+  private static func hosts(_ list: [String], _ setting: ConfigurationKey, defaultPort: UInt16) throws(StartError)
+    -> [String]
+  {
+    var hosts: [String] = []
+    for host in list where !hosts.contains(host) {
+      guard HostPort.isPlausible(host, defaultPort: defaultPort) else {
+        if let port = HostPort.impossiblePort(host) {
+          throw .wrong(setting, "there is no port \(port)", "give one from 1 to 65535")
+        }
+        throw .wrong(
+          setting, "'\(host)' is not a host that can be reached",
+          "give host, host:port or [ipv6]:port, such as node1:\(defaultPort)")
+      }
+      hosts.append(host)
+    }
+    guard hosts.count <= maximumHosts else {
+      throw .wrong(setting, "\(hosts.count) hosts", "give at most \(maximumHosts), a few are enough")
+    }
+    return hosts
+  }
+}

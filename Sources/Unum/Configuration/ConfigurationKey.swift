@@ -1,0 +1,20 @@
+// The settings that errors and log lines refer to. A message carries these and not their names, so that a program can
+// show its own options in their place.
+
+/// A setting of ``NodeConfiguration``, or of the server and the routes in `UnumHTTP`.
+public enum ConfigurationKey: String, Sendable {
+  /// The node's UDP address, the address that members are told, and the other nodes that it contacts.
+  case bind, advertise, seeds, notifyPeers
+  /// The node's name, and what all nodes of a cluster share. `initial` is the initial value with its generation.
+  case name, cluster, size, voters, initial
+  /// Where the value is stored, and whether the node may start without a majority.
+  case dataDirectory, startsAlone
+  /// The keys that encrypt datagrams, and whether plain datagrams are accepted too.
+  case keys, mode
+  /// The addresses of the HTTP server, without and with TLS.
+  case http, https
+  /// Who may use the routes.
+  case tokens, opensNotify, allowedHosts
+  /// Who may ask for traces, and how much the node records for them.
+  case showsTraces, traceMemory
+}

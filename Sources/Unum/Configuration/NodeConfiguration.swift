@@ -1,0 +1,89 @@
+// The public configuration of a node. Addresses are plain strings, so that they can come from any source
+// of configuration. `AgentConfiguration` parses them.
+
+package import UnumCore
+
+/// The settings of a node. The program `unum` has an option for each.
+public struct NodeConfiguration: Sendable {
+  /// Members to join, 64 at most: `host`, `host:port` or `[ipv6]:port`, where the port is 7946 (UDP) unless given. A
+  /// name with several addresses stands for all of them, and is looked up again on each attempt.
+  public var seeds: [String]
+  /// How many nodes the cluster should have, from 1 to 10,000; give all nodes the same. Waiting for a majority needs
+  /// it. With a size, a node without a value is not ready until it has met a majority, or a member that is ready.
+  public var size: Int?
+  /// The cluster's name, at most 64 bytes of UTF-8. Clusters with different names never merge.
+  public var cluster: String
+  /// A label for people and for ``voters``, at most 64 bytes of UTF-8; the host name if nil.
+  public var name: String?
+  /// The UDP address to listen on: `ip`, `ip:port`, `[ipv6]:port` or `:port`. Port 0 takes any free one, and
+  /// `[::]:7946` takes both families.
+  public var bind: String
+  /// Where peers reach this node: an IP address, an interface, a network such as `10.0.0.0/8`, or a host name, each
+  /// with an optional `:port`. If nil, the node finds an address, and follows its machine to a new one.
+  public var advertise: String?
+  /// The port at which your own server has the routes of `UnumHTTP` at its root; nil if it does not. `UnumServer`
+  /// needs none here. Without a port, members notice this node's crash after about a second instead of a tenth, and
+  /// the value reaches it only over UDP.
+  public var httpPort: UInt16?
+  /// The value until somebody writes; give all nodes the same. No node takes it from another, or from its disk.
+  public var initialValue = Stamp.initial.value
+  /// The generation of ``initialValue``, 10^15 at most. Only a cluster with ``voters`` may have one above 0. There
+  /// both belong to the cluster's identity, as its name does.
+  public var initialGeneration: UInt64 = 0
+  /// The names of the one, three or five nodes that agree on each write; give all nodes the same, and never change
+  /// them. A node votes if its ``name`` is among them, and then needs a ``dataDirectory``.
+  ///
+  /// With voters, writes take effect in one order, and fail without a quorum. Without any, every node takes
+  /// writes, even in a partition, and concurrent ones may overwrite each other.
+  public var voters: [String] = []
+  /// A directory, for this node alone, in which the value survives power cuts; nil keeps it in memory.
+  public var dataDirectory: String?
+  /// Whether to remove the list of members from that directory, because it is a copy from another cluster.
+  public var forgetsMembers = false
+  /// The keys that encrypt datagrams. Without any, whoever reaches the UDP port can join and write.
+  public var keys: ClusterKeys?
+  /// More peers to post `/notify` to, 64 at most: `host` or `host:port`, where the port is 8080 (HTTP) unless given.
+  public var notifyPeers: [String] = []
+  /// Whether to become ready without a majority, or although a seed speaks another version or has another key.
+  public var startsAlone = false
+  /// How often to log the members and the value, once a day at least; zero means never. Changes are always logged.
+  public var reportInterval = Duration.zero
+  /// How many bytes to spend on recent events, for `/trace`; 0 records nothing.
+  public var traceMemory = 0
+  /// The name by which the log and the errors of `UnumHTTP` refer to a setting. A program can give its options here.
+  public var nameOfSetting: @Sendable (ConfigurationKey) -> String = { "the setting \($0.rawValue)" }
+
+  /// The numbers of ``voters`` that a cluster can have.
+  public static var voterCounts: [Int] { Array(VoterSet.sizes) }
+
+  /// The protocol's constants, which only tests change.
+  package var tuning = Settings()
+  /// The limit for announcing the leave: the node takes a second at most, and the other second is for a busy machine.
+  package var leaveTimeout: Duration = .seconds(2)
+
+  /// The stamp until somebody writes.
+  var initial: Stamp { Stamp(generation: initialGeneration, value: initialValue) }
+
+  /// Makes a configuration. The properties of the same names say what the parameters mean.
+  public init(
+    seeds: [String] = [], size: Int? = nil, cluster: String = "unum", name: String? = nil,
+    bind: String = "0.0.0.0:7946"
+  ) {
+    self.seeds = seeds
+    self.size = size
+    self.cluster = cluster
+    self.name = name
+    self.bind = bind
+  }
+
+  /// A message, followed by the names of the settings that it is about.
+  package func message(_ text: String, about settings: [ConfigurationKey]) -> String {
+    guard !settings.isEmpty else { return text }
+    let names = settings.map(nameOfSetting).joined(separator: ", ")
+    return text.hasSuffix(".") ? "\(text) See \(names)." : "\(text); see \(names)"
+  }
+
+  /// Checks what can be checked without a network. ``UnumNode/run()`` does this too.
+  /// - Throws: a ``StartError`` whose cause is the configuration.
+  public func validate() throws(StartError) { _ = try AgentConfiguration(self) }
+}

@@ -1,0 +1,155 @@
+// Why a node could not start, in one line: what failed, and what to change.
+
+import NIOCore
+import SystemPackage
+package import UnumCore
+import UnumFiles
+import UnumText
+
+/// Why a node or its server does not start.
+public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
+  /// The kind of failure.
+  public enum Cause: Sendable {
+    /// A setting is wrong on any machine. Starting again will not help.
+    case configuration
+    /// Another process has the port.
+    case portInUse
+    /// The machine refuses something else, such as an address or a directory.
+    case machine
+    /// The file with the value exists, but cannot be used. Starting with any other value would be a guess.
+    case data
+  }
+
+  /// The kind of failure.
+  public let cause: Cause
+  /// What went wrong, with the address or the path.
+  public let problem: String
+  /// What to do about it.
+  public let remedy: String
+  /// The settings with which to do that.
+  public let settings: [ConfigurationKey]
+
+  /// Makes an error, for a program that checks more before it starts a node.
+  public init(_ cause: Cause, _ problem: String, remedy: String, with settings: [ConfigurationKey] = []) {
+    self.cause = cause
+    self.problem = problem
+    self.remedy = remedy
+    self.settings = settings
+  }
+
+  /// All of it in one line.
+  public var description: String { description { "the setting \($0.rawValue)" } }
+
+  /// The same line for a program that has its own names for the settings, such as options.
+  public func description(naming name: (ConfigurationKey) -> String) -> String {
+    let names = settings.map(name).joined(separator: " or ")
+    guard cause != .configuration else { return "\(names): \(problem); \(remedy)" }
+    return "\(problem); \(remedy)" + (names.isEmpty ? "" : " with \(names)")
+  }
+}
+
+// MARK: Addresses
+
+extension StartError {
+  static func wrong(_ setting: ConfigurationKey, _ problem: String, _ remedy: String) -> StartError {
+    StartError(.configuration, problem, remedy: remedy, with: [setting])
+  }
+
+  /// What the failure to bind the socket of `bind`, `http` or `https` means.
+  package static func binding(_ setting: ConfigurationKey, to address: Address, _ error: any Error) -> StartError {
+    let socket = "\(setting == .bind ? "UDP" : setting.rawValue.uppercased()) address \(address)"
+    let number = (error as? IOError).map { Errno(rawValue: $0.errnoCode) }
+    guard number != .addressInUse else {
+      return StartError(
+        .portInUse, "\(socket) is in use by another process", remedy: "stop it or choose another", with: [setting])
+    }
+    let reason = number?.description ?? "\(error)"
+    return StartError(.machine, "\(socket) cannot be used: \(reason)", remedy: "choose another", with: [setting])
+  }
+
+  package static func cannotSend(_ address: Address) -> StartError {
+    StartError(
+      .machine, "nothing can be sent from UDP address \(address), though it is bound",
+      remedy: "this is a bug in this build of Unum, please report it")
+  }
+
+  package static func notReachable(_ address: Address) -> StartError {
+    StartError(
+      .machine, "no peer could reach a node at the advertised address \(address)", remedy: "choose another",
+      with: [.advertise])
+  }
+
+  package static func otherFamily(advertised: Address, bound: Address) -> StartError {
+    StartError(
+      .machine, "advertised address \(advertised) and bound address \(bound) are of different families",
+      remedy: "choose another", with: [.advertise, .bind])
+  }
+
+  /// This interface or network has no address that a socket at `bound` could advertise. The machine has `others`.
+  package static func nothingToAdvertise(in place: String, bound: Address, others: [String]) -> StartError {
+    StartError(
+      .machine,
+      "\(place) has no address of this machine that a node bound to \(bound) can advertise (the machine has "
+        + "\(others.isEmpty ? "none" : others.joined(separator: ", ")))", remedy: "choose another",
+      with: [.advertise, .bind])
+  }
+
+  package static func unknownName(_ name: String, reason: String) -> StartError {
+    StartError(
+      .machine, "\(name) is neither an interface with an address nor a host name that can be advertised (\(reason))",
+      remedy: "choose another", with: [.advertise])
+  }
+}
+
+// MARK: The disk
+
+extension StartError {
+  package static func directoryInUse(_ directory: String) -> StartError {
+    StartError(
+      .machine, "\(directory) is in use by another process", remedy: "give each node a directory of its own",
+      with: [.dataDirectory])
+  }
+
+  package static func unusable(_ path: String, _ error: any Error) -> StartError {
+    StartError(
+      .machine, "\(path) cannot be used: \(FilePath(path).explanation(of: error))", remedy: "choose another directory",
+      with: [.dataDirectory])
+  }
+
+  package static func damaged(_ path: String, _ damage: DiskFormat.Damage, hasVoters: Bool) -> StartError {
+    // A voter with an old file would go back on its promises.
+    let restore =
+      hasVoters
+      ? "move it away to start with what the other members hold, and never restore a voter from a backup"
+      : "restore it from a backup, or move it away to start with what the other members hold"
+    return switch damage {
+    case .unreadable, .otherCluster: StartError(.data, "\(path) is damaged", remedy: restore)
+    case .length(let length):
+      StartError(.data, "\(path) has \(length) bytes instead of \(DiskFormat.size)", remedy: restore)
+    }
+  }
+
+  /// The directory holds a value or members of another cluster.
+  /// - Parameter stored: that cluster's `Settings.clusterIdentity`, if it is known. `given` is this node's.
+  package static func otherCluster(in directory: String, stored: String?, given: String) -> StartError {
+    let old = stored.map(settings(of:))
+    let files = ["value", "members"].map { "'\("\(directory)/\($0)".replacing("'", with: #"'\''"#))'" }
+    let change =
+      given.contains("\n") && stored?.contains("\n") == true
+      ? "; to change the voters, stop the writers, note the greatest ETag, and start all nodes on empty directories "
+        + "with that as their initial stamp" : ""
+    return StartError(
+      .data,
+      "\(directory)/value belongs to \(old.map { "the cluster with \($0)" } ?? "a cluster with other settings"), and "
+        + "this node has \(settings(of: given))",
+      remedy: "to keep the value, start the node with the old settings; to discard it, run rm -f "
+        + files.joined(separator: " ") + change)
+  }
+
+  /// A cluster's identity has a line each for its name, its initial stamp and its voters.
+  private static func settings(of identity: String) -> String {
+    let lines = identity.split(separator: "\n", omittingEmptySubsequences: false).map { UntrustedText.name(String($0)) }
+    guard lines.count > 2 else { return "the name \(lines[0])" }
+    return "the name \(lines[0]), the voters \(lines[2...].joined(separator: ",")) and the initial stamp \(lines[1])"
+  }
+}

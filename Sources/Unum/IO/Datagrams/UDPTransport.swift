@@ -1,0 +1,233 @@
+// The UDP socket of a node.
+//
+// It reads through NIO, many datagrams per wake-up, and writes by `sendto` on the same loop. Rejected: writing through
+// NIO, which closes the whole channel on most send errors (a member gossips an impossible address, a route is gone for
+// a second) so that the node would receive nothing more. Here a send error only adds to a counter, and sending never
+// waits: if the socket buffer is full, the datagram is dropped, as the network might do.
+
+import NIOConcurrencyHelpers
+package import NIOCore
+import NIOPosix
+package import SystemPackage
+import UnumCore
+
+/// A bound UDP socket, which binds itself again if it ever closes. All its work is on one loop.
+package final class UDPTransport: Sendable {
+  /// Called on the loop with each datagram's bytes and source, and whether another one was read with it and follows at
+  /// once.
+  package typealias Receiver = @Sendable ([UInt8], Address, Bool) -> Void
+
+  package let loop: any EventLoop
+  /// The bound address, with the real port; an unspecified address stays unspecified.
+  package let localAddress: Address
+  private let state: NIOLoopBoundBox<State>
+  private let counts = NIOLockedValueBox(Counts())
+
+  private struct State {
+    var channel: (any Channel)?
+    var receiver: Receiver?
+    var dropped: (@Sendable (Address) -> Void)?
+    var isClosed = false
+    /// The datagram that we sent to ourselves and have not received yet.
+    var selfTest: [UInt8]?
+  }
+
+  /// A datagram that the system refused to send, as it does for a firewall's rule or a missing route.
+  package struct Refusal: Equatable, Sendable {
+    let error: Errno
+    let target: Address
+    let time = ContinuousClock.now
+  }
+
+  /// Error counters.
+  package struct Counts: Equatable, Sendable {
+    /// Datagrams that the system refused to send, by reason.
+    package var sendErrors: [Errno: UInt64] = [:]
+    /// The last datagram that the system refused for a reason other than a full buffer.
+    package var lastRefusal: Refusal?
+    /// Errors while reading, which the socket survived.
+    package var receiveErrors: UInt64 = 0
+    /// How often a closed socket was bound again.
+    package var rebinds: UInt64 = 0
+  }
+
+  /// The size of a slot in bytes. A slot is longer than any of our datagrams, so that a truncated one still counts as
+  /// too long.
+  private static let slotSize = 2048
+  /// Room for about 2,700 datagrams while the process is not running: the kernel doubles this number, and charges 768
+  /// bytes for each small datagram. It grants what `net.core.rmem_max` allows, and uses no memory until there are
+  /// datagrams.
+  private static let receiveBuffer = 1 << 20
+  /// The same for sending. The kernel keeps a datagram to an unused address in our own network for three seconds, and
+  /// charges it to the socket. When the buffer was full of pings to such addresses, a write was lost on its way to
+  /// members.
+  private static let sendBuffer = 1 << 20
+  /// The first and the longest wait before binding again: long enough to cost nothing, and short enough that the first
+  /// few tries come before others would declare this node dead (0.85 s).
+  static let rebindDelays: (first: TimeAmount, last: TimeAmount) = (.milliseconds(50), .seconds(5))
+
+  private init(channel: any Channel, localAddress: Address) {
+    loop = channel.eventLoop
+    self.localAddress = localAddress
+    state = .makeBoxSendingValue(State(channel: channel), eventLoop: loop)
+  }
+
+  /// Binds the socket. Nothing is read before `open`.
+  package static func bind(to address: Address, loop: any EventLoop) async throws -> UDPTransport {
+    let channel = try await bootstrap(for: address, loop: loop).bind(to: SocketAddress(address)).get()
+    guard let local = channel.localAddress.flatMap({ Address($0) }) else {
+      try await channel.close()
+      throw ChannelError.unknownLocalAddress
+    }
+    return UDPTransport(channel: channel, localAddress: local)
+  }
+
+  /// Sends one datagram to this socket itself. If an update of NIO removed our path to the socket, or a firewall lets
+  /// nothing out, we would otherwise see only a counter, on a node that thinks it is alone.
+  /// - Returns: why it could not be sent; nil if it was. The receiver never sees this datagram.
+  package func sendToItself() async -> Errno? {
+    let selfTest = (0..<8).map { _ in UInt8.random(in: 0...255) }
+    // A wildcard socket also listens on loopback; an IPv6 socket takes that address in its mapped form.
+    let target = localAddress.isUnspecified ? Address(ipv4: 0x7F00_0001, port: localAddress.port) : localAddress
+    let sending = loop.submit { [self] () -> Errno? in
+      let failure = state.value.channel?.withSocket {
+        SocketCalls.transmit(selfTest, to: target, on: $0, isV6: !localAddress.isIPv4)
+      }
+      if case .some(.none) = failure { state.value.selfTest = selfTest }
+      return failure ?? .socketNotConnected
+    }
+    // This fails only if the loop is gone.
+    return (try? await sending.get()) ?? nil
+  }
+
+  /// Whether this is the datagram that we sent to ourselves, which the receiver must not see. Runs on the loop.
+  private func isSelfTest(_ bytes: [UInt8]) -> Bool {
+    guard let selfTest = state.value.selfTest, selfTest == bytes else { return false }
+    state.value.selfTest = nil
+    return true
+  }
+
+  /// Starts reading.
+  /// - Parameter dropped: called with the source of each datagram that has waited for too long.
+  package func open(_ receiver: @escaping Receiver, dropped: (@Sendable (Address) -> Void)? = nil) {
+    onLoop { [self] in
+      state.value.receiver = receiver
+      state.value.dropped = dropped
+      if let channel = state.value.channel { adopt(channel) }
+    }
+  }
+
+  /// Closes the socket permanently.
+  package func close() async {
+    let closing = loop.flatSubmit { [self] in
+      state.value.isClosed = true
+      state.value.receiver = nil
+      state.value.dropped = nil
+      return state.value.channel?.close() ?? loop.makeSucceededVoidFuture()
+    }
+    // Closing fails only if it is closed already.
+    _ = try? await closing.get()
+  }
+
+  /// Sends datagrams in order, and counts those that it cannot send. Call it from any thread, preferably the loop.
+  package func send(_ datagrams: [(bytes: [UInt8], to: Address)]) {
+    onLoop { [self] in
+      guard !state.value.isClosed else { return }
+      transmit(datagrams, on: state.value.channel)
+    }
+  }
+
+  /// The same on any socket of our address family. Runs on the loop.
+  func transmit(_ datagrams: [(bytes: [UInt8], to: Address)], on channel: (any Channel)?) {
+    let isV6 = !localAddress.isIPv4
+    let sent: Void? = channel?.withSocket { socket in
+      for (bytes, target) in datagrams {
+        guard let failure = SocketCalls.transmit(bytes, to: target, on: socket, isV6: isV6) else { continue }
+        count(failure, times: 1)
+        guard failure != .wouldBlock, failure != .noBufferSpace else { continue }
+        counts.withLockedValue { $0.lastRefusal = Refusal(error: failure, target: target) }
+      }
+    }
+    if sent == nil { count(.socketNotConnected, times: datagrams.count) }
+  }
+
+  package var currentCounts: Counts { counts.withLockedValue { $0 } }
+
+  /// The channel while there is one, for tests that close it.
+  package func currentChannel() async throws -> (any Channel)? {
+    try await loop.submit { [self] in state.value.channel }.get()
+  }
+
+  private func onLoop(_ work: @escaping @Sendable () -> Void) {
+    if loop.inEventLoop { work() } else { loop.execute(work) }
+  }
+
+  private func count(_ error: Errno, times: Int) {
+    counts.withLockedValue { $0.sendErrors[error, default: 0] += UInt64(times) }
+  }
+}
+
+// MARK: Binding and binding again
+
+extension UDPTransport {
+  static func bootstrap(for address: Address, loop: any EventLoop) -> DatagramBootstrap {
+    // Neither SO_REUSEADDR nor SO_REUSEPORT: two processes on one port would each get some of the datagrams.
+    let bootstrap = DatagramBootstrap(group: loop)
+      .channelOption(.autoRead, value: false)
+      .channelOption(.datagramVectorReadMessageCount, value: Backlog.batchSize)
+      .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: Backlog.batchSize * slotSize))
+      .channelOption(.socketOption(.so_rcvbuf), value: receiveBuffer)
+      .channelOption(.socketOption(.so_sndbuf), value: sendBuffer)
+    guard !address.isIPv4 else { return bootstrap }
+    // `::` also takes IPv4, whatever the machine's default.
+    return bootstrap.channelOption(ChannelOptions.Types.SocketOption(level: .ipv6, name: .ipv6_v6only), value: 0)
+  }
+
+  /// Starts using a bound channel. Runs on the loop.
+  private func adopt(_ channel: any Channel) {
+    state.value.channel = channel
+    guard state.value.receiver != nil else { return }
+    readDatagrams(from: channel) { [weak self] in self?.closed() }
+  }
+
+  /// Hands all that arrives on a channel to the receiver. Runs on the loop.
+  func readDatagrams(from channel: any Channel, closed: @escaping () -> Void) {
+    let handler = DatagramHandler(
+      receiver: { [weak self] in self?.state.value.receiver?($0, $1, $2) },
+      dropped: { [weak self] in self?.state.value.dropped?($0) },
+      isSelfTest: { [weak self] in self?.isSelfTest($0) ?? false },
+      noteError: { [weak self] in self?.counts.withLockedValue { $0.receiveErrors += 1 } }, closed: closed)
+    do {
+      try channel.pipeline.syncOperations.addHandler(handler)
+      try channel.syncOptions?.setOption(.autoRead, value: true)
+    } catch {
+      // It closed just now, before there was a handler to notice.
+      closed()
+    }
+  }
+
+  /// The channel is gone. Only `close` closes it on purpose, so in any other case we bind again. Runs on the loop.
+  private func closed() {
+    state.value.channel = nil
+    guard !state.value.isClosed else { return }
+    rebind(after: UDPTransport.rebindDelays.first)
+  }
+
+  private func rebind(after delay: TimeAmount) {
+    loop.assumeIsolated().scheduleTask(in: delay) { [weak self] in
+      guard let self, !state.value.isClosed else { return }
+      guard let socket = try? SocketAddress(localAddress) else { return }
+      UDPTransport.bootstrap(for: localAddress, loop: loop).bind(to: socket).assumeIsolated().whenComplete { result in
+        switch result {
+        case .success(let channel) where self.state.value.isClosed:
+          channel.close(promise: nil)
+        case .success(let channel):
+          self.counts.withLockedValue { $0.rebinds += 1 }
+          self.adopt(channel)
+        case .failure:
+          self.rebind(after: min(delay * 2, UDPTransport.rebindDelays.last))
+        }
+      }
+    }
+  }
+}

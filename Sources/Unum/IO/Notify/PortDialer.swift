@@ -1,0 +1,44 @@
+// Checks whether something listens at a member's HTTP port. If nothing does, and the machine is up, its kernel says so
+// within a round trip.
+
+import NIOCore
+import NIOPosix
+
+/// Probes ports.
+enum PortDialer {
+  /// Returns whether the port accepted a connection, and closes that at once. The future fails if nothing answers.
+  ///
+  /// Networks lose packets, and the kernel waits for a second before it sends the first one again. So we make several
+  /// attempts, each of which ends when the next begins. Only the first and the last wait for the full timeout, for
+  /// distant members. Call it on any thread.
+  static func dial(_ address: Address, on loop: any EventLoop) -> EventLoopFuture<Bool> {
+    let answer = loop.makePromise(of: Bool.self)
+    let tries = (0..<tries).map { number in
+      let time = number == 0 || number == Self.tries - 1 ? timeout : spacing
+      return loop.scheduleTask(in: spacing * Int64(number)) {
+        attempt(address, for: time, on: loop).whenSuccess(answer.succeed)
+      }
+    }
+    let end = loop.scheduleTask(in: timeout) { answer.fail(ChannelError.connectTimeout(timeout)) }
+    // If the loop ends first.
+    end.futureResult.cascadeFailure(to: answer)
+    return answer.futureResult.always { _ in for task in tries + [end] { task.cancel() } }
+  }
+
+  /// At 20 % loss each way, six tries all fail only once in five hundred times.
+  private static let tries = 6
+  private static let spacing: TimeAmount = .milliseconds(30)
+  /// Longer than any round trip that the protocol waits for.
+  private static let timeout: TimeAmount = .seconds(1)
+
+  private static func attempt(_ address: Address, for time: TimeAmount, on loop: any EventLoop) -> EventLoopFuture<Bool>
+  {
+    loop.makeCompletedFuture { try SocketAddress(address) }
+      .flatMap { ClientBootstrap(group: loop).connectTimeout(time).connect(to: $0) }
+      .flatMap { $0.close().map { true } }
+      .flatMapErrorThrowing { error in
+        guard NotifyConnection.isRefusal(error) else { throw error }
+        return false
+      }
+  }
+}

@@ -1,0 +1,152 @@
+// The node as a `ValueStore`, and the same requests with callbacks, which the HTTP interface makes without a task.
+
+public import UnumCore
+
+extension UnumNode: ValueStore {
+  /// Returns ``current`` if the node is ready. While it is starting, this waits for it, four seconds at most.
+  public func read() async throws(StoreError) -> Stamp {
+    if state == .starting { await waitBriefly { state != .starting } }
+    guard serving != nil else { throw .notRead(readiness) }
+    return current
+  }
+
+  /// Asks the voters for the stamp. While nobody writes, that takes one round trip between them, and no disk.
+  public func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp {
+    try await result { submitRead(timeout: timeout, completion: $0) }.get().stamp
+  }
+
+  /// Writes, and sends the new stamp to the members. ``current`` shows it from then on, unless there is a greater one.
+  ///
+  /// While the node is starting, a write waits for it, four seconds at most. Cancellation ends a wait for copies early.
+  public func write(_ write: Write) async throws(StoreError) -> WriteResult {
+    let cancellation = Cancellation()
+    return try await withTaskCancellationHandler {
+      await result { submit(write, by: .application, until: cancellation, completion: $0) }
+    } onCancel: {
+      cancellation.cancel()
+    }.get()
+  }
+
+  /// The same stamps as ``updates``. It never throws.
+  public func watch() -> StampSequence { StampSequence(updates) }
+
+  /// Takes a stamp that a client has seen on another node, so that ``current`` is never older than that, and the next
+  /// write comes after it. With voters, a node that is behind asks them instead.
+  /// - Throws: `aboveCeiling` for a generation that no node can have made, or `notReady`. With voters, what
+  ///   ``readLinearizable(timeout:)`` throws, or `notAgreed` for a stamp that is ahead of theirs.
+  public func merge(_ stamp: Stamp) async throws(StoreError) {
+    guard stamp > current else { return }
+    // The stamp's lineage is unknown until a datagram from its writer arrives.
+    guard hasVoters else { return try await merge(stamp, .unknown, from: "client") }
+    let agreed = try await readLinearizable()
+    if stamp > agreed { throw .notAgreed(current: agreed) }
+  }
+
+  func merge(_ stamp: Stamp, _ lineage: Lineage, from notifier: String) async throws(StoreError) {
+    _ = try await result { merge(stamp, lineage, from: notifier, via: nil, completion: $0) }.get()
+  }
+}
+
+// MARK: With callbacks
+
+extension UnumNode {
+  package var hasVoters: Bool { !configuration.voters.isEmpty }
+
+  /// Whether the node knows what a majority is.
+  package var knowsMajority: Bool { configuration.size != nil || hasVoters }
+
+  /// Makes a write, without waiting for its copies.
+  package func submit(_ write: Write, by writer: History.Source, completion: @escaping WriteCompletion) {
+    do { try write.validate() } catch { return completion(.failure(error)) }
+    guard !hasVoters else {
+      return propose(ConsensusOperation(write), by: writer, within: write.timeLimit, completion: completion)
+    }
+    guard !write.needsVoters, write.timeout == nil || write.copies != nil else {
+      return completion(.failure(.noVoters))
+    }
+    guard let agent = writingAgent else { return completion(.failure(.notReady(readiness))) }
+    agent.write(write.change, by: writer, completion: completion)
+  }
+
+  /// Makes a write, and calls back once it has the copies that it wants, or the wait for them is cancelled.
+  package func submit(
+    _ write: Write, by writer: History.Source, until cancellation: Cancellation, completion: @escaping WriteCompletion
+  ) {
+    guard write.copies != .majority || knowsMajority else { return completion(.failure(.noSize)) }
+    let began = Instant.sinceBoot
+    submit(write, by: writer) { [self] written in
+      guard case .success(let new) = written, let goal = write.copies, let timeout = write.timeLimit, let agent else {
+        return completion(written)
+      }
+      let waited = Instant.sinceBoot - began
+      if goal == .majority, configuration.size == nil, let voters = agent.configuration.settings.voters {
+        return completion(Receipt(agreed: new.stamp, by: voters, after: waited).result)
+      }
+      let left = min(max(hasVoters ? timeout - waited : timeout, .zero), .seconds(3600))
+      agent.waitForCopies(of: new.stamp, goal, within: left, until: cancellation, completion: completion)
+    }
+  }
+
+  /// Makes a linearizable read.
+  package func submitRead(timeout: Duration?, completion: @escaping WriteCompletion) {
+    guard hasVoters else { return completion(.failure(.noVoters)) }
+    propose(ConsensusOperation(.read), by: nil, within: timeout, completion: completion)
+  }
+
+  /// Merges a stamp from a notify or a client.
+  package func merge(
+    _ stamp: Stamp, _ lineage: Lineage, from notifier: String, via client: History.Client?,
+    completion: @escaping WriteCompletion
+  ) {
+    guard let agent else { return completion(.failure(.notReady(readiness))) }
+    agent.notify(stamp, lineage, by: notifier, via: client, completion: completion)
+  }
+
+  /// - Parameter writer: whom the history names; nil for a read.
+  private func propose(
+    _ operation: ConsensusOperation, by writer: History.Source?, within timeout: Duration?,
+    completion: @escaping WriteCompletion
+  ) {
+    if let timeout, timeout <= .zero || timeout > Settings.longestConsensusTimeout {
+      return completion(.failure(.invalidTimeout(timeout)))
+    }
+    guard let agent = writingAgent else {
+      return completion(.failure(operation.change == .read ? .notRead(readiness) : .notReady(readiness)))
+    }
+    agent.propose(operation, by: writer, within: timeout, completion: completion)
+  }
+
+  /// Nil if the disk has failed. The core would refuse too, but in the same words as a write that the failure
+  /// interrupted.
+  private var writingAgent: Agent? { readiness.hasDiskFailed ? nil : agent }
+}
+
+// MARK: Waiting
+
+extension UnumNode {
+  private func result(of request: (@escaping WriteCompletion) -> Void) async -> Result<WriteResult, StoreError> {
+    await waitBrieflyForStart()
+    return await withCheckedContinuation { waiting in request { waiting.resume(returning: $0) } }
+  }
+
+  /// An application's services start together, so its first write may come a moment before `run`.
+  package func waitBrieflyForStart() async { if agent == nil { await waitBriefly { agent != nil } } }
+
+  /// Waits as a write does, if the node is starting and does not know the value yet.
+  package func waitBrieflyForValue() async { await waitBriefly { state != .starting || !lacksValue } }
+
+  /// As long as a write waits for the cluster's value, and a second for the sockets and the disk.
+  private func waitBriefly(until condition: () -> Bool) async {
+    _ = await changes(of: [.readiness, .value]).wait(
+      atMost: configuration.tuning.joinTimeout + .seconds(1), until: condition)
+  }
+}
+
+extension Receipt {
+  /// What is known of every agreed write: a majority of the voters has it on disk.
+  fileprivate init(agreed stamp: Stamp, by voters: VoterSet, after time: Duration) {
+    self.init(
+      stamp: stamp, copies: voters.majority, onDisk: voters.majority, needed: voters.majority,
+      members: voters.names.count, behind: [], waited: time, isSuperseded: false)
+  }
+}

@@ -1,0 +1,281 @@
+// A node as applications see it: a service, a value to read, and sequences of changes.
+//
+// It exists before any socket does, so that an application can hand it around while it sets itself up. The `Agent`
+// that does the work comes with `run`. Rejected: an actor, because reading the value must cost no `await`.
+
+public import Logging
+import NIOConcurrencyHelpers
+public import NIOCore
+public import NIOPosix
+public import ServiceLifecycle
+public import UnumCore
+
+/// One member of a cluster, inside your own process.
+///
+/// It finds and probes the other members with SWIM (Das, Gupta and Motivala 2002) and Lifeguard (Dadgar, Phillips and
+/// Currey 2018), and keeps a copy of the value. Every method may be called from any thread.
+public final class UnumNode: Service {
+  /// The settings of a node.
+  public typealias Configuration = NodeConfiguration
+
+  /// The version of Unum, as the first line of the log shows it. <doc:Compatibility> says what may change with each of
+  /// its three numbers.
+  public static let version = Release.version
+
+  /// The node stopped, or the waiting service was told to stop, before the wait was over.
+  public struct Stopped: Error {}
+
+  private enum Phase {
+    /// Can move to: opening.
+    case new
+    /// Can move to: open, failed.
+    case opening
+    /// It has its sockets. Can move to: running, failed.
+    case open(Agent)
+    /// It has begun to join, and stays here after its stop.
+    case running(Agent)
+    case failed(any Error)
+  }
+
+  /// The settings that it was made with.
+  public let configuration: Configuration
+  package let logger: Logger
+  let published: StatePublisher
+  private let loop: any EventLoop
+  private let threads: NIOThreadPool
+  private let phase = NIOLockedValueBox(Phase.new)
+
+  /// Makes a node, without any I/O.
+  /// - Parameters:
+  ///   - configuration: its settings, which ``run()`` checks.
+  ///   - eventLoopGroup: the node takes one of these loops. If other work blocks that loop for half a second, members
+  ///     suspect the node.
+  ///   - threadPool: for calls that block, such as looking up names.
+  ///   - logger: gets a line for each change of the members and of the value, at a limited rate. It is called on
+  ///     several threads, the node's loop among them, so it should not block.
+  public init(
+    configuration: Configuration = Configuration(),
+    eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, threadPool: NIOThreadPool = .singleton,
+    logger: Logger
+  ) {
+    self.configuration = configuration
+    self.logger = logger
+    published = StatePublisher(configuration.initial)
+    loop = eventLoopGroup.next()
+    threads = threadPool
+  }
+
+  /// Joins the cluster, and stays until a graceful shutdown or the task's cancellation. Then it tells the members that
+  /// it leaves, which takes three seconds at most. A node runs only once.
+  /// - Throws: a ``StartError`` if a setting, a port or the directory cannot be used.
+  public func run() async throws {
+    try await run { [self] in
+      begin(http: configuration.httpPort.map { Address(ipv4: 0, port: $0) }, isOpen: false)
+      try? await gracefulShutdown()
+    }
+  }
+
+  /// Runs the node around a server, which calls `begin` once it has its port. The node leaves when `serve` returns.
+  package func run(_ serve: () async throws -> Void) async throws {
+    let isFirst = phase.withLockedValue { phase in
+      guard case .new = phase else { return false }
+      phase = .opening
+      return true
+    }
+    guard isFirst else { throw StartError(.machine, "this node has been run before", remedy: "make a new one") }
+    defer { published.finish() }
+    var opened: Agent?
+    do {
+      let agent = try await Agent.open(
+        try AgentConfiguration(configuration), on: loop, threads: threads, logger: logger, published: published)
+      opened = agent
+      phase.withLockedValue { $0 = .open(agent) }
+      try await serve()
+      await agent.stop()
+    } catch {
+      if self.agent == nil { phase.withLockedValue { $0 = .failed(error) } }
+      await opened?.stop()
+      published.change(.readiness) { $0.show(.leaving) }
+      throw error
+    }
+  }
+
+  /// Begins to join.
+  /// - Parameters:
+  ///   - http: where the node serves HTTP, if it does.
+  ///   - isOpen: whether anybody may write there.
+  package func begin(http: Address?, isOpen: Bool) {
+    guard let agent = openAgent else { return }
+    agent.begin(http: http, isOpen: isOpen)
+    phase.withLockedValue { $0 = .running(agent) }
+    published.change(.readiness)
+    published.change(.members) { $0.memberChanges += 1 }
+  }
+
+  /// Reports the node as not ready, and keeps serving for this long.
+  package func beginDraining(for time: Duration) async { await openAgent?.beginDraining(for: time) }
+
+  /// The agent, once it has begun.
+  var agent: Agent? { phase.withLockedValue { if case .running(let agent) = $0 { agent } else { nil } } }
+
+  private var openAgent: Agent? {
+    phase.withLockedValue { phase in
+      switch phase {
+      case .open(let agent), .running(let agent): agent
+      case .new, .opening, .failed: nil
+      }
+    }
+  }
+}
+
+// MARK: Reading
+
+extension UnumNode {
+  /// The value, and the generation in which it was written. It takes a few nanoseconds, and allocates nothing.
+  ///
+  /// Until the node is ready, this is what its disk held, or ``Configuration/initialValue``.
+  public var current: Stamp { published.stamp }
+
+  /// How long ``current`` still holds if it is a timed write, by this node's count; nil if it is not, and before the
+  /// node's start. It stays at zero while voters have yet to agree on the end.
+  public var timeLeft: Duration? {
+    current.timer == nil ? nil : agent?.core.withLockedValue { $0.node?.timeLeft(at: .system) }
+  }
+
+  /// The present stamp, and then always the newest. A slow reader skips those in between.
+  ///
+  /// It ends with the node, and for a service as soon as that service is told to stop. A service group stops its
+  /// services from last to first, so list those that read this after the node.
+  public var updates: Updates<Stamp> { Updates(of: .value, in: published) { $0.stamp } }
+
+  /// Whether the value can be trusted now.
+  public var state: NodeState { NodeState(published.readiness) }
+
+  /// Why the node is in its ``state``, as a clause for people: "it has met 1 of the 2 nodes that are a majority".
+  public var stateReason: String { published.readiness.inWords }
+
+  /// Whether ``current`` is only the initial value, while the cluster may hold another. That is so in a node with seeds,
+  /// or a size above 1, until it has finished waiting for the cluster's value or has got one.
+  public var lacksValue: Bool { lacksValue(holding: current) }
+
+  /// The present state, and then always the newest. It ends as ``updates`` does.
+  public var states: Updates<NodeState> { Updates(of: .readiness, in: published) { NodeState($0.readiness) } }
+
+  /// The members that this node knows, itself included, in the order of their addresses; none before its start. Dead
+  /// and departed members stay listed for an hour.
+  public var members: [Member] { status()?.members ?? [] }
+
+  /// An event for each present member, and then one for each change. A slow reader skips what is over by the time it
+  /// reads, such as a short suspicion. It ends as ``updates`` does.
+  public var memberEvents: MemberEvents { MemberEvents(node: self) }
+
+  /// The UDP address that this node advertises, which others can use as a seed; nil before its start.
+  public var address: Address? { agent?.identity.address }
+}
+
+// MARK: Monitoring
+
+extension UnumNode {
+  /// The node's state at one moment; nil before its start. It takes time in proportion to the members.
+  public func status() -> StatusSnapshot? { openAgent?.status() }
+
+  /// The last values that the node held and where each came from, in the order of their stamps.
+  public var history: [HistoryEntry] {
+    agent.map { agent in agent.history.withLockedValue { $0 }.entries(of: agent.identity.name) } ?? []
+  }
+
+  /// The node's series of `/metrics`; none before its start. It takes time in proportion to the members.
+  /// ``MetricsReporter`` hands them to swift-metrics.
+  public var metrics: [Metric] { status().map(metrics(with:)) ?? [] }
+}
+
+// MARK: Waiting
+
+extension UnumNode {
+  /// Returns once the node has its sockets, and so an ``address``.
+  /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
+  public func waitUntilStarted() async throws { try await wait { agent != nil } }
+
+  /// Returns once the node is `ready` or `alone`. In a running cluster that takes milliseconds, and
+  /// three seconds if no seed answers. With a size and without a value, it takes until a majority has met.
+  /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
+  public func waitUntilReady() async throws { try await wait { agent != nil && published.readiness.serving != nil } }
+
+  private func wait(until condition: () -> Bool) async throws {
+    let changes = changes(of: .readiness)
+    while await changes.nextUntilShutdown() { if condition() { return } }
+    try Task.checkCancellation()
+    throw phase.withLockedValue { if case .failed(let error) = $0 { error } else { Stopped() } }
+  }
+
+  /// Returns once the node's loop has run and taken the node's lock, for a watchdog. If either hangs, it never returns.
+  /// - Throws: the loop's error if it has been shut down.
+  public func checkLiveness() async throws {
+    try await loop.submit { [self] in _ = agent?.core.withLockedValue { $0.isOver } }.get()
+  }
+
+  /// Switches to these keys, for a rotation without a restart.
+  /// - Returns: false if the node has not started yet, or started without keys. Then nothing changes.
+  public func replaceKeys(with keys: ClusterKeys) -> Bool {
+    guard let agent, configuration.keys != nil else { return false }
+    agent.change(keys.ring)
+    return true
+  }
+}
+
+// MARK: For the HTTP interface
+
+extension UnumNode {
+  package var hasBegun: Bool { agent != nil }
+
+  package var readiness: DetailedNodeState { published.readiness }
+
+  /// What is left of this stamp's timer; nil unless the node holds that stamp. An untimed one takes no lock.
+  package func timeLeft(of stamp: Stamp) -> Duration? { stamp.timer == nil ? nil : agent?.timeLeft(of: stamp) }
+
+  /// How the node became ready, also while it drains; nil if it does not serve clients.
+  package var serving: Connectivity? { published.serving }
+
+  /// Whether the node serves clients, or did when its stop began. It goes on gossiping while it drains.
+  package var knowsValue: Bool { published.knowsValue }
+
+  /// As ``lacksValue``, for a stamp that was read from ``current``. After the first write it takes no lock.
+  package func lacksValue(holding stamp: Stamp) -> Bool {
+    guard stamp.generation <= configuration.initialGeneration,
+      !configuration.seeds.isEmpty || configuration.size ?? 1 > 1,
+      !knowsValue
+    else { return false }
+    // The core may have a new stamp that is not published yet.
+    return agent?.core.withLockedValue { $0.node?.hasFinishedWaiting != true || $0.node?.stamp != stamp } ?? true
+  }
+
+  /// What this machine does wrong with the node's datagrams, as a clause; nil if nothing.
+  package var sendingProblem: String? { agent?.sendingProblem }
+
+  /// Checks the notifies of members; nil for a node without keys.
+  package var signatures: NotifySignatures? {
+    if let agent = openAgent { return agent.bindings.withLockedValue { $0.signatures } }
+    return configuration.keys.map { NotifySignatures($0.ring, cluster: configuration.cluster) }
+  }
+
+  /// The last lines of the log, oldest first, without the periodic ones.
+  package var recentLines: [LogLine] { published.lines }
+
+  /// How often the members have changed.
+  package var memberChanges: UInt64 { published.memberChanges }
+
+  package func metrics(with status: StatusSnapshot) -> [Metric] {
+    let size = configuration.size.map { Metric.gauge("unum_cluster_size", "The stated size of the cluster.", $0) }
+    let hidden = lacksValue(holding: status.stamp) ? ["unum_value", "unum_generation"] : []
+    return Metric.all(of: status, readiness).filter { !hidden.contains($0.name) } + [size].compactMap(\.self)
+      + (agent?.metrics() ?? [])
+  }
+
+  package func changes(of topics: Topics) -> ChangeSubscription { published.changes(of: topics) }
+
+  /// Starts a replay of the events within `last`, about one member or all.
+  package func trace(last: Duration, about member: String?) throws(Trace.Unavailable) -> Trace {
+    guard let agent else { throw .off }
+    return try agent.tracer.trace(last: last, about: member) { agent.core.withLockedValue { $0.copy(at: .sinceBoot) } }
+  }
+}

@@ -1,0 +1,8 @@
+// `UnumTypes` and `UnumCore` are not products. This library exports their public types, so that users write one import.
+
+@_exported public import UnumTypes
+
+@_exported public import enum UnumCore.ConsensusProblem
+@_exported public import struct UnumCore.ConsensusStatus
+@_exported public import enum UnumCore.EncryptionMode
+@_exported public import struct UnumCore.StatusSnapshot

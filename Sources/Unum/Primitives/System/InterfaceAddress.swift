@@ -1,0 +1,83 @@
+// The addresses of this machine's interfaces, with what the kernel knows about how long each will last.
+//
+// Rejected: NIO's list of devices, which does not tell whether an interface has a carrier or an address is temporary.
+
+package import SystemPackage
+import UnumFiles
+
+#if canImport(Glibc)
+  import Glibc
+#elseif canImport(Musl)
+  import Musl
+#else
+  import Darwin
+#endif
+
+/// One address of an interface that is up.
+package struct InterfaceAddress: Equatable, Sendable {
+  package var interface: String
+  /// Its port is 0.
+  package var address: Address
+  package var state: State
+  /// False if the cable is out, or for a bridge whose containers are gone.
+  package var hasCarrier: Bool
+
+  /// Only IPv6 addresses are ever anything but stable.
+  package enum State: Sendable {
+    case stable
+    /// It is temporary (RFC 8981) or deprecated: it works, but will go away.
+    case temporary
+    /// It receives nothing: the check for duplicates still runs, or has failed.
+    case tentative
+  }
+
+  package init(_ interface: String, _ address: Address, _ state: State = .stable, hasCarrier: Bool = true) {
+    self.interface = interface
+    self.address = address
+    self.state = state
+    self.hasCarrier = hasCarrier
+  }
+
+  /// All of them, in the system's order. It may block while the kernel changes interfaces.
+  package static func all() throws(Errno) -> [InterfaceAddress] {
+    var list: UnsafeMutablePointer<ifaddrs>?
+    guard unsafe getifaddrs(&list) == 0 else { throw .last }
+    defer { unsafe freeifaddrs(list) }
+    let unstable = unstableAddresses()
+    var found: [InterfaceAddress] = []
+    var next = unsafe list
+    while let entry = unsafe next?.pointee {
+      unsafe next = entry.ifa_next
+      let flags = unsafe Int(entry.ifa_flags)
+      // The family says how many of these bytes there are, and no more are read.
+      let address = unsafe Address(socketAddress: entry.ifa_addr, size: MemoryLayout<sockaddr_in6>.size)
+      guard let address, flags & Int(IFF_UP) != 0 else { continue }
+      let name = unsafe String(cString: entry.ifa_name)
+      found.append(InterfaceAddress(name, address, unstable[address] ?? .stable, hasCarrier: flags & carrier != 0))
+    }
+    return found
+  }
+
+  /// IFF_RUNNING, and Linux's IFF_LOWER_UP, which comes up to a second earlier when a container starts.
+  private static let carrier = Int(IFF_RUNNING) | 0x10000
+
+  /// Reads Linux's table of IPv6 addresses; other systems have none. The path leads through `self`, because systemd's
+  /// `ProcSubset=pid` hides `/proc/net`.
+  private static func unstableAddresses() -> [Address: State] {
+    guard let file = try? FileDescriptor.reading("/proc/self/net/if_inet6") else { return [:] }
+    defer { try? file.close() }
+    // Room for a thousand addresses. Any beyond them count as stable.
+    let table = (try? file.content(limit: 1 << 16)) ?? []
+    var states: [Address: State] = [:]
+    for line in table.split(separator: UInt8(ascii: "\n")) {
+      let fields = line.split(separator: UInt8(ascii: " ")).map { String(decoding: $0, as: UTF8.self) }
+      guard fields.count > 4, let high = UInt64(fields[0].prefix(16), radix: 16),
+        let low = UInt64(fields[0].suffix(16), radix: 16), let flags = Int(fields[4], radix: 16)
+      else { continue }
+      // IFA_F_TENTATIVE and IFA_F_DADFAILED; IFA_F_DEPRECATED and IFA_F_TEMPORARY.
+      states[Address(high: high, low: low, port: 0)] =
+        flags & 0x48 != 0 ? .tentative : flags & 0x21 != 0 ? .temporary : nil
+    }
+    return states
+  }
+}

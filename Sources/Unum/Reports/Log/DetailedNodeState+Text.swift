@@ -1,0 +1,95 @@
+// Says in words why a node is ready, or why it is not.
+
+package import UnumCore
+
+extension DetailedNodeState {
+  /// Whether `/readyz` says yes.
+  package var isReady: Bool { if case .ready = self { true } else { false } }
+
+  /// How the node became ready, if it serves clients. A voter without its seat does, although it is not ready.
+  package var serving: Connectivity? {
+    switch self {
+    case .ready(let readiness), .withoutSeat(let readiness): readiness
+    case .starting, .unreachable, .heldBack, .withoutMajority, .notStoring, .leaving: nil
+    }
+  }
+
+  /// Whether the disk has reported an error, or hangs.
+  var hasDiskFailed: Bool { if case .notStoring = self { true } else { false } }
+
+  /// The reason, as a clause without a full stop.
+  package var inWords: String {
+    switch self {
+    case .starting: "starting, and waiting to hear the cluster's value"
+    case .unreachable(.unreachable, let member):
+      "member \(member) cannot reach this node at its advertised address"
+    case .unreachable(.taken, let member):
+      "member \(member) finds another process at this node's advertised address"
+    case .heldBack(let obstacle): obstacle.inWords
+    case .withoutMajority(let met, let needed):
+      "it has met \(met) of the \(needed) nodes that are a majority"
+    case .notStoring(let reason): "its disk failed (\(reason)), so it takes no writes"
+    case .withoutSeat: "it is a voter with a new disk, and the other voters have not given it its seat yet"
+    case .leaving: "leaving the cluster"
+    case .ready(.synchronised): "has the cluster's value"
+    case .ready(.first): "it is the first node, with no other to join"
+    case .ready(.alone): "no other member is active, so it goes on with its own copy"
+    }
+  }
+
+  /// The settings that may be the reason.
+  package var settings: [ConfigurationKey] {
+    switch self {
+    case .unreachable: [.advertise]
+    case .heldBack(let obstacle): obstacle.settings
+    case .withoutMajority: [.size]
+    case .starting, .ready, .notStoring, .withoutSeat, .leaving: []
+    }
+  }
+}
+
+extension IncompatiblePeer {
+  /// The incompatibility as a sentence, without a full stop.
+  package var inWords: String {
+    switch why {
+    case .version(let version):
+      "seed \(node) speaks version \(version) of the protocol, and this node version \(Wire.version)"
+    case .cluster:
+      "seed \(node) belongs to a cluster with another name, other voters, or voters with another initial stamp"
+    case .otherKey: "seed \(node) encrypts its datagrams with a key that this node does not have"
+    case .noKey: "seed \(node) does not encrypt its datagrams, and this node takes only encrypted ones"
+    case .heldBack: "member \(node) does not know the value either, and is incompatible with one of its seeds"
+    }
+  }
+
+  /// The settings in which the two nodes may differ.
+  var settings: [ConfigurationKey] {
+    switch why {
+    case .cluster: [.cluster, .voters, .initial]
+    case .otherKey: [.keys]
+    case .noKey: [.mode]
+    case .version, .heldBack: []
+    }
+  }
+
+  var whyNotReady: String {
+    "Not ready: \(inWords); this node waits for a member that knows the value, unless it is told to start alone\(remedy)"
+  }
+
+  /// Adding or changing a key in one step would partition a running cluster.
+  private var remedy: String {
+    switch why {
+    case .noKey:
+      ". Give a running cluster its first key in three steps, each on all nodes: 1. add the line 'accept' to the key "
+        + "file, 2. change it to 'prefer', 3. remove it"
+    case .otherKey:
+      ". Change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. "
+        + "make it the first, 3. remove the old one"
+    case .version, .cluster, .heldBack: ""
+    }
+  }
+
+  var whyAlone: String {
+    "\(isAboutKeys ? "Cut off from others" : "Alone"): \(inWords); this node goes on without it"
+  }
+}

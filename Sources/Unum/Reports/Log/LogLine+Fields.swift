@@ -1,0 +1,55 @@
+// The metadata of the log's lines. Alerts depend on these names: add some, but never change one.
+
+import UnumCore
+
+extension LogLine {
+  /// The same line with the event and the fields of a report.
+  func describing(_ report: Report) -> LogLine {
+    switch report {
+    case .valueChanged(_, let stamp, let notifier): event("value_changed", stamp, ["member": notifier])
+    case .timerEnded(let timed): event("timer_ended", timed.end ?? timed, ["timed_write": timed.text])
+    case .writeOverwritten(let write, let winner): event("write_overwritten", write, ["winner": winner.text])
+    case .writesUnknown(let count, let stamp): event("writes_unknown", stamp, ["count": count])
+    case .stampGivenUp(let stamp, _): event("value_discarded", stamp)
+    case .initialValuesDiffer(let name, let address, let theirs, _):
+      event("initial_values_differ", ["member": name, "address": address, "value": theirs])
+    case .clocksDiffer(let name, let address, _): event("clock_skew", ["member": name, "address": address])
+    case .memberChanged(let name, let address, let from, let to, _):
+      event("member_changed", ["member": name, "address": address, "status": to.rawValue, "previous": from?.rawValue])
+    case .memberElsewhere(let name, let address, let source):
+      event("member_source_differs", ["member": name, "address": address, "source": source])
+    case .memberForgotten(let name, let address): event("member_forgotten", ["member": name, "address": address])
+    case .ready: event("ready")
+    case .summary(_, let active, let stamp): event("summary", stamp, ["active": active])
+    case .stalled(let duration): event("stalled", ["seconds": duration.inSeconds])
+    case .advertisedAddressRefused(let member, _): event("address_unreachable", ["address": member])
+    case .advertisedAddressReached(let member): event("address_reachable", ["address": member])
+    case .seedUnresolved(_, let failure): event("seed_unresolved", ["error": failure])
+    case .noSeedAnswered(let attempts): event("seeds_silent", ["count": attempts])
+    case .heldBack(let obstacle): event("seed_incompatible", ["address": obstacle.node])
+    case .goesOn(let obstacle): event("seed_ignored", ["address": obstacle.node])
+    case .withoutMajority(let met, let needed): event("no_majority", ["count": met, "needed": needed])
+    case .unknownGroup(let address, _): event("possible_merge", ["address": address])
+    case .sizeTooSmall(let size): event("size_too_small", ["size": size])
+    case .answersOnlyHTTP(let name, let address): event("udp_blocked", ["member": name, "address": address])
+    case .storeFailed(let reason): event("disk_failed", ["error": reason])
+    case .storeRecovered: event("disk_recovered")
+    case .refuted(let status, let incarnation):
+      event("refuted", ["status": status.rawValue, "incarnation": incarnation])
+    case .consensus(.seated): event("voter_admitted")
+    case .consensus(.proposing(let ballot)): event("leader_elected", ["ballot": ballot])
+    case .consensus(.failing): event("consensus_failing")
+    case .consensus(.recovered): event("consensus_recovered")
+    case .consensus(.duplicateName(let name, _)): event("duplicate_voter", ["member": name])
+    }
+  }
+
+  /// The same line as an event about a stamp.
+  func event(_ word: String, _ stamp: Stamp, _ fields: [String: (any CustomStringConvertible)?] = [:]) -> LogLine {
+    let own: [String: (any CustomStringConvertible)?] = [
+      "value": stamp.value, "generation": stamp.generation, "for_ms": stamp.timer?.milliseconds,
+      "then": stamp.timer?.then,
+    ]
+    return event(word, fields.merging(own) { $1 })
+  }
+}

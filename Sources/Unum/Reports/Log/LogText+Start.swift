@@ -1,0 +1,110 @@
+// The lines about sockets, keys and the disk, which do not come from the core's reports.
+
+import Logging
+package import SystemPackage
+package import UnumCore
+import UnumText
+
+extension LogText {
+  /// The seeds are on other machines, and no address of this one leads there.
+  package static let noAddressYet = LogLine(
+    .warning,
+    "This machine has no address yet at which others could reach it: waiting up to "
+      + "\(AdvertisedAddress.networkTimeout.inWords) for one. With an advertised address, it starts without waiting",
+    about: [.advertise]
+  ).event("no_address")
+
+  /// The node takes another address.
+  package static func moved(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) -> LogLine {
+    LogLine(
+      .warning,
+      "Moving from \(old) to \(new.address) (\(new.source.words)), because \(reason.rawValue); this node keeps its "
+        + "value and joins as a new member"
+    ).event("moved", ["address": new.address, "previous": old])
+  }
+
+  /// Warns of ports that require neither a key nor a token and are not on loopback; nil if there are none.
+  package static func unauthenticatedPorts(datagrams: Address?, http: Address?) -> LogLine? {
+    let open = [("UDP", datagrams, "a key", ConfigurationKey.keys), ("HTTP", http, "a token", .tokens)].compactMap {
+      name, address, remedy, setting in
+      address.flatMap { $0.isLoopback ? nil : (port: "\(name) at \($0)", remedy: remedy, setting: setting) }
+    }
+    guard !open.isEmpty else { return nil }
+    return LogLine(
+      .warning,
+      "Anyone who can reach \(open.map(\.port).joined(separator: " or ")) can replace the value: require "
+        + "\(open.map(\.remedy).joined(separator: " and ")), or keep \(open.count == 1 ? "the port" : "both ports") on "
+        + "a network that you trust", about: open.map(\.setting)
+    ).event("unauthenticated")
+  }
+
+  /// Says which key encrypts datagrams, and how many more can decrypt them.
+  package static func encrypting(with keys: KeyRing<ClusterKey>) -> LogLine {
+    let others = keys.keys.count - 1
+    let more = others == 0 ? "" : "; \(others) more \(others == 1 ? "key is" : "keys are") accepted"
+    let line =
+      switch keys.mode {
+      case .require: LogLine(.info, "Keys: \(keys.first.id) encrypts all datagrams, and others are dropped\(more)")
+      case .prefer:
+        LogLine(.warning, "Keys: \(keys.first.id) encrypts our datagrams, and plain ones are accepted too\(more)")
+      case .accept:
+        LogLine(
+          .warning, "Keys: \(keys.first.id) decrypts datagrams, but does not encrypt ours yet: they are plain\(more)")
+      }
+    return line.event("keys_loaded", ["key": keys.first.id, "mode": keys.mode.rawValue])
+  }
+
+  /// A datagram to the node's own address could not be sent.
+  package static func selfTestFailed(at address: Address, _ failure: Errno) -> LogLine {
+    LogLine(
+      .error,
+      "Cannot send a datagram to ourselves at \(address) (\(failure)): check this machine's firewall and loopback "
+        + "interface. If nothing can be sent to others either, no member will hear of this node"
+    ).event("send_failed", ["address": address, "error": failure])
+  }
+
+  /// Says what the node's disk held at the start.
+  static func restored(_ disk: Disk) -> [LogLine] {
+    let held = disk.written.map { $0.stamp.inWords + (disk.timeLeft.map { ", with \($0.asTimeLeft) left" } ?? "") }
+    let line = LogLine(.info, "Data: \(disk.path) has \(held ?? "no value yet")")
+    let torn = LogLine(
+      .notice,
+      "A record of \(disk.path) is incomplete, as after a crash in the middle of a write; using the newest complete "
+        + "one")
+    let forgot = LogLine(
+      .notice,
+      "Data: as told, this node ignores the members of its last run (\(disk.forgotten)), and has removed their list",
+      about: [.seeds])
+    let lines = (disk.wasTorn ? [torn] : []) + [line] + (disk.forgotten > 0 ? [forgot] : [])
+    return lines.map { $0.event("data_loaded", ["path": disk.path]) }
+  }
+
+  /// The first line: what started, and where.
+  static func started(
+    identity: Identity, found: AdvertisedAddress.Source, datagrams: Address, http: Address?, settings: Settings
+  ) -> LogLine {
+    let seeds = settings.seeds.map(UntrustedText.host).joined(separator: ", ")
+    let reach = identity.httpPort == 0 ? " (this machine only, so other nodes learn no HTTP port)" : ""
+    return LogLine(
+      .info,
+      "Unum \(Release.version): \(UntrustedText.name(identity.name)) at \(identity.address) (\(found.words)), "
+        + "UDP \(datagrams), \(http.map { "HTTP \($0)\(reach)" } ?? "no HTTP"), "
+        + "cluster \(UntrustedText.name(settings.cluster)), \(seeds.isEmpty ? "no seeds" : "seeds \(seeds)")"
+        + role(of: identity.name, among: settings.voters)
+    ).event("started", ["member": identity.name, "address": identity.address, "cluster": settings.cluster])
+  }
+
+  /// Sums up the drops between two readings of the counters; nil if there were none. A line for each drop would let any
+  /// sender flood the log.
+  static func dropped(_ now: Counters, since last: Counters, over interval: Duration) -> LogLine? {
+    let news = DropReason.allCases.filter { now.dropped($0) > last.dropped($0) }
+    guard !news.isEmpty else { return nil }
+    let list = news.map { "\(now.dropped($0) - last.dropped($0)) \($0.rawValue)" }.joined(separator: ", ")
+    return LogLine(.notice, "Dropped in the last \(interval.inWords): \(list)").event("datagrams_dropped")
+  }
+
+  /// The new keys no longer require encryption.
+  package static let encryptionNoLongerRequired = LogLine(
+    .warning, "The new keys open this node to plain datagrams and unsigned notifies, which it refused before"
+  ).event("unauthenticated")
+}

@@ -1,0 +1,96 @@
+// What the log, the errors and `/members` say about the voters. All of it comes from the states that the voters
+// measure.
+
+import Logging
+package import UnumCore
+import UnumText
+
+extension VoterStatus {
+  /// Why this voter cannot vote, as a clause; nil if it can.
+  package var obstacle: String? {
+    let name = UntrustedText.name(name)
+    return switch state {
+    case .voting: nil
+    case .away: "\(name) is away"
+    case .cutOff: "\(name) is cut off"
+    case .diskFailed: "the disk of \(name) has failed"
+    case .diskHung: "the disk of \(name) hangs"
+    case .noSeat: "\(name) has no seat"
+    }
+  }
+}
+
+extension ConsensusStatus {
+  /// The names of the voters that can vote now.
+  package var voting: [String] { voters.filter { $0.state == .voting }.map(\.name) }
+}
+
+extension ConsensusProblem {
+  /// The problem, as a clause without a full stop.
+  package var inWords: String {
+    switch self {
+    case .noMajority: "the voters have no quorum"
+    case .notBootstrapped: "the voters have not all met yet, which they must do once"
+    case .noSeat: "the voter has a new disk, and the others have not given it its seat yet"
+    case .disksLost: "too many voters have lost their disks, which needs manual recovery"
+    case .timeout: "the voters did not answer in time"
+    case .belowKnown: "the voters that answer hold an older value than nodes have shown"
+    }
+  }
+
+  /// The same, followed by the voters that cannot vote, and the one that proposes.
+  func inWords(_ voters: [VoterStatus], proposer: String? = nil) -> String {
+    // Before the bootstrap nobody has a seat, and that would hide who is missing.
+    let obstacles = voters.filter { self != .notBootstrapped || $0.state != .noSeat }.compactMap(\.obstacle)
+    let details = obstacles + (proposer.map { ["\(UntrustedText.name($0)) proposes"] } ?? [])
+    return details.isEmpty ? inWords : "\(inWords) (\(details.joined(separator: ", ")))"
+  }
+
+  /// The settings that the remedy is about.
+  fileprivate var settings: [ConfigurationKey] {
+    self == .notBootstrapped ? [.name, .voters, .seeds] : self == .disksLost || self == .belowKnown ? [.initial] : []
+  }
+
+  fileprivate var remedy: String {
+    switch self {
+    case .noMajority: "start those that are away, let UDP pass to those that are cut off, or repair their disks"
+    case .notBootstrapped: "start a node with each voter's name, and check the seeds"
+    case .noSeat: "that takes a majority of the others, and no second node with its name"
+    case .disksLost:
+      "stop the writers, and start all nodes on empty directories with an initial <generation>.<value>, both above "
+        + "any that can have been issued"
+    case .timeout: "check their disks, and UDP between them"
+    case .belowKnown:
+      "a disk was restored from a copy, all were emptied, or a member reports a false value. Start the voters that are "
+        + "away; if that does not help, \(ConsensusProblem.disksLost.remedy)"
+    }
+  }
+}
+
+extension LogText {
+  static func line(for report: ConsensusReport) -> LogLine {
+    switch report {
+    case .seated: LogLine(.info, "Voters: this node has its seat, and its vote counts")
+    case .proposing(let ballot): LogLine(.info, "Voters: this node is the proposer, in ballot \(ballot)")
+    case .failing(let problem, let voters):
+      LogLine(
+        problem == .notBootstrapped || problem == .noSeat ? .warning : .error,
+        "Voters: writes and linearizable reads fail, because \(problem.inWords(voters)); \(problem.remedy)",
+        about: problem.settings)
+    case .recovered: LogLine(.notice, "Voters: writes and linearizable reads work now")
+    case .duplicateName(let name, let addresses):
+      LogLine(
+        .error,
+        "Voters: the live members \(addresses.map(\.description).joined(separator: " and ")) have the same voter's "
+          + "name, \(UntrustedText.name(name)); stop all but one, or give them another name", about: [.name])
+    }
+  }
+
+  /// The end of the first line: whether this node votes.
+  static func role(of name: String, among voters: VoterSet?) -> String {
+    guard let voters else { return "" }
+    return
+      ", voters \(UntrustedText.list(voters.names)): this node "
+      + "\(voters.seat(of: name) == nil ? "does not vote" : "votes")"
+  }
+}

@@ -1,0 +1,294 @@
+// Turns the node's reports into lines of the log, with one pure function, so that a table can test every line.
+//
+// Names of members and notifiers are untrusted bytes. A name that could be mistaken for something else, or that has a
+// newline or a terminal's control characters, is quoted and escaped, so nobody can forge a line, or an entry within
+// one. A message says everything that its metadata does, because the log's first reader is a person at a terminal.
+
+import Logging
+package import UnumCore
+import UnumText
+
+/// Turns reports into lines.
+package struct LogText: Sendable {
+  private let seeds: [String]
+  /// The node's address, if it is known. What to do about a wrong one depends on where it came from.
+  package var advertised: AdvertisedAddress?
+
+  /// - Parameter seeds: the seeds as configured, to name them.
+  package init(seeds: [String]) { self.seeds = seeds }
+
+  /// The lines for an entry. With `others`, its line also stands for that many entries of its kind before it.
+  package func lines(for entry: LogRateLimiter.Entry, others: UInt64 = 0) -> [LogLine] {
+    var lines: [LogLine]
+    switch entry {
+    case .report(let report, _): lines = self.lines(for: report)
+    case .written(let stamp, _):
+      lines = [LogText.newValueLine(stamp, notifier: LogText.ourselves).event("value_written", stamp)]
+    case .confirmed(let stamp, _):
+      lines = [
+        LogLine(.info, "Written here: \(stamp.inWords)").event("write_confirmed", stamp)
+      ]
+    }
+    if others > 0 { lines[lines.count - 1].message += " (and \(others) more before it)" }
+    return lines
+  }
+
+  /// The lines for a report. There is one, except for the summary, which has one for the members and one for the state.
+  /// - Parameter unresolved: why each seed currently has no address, by seed number.
+  package func lines(for report: Report, unresolved: [Int: String] = [:]) -> [LogLine] {
+    if case .noSeedAnswered(let attempts) = report {
+      return [noSeedAnsweredLine(attempts, unresolved).describing(report)]
+    }
+    if case .summary(let members, let active, let stamp) = report {
+      return [
+        LogText.membersLine(members, active: active),
+        LogLine(.info, "State: Val: \(stamp.value) Gen: \(stamp.generation)\(stamp.timerInWords)"),
+      ].map { $0.describing(report) }
+    }
+    return [line(for: report).describing(report)]
+  }
+
+  private func line(for report: Report) -> LogLine {
+    switch report {
+    case .valueChanged(_, let to, let notifier):
+      LogText.newValueLine(to, notifier: LogText.notifier(notifier))
+    case .timerEnded(let timed):
+      LogText.newValueLine(timed.end ?? timed, notifier: "\(LogText.timer) (the end of the timed write \(timed.text))")
+    case .writeOverwritten(let write, let winner): LogText.overwrittenLine(write, winner)
+    case .writesUnknown(let count, let stamp): LogText.unknownLine(count, stamp)
+    case .stampGivenUp(let stamp, let other):
+      LogText.discardedLine(stamp, other)
+    case .initialValuesDiffer(let name, let address, let theirs, let ours):
+      LogText.initialLine(name, address, theirs, ours)
+    case .clocksDiffer(let name, let address, let duration):
+      LogText.clockLine(name, address, duration)
+    case .memberChanged(let name, let address, let from, let to, let reason):
+      LogText.changeLine(name, address, from, to, reason)
+    case .memberElsewhere(let name, let address, let source):
+      LogLine(.info, "Member: \(UntrustedText.name(name)) \(address) sends from \(source) instead, which is harmless")
+    case .memberForgotten(let name, let address):
+      LogLine(
+        .info, "Member: \(UntrustedText.name(name)) \(address) is removed from the list: its tombstone has expired")
+    case .ready(let readiness):
+      readyLine(readiness)
+    case .summary(let members, let active, _):
+      LogText.membersLine(members, active: active)
+    case .stalled(let duration):
+      LogLine(.warning, "This process did not run for \(duration.inWords); no member is suspected because of it")
+    case .advertisedAddressRefused(let member, let why):
+      refusedLine(by: member, why)
+    case .advertisedAddressReached(let member):
+      LogLine(
+        .notice,
+        member.map { "Member \($0) reaches us at our advertised address" }
+          ?? "No member reports our advertised address as unreachable any more")
+    case .seedUnresolved(let seed, let failure):
+      LogLine(.warning, "Seed \(seedName(seed)) does not resolve (\(UntrustedText.host(failure))); trying again")
+    case .noSeedAnswered(let attempts): noSeedAnsweredLine(attempts, [:])
+    case .heldBack(let obstacle): LogLine(.error, obstacle.whyNotReady, about: obstacle.settings + [.startsAlone])
+    case .goesOn(let obstacle): LogLine(.warning, obstacle.whyAlone, about: obstacle.settings)
+    case .withoutMajority(let met, let needed): LogText.majorityLine(met, needed)
+    case .unknownGroup(let address, let member): LogText.mergeLine(through: address, member: member)
+    case .sizeTooSmall(let size): LogText.sizeLine(size)
+    case .answersOnlyHTTP(let name, let address): LogText.blockedLine(name, address)
+    case .storeFailed(let reason): LogText.diskLine(reason)
+    case .storeRecovered: LogLine(.notice, "The disk has recovered: this node accepts writes again")
+    case .consensus(let report): LogText.line(for: report)
+    case .refuted(let status, let incarnation):
+      LogLine(.info, "Refuted a claim that this node is \(status.rawValue); our incarnation is now \(incarnation)")
+    }
+  }
+
+  /// The notifier of values written here.
+  private static let ourselves = "self"
+  /// The notifier of a timed write's end.
+  private static let timer = "timer"
+
+  /// A notifier must not pass for this node's own writes, or for a timer.
+  private static func notifier(_ name: String) -> String {
+    looks(name, like: ourselves) || looks(name, like: timer) ? UntrustedText.quoted(name) : UntrustedText.name(name)
+  }
+
+  /// Whether a name is this word or a lookalike: a capital I is much like an l, and other scripts have letters like
+  /// ours.
+  private static func looks(_ name: String, like word: String) -> Bool {
+    let letters = Array(name.unicodeScalars)
+    return letters.count == word.unicodeScalars.count
+      && zip(letters, word.unicodeScalars).allSatisfy { letter, own in
+        !letter.isASCII || letter.properties.lowercaseMapping == String(own)
+          || own == "l" && "I1".unicodeScalars.contains(letter)
+      }
+  }
+
+  private static func newValueLine(_ stamp: Stamp, notifier: String) -> LogLine {
+    LogLine(.info, "NewVal: \(stamp.value) Gen: \(stamp.generation) Notifier: \(notifier)\(stamp.timerInWords)")
+  }
+
+  private func seedName(_ seed: Int) -> String {
+    seeds.indices.contains(seed) ? UntrustedText.host(seeds[seed]) : "number \(seed)"
+  }
+
+  /// No seed answers. Two causes are likely enough to name: there is no such name, or the port is that of HTTP.
+  private func noSeedAnsweredLine(_ attempts: Int, _ unresolved: [Int: String]) -> LogLine {
+    let list = seeds.enumerated().map { index, seed in
+      UntrustedText.host(seed) + (unresolved[index].map { " does not resolve: \(UntrustedText.host($0))" } ?? "")
+    }
+    // `unum local` serves up to a hundred nodes on the ports from there up.
+    let http = seeds.lazy.compactMap { HostPort($0, defaultPort: DefaultPort.gossip)?.port }
+      .first { DefaultPort.http...DefaultPort.http + 100 ~= $0 }
+    let hint =
+      http.map { "; \($0) is usually an HTTP port, but seeds are joined over UDP, usually at \(DefaultPort.gossip)" }
+      ?? ""
+    return LogLine(
+      .warning,
+      "No seed has answered \(attempts) attempts (\(list.joined(separator: ", "))); still trying\(hint)")
+  }
+
+  private func readyLine(_ readiness: Connectivity) -> LogLine {
+    switch readiness {
+    case .synchronised: LogLine(.info, "Ready: this node shares the value with other members")
+    case .first: LogLine(.info, "Ready: this is the first node")
+    case .alone: LogLine(.warning, "Ready, alone: no other member is active; still trying to reach them")
+    }
+  }
+
+  /// `Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead`, as in the Go tutorial.
+  private static func membersLine(_ members: [MemberSummary], active: Int) -> LogLine {
+    let list = members.map { "\(UntrustedText.name($0.name)) \($0.address) \($0.status.rawValue)" }.joined(
+      separator: ", ")
+    // In a large cluster the line lists only the members that changed, so it must say how many there are in all.
+    let isWhole = active == members.count { $0.status == .alive || $0.status == .suspect }
+    let changed = list.isEmpty ? "none changed" : "changed: \(list)"
+    return LogLine(.info, isWhole ? "Members: \(list)" : "Members: \(active) active, \(changed)")
+  }
+
+  private func refusedLine(by member: Address, _ why: AdvertisedAddressProblem) -> LogLine {
+    let reason =
+      switch why {
+      case .unreachable: "cannot reach us at our advertised address"
+      case .taken: "finds another process at our advertised address"
+      }
+    return LogLine(.error, "Member \(member) \(reason)\(remedy(why))", about: [.advertise])
+  }
+
+  private func remedy(_ why: AdvertisedAddressProblem) -> String {
+    let usual = "advertise an address that leads here"
+    guard let advertised, why == .unreachable else { return "; \(usual)" }
+    guard advertised.source == .configured else {
+      return " \(advertised.address) (\(advertised.source.words)); let UDP through to it, or \(usual)"
+    }
+    // The members' own retries keep the gateway's entry alive, so it never expires.
+    return "; \(usual). If a port mapping does, its gateway may still track connections to the previous process: run "
+      + "conntrack -D -p udp --dport \(advertised.address.port) there"
+  }
+
+  private static func majorityLine(_ met: Int, _ needed: Int) -> LogLine {
+    LogLine(
+      .warning,
+      "Not ready: this node has met \(met) of the \(needed) nodes that are a majority, and others may hold a later "
+        + "value; start more nodes, check the seeds, UDP and the size, or let this node start alone (with a value on "
+        + "disk it goes on after a minute)", about: [.seeds, .size, .startsAlone])
+  }
+
+  private static func mergeLine(through address: Address, member: Address) -> LogLine {
+    LogLine(
+      .warning,
+      "Possibly merged with another cluster: a node answers at \(address), where a member was lost, and has brought in "
+        + "\(member), which this node has never known. If so, both now hold the value with the greater generation; "
+        + "give each cluster its own name, and restart their nodes", about: [.cluster])
+  }
+
+  private static func sizeLine(_ size: Int) -> LogLine {
+    LogLine(
+      .warning,
+      "The size is too small: more than \(size) members are active. Raise it on all nodes, or both "
+        + "sides of a partition may confirm a majority", about: [.size])
+  }
+
+  private static func blockedLine(_ name: String, _ address: Address) -> LogLine {
+    LogLine(
+      .warning,
+      "TCP answers, UDP does not: member \(UntrustedText.name(name)) \(address) is listed as dead, but takes notifies. "
+        + "Writes take seconds to get there; let UDP pass between the nodes, in both directions")
+  }
+
+  private static func overwrittenLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
+    LogLine(
+      .warning,
+      "Overwritten write: \(write.inWords), accepted here, lost to \(winner.inWords), which was not written on top "
+        + "of it")
+  }
+
+  private static func unknownLine(_ count: UInt64, _ stamp: Stamp) -> LogLine {
+    LogLine(
+      .warning,
+      "Unknown writes: \(count) accepted here may be lost: nobody can tell whether \(stamp.value) of generation "
+        + "\(stamp.generation) was written on top of them")
+  }
+
+  private static func discardedLine(_ stamp: Stamp, _ other: Stamp) -> LogLine {
+    LogLine(
+      .error,
+      "The clock of this node was years ahead and has been set back: it discarded generation \(stamp.generation) with "
+        + "value \(stamp.value), which no other node accepts; the value is now \(other.value) of generation "
+        + "\(other.generation)"
+    )
+  }
+
+  private static func initialLine(_ name: String, _ address: Address, _ theirs: Int64, _ ours: Int64) -> LogLine {
+    LogLine(
+      .warning,
+      "Initial values differ: member \(UntrustedText.name(name)) \(address) started with \(theirs), and this node with "
+        + "\(ours). Each keeps its own until somebody writes; give all nodes the same initial value", about: [.initial])
+  }
+
+  private static func clockLine(_ name: String, _ address: Address, _ ahead: Duration) -> LogLine {
+    LogLine(
+      .error,
+      "The clock of member \(UntrustedText.name(name)) \(address) is or was \(Int64(ahead.inSeconds) / 86_400) days "
+        + "ahead of ours: correct the clocks of all nodes. A day off does no harm; more than a year off, nodes may "
+        + "refuse each other's writes. No restart is needed")
+  }
+
+  private static func changeLine(
+    _ name: String, _ address: Address, _ from: MemberStatus?, _ to: MemberStatus, _ reason: Reason
+  ) -> LogLine {
+    let was = from.map { " (was \($0.rawValue))" } ?? ""
+    let level: Logger.Level = to == .suspect || to == .dead ? .notice : .info
+    return LogLine(
+      level, "Member: \(UntrustedText.name(name)) \(address) is \(to.rawValue)\(was): \(words(reason, to))")
+  }
+
+  private static func words(_ reason: Reason, _ to: MemberStatus) -> String {
+    switch reason {
+    case .ourselves: "this node"
+    case .joined: "it answered at its advertised address"
+    // An unknown member that answers us has joined.
+    case .told(let member) where to == .alive: "reachable only indirectly, through \(member)"
+    case .told(let member): "reported by \(member)"
+    case .presumed(let member): "reported by \(member), and not probed yet"
+    case .refuted: "it answered again"
+    case .probeFailed: "no ack to direct or indirect pings"
+    case .suspicionExpired(let pings): "the suspicion timed out, with \(pings) pings unanswered"
+    case .connectionLost: "its connection ended, and its port refuses a new one"
+    case .portRefused(let pings): "its port refuses connections, and it did not answer \(pings) pings"
+    case .announced: "it left gracefully"
+    }
+  }
+}
+
+extension LogText {
+  /// The line for a replay that did not end in the node's own state.
+  static let replayDiffers = LogLine(
+    .error,
+    "A replay of this node's last minutes ended in a different state from the node. This is a bug in Unum: please "
+      + "report it, with what /trace says"
+  ).event("replay_differs")
+
+  private static func diskLine(_ reason: String) -> LogLine {
+    LogLine(
+      .critical,
+      "The disk failed (\(reason)): this node takes no writes; reads and gossip continue. Repair the disk. If it has "
+        + "reported an error, restart the node too; a disk that only hangs is used again as soon as it answers")
+  }
+}

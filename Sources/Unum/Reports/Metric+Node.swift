@@ -1,0 +1,174 @@
+// The metrics of the protocol, from one snapshot of a node. The sockets, the notifier and the disk add their own.
+
+package import UnumCore
+
+extension Metric {
+  package static func all(of status: StatusSnapshot, _ readiness: DetailedNodeState) -> [Metric] {
+    let parts: [[Metric]] = [
+      value(status), timer(status), members(status), versions(status), detection(status.counters),
+      datagrams(status.counters, hasVoters: status.consensus != nil),
+      status.consensus.map { voters($0, own: status.members.first(where: \.isSelf)) } ?? [], health(status, readiness),
+    ]
+    return parts.flatMap(\.self)
+  }
+
+  private static func value(_ status: StatusSnapshot) -> [Metric] {
+    [
+      gauge("unum_value", "The value.", status.stamp.value),
+      gauge("unum_generation", "The generation of the value.", status.stamp.generation),
+      counter("unum_sets_total", "Writes that this node accepted from clients.", status.sets),
+      counter(
+        "unum_overwritten_writes_total", "Writes accepted here that a concurrent write overwrote.",
+        status.overwrittenWrites),
+      counter(
+        "unum_unknown_writes_total", "Writes accepted here that may have been overwritten; the node cannot tell.",
+        status.unknownWrites),
+      counter(
+        "unum_values_discarded_total", "Values discarded because this node's clock had been wrong by years.",
+        status.retractions
+      ),
+    ]
+  }
+
+  private static func timer(_ status: StatusSnapshot) -> [Metric] {
+    guard let timer = status.stamp.timer, let left = status.timeLeft else { return [] }
+    return [
+      Metric(
+        name: "unum_timer_left_seconds", help: "Time until the timed write ends.", isCounter: false,
+        value: left.inSeconds),
+      gauge("unum_timer_then", "The value that follows the timed write.", timer.then),
+    ]
+  }
+
+  private static func members(_ status: StatusSnapshot) -> [Metric] {
+    let clocks = gauge(
+      "unum_members_clock_ahead",
+      "Active members whose clock is more than two days ahead of this node's, or was when they started.",
+      status.clocksAhead)
+    let states = MemberStatus.allCases.map { state in
+      gauge(
+        "unum_members", "Members known, this node included, by status.", status.members.count { $0.status == state },
+        labels: [("status", state.rawValue)])
+    }
+    let used = status.members.compactMap(\.encryptionKey?.description)
+    let keys = Set(used).sorted().map { key in
+      gauge(
+        "unum_members_keys", "Members, by the encryption key of their last datagram.", used.count { $0 == key },
+        labels: [("key", key)])
+    }
+    let counts = status.convergence
+    let copies = [(Convergence.current, counts.current), (.behind, counts.behind), (.unheard, counts.unheard)].map {
+      gauge(
+        "unum_members_convergence", "Other active members, by how their copy compares with ours.", $1,
+        labels: [("copy", $0.rawValue)])
+    }
+    return [clocks] + states + keys + copies
+  }
+
+  /// An upgrade has two versions. A member that lies could name many, so all beyond the most common few are `other`.
+  private static func versions(_ status: StatusSnapshot) -> [Metric] {
+    let shown = 8
+    let active = status.members.filter(\.isActive)
+    let counts = Dictionary(active.map { ($0.version ?? "unknown", 1) }, uniquingKeysWith: +)
+      .sorted { ($1.value, $0.key) < ($0.value, $1.key) }
+    let rest = counts.dropFirst(shown).reduce(0) { $0 + $1.value }
+    return (Array(counts.prefix(shown)) + (rest > 0 ? [(key: "other", value: rest)] : [])).map {
+      gauge(
+        "unum_members_versions", "Active members, this node included, by the version of Unum that they run.", $0.value,
+        labels: [("version", $0.key)])
+    }
+  }
+
+  private static func detection(_ counters: Counters) -> [Metric] {
+    [
+      counter("unum_probe_failures_total", "Probes without a direct or indirect ack.", counters.failedProbes),
+      counter("unum_suspicions_total", "Suspicions raised or gossiped on.", counters.suspicions),
+      counter("unum_deaths_total", "Members declared dead.", counters.deaths),
+      counter(
+        "unum_refutations_total", "Suspect or dead messages about this node that it refuted.", counters.refutations),
+      counter(
+        "unum_advertised_address_failures_total", "Reports from peers that the advertised address is unreachable.",
+        counters.addressNotices),
+      counter("unum_stalls_total", "Pauses of this process that the failure detector noticed.", counters.stalls),
+      counter(
+        "unum_member_syncs_total", "Anti-entropy syncs of the member list, after digests differed.", counters.pulls),
+      Metric(name: "unum_round_trip_seconds", help: "Round-trip time of UDP requests.", counters.roundTrips),
+      Metric(
+        name: "unum_write_propagation_seconds",
+        help:
+          "Time until pings showed a write of this node on most active members; an upper bound.",
+        counters.spreads),
+    ]
+  }
+
+  private static func datagrams(_ counters: Counters, hasVoters: Bool) -> [Metric] {
+    let kinds = Message.Kind.allCases.filter { hasVoters || $0 != .consensus }.flatMap { kind in
+      Direction.allCases.map {
+        counter(
+          "unum_datagrams_total", "Datagrams, by kind and direction.", counters.datagrams(kind, $0),
+          labels: [("kind", kind.name), ("direction", $0.rawValue)])
+      }
+    }
+    let bytes = [(Direction.sent, counters.bytesSent), (.received, counters.bytesReceived)].map {
+      counter(
+        "unum_datagram_bytes_total", "Bytes of datagrams without headers, by direction.", $1,
+        labels: [("direction", $0.rawValue)])
+    }
+    let drops = DropReason.allCases.map {
+      counter(
+        "unum_messages_dropped_total", "Incoming messages that were dropped, by reason.", counters.dropped($0),
+        labels: [("reason", $0.rawValue)])
+    }
+    return kinds + bytes + drops
+  }
+
+  private static func voters(_ status: ConsensusStatus, own: Member?) -> [Metric] {
+    let counts = [
+      gauge("unum_voters", "How many voters the cluster has.", status.voters.count),
+      gauge("unum_voters_active", "Voters that can vote now.", status.voting.count),
+    ]
+    let states = status.voters.flatMap { voter in
+      VoterState.allCases.map {
+        gauge(
+          "unum_voter_state", "1 for each voter's current state, and 0 for the others.",
+          voter.state == $0 ? 1 : 0, labels: [("voter", voter.name), ("state", $0.rawValue)])
+      }
+    }
+    let progress = [
+      gauge(
+        "unum_consensus_failing", "Whether writes and linearizable reads fail at this node.",
+        status.problem == nil ? 0 : 1),
+      gauge("unum_is_proposer", "Whether this node is the proposer (leader).", own?.role == .proposer ? 1 : 0),
+      gauge("unum_consensus_ballot", "The highest ballot seen; it rises when the proposer changes.", status.ballot),
+      gauge("unum_consensus_round", "The last round that this voter knows to be decided.", status.round),
+    ]
+    return counts + states + progress + outcomes(status.outcomes)
+  }
+
+  private static func outcomes(_ counts: OutcomeCounts) -> [Metric] {
+    [
+      ("done", counts.done), ("condition_failed", counts.conditionFailed), ("overflow", counts.overflow),
+      ("timer_running", counts.timerRunning), ("not_applied", counts.notApplied), ("unknown", counts.unknown),
+    ].map {
+      counter(
+        "unum_consensus_operations_total", "Writes and linearizable reads at this node, by outcome.", $1,
+        labels: [("outcome", $0)])
+    }
+  }
+
+  private static func health(_ status: StatusSnapshot, _ readiness: DetailedNodeState) -> [Metric] {
+    let isHeldBack = if case .heldBack = readiness { true } else { false }
+    return [
+      gauge("unum_local_health", "Lifeguard's local health score; 0 is healthy.", status.localHealth),
+      gauge(
+        "unum_advertised_address_unreachable",
+        "Whether members report this node's advertised address as unreachable.",
+        status.addressProblem == nil ? 0 : 1),
+      gauge(
+        "unum_seed_incompatible",
+        "Whether this node is not ready because a seed that may hold the value is incompatible.",
+        isHeldBack ? 1 : 0),
+      gauge("unum_ready", "Whether this node is ready, as in /readyz.", readiness.isReady ? 1 : 0),
+    ]
+  }
+}

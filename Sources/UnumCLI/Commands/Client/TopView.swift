@@ -1,0 +1,235 @@
+// What a node knows of its cluster, as lines for a terminal of any size.
+//
+// It is a value type that turns responses and events into lines, so tests need no terminal. Even the smallest terminal
+// shows what people look for first: the value, unhealthy members, and the end of the log. Truncating the table of
+// /members instead would lose the columns that change.
+
+import Unum
+import UnumClient
+import UnumText
+
+/// What `unum top` shows.
+struct TopView: Sendable {
+  private static let titles = ["NAME", "ADDRESS", "STATUS", "VALUE", "GENERATION", "RTT", "COPY"]
+  /// The columns that a narrow terminal drops, in this order. The rest show a member's health.
+  private static let dispensable = ["GENERATION", "ADDRESS", "VALUE"]
+  /// The number of log lines that always get room.
+  private static let leastLog = 5
+
+  /// Where the node serves HTTP.
+  let node: String
+  private var cluster: String?
+  private var warning: String?
+  private var figures = NodeStatistics()
+  private var stamp: Stamp?
+  /// When the stamp's timer runs out, by the node's last answer.
+  private var end: ContinuousClock.Instant?
+  private var members: [Member] = []
+  /// Only with voters. Events say nothing about them, so these two come from the last answer alone.
+  private var consensus: MemberList.Consensus?
+  private var roles: [Address: Member.Role] = [:]
+  /// The log's last lines, newest first.
+  private var log: [(time: String, message: String)] = []
+  /// When the last value came.
+  private var changed: ContinuousClock.Instant?
+  /// When the node last answered.
+  private var answered: ContinuousClock.Instant
+
+  init(of node: String, at now: ContinuousClock.Instant) {
+    self.node = node
+    answered = now
+  }
+
+  /// How long to wait before `/members` is asked again: hardly at all while a value spreads, so that the user can
+  /// watch; otherwise a second, or more for a long answer.
+  func pause(at now: ContinuousClock.Instant) -> Duration {
+    if let changed, holders < active, now - changed < .seconds(5) { return .zero }
+    return .milliseconds(max(1000, members.count * 5))
+  }
+
+  /// Takes an event of `/watch?members&log`.
+  mutating func take(_ event: NodeEvent, at now: ContinuousClock.Instant) {
+    answered = now
+    take(event.reading, at: now)
+    if let line = event.logLine { take(line) }
+    switch event.member {
+    case .changed(let member):
+      let place = members.firstIndex { $0.address == member.address }
+      if let place { members[place] = member } else { members.append(member) }
+    case .forgotten(let address): members.removeAll { $0.address == address }
+    case nil: break
+    }
+  }
+
+  mutating func take(_ line: NodeEvent.LogLine) {
+    log = [(String(line.time.dropFirst(11).prefix(8)), line.message)] + log.prefix(99)
+  }
+
+  mutating func take(_ list: MemberList, at now: ContinuousClock.Instant) {
+    answered = now
+    (cluster, warning) = (list.cluster, list.warning)
+    members = list.members
+    consensus = list.consensus
+    roles = [:]
+    for member in members { roles[member.address] = member.role }
+    take(list.reading, at: now)
+    figures.take(list)
+  }
+
+  /// Takes the answer to `/metrics`.
+  mutating func take(metrics text: String, at now: ContinuousClock.Instant) { figures.take(metrics: text, at: now) }
+
+  private mutating func take(_ reading: Reading?, at now: ContinuousClock.Instant) {
+    // An answer may be older than the last event.
+    guard let reading, stamp.map({ $0 <= reading.stamp }) ?? true else { return }
+    if stamp != reading.stamp { changed = now }
+    stamp = reading.stamp
+    end = reading.timeLeft.map { now + $0 }
+  }
+
+  // MARK: Lines
+
+  /// The lines, one fewer than the terminal has.
+  func lines(rows: Int, columns: Int, at now: ContinuousClock.Instant) -> [String] {
+    let summary = [title(at: now), warning, valueLine, timerLine(at: now), holdersLine].compactMap(\.self)
+    let head = summary + (consensus?.lines ?? []) + [""] + figures.lines + [""]
+    let room = max(rows - 1 - head.count, 0)
+    let table = table(rows: max(room - 1 - TopView.leastLog, 2), columns: columns)
+    let entries = log.flatMap { TopView.wrapped("\($0.time) \($0.message)", columns: columns, indent: 9) }
+    return (head + table + [""] + entries).prefix(max(rows - 1, 1)).map { line in
+      // The node's text is untrusted.
+      let line = UntrustedText.isVisible(line) ? line : UntrustedText.visible(line, limit: .max)
+      return TopView.cut(line, to: columns)
+    }
+  }
+
+  private func title(at now: ContinuousClock.Instant) -> String {
+    let silence = (now - answered).components.seconds
+    let state = silence < TopView.longestSilence ? "live" : "OUT OF DATE: no answer for \(silence) s"
+    return "\(cluster.map(UntrustedText.name) ?? "Unum") at \(node), \(state); q quits"
+  }
+
+  /// Seconds of silence after which the picture is out of date. We ask the node once a second.
+  private static let longestSilence = 3
+
+  private var valueLine: String {
+    guard let stamp else { return "The value is not known yet" }
+    return "Value \(stamp.value), generation \(stamp.generation)\(origin(of: stamp))"
+  }
+
+  /// The countdown of a timed write, in seconds that are rounded up.
+  private func timerLine(at now: ContinuousClock.Instant) -> String? {
+    guard let timer = stamp?.timer, let end else { return nil }
+    let left = Int(((end - now) / .seconds(1)).rounded(.up))
+    guard left > 0 else { return "Its time is up; \(timer.then) follows" }
+    let parts = [(left / 86_400, "d"), (left / 3600 % 24, "h"), (left / 60 % 60, "m"), (left % 60, "s")]
+    let time = parts.drop { $0.0 == 0 }.map { "\($0)\($1)" }.joined(separator: " ")
+    return "Ends in \(time); \(timer.then) follows"
+  }
+
+  /// Where the value came from, according to the log.
+  private func origin(of stamp: Stamp) -> String {
+    let start = "NewVal: \(stamp.value) Gen: \(stamp.generation) Notifier: "
+    guard let line = log.first(where: { $0.message.hasPrefix(start) })?.message.dropFirst(start.count) else {
+      return ""
+    }
+    // Remarks such as `(and 12 more before it)` may follow.
+    let remarks = [" (for ", " (the end ", " (and "].compactMap { line.firstRange(of: $0)?.lowerBound }
+    return switch line[..<(remarks.min() ?? line.endIndex)] {
+    case "self": ", written here"
+    case "timer": ", the end of a timed write"
+    case let notifier: ", brought by \(notifier)"
+    }
+  }
+
+  private var active: Int { members.count { $0.isActive } }
+  private var holders: Int { members.count { $0.isActive && ($0.convergence == .current || $0.isSelf) } }
+
+  private var holdersLine: String {
+    guard active > 1 else { return "No other active member is known" }
+    return "\(holders) of \(active) active members hold it"
+  }
+
+  /// The members, in as many lines as there is room for. If they do not all fit, the unhealthy ones come first.
+  private func table(rows: Int, columns: Int) -> [String] {
+    var shown = members
+    var rest: [String] = []
+    if members.count + 1 > rows {
+      shown = Array((members.filter(\.isNoteworthy) + members.filter { !$0.isNoteworthy }).prefix(max(rows - 2, 0)))
+      let isWell = members.count { $0.isNoteworthy } <= shown.count
+      rest = ["and \(members.count - shown.count) more\(isWell ? ", all alive" : "")"]
+    }
+    var cells = [TopView.titles] + shown.map(\.cells)
+    if consensus != nil {
+      let column = ["ROLE"] + shown.map { roles[$0.address]?.rawValue ?? "-" }
+      for row in cells.indices { cells[row].insert(column[row], at: 3) }
+    }
+    for title in TopView.dispensable where TopView.width(of: cells) > columns {
+      guard let column = cells[0].firstIndex(of: title) else { continue }
+      for row in cells.indices { cells[row].remove(at: column) }
+    }
+    // If the table is still too wide, truncate the names.
+    let excess = TopView.width(of: cells) - columns
+    if excess > 0 {
+      let room = max((cells.map { $0[0].count }.max() ?? 0) - excess, 8)
+      for row in cells.indices { cells[row][0] = TopView.cut(cells[row][0], to: room) }
+    }
+    return Table.aligned(cells).split(separator: "\n").map(String.init) + rest
+  }
+
+  private static func width(of cells: [[String]]) -> Int {
+    Table.widths(cells).reduce(0) { $0 + $1 + 2 } - 2
+  }
+
+  private static func cut(_ text: String, to columns: Int) -> String {
+    text.count <= columns ? text : text.prefix(max(columns - 1, 0)) + "…"
+  }
+
+  /// Breaks a line between words. We do not truncate, because the reasons are at the end, and people want to read them.
+  static func wrapped(_ text: String, columns: Int, indent: Int) -> [String] {
+    var lines: [String] = []
+    var line = ""
+    for word in text.split(separator: " ", omittingEmptySubsequences: false) {
+      if !line.isEmpty, line.count + 1 + word.count > columns {
+        lines.append(line)
+        line = String(repeating: " ", count: indent) + word
+      } else {
+        line += (line.isEmpty ? "" : " ") + word
+      }
+    }
+    return lines + [line]
+  }
+}
+
+extension MemberList.Consensus {
+  /// Who can vote and who proposes, and in a second line what is wrong, if anything is.
+  fileprivate var lines: [String] {
+    let states = voters.map { voter in
+      let isProposer = voter.name == proposer && voter.state == .voting
+      return "\(UntrustedText.name(voter.name)) (\(isProposer ? "proposes" : voter.state.inWords))"
+    }
+    let troubles = [
+      problem.map { "WRITES FAIL: \($0.replacing("_", with: " "))" },
+      duplicated.isEmpty ? nil : "Several members are named \(UntrustedText.list(duplicated))",
+    ].compactMap(\.self)
+    return ["Voters: \(states.joined(separator: ", "))"] + (troubles.isEmpty ? [] : [troubles.joined(separator: ". ")])
+  }
+}
+
+extension VoterState {
+  /// The state for display.
+  var inWords: String { rawValue.replacing("_", with: " ") }
+}
+
+extension Member {
+  fileprivate var isNoteworthy: Bool { status != .alive || convergence == .behind }
+
+  /// The cells of its line.
+  fileprivate var cells: [String] {
+    [
+      UntrustedText.name(name), address.description, status.rawValue, stamp.map { "\($0.value)" } ?? "-",
+      stamp.map { "\($0.generation)" } ?? "-", roundTrip.map(NodeStatistics.inMilliseconds) ?? "-",
+      isSelf ? "this node" : convergence?.rawValue ?? "-",
+    ]
+  }
+}

@@ -1,0 +1,163 @@
+// `unum local`: a whole cluster in one process, to try things out and to develop against. No Docker, no configuration.
+//
+// The nodes are real: each has its own sockets, finds the others by gossip and answers over HTTP. You can try
+// everything except a crash, which would end them all. Child processes would need supervising and
+// would outlive a parent that is killed.
+
+import ArgumentParser
+import Logging
+import ServiceLifecycle
+import SystemPackage
+import Unum
+import UnumHTTP
+
+/// Runs several nodes in this process.
+struct LocalCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "local",
+    abstract: "Run a whole cluster in this process, on loopback.",
+    discussion: "Ctrl-C ends it.")
+
+  /// More than 100 nodes would still run well, but nobody could read the output.
+  private static let limits = 1...100
+
+  @Option(help: ArgumentHelp("Number of nodes, 1 to 100.", valueName: "count")) var nodes = 5
+  @Option(help: ArgumentHelp("How many of them vote: 1, 3 or 5. Their disks are temporary.", valueName: "count"))
+  var voters: String?
+  /// The default is where the other commands look for a node.
+  @Option(
+    help: ArgumentHelp("HTTP port of the first node; the others count up. 0 picks free ports.", valueName: "port"))
+  var httpPort = Int(DefaultPort.http)
+  @Option(help: Setting.logLevel.argumentHelp(default: "warning"), completion: Setting.logLevel.completion)
+  var logLevel: String?
+  @Option(help: Setting.logFormat.argumentHelp(), completion: Setting.logFormat.completion) var logFormat: String?
+
+  func run() async throws {
+    try check()
+    let voters = try voterCount()
+    var defaults = ServeConfiguration()
+    defaults.log.level = .warning
+    let options = GivenOptions.ofProcess([Setting.logLevel.name: logLevel, Setting.logFormat.name: logFormat])
+    let log = try options.resolve([.logLevel, .logFormat], onto: defaults).log
+    let openFiles = try OpenFiles.raiseForNode()
+    let signals = await StopSignals()
+    let logger = makeLogger(log)
+    UnknownVariables.warn(logger, options: options)
+    let disks = voters > 0 ? try TemporaryDirectory() : nil
+    defer { disks?.remove() }
+    let cluster = LocalCluster(
+      nodes: nodes, voters: voters, disks: disks, httpPort: httpPort, openFiles: openFiles, logger: logger)
+    try await supervise(cluster, until: signals, logger: logger) {
+      logger.info("SIGHUP: ignored, because there is nothing to reload")
+    }
+  }
+
+  /// Checks the ranges of the numbers, which ArgumentParser cannot do.
+  private func check() throws(ConfigurationError) {
+    guard LocalCommand.limits.contains(nodes) else {
+      throw ConfigurationError(given: "--nodes \(nodes)", problem: "out of range", remedy: "give 1 to 100")
+    }
+    guard httpPort == 0 || (1...65_536 - nodes).contains(httpPort) else {
+      throw ConfigurationError(
+        given: "--http-port \(httpPort)", problem: "there is no room for \(nodes - 1) more ports after it",
+        remedy: "give 0 or 1 to \(65_536 - nodes)")
+    }
+  }
+
+  /// How many nodes vote; 0 without the option.
+  private func voterCount() throws(ConfigurationError) -> Int {
+    guard let voters else { return 0 }
+    let given = OptionValue(voters, from: .flag("--voters"), mayBeSecret: false)
+    guard let count = Int(given.text), UnumNode.Configuration.voterCounts.contains(count) else {
+      throw given.error("not a possible number of voters", remedy: "give 1, 3 or 5; unum local names the nodes itself")
+    }
+    guard count <= nodes else {
+      throw given.error("more voters than nodes", remedy: "give fewer, or --nodes \(count)")
+    }
+    return count
+  }
+}
+
+/// An HTTP port is taken. The error names this subcommand's option.
+struct LocalPortInUse: Error, CustomStringConvertible {
+  var problem: String
+  var description: String { "\(problem); stop it or choose other ports with --http-port (0 picks free ones)" }
+}
+
+/// The nodes of `unum local`. They are one service, so that they all leave at once and not one after another.
+private struct LocalCluster: Service {
+  let nodes: Int
+  /// The first nodes vote, this many.
+  let voters: Int
+  let disks: TemporaryDirectory?
+  let httpPort: Int
+  let openFiles: Int
+  let logger: Logger
+
+  func run() async throws {
+    let threads = NodeThreads()
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      var started: [UnumServer] = []
+      for index in 0..<nodes {
+        let server = make(index, seed: started.first?.node.address, on: threads)
+        tasks.addTask { try await server.run() }
+        do {
+          try await server.node.waitUntilStarted()
+        } catch let error as StartError where error.cause == .portInUse {
+          throw LocalPortInUse(problem: error.problem)
+        } catch is UnumNode.Stopped {
+          return try await tasks.waitForAll()
+        }
+        started.append(server)
+      }
+      // Write this on a separate thread: even if nobody reads it, we must still handle signals.
+      LogWriter(descriptor: .standardOutput).write(welcome(started) + "\n")
+      try await tasks.waitForAll()
+    }
+  }
+
+  /// Makes one node. All nodes join the first one and learn of each other by gossip.
+  private func make(_ index: Int, seed: Address?, on threads: NodeThreads) -> UnumServer {
+    let name = LocalCluster.name(index)
+    var node = UnumNode.Configuration(
+      seeds: seed.map { ["\($0)"] } ?? [], size: nodes, cluster: "local", name: name, bind: "127.0.0.1:0")
+    node.advertise = "127.0.0.1"
+    node.voters = (0..<voters).map(LocalCluster.name)
+    if let disks, index < voters { node.dataDirectory = disks.path.appending(name).string }
+    node.traceMemory = ServeConfiguration().node.traceMemory / nodes
+    var server = UnumServer.Configuration(address: "127.0.0.1:\(httpPort == 0 ? 0 : httpPort + index)")
+    server.openFiles = openFiles / nodes
+    var logger = logger
+    logger[metadataKey: "node"] = "\(name)"
+    return threads.server(node, server, logger: logger)
+  }
+
+  private static func name(_ index: Int) -> String { "node\(index + 1)" }
+
+  /// Each node's addresses, and what to type next.
+  private func welcome(_ servers: [UnumServer]) -> String {
+    let urls = servers.map { "http://\($0.address?.description ?? "")" }
+    let list = zip(servers.map(\.node), urls).map { node, url in
+      let name = node.configuration.name ?? ""
+      let role = node.configuration.voters.contains(name) ? "  votes" : ""
+      return "  \(name)  \(url)  gossip on \(node.address?.description ?? "")\(role)"
+    }
+    let first = urls.first ?? ""
+    let last = urls.last ?? ""
+    let address = httpPort == DefaultPort.http ? "" : " \(servers.first?.address?.description ?? "")"
+    return """
+      \(nodes == 1 ? "One node" : "\(nodes) nodes, one value"): open \(first) in a browser, or use curl.
+      \(list.joined(separator: "\n"))
+
+      Write on one, read on another:
+        curl \(voters > 0 ? "-X POST \(first)/add/1" : "\(first)/set/5")
+        curl \(voters > 0 ? "'\(last)/get?linearizable'" : "\(last)/get")
+
+      Or use the commands:
+        unum get\(address)
+        unum members\(address)
+
+      Ctrl-C ends it\(disks.map { ", and removes \($0.path)" } ?? "").
+      """
+  }
+}

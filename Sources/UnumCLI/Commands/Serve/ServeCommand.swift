@@ -1,0 +1,101 @@
+// `unum serve`: one node of a cluster, until somebody stops it.
+
+import ArgumentParser
+import Logging
+import NIOConcurrencyHelpers
+import ServiceLifecycle
+import Unum
+import UnumHTTP
+
+/// Runs one node.
+struct ServeCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "serve",
+    abstract: "Run one node of a cluster.",
+    discussion: """
+      An option wins over its environment variable, which is shown in brackets; an empty variable counts as unset. \
+      Lists add up; other options may be given once. Without keys and tokens, anyone who reaches a node may write.
+
+      On SIGTERM or SIGINT the node finishes open requests and tells the others that it is leaving, in less than five \
+      seconds. A second signal ends it at once. A node takes new tokens, keys and certificates from their files \
+      within seconds. SIGHUP makes that sooner, but stops a node that runs in a terminal.
+
+      The exit status is 0 after an orderly stop, 1 if the node cannot start, 64 if an option is wrong, 65 if the \
+      value on disk is damaged or belongs to another cluster, and 130 or 143 after a second signal.
+      """)
+
+  // Rejected: one group around these. A debug build of ArgumentParser checks each level of groups four times over, and
+  // a node would take four times as long to start in tests.
+  @OptionGroup(title: "Network") private var network: GroupOptions<Network>
+  @OptionGroup(title: "Cluster") private var cluster: GroupOptions<Cluster>
+  @OptionGroup(title: "Security") private var security: GroupOptions<Security>
+  @OptionGroup(title: "TLS") private var tls: GroupOptions<TLS>
+  @OptionGroup(title: "Clients") private var clients: GroupOptions<Clients>
+  @OptionGroup(title: "Log and trace") private var diagnostics: GroupOptions<Diagnostics>
+
+  /// The flags that were given, by name.
+  private var flags: [String: String] {
+    [network.flags, cluster.flags, security.flags, tls.flags, clients.flags, diagnostics.flags].reduce([:]) {
+      $0.merging($1) { first, _ in first }
+    }
+  }
+
+  private enum Network: SettingGroup { static let settings = Setting.network }
+  private enum Cluster: SettingGroup { static let settings = Setting.cluster }
+  private enum Security: SettingGroup { static let settings = Setting.security }
+  private enum TLS: SettingGroup { static let settings = Setting.tls }
+  private enum Clients: SettingGroup { static let settings = Setting.clients }
+  private enum Diagnostics: SettingGroup { static let settings = Setting.diagnostics }
+
+  func run() async throws {
+    var configuration = try GivenOptions.ofProcess(flags).resolve()
+    configuration.server.openFiles = try OpenFiles.raiseForNode()
+    let logger = makeLogger(configuration.log)
+    UnknownVariables.warn(logger, options: .ofProcess(flags))
+    let secrets = try NodeSecrets(loadingInto: &configuration)
+    if let directory = configuration.secrets.directory, directory.has(.certificate),
+      configuration.server.secureAddress == nil
+    {
+      logger.warning(
+        "\(directory.path(of: .certificate)) is not used, so tokens travel in cleartext: add --https :8443")
+    }
+    // This comes before anything is bound, so that we do not miss a signal during the start.
+    let signals = await StopSignals()
+    let (hangUps, hangUp) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    let files = NIOLockedValueBox<[FileReloader]>([])
+    NodeSecrets.showRefusals(of: files, in: &configuration.server.routes)
+    let server = NodeThreads().server(configuration.node, configuration.server, logger: logger)
+    let service = ServedNode(
+      server: server, drainTime: configuration.server.drainTime, files: secrets.followed(by: server, logger: logger),
+      hangUps: hangUps, logger: logger)
+    files.withLockedValue { $0 = service.files }
+    try await supervise(service, until: signals, serving: service.drainTime, logger: logger) {
+      logger.info(
+        "SIGHUP: \(service.files.isEmpty ? "ignored, because there is nothing to reload" : "checking the files")")
+      hangUp.yield()
+    }
+  }
+}
+
+/// One node, with what the program adds: secrets that are read again, and reports to systemd.
+private struct ServedNode: Service {
+  let server: UnumServer
+  let drainTime: Duration
+  let files: [FileReloader]
+  let hangUps: AsyncStream<Void>
+  let logger: Logger
+
+  func run() async throws {
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      tasks.addTask {
+        guard (try? await server.node.waitUntilStarted()) != nil else { return }
+        await FileReloader.follow(files, hangUps: hangUps) { logger.log(level: $0, "\($1)") }
+      }
+      if let manager = ServiceManager.current {
+        tasks.addTask { await manager.report(on: server, serving: drainTime, logger: logger) }
+      }
+      try await server.run()
+      tasks.cancelAll()
+    }
+  }
+}

@@ -1,0 +1,60 @@
+// Warns of environment variables that begin with `UNUM_` and have no effect.
+//
+// They are not errors, because scripts and orchestrators may use the prefix for their own purposes. No warning shows a
+// value, which may be a secret.
+
+import Logging
+import UnumText
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+/// Finds the variables with Unum's prefix that a command does not read.
+enum UnknownVariables {
+  private static let prefix = "UNUM_"
+  /// The variables that clients read.
+  private static let read = ["UNUM_ADDR", "UNUM_SECRETS_DIR", "UNUM_TOKEN_FILE", "UNUM_CA_FILE", "UNUM_SESSION"]
+  /// The variables that `unum watch` and `unum lock` set for a command, which may run a client in turn.
+  private static let set = ["UNUM_VALUE", "UNUM_GENERATION", "UNUM_PREVIOUS", "UNUM_FENCING_TOKEN"]
+
+  /// The warnings of a client, one for each such variable.
+  static var clientWarnings: [String] {
+    given.filter { !(read + set).contains($0) }.map {
+      "\($0) is ignored: there is no such variable; clients read \(read.joined(separator: ", "))"
+    }
+  }
+
+  /// Logs the warnings of a command that runs nodes with these options.
+  ///
+  /// One environment may serve a node and its clients, so a client's variable is no mistake by itself. But nobody must
+  /// believe that UNUM_TOKEN_FILE protects the node.
+  static func warn(_ logger: Logger, options: GivenOptions) {
+    for name in given {
+      let meant = Setting.called(name.dropFirst(prefix.count))
+      let isKnown = (read + set).contains(name)
+      guard !isKnown || meant.map({ options.given($0) == nil }) == true else { continue }
+      let reason = isKnown ? "only clients read it" : "there is no such variable"
+      let advice = meant.map { "did you mean \($0.variable)?" } ?? "unum help serve lists those of a node"
+      logger.warning("\(UntrustedText.visible(name, limit: .max)) is ignored: \(reason); \(advice)")
+    }
+  }
+
+  private static var given: [String] {
+    ProcessInfo.processInfo.environment.filter { name, value in
+      name.hasPrefix(prefix) && !value.isEmpty && !isFromKubernetes(name, value)
+    }.keys.sorted()
+  }
+
+  /// Kubernetes describes a service such as `unum-peers` in `UNUM_PEERS_SERVICE_HOST`, `UNUM_PEERS_SERVICE_PORT_HTTP`,
+  /// `UNUM_PEERS_PORT=tcp://…`, `UNUM_PEERS_PORT_80_TCP_ADDR` and their like.
+  private static func isFromKubernetes(_ name: String, _ value: String) -> Bool {
+    let words = name.split(separator: "_")
+    if words.last == "PORT", value.contains("://") { return true }
+    return zip(words, words.dropFirst()).contains { word, next in
+      word == "SERVICE" && (next == "HOST" || next == "PORT") || word == "PORT" && UInt16(next) != nil
+    }
+  }
+}

@@ -1,0 +1,152 @@
+// Writes the log to standard error without ever waiting for it.
+//
+// The reader of a program's standard error may stop reading: a pager, a full disk, a stuck container engine. Then a
+// write blocks, and a node that logs from its protocol's loop falls silent and is declared dead. So lines go into a
+// bounded queue, which a separate thread writes out. Lines for which the queue has no room, or that could not be
+// written, are counted, and the count is logged before the next line that fits. swift-log's own stream handler writes
+// on the caller's thread, and O_NONBLOCK would affect every other process on the same terminal.
+
+import Logging
+import SystemPackage
+import Unum
+import UnumText
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+/// Writes the events of all loggers that share its `writer`.
+struct LogSink: LogHandler {
+  var logLevel: Logger.Level = .info
+  var metadata: Logger.Metadata = [:]
+  var metadataProvider: Logger.MetadataProvider?
+  private let format: LogFormat
+  private let writer: LogWriter
+  private let now: @Sendable () -> UInt64
+
+  /// - Parameters:
+  ///   - now: the wall clock, microseconds since 1970.
+  init(
+    format: LogFormat, writer: LogWriter = .standardError,
+    now: @escaping @Sendable () -> UInt64 = { UInt64(max(Date().timeIntervalSince1970, 0) * 1_000_000) }
+  ) {
+    self.format = format
+    self.writer = writer
+    self.now = now
+  }
+
+  subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+    get { metadata[key] }
+    set { metadata[key] = newValue }
+  }
+
+  func log(event: LogEvent) {
+    var all = metadata
+    if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
+    all.merge(shown(event.metadata ?? [:])) { $1 }
+    let pairs = all.map { ($0.key, MisplacedSecrets.removed(from: $0.value.description)) }.sorted { $0.0 < $1.0 }
+    for loss in writer.takeUnreported() { write(.warning, LogSink.words(for: loss), [], reporting: loss) }
+    write(event.level, MisplacedSecrets.removed(from: event.message.description), pairs)
+  }
+
+  /// In text format, drops the fields that repeat an event's message: all but the client and its token's name.
+  private func shown(_ fields: Logger.Metadata) -> Logger.Metadata {
+    format == .text && fields["event"] != nil ? fields.filter { $0.key == "client" || $0.key == "token_name" } : fields
+  }
+
+  private static func words(for loss: LogWriter.Loss) -> String {
+    let lines = loss.lines == 1 ? "1 line of this log was" : "\(loss.lines) lines of this log were"
+    guard let error = loss.error else { return "\(lines) dropped, because nobody read them" }
+    return "\(lines) dropped, because of a failed write (\(error))"
+  }
+
+  private func write(
+    _ level: Logger.Level, _ message: String, _ pairs: [(String, String)], reporting loss: LogWriter.Loss? = nil
+  ) {
+    let time = Timestamp.text(microseconds: now())
+    // A message of several lines becomes several complete lines in text, and one object in JSON.
+    switch format {
+    case .json:
+      writer.write(LogSink.object(time: time, level: level, message: message, pairs), reporting: loss)
+    case .text:
+      for line in message.split(separator: "\n", omittingEmptySubsequences: false) {
+        // The journal adds a time of its own.
+        let start = writer.isJournal ? writer.mark(level) : "\(time) "
+        writer.write(start + LogSink.line(level: level, message: String(line), pairs), reporting: loss)
+      }
+    }
+  }
+
+  private static func line(level: Logger.Level, message: String, _ pairs: [(String, String)]) -> String {
+    let suffix = pairs.map { " \(UntrustedText.host($0.0))=\(UntrustedText.name($0.1))" }.joined()
+    // The last defence: whatever a message contains, it cannot end its line or control a terminal.
+    return "\(level.rawValue) \(LogSink.sanitized(message))\(suffix)\n"
+  }
+
+  private static func sanitized(_ message: String) -> String {
+    UntrustedText.isVisible(message) ? message : UntrustedText.visible(message, limit: .max)
+  }
+
+  private static func object(
+    time: String, level: Logger.Level, message: String, _ pairs: [(String, String)]
+  ) -> String {
+    // The fields are encoded one by one, so that the time comes first for human readers.
+    let fields = [("time", time), ("level", level.rawValue), ("message", message)] + pairs
+    return "{" + fields.map { "\(json($0.0)):\(json($0.1))" }.joined(separator: ",") + "}\n"
+  }
+
+  /// The text as a JSON string. Some control characters and line separators are legal there, but would control a
+  /// terminal, or end a line for some readers.
+  private static func json(_ text: String) -> String {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = .withoutEscapingSlashes
+    let plain = String(decoding: (try? encoder.encode(text)) ?? Data(), as: UTF8.self)
+    return plain.unicodeScalars.map { scalar in
+      let isSafe = !("\u{7F}"..."\u{9F}").contains(scalar) && scalar != "\u{2028}" && scalar != "\u{2029}"
+      return isSafe ? String(scalar) : "\\u" + String(0x10000 + scalar.value, radix: 16).dropFirst()
+    }.joined()
+  }
+}
+
+extension LogWriter {
+  /// The prefix of a text line: its priority for the journal, which strips it (`man sd-daemon`), and nothing otherwise.
+  /// Without it the journal would file every line as info, and nobody would find the warnings.
+  func mark(_ level: Logger.Level) -> String { isJournal ? "<\(level.priority)>" : "" }
+}
+
+extension Logger.Level {
+  /// The priority in the system's log, where 0 is the most urgent.
+  fileprivate var priority: Int {
+    switch self {
+    case .trace, .debug: 7
+    case .info: 6
+    case .notice: 5
+    case .warning: 4
+    case .error: 3
+    case .critical: 2
+    }
+  }
+}
+
+/// How the log is written.
+struct LogSettings: Equatable, Sendable {
+  var level = Logger.Level.info
+  var format = LogFormat.text
+}
+
+/// How lines are written.
+enum LogFormat: String, CaseIterable, Sendable {
+  /// `2026-11-21T04:37:52.123Z info message key=value`, for people.
+  case text
+  /// One JSON object on each line, for machines.
+  case json
+}
+
+/// The program's log, on standard error.
+func makeLogger(_ settings: LogSettings) -> Logger {
+  var logger = Logger(label: "unum") { _ in LogSink(format: settings.format) }
+  logger.logLevel = settings.level
+  return logger
+}

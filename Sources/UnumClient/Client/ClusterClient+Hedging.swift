@@ -1,0 +1,175 @@
+// Hedged requests: if a node is slow, the next one is asked beside it (Dean and Barroso, "The Tail at Scale", 2013).
+//
+// It is for work with a deadline, such as the renewal of a lock. Rejected: giving up on a slow node and asking the next.
+// If all nodes are slow, because the voters' disks are, no attempt would ever finish.
+
+import NIOConcurrencyHelpers
+import NIOCore
+
+extension ClusterClient {
+  private enum HedgeEvent<Value: Sendable> {
+    case tick
+    case succeeded(Endpoint, Value)
+    case failed(Endpoint, StoreError)
+  }
+
+  /// How long ``chooseCluster()`` waits for later addresses: a round trip around the world.
+  private static let laterAddressTime: Duration = .milliseconds(300)
+
+  /// Asks one node after the other, without ending earlier attempts, until one succeeds or the task is cancelled.
+  ///
+  /// Several nodes may get the request, so it must be a read, or a write whose copies all have the same condition.
+  /// - Parameters:
+  ///   - interval: all nodes are asked within this time, and within 2 s. A slow node is asked again after this time,
+  ///     and one that has failed after this time or 1 s, whichever is less.
+  ///   - attempt: asks one node. It is cancelled once another attempt has succeeded.
+  ///   - onFailure: gets the last errors as one, and whether every node has one. It throws to give up.
+  /// - Returns: the result of the first attempt that succeeds.
+  public func hedge<Value: Sendable>(
+    every interval: Duration, _ attempt: @escaping @Sendable (any ValueStore) async throws(StoreError) -> Value,
+    onFailure: (_ error: StoreError, _ isFromAll: Bool) throws -> Void
+  ) async throws -> Value {
+    await finder.waitForFirstNode()
+    return try await withThrowingTaskGroup(of: HedgeEvent<Value>.self) { tasks in
+      defer { tasks.cancelAll() }
+      var schedule = HedgeSchedule(interval: interval)
+      var event = HedgeEvent<Value>.tick
+      while true {
+        try Task.checkCancellation()
+        let nodes = inTurn(finder.nodes)
+        switch event {
+        case .succeeded(let node, let value):
+          note(.ready, of: node)
+          return value
+        case .failed(let node, let error):
+          schedule.record(error, of: node)
+          if let (error, isFromAll) = schedule.failure(among: nodes) { try onFailure(error, isFromAll) }
+        case .tick:
+          let pause = schedule.pause(among: nodes)
+          tasks.addTask {
+            try await Task.sleep(for: pause); return .tick
+          }
+        }
+        if schedule.hasBegun { finder.refresh(afterTrouble: true) }
+        if let node = schedule.next(among: nodes, at: .now) {
+          let client = ClusterClient(of: node, like: self)
+          tasks.addTask {
+            do throws(StoreError) { return .succeeded(node, try await attempt(client)) } catch {
+              return .failed(node, error)
+            }
+          }
+        }
+        event = try await tasks.next() ?? .tick
+      }
+    }
+  }
+
+  /// Asks all nodes at once which cluster they belong to, unless ``cluster`` is known. Then it only waits for a first address.
+  ///
+  /// The first address that answers decides, and earlier addresses get 2 s for that. Later ones get 0.3 s, so
+  /// ``addressInOtherCluster`` then tells whether the addresses agree. Call it before ``hedge(every:_:onFailure:)``,
+  /// which would keep to the cluster of the quickest node.
+  /// - Throws: `unavailable` if no node answers, and `cancelled`.
+  public func chooseCluster() async throws(StoreError) {
+    guard cluster == nil else { return await finder.waitForFirstNode() }
+    let nodes = await finder.settledNodes()
+    let answers = await survey(nodes)
+    guard !Task.isCancelled else { throw .cancelled }
+    for (node, answer) in zip(nodes, answers) {
+      if case .success(let head) = answer { note(cluster: head.cluster, of: node) }
+    }
+    if let (node, _) = zip(nodes, answers).first(where: { (try? $1?.get())?.state == .ready }) {
+      note(.ready, of: node)
+    }
+    let failures = answers.compactMap { answer in if case .failure(let failure) = answer { failure } else { nil } }
+    if failures.count == finder.nodes.count { throw .unavailable(failures) }
+  }
+
+  /// What each node says about itself; nil for those that take too long, once another has answered.
+  private func survey(_ nodes: [Endpoint]) async -> [Result<NodeHeaders, NodeFailure>?] {
+    let answers = NIOLockedValueBox([Result<NodeHeaders, NodeFailure>?](repeating: nil, count: nodes.count))
+    let (changes, changed) = AsyncStream.makeStream(of: Void.self)
+    let cancels = nodes.enumerated().map { index, node in
+      start(node, ClientRequest("readyz"), within: timeout) { part in
+        if case .head(let head) = part { answers.withLockedValue { $0[index] = .success(head) } }
+      } end: { failure in
+        if let failure {
+          answers.withLockedValue { $0[index] = failure.refusal.map { .success($0.head) } ?? .failure(failure) }
+        }
+        changed.yield()
+      }
+    }
+    let began = ContinuousClock.now
+    let timers = [Self.laterAddressTime, EndpointResolver.precedence].map { time in
+      loop.scheduleTask(in: .init(time)) { changed.yield() }
+    }
+    defer {
+      for cancel in cancels { cancel() }
+      for timer in timers { timer.cancel() }
+    }
+    for await _ in changes {
+      let known = answers.withLockedValue { $0 }
+      guard let waiting = known.firstIndex(where: { $0 == nil }) else { break }
+      guard let first = known.firstIndex(where: { (try? $0?.get()) != nil }) else { continue }
+      if .now - began >= (waiting < first ? EndpointResolver.precedence : Self.laterAddressTime) { break }
+    }
+    return answers.withLockedValue { $0 }
+  }
+}
+
+/// Which node a hedged request asks next.
+struct HedgeSchedule {
+  private struct Attempts {
+    var latest: ContinuousClock.Instant
+    /// The error of the last attempt that has ended.
+    var error: StoreError?
+    var open = 0
+  }
+
+  /// With a long interval, a silent node would otherwise hold up the others for minutes.
+  private static let longestRound: Duration = .seconds(2)
+  /// The pause before a node that has failed is asked again, as for a watch.
+  private static let longestPause: Duration = .seconds(1)
+
+  let interval: Duration
+  private var attempts: [String: Attempts] = [:]
+
+  init(interval: Duration) { self.interval = interval }
+
+  var hasBegun: Bool { !attempts.isEmpty }
+
+  /// The time between two attempts, unless one fails.
+  func pause(among nodes: [Endpoint]) -> Duration {
+    min(min(interval, Self.longestRound) / max(nodes.count, 1), Self.longestPause)
+  }
+
+  /// The first node that has not been asked, or else the one that is due for longest; nil if none is due.
+  mutating func next(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
+    let usable = nodes.filter { $0.lookup != .pending }
+    let due = usable.compactMap { node in
+      attempts[node.name].map {
+        (node: node, time: $0.latest + ($0.open > 0 ? interval : min(interval, Self.longestPause)))
+      }
+    }
+    let again = due.filter { $0.time <= now }.min { $0.time < $1.time }?.node
+    guard let node = usable.first(where: { attempts[$0.name] == nil }) ?? again else { return nil }
+    attempts[node.name, default: Attempts(latest: now)].latest = now
+    attempts[node.name]?.open += 1
+    return node
+  }
+
+  mutating func record(_ error: StoreError, of node: Endpoint) {
+    attempts[node.name]?.error = error
+    attempts[node.name]?.open -= 1
+  }
+
+  /// The last errors of these nodes as one; nil if there is none. A refusal counts only if no node of the cluster gives
+  /// reason to hope, because nodes get new tokens at different times.
+  func failure(among nodes: [Endpoint]) -> (error: StoreError, isFromAll: Bool)? {
+    let failures = nodes.compactMap { attempts[$0.name]?.error?.failures.last }
+    guard !failures.isEmpty else { return nil }
+    let ours = failures.filter { $0.state != nil }
+    let refusal = ours.allSatisfy { $0.refusal?.isFinal == true } ? ours.first : nil
+    return (refusal.map { .refused($0) } ?? StoreError(afterAll: failures), failures.count == nodes.count)
+  }
+}

@@ -1,0 +1,265 @@
+// Members, history, metrics, traces and events of a node, for operators and their tools.
+//
+// A node that is not ready answers these calls too, if no other does: they are how one finds out why.
+
+import NIOConcurrencyHelpers
+import NIOCore
+import ServiceLifecycle
+
+extension ClusterClient {
+  /// The formats in which a node writes an answer.
+  public enum Format: Sendable {
+    /// For people.
+    case text
+    /// For programs.
+    case json
+
+    var mediaType: String { self == .json ? "application/json" : "text/plain" }
+  }
+
+  /// What the best node knows about the members.
+  /// - Throws: `unavailable`, `refused` or `cancelled`.
+  public func members() async throws(StoreError) -> MemberList {
+    try await best { node throws(NodeFailure) in
+      let answer = try await ask(node, ClientRequest("members"))
+      return (try answer.decoded(), answer.head.state)
+    }
+  }
+
+  /// The same as the node writes it. It throws as ``members()`` does.
+  public func members(as format: Format) async throws(StoreError) -> String { try await page("members", as: format) }
+
+  /// The last values that the best node has held, and who wrote them. It needs the scope `admin` where
+  /// there are tokens, and throws as ``members()`` does.
+  public func history(as format: Format) async throws(StoreError) -> String { try await page("history", as: format) }
+
+  /// The metrics of the best node, in Prometheus' text format. It throws as ``members()`` does.
+  public func metrics() async throws(StoreError) -> String { try await page("metrics", as: .text) }
+
+  /// Why the best node that is ready says so, in one line.
+  /// - Throws: `unavailable` if none is ready, with each node's reason.
+  public func readiness() async throws(StoreError) -> String { try await page("readyz", as: .text) }
+
+  private func page(_ path: String, as format: Format) async throws(StoreError) -> String {
+    var request = ClientRequest(path)
+    request.accept = format.mediaType
+    return try await best { node throws(NodeFailure) in
+      let answer = try await ask(node, request)
+      return (answer.text, answer.head.state)
+    }
+  }
+
+  /// What the best node did lately, line by line. By default, nodes serve traces only to their own machine.
+  ///
+  /// Lines that you have not read yet wait in memory, because a node serves one trace at a time.
+  /// - Parameters:
+  ///   - last: how far back, in whole milliseconds; ten minutes at most.
+  ///   - member: the name or address of the one member that is of interest.
+  ///   - format: with JSON, all lines together are one object.
+  /// - Throws: as ``members()`` does. The sequence throws a ``NodeFailure`` if the answer is cut.
+  public func trace(
+    last: Duration = .seconds(60), about member: String? = nil, as format: Format = .text
+  ) async throws(StoreError) -> some AsyncSequence<String, any Error> & Sendable {
+    var request = ClientRequest("trace", query: ["last": last.asParameter])
+    request.query["about"] = member
+    request.accept = format.mediaType
+    request.isStream = true
+    request.limit = .max
+    // A busy node may replay for a long time before it finds a line about that member, so a probe finds a hung one.
+    let parts = try await bestAfterProbing { node throws(NodeFailure) in
+      let (head, parts) = try await open(node, request, within: .seconds(60))
+      return (parts, head.state)
+    } verdict: { failure in
+      failure.refusal?.isFinal == true ? .refused(failure) : nil
+    }
+    return Self.untilShutdown {
+      for try await case .line(let line) in parts { return line }
+      return nil
+    }
+  }
+
+  /// The events of the best node, until it ends its stream or a better one appears: the value, each member, and their
+  /// changes.
+  ///
+  /// This is one node's view, ready or not. To follow the cluster's value, use ``watch()``.
+  /// - Parameter includesLog: whether to add the lines of the node's log.
+  /// - Throws: as ``members()`` does. The sequence throws a ``NodeFailure`` if the node falls silent.
+  public func events(
+    includesLog: Bool = false
+  ) async throws(StoreError) -> some AsyncSequence<NodeEvent, any Error> & Sendable {
+    try await eventsOfBestNode(includesLog: includesLog, onCutOff: onCutOff).events
+  }
+
+  /// The events of the best node, with a client of that node alone.
+  /// - Parameters:
+  ///   - includesLog: whether the lines of its log are events too.
+  ///   - onCutOff: gets the address of the node if it is cut off from the others.
+  public func eventsOfBestNode(
+    includesLog: Bool, onCutOff: @escaping @Sendable (String) -> Void
+  ) async throws(StoreError) -> (node: ClusterClient, events: AsyncThrowingStream<NodeEvent, any Error>) {
+    let request = ClientRequest.events(["members", "state"] + (includesLog ? ["log"] : []))
+    let (node, state, parts) = try await best(onCutOff: onCutOff) { node throws(NodeFailure) in
+      let (head, parts) = try await open(node, request, within: ClientRequest.longestSilence)
+      return ((node, head.state, parts), head.state)
+    }
+    let status = NIOLockedValueBox(StreamStatus(state: state))
+    let events: AsyncThrowingStream<NodeEvent, any Error> = Self.untilShutdown {
+      var event = NodeEvent()
+      for try await case .line(let line) in parts {
+        guard !self.hasBetterNode(status) else { break }
+        guard let complete = event.add(line) else { continue }
+        guard let state = complete.state else { return complete }
+        if status.withLockedValue({ $0.change(to: state) }), state == .alone { onCutOff(node.name) }
+      }
+      return nil
+    }
+    return (ClusterClient(of: node, like: self), events)
+  }
+
+  /// The state of a stream's node, and whether a better node has been found.
+  private struct StreamStatus {
+    var state: NodeState
+    var lastProbe: ContinuousClock.Instant?
+    var hasBetter = false
+
+    /// Returns whether the state is new.
+    mutating func change(to new: NodeState) -> Bool {
+      guard new != state else { return false }
+      self = StreamStatus(state: new)
+      return true
+    }
+  }
+
+  /// Whether a probe has found a better node than that of a stream. It begins the next probes if they are due.
+  private func hasBetterNode(_ status: NIOLockedValueBox<StreamStatus>) -> Bool {
+    let isDue = status.withLockedValue { status in
+      guard status.state != .ready, status.lastProbe.map({ .now - $0 >= ClientRequest.probeInterval }) ?? true
+      else {
+        return false
+      }
+      status.lastProbe = .now
+      return true
+    }
+    if isDue {
+      finder.refresh(afterTrouble: true)
+      for node in finder.nodes where node.lookup == nil {
+        probe(node) { status.withLockedValue { $0.hasBetter = true } }
+      }
+    }
+    return status.withLockedValue { $0.hasBetter && $0.state != .ready }
+  }
+
+  /// A sequence that ends at a graceful shutdown, as it does when its task is cancelled.
+  private static func untilShutdown<Element: Sendable>(
+    _ next: @escaping @Sendable @concurrent () async throws -> Element?
+  ) -> AsyncThrowingStream<Element, any Error> {
+    AsyncThrowingStream { try await cancelWhenGracefulShutdown(next) }
+  }
+}
+
+extension ClientRequest {
+  /// A node sends a heartbeat every 4 s. A stream that has missed two is dead.
+  static let longestSilence: Duration = .seconds(9)
+  /// How often a stream from a node that is cut off or not ready looks for a better one. Nodes notice a fault no
+  /// sooner.
+  static let probeInterval: Duration = .seconds(2)
+
+  static func events(_ kinds: [String]) -> ClientRequest {
+    var request = ClientRequest("watch", query: Dictionary(uniqueKeysWithValues: kinds.map { ($0, "") }))
+    request.accept = "text/event-stream, application/json"
+    request.isStream = true
+    return request
+  }
+}
+
+/// A server-sent event of `/watch`.
+public struct NodeEvent: Equatable, Sendable {
+  /// Its kind: `value`, `member` or `log`.
+  public private(set) var name = ""
+  /// Its JSON, as the node sent it.
+  public private(set) var data = ""
+
+  /// The node's stamp, if this is a `value`.
+  public var stamp: Stamp? { reading?.stamp }
+  /// The same with the time that its timer has left.
+  public var reading: Reading? { name == "value" ? Reading(json: data) : nil }
+  /// The change of the members, if this is a `member`.
+  public var member: MemberEvent? {
+    guard name == "member" else { return nil }
+    if let member = Member(json: data) { return .changed(member) }
+    return [String: String](json: data)?["address"].flatMap(Address.init(text:)).map { .forgotten($0) }
+  }
+  /// The line, if this is a `log`.
+  public var logLine: LogLine? { name == "log" ? LogLine(json: data) : nil }
+
+  /// What the node says about itself, if this is a `state`.
+  var state: NodeState? { name == "state" ? [String: NodeState](json: data)?["state"] : nil }
+
+  /// A line of a node's log.
+  public struct LogLine: Decodable, Equatable, Sendable {
+    /// In UTC, as in RFC 3339.
+    public let time: String
+    /// What happened.
+    public let message: String
+  }
+
+  /// Adds a line of the stream (WHATWG HTML, section 9.2.6). An empty one returns the event and begins the next.
+  mutating func add(_ line: String) -> NodeEvent? {
+    guard !line.isEmpty else {
+      defer { self = NodeEvent() }
+      return data.isEmpty ? nil : self
+    }
+    let field = line.prefix { $0 != ":" }
+    let value = String(line.dropFirst(field.count + 1).trimmingPrefix(" "))
+    // A node's JSON is one line.
+    if field == "event" { name = value } else if field == "data" { data = value }
+    return nil
+  }
+}
+
+/// A node's view of its cluster: the answer to `/members`.
+public struct MemberList: Decodable, Equatable, Sendable {
+  /// The cluster's name.
+  public let cluster: String
+  /// What is wrong with the node, for people; nil if all is well.
+  public let warning: String?
+  /// Where the node speaks TLS; nil if it does not.
+  public let httpsPort: UInt16?
+  /// Every member that the node lists, itself included.
+  public let members: [Member]
+  /// The node's own stamp, with the time that its timer has left; nil while the node does not know the value.
+  public let reading: Reading?
+  /// The node's own stamp.
+  public var stamp: Stamp? { reading?.stamp }
+  /// How many writes the node has accepted since its start.
+  public let sets: UInt64
+  /// How many of them were overwritten by a concurrent write.
+  public let overwrittenWrites: UInt64
+  /// How many of them may have been overwritten; the node cannot tell.
+  public let unknownWrites: UInt64
+  /// Lifeguard's local health score; 0 is healthy.
+  public let localHealth: Int
+  /// What the node knows about the voters; nil if the cluster has none.
+  public let consensus: Consensus?
+
+  private enum CodingKeys: String, CodingKey {
+    case cluster, warning, members, sets, consensus
+    case httpsPort = "https_port"
+    case reading = "stamp"
+    case overwrittenWrites = "overwritten_writes"
+    case unknownWrites = "unknown_writes"
+    case localHealth = "local_health"
+  }
+
+  /// The voters, as the node that answers sees them.
+  public struct Consensus: Decodable, Equatable, Sendable {
+    /// Each voter, in the order of their names.
+    public let voters: [VoterStatus]
+    /// The names that several active members have.
+    public let duplicated: [String]
+    /// Who proposes; nil without a quorum, and from a proposer's end until the next write.
+    public let proposer: String?
+    /// Why the node's writes would fail now, as the `reason` of their 503; nil if it sees no reason.
+    public let problem: String?
+  }
+}

@@ -1,0 +1,352 @@
+// A client of the HTTP interface, for applications that run no node of their own.
+//
+// It adds three things to plain HTTP. It trusts only a complete answer from a node. It fails over to the next address
+// when that is safe. And it carries the greatest stamp that it has seen from node to node, so that its reads are
+// monotonic. Rejected: repeating a write whose answer was lost. The first one may have arrived, and the second one
+// would then undo whatever others wrote in between, or add twice.
+
+public import AsyncHTTPClient
+import NIOConcurrencyHelpers
+public import NIOCore
+import NIOSSL
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+/// Reads, writes and watches the value of a cluster over HTTP.
+///
+/// ```swift
+/// let client = try ClusterClient(addresses: ["10.0.0.1", "https://example.com/unum"])
+/// try await client.set(5)
+/// for try await stamp in client.watch() { print(stamp.value) }
+/// ```
+///
+/// Each call uses a node that is connected to its cluster, and one that is cut off only if no other answers. Keep a
+/// client for as long as you need one: it holds connections open until it is released.
+public final class ClusterClient: ValueStore {
+  /// The addresses. A call asks them in this order, beginning with the last good one. Errors name them in this form.
+  public var addresses: [String] { finder.given.map(\.name) }
+  /// Those of ``addresses`` that lead to other machines without TLS.
+  public var cleartextAddresses: [String] { finder.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
+  /// What this client has seen; nil before its first value. Each read and write sends it to the node.
+  public var session: ClusterSession? { seen.withLockedValue { $0 } }
+
+  /// The cluster that it keeps to: the one that it was given, or else that of the first node that has named its own.
+  public var cluster: String? { names.withLockedValue { $0.ours } }
+  /// An address at which a node of another cluster has answered, if there was one.
+  public var addressInOtherCluster: String? { names.withLockedValue { $0.addressOfOther } }
+
+  let finder: EndpointResolver
+  let timeout: Duration
+  let onCutOff: @Sendable (String) -> Void
+  let preferred = NIOLockedValueBox<Preferred?>(nil)
+  /// Where the connections and their timers run.
+  public let loop: any EventLoop
+  private let connections: ConnectionPool
+  private let credentials: NIOLockedValueBox<(token: String?, tls: TLSConfiguration?)>
+  private let names: NIOLockedValueBox<(ours: String?, addressOfOther: String?)>
+  private let seen: NIOLockedValueBox<ClusterSession?>
+
+  /// Makes a client. It opens no connection yet.
+  /// - Parameters:
+  ///   - addresses: `host` (port 8080), `host:port`, `:port` (this machine), or an `http` or `https` URL, whose path is where the routes are
+  ///     mounted. A name stands for all of its IP addresses, and is looked up again in the background.
+  ///   - token: sent with each request, for nodes that want one.
+  ///   - authorities: certificates in PEM format, such as that of a private CA. For `https` they are trusted in place
+  ///     of the system's. A node's certificate must have the host of its address in any case.
+  ///   - cluster: the cluster's name; nodes of other clusters then refuse. Without it, the first answer decides.
+  ///   - session: what an earlier client has seen.
+  ///   - timeout: how long one node may take to answer; two fifths of it, or 2 s, to take the connection. A node
+  ///     holds back a write for up to 4 s after its start. The timeout of a call is added to this.
+  ///   - httpConfiguration: for a proxy or a client certificate, say. Its timeouts for connecting and reading are
+  ///     replaced, no failed connection is retried, and no redirect is followed.
+  ///   - eventLoopGroup: runs the connections, and must outlive the client.
+  ///   - onCutOff: gets the address whenever a call has had to use a node that is cut off from all other members. What
+  ///     it read may be stale, and what it wrote may be undone. A watch reports ``ValueWatch/Warning/cutOff`` instead.
+  /// - Throws: `invalid`.
+  public init(
+    addresses: [String], token: String? = nil, authorities: String? = nil, cluster: String? = nil,
+    session: ClusterSession? = nil, timeout: Duration = .seconds(5),
+    httpConfiguration: HTTPClient.Configuration = HTTPClient.Configuration(),
+    eventLoopGroup: any EventLoopGroup = HTTPClient.defaultEventLoopGroup,
+    onCutOff: @escaping @Sendable (_ address: String) -> Void = { _ in }
+  ) throws(StoreError) {
+    guard !addresses.isEmpty else { throw .invalid("a client needs at least one address") }
+    if let cluster, let session, session.cluster != cluster {
+      throw .invalid("the session is from the cluster '\(session.cluster)', not from '\(cluster)'")
+    }
+    let given = try addresses.map(Endpoint.init)
+    names = NIOLockedValueBox((cluster ?? session?.cluster, nil))
+    self.timeout = timeout
+    self.onCutOff = onCutOff
+    loop = eventLoopGroup.any()
+    connections = ConnectionPool(httpConfiguration, connectTime: Self.connectTime(within: timeout), on: eventLoopGroup)
+    finder = EndpointResolver(given, connections: connections, on: loop)
+    credentials = NIOLockedValueBox((nil, nil))
+    seen = NIOLockedValueBox(session)
+    try replaceToken(with: token)
+    try replaceAuthorities(with: authorities)
+  }
+
+  /// A client of one node. It shares another's cluster, credentials and connections, but not its session or warnings.
+  init(of node: Endpoint, like other: ClusterClient) {
+    names = other.names
+    timeout = other.timeout
+    onCutOff = { _ in }
+    loop = other.loop
+    connections = other.connections
+    finder = EndpointResolver([node], connections: connections, on: loop)
+    credentials = other.credentials
+    seen = NIOLockedValueBox(nil)
+  }
+
+  /// A client of one node, with the token, the TLS settings and the connections of another client.
+  /// - Parameters:
+  ///   - address: the node's, in any form of ``addresses``.
+  ///   - ip: where the address's host is, in place of a look-up.
+  ///   - other: the client to share with.
+  public convenience init(of address: String, at ip: String? = nil, like other: ClusterClient) throws(StoreError) {
+    let node = try Endpoint(address)
+    let pinned = ip.flatMap { ip in
+      node.hostToResolve.map { node.pinned(to: ip, with: other.connections.pinning($0, to: ip)) }
+    }
+    self.init(of: pinned ?? node, like: other)
+  }
+
+  /// A client for each node behind the addresses, to ask them one by one.
+  public func clientsOfEachNode() async -> [ClusterClient] {
+    await finder.settledNodes().map { ClusterClient(of: $0, like: self) }
+  }
+
+  /// Whether it sends a token.
+  public var hasToken: Bool { credentials.withLockedValue { $0.token != nil } }
+  /// Whether it trusts certificates of its own, in place of the system's.
+  public var hasAuthorities: Bool { credentials.withLockedValue { $0.tls != nil } }
+
+  /// Sends this token from now on, also when a watch reconnects.
+  /// - Throws: `invalid`; the old one then stays.
+  public func replaceToken(with token: String?) throws(StoreError) {
+    guard token?.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) ?? true else {
+      throw .invalid("the token has a space or a character outside ASCII")
+    }
+    credentials.withLockedValue { $0.token = token }
+  }
+
+  /// Trusts these certificates, in PEM format, for requests from now on; nil for the system's. Open streams go on.
+  /// - Throws: `invalid`; the old ones then stay.
+  public func replaceAuthorities(with authorities: String?) throws(StoreError) {
+    let tls = try authorities.map(trusting)
+    credentials.withLockedValue { $0.tls = tls }
+  }
+
+  private func trusting(_ authorities: String) throws(StoreError) -> TLSConfiguration {
+    guard let roots = try? NIOSSLCertificate.fromPEMBytes(Array(authorities.utf8)) else {
+      throw .invalid("the authorities are not certificates in PEM format")
+    }
+    var tls = connections.configuration.tlsConfiguration ?? .makeClientConfiguration()
+    tls.trustRoots = .certificates(roots)
+    return tls
+  }
+
+  /// Two seconds are enough for one lost SYN, which is sent again after a second. A longer timeout suggests a slower
+  /// network.
+  private static func connectTime(within timeout: Duration) -> Duration { max(.seconds(2), timeout * 0.4) }
+
+  /// Reads the value from the best node that is ready.
+  /// - Throws: `unavailable`, `refused` or `cancelled`.
+  public func read() async throws(StoreError) -> Stamp { try await readWithTimeLeft().stamp }
+
+  /// The same as ``read()``, with the time that a timed write has left.
+  public func readWithTimeLeft() async throws(StoreError) -> Reading {
+    let (reading, head): (Reading, NodeHeaders) = try await best { node throws(NodeFailure) in
+      let answer = try await ask(node, ClientRequest("get", query: sessionQuery))
+      guard answer.head.state != .unready else { throw NodeFailure(node, .unready) }
+      return ((try answer.decoded(), answer.head), answer.head.state)
+    }
+    // Only now: the session would carry the stamp of a node that is cut off to the next one.
+    keep(head.session(at: reading.stamp))
+    return reading
+  }
+
+  /// Reads the value through the voters, so that it includes every write that was answered before this call.
+  /// - Parameter timeout: how long each node that is asked waits for the voters, in whole milliseconds; two minutes at
+  ///   most. Nil for two seconds.
+  /// - Throws: as ``read()`` does, and `noVoters`.
+  public func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp {
+    try await readLinearizableWithTimeLeft(timeout: timeout).stamp
+  }
+
+  /// The same as ``readLinearizable(timeout:)``, with the time that a timed write has left by that node's count.
+  public func readLinearizableWithTimeLeft(timeout: Duration? = nil) async throws(StoreError) -> Reading {
+    var request = ClientRequest("get", query: ["linearizable": ""])
+    request.query["timeout"] = timeout?.asParameter
+    return try await best { node throws(NodeFailure) in
+      let answer = try await ask(node, request, within: self.timeout + (timeout ?? .zero))
+      let reading: Reading = try answer.decoded()
+      keep(answer.head.session(at: reading.stamp))
+      // The stamp comes from the voters, so the state of the node that asked them does not matter.
+      return (reading, .ready)
+    }
+  }
+
+  /// Writes to the best node. The write reaches a second node only if the first certainly has not applied it.
+  ///
+  /// Its timeout counts for each node that is asked, in whole milliseconds.
+  public func write(_ write: Write) async throws(StoreError) -> WriteResult {
+    try write.validate()
+    return try await bestAfterProbing { node throws(NodeFailure) in
+      var request = ClientRequest(write.change, query: sessionQuery)
+      request.condition = write.condition
+      request.query["wait"] = write.copies?.text
+      request.query["timeout"] = write.timeLimit?.asParameter
+      let answer = try await ask(node, request, within: timeout + (write.timeLimit ?? .zero))
+      let receipt = write.copies == nil ? nil : try answer.decoded() as Receipt
+      let result = WriteResult(stamp: try answer.decoded(), receipt: receipt)
+      keep(answer.head.session(at: result.stamp))
+      return (result, answer.head.state)
+    } verdict: { failure in
+      keep(failure.refusal?.tagged)
+      let verdict = StoreError(endingWrite: failure)
+      if verdict?.code.wasWritten == true, failure.state == .alone { onCutOff(failure.address) }
+      return verdict
+    }
+  }
+
+  // MARK: The session
+
+  /// Takes the first name that a node gives for the cluster's, and notes a node that has another.
+  func note(cluster name: String?, of node: Endpoint) {
+    guard let name else { return }
+    names.withLockedValue { names in
+      names.ours = names.ours ?? name
+      if names.ours != name { names.addressOfOther = node.name }
+    }
+  }
+
+  private var sessionQuery: [String: String] {
+    session.map { ["seen": $0.stamp.text, "cluster": $0.cluster] } ?? [:]
+  }
+
+  /// Keeps the greater stamp; or this one in any case, if the cluster has started over.
+  func keep(_ session: ClusterSession?, isReset: Bool = false) {
+    guard let session else { return }
+    names.withLockedValue { $0.ours = $0.ours ?? session.cluster }
+    seen.withLockedValue { held in
+      if held.map({ $0.cluster == session.cluster && (isReset || $0.stamp < session.stamp) }) ?? true { held = session }
+    }
+  }
+
+  // MARK: Requests
+
+  /// A node's whole answer.
+  func ask(_ node: Endpoint, _ request: ClientRequest, within time: Duration? = nil) async throws(NodeFailure)
+    -> ClientResponse
+  {
+    let collected = NIOLockedValueBox<(head: NodeHeaders?, lines: [String])>((nil, []))
+    // The caller's task wakes once, when all has come.
+    let (end, sink) = AsyncStream.makeStream(of: NodeFailure?.self)
+    let cancel = start(node, request, within: time ?? timeout) { part in
+      switch part {
+      case .head(let head): collected.withLockedValue { $0.head = head }
+      case .line(let line): collected.withLockedValue { $0.lines.append(line) }
+      }
+    } end: {
+      sink.yield($0)
+    }
+    var outcomes = end.makeAsyncIterator()
+    let outcome = await outcomes.next(isolation: #isolation)
+    if outcome == nil { cancel() }
+    let (head, lines) = collected.withLockedValue { $0 }
+    if let head { note(head, of: node) }
+    if let failure = outcome ?? nil {
+      note(cluster: failure.refusal?.head.cluster, of: node)
+      throw failure
+    }
+    guard outcome != nil, let head else { throw NodeFailure(node, CancellationError()) }
+    return ClientResponse(node: node, head: head, text: lines.joined(separator: "\n"))
+  }
+
+  /// The head of a node's answer, and its lines as they come. Dropping them closes the connection.
+  func open(
+    _ node: Endpoint, _ request: ClientRequest, within time: Duration
+  ) async throws(NodeFailure) -> (NodeHeaders, AsyncThrowingStream<Exchange.Part, any Error>) {
+    let (parts, sink) = AsyncThrowingStream.makeStream(of: Exchange.Part.self)
+    let cancel = start(node, request, within: time, take: { sink.yield($0) }, end: { sink.finish(throwing: $0) })
+    sink.onTermination = { if case .cancelled = $0 { cancel() } }
+    do {
+      for try await case .head(let head) in parts {
+        note(head, of: node)
+        return (head, parts)
+      }
+      throw CancellationError()
+    } catch {
+      throw NodeFailure(node, error)
+    }
+  }
+
+  /// Begins an exchange, and returns a function that cancels it.
+  func start(
+    _ node: Endpoint, _ request: ClientRequest, within time: Duration,
+    take: @escaping @Sendable (Exchange.Part) throws -> Void,
+    end: @escaping @Sendable (NodeFailure?) -> Void
+  ) -> @Sendable () -> Void {
+    if let failure = node.lookupFailure {
+      end(failure)
+      return {}
+    }
+    var request = request
+    request.query["cluster"] = request.query["cluster"] ?? cluster
+    let (token, tls) = credentials.withLockedValue { $0 }
+    let exchange = Exchange(node, request, connectTime: Self.connectTime(within: timeout), time: time, take: take) {
+      [names] failure in
+      if failure?.isInOtherCluster == true { names.withLockedValue { $0.addressOfOther = node.name } }
+      end(failure)
+    }
+    return exchange.start(token: token, tls: tls, with: node.pin?.connections ?? connections, on: loop)
+  }
+}
+
+extension ClientRequest {
+  /// The request for a change that is valid.
+  fileprivate init(_ change: Write.Change, query: [String: String]) {
+    switch change {
+    case .set(let value): self.init("set/\(value)", query: query, isWrite: true)
+    case .add(let amount): self.init("add/\(amount)", query: query, isWrite: true)
+    case .setBit(let bit, let isOn): self.init("set/bit-\(bit)/\(isOn ? "on" : "off")", query: query, isWrite: true)
+    case .setTimed(let value, let duration, let then):
+      self.init("set/\(value)", query: query, isWrite: true)
+      // Rounded up, so that it never ends early.
+      self.query["for"] = (duration + .nanoseconds(999_999)).asParameter
+      self.query["then"] = then.map { "\($0)" }
+    }
+  }
+}
+
+/// A complete answer of a node, with status 200.
+struct ClientResponse {
+  var node: Endpoint
+  var head: NodeHeaders
+  var text: String
+
+  func decoded<Value: Decodable>() throws(NodeFailure) -> Value {
+    guard let value = Value(json: text) else {
+      throw NodeFailure(node, .broken("the answer is not the JSON of a node"))
+    }
+    return value
+  }
+}
+
+extension Decodable {
+  init?(json: String) {
+    guard let value = try? JSONDecoder().decode(Self.self, from: Data(json.utf8)) else { return nil }
+    self = value
+  }
+}
+
+extension Duration {
+  /// As nodes read it in `timeout=` and `last=`.
+  var asParameter: String { "\(microseconds / 1000)ms" }
+}

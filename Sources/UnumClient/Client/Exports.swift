@@ -1,0 +1,3 @@
+// `UnumTypes` is not a product. This library exports it, so that users write one import.
+
+@_exported public import UnumTypes

@@ -1,0 +1,216 @@
+// The cluster's value as it changes.
+//
+// A watch follows all addresses at once, and shows the greatest stamp that a node connected to its cluster holds. So a
+// node that hangs or is cut off costs no time at all. Rejected: following one node and moving on when it seems stale.
+// That needs a rule for each way of being stale, and each rule takes seconds.
+//
+// A watch never sends the session's stamp, so it never brings an old value into a cluster that has started over.
+
+import NIOConcurrencyHelpers
+import NIOCore
+import ServiceLifecycle
+
+extension ClusterClient {
+  /// The values of ``watchWithWarnings(followsReset:)``. It throws as that does.
+  public func watch() -> StampSequence {
+    StampSequence(watchWithWarnings().compactMap { if case .value(let stamp) = $0 { stamp } else { nil } })
+  }
+
+  /// The present value, each newer one, and warnings while the value may be stale. A slow reader skips to the newest.
+  ///
+  /// Each loop over it opens one connection to each address, or two for a name with several nodes, and reconnects
+  /// until the loop ends. A node that is cut off counts only while there is no better one. It throws
+  /// `unavailable` or `refused` if no node accepts it at the start, and the latter
+  /// also if all nodes want a token and it has none, or refuse its token for three minutes; see ``replaceToken(with:)``.
+  /// - Parameter followsReset: whether to go back to an older stamp when all ready nodes have been behind for five
+  ///   seconds. The cluster may have started over; but a restarted node in a partition looks the same.
+  public func watchWithWarnings(followsReset: Bool = false) -> ValueWatch {
+    ValueWatch(client: self, followsReset: followsReset)
+  }
+}
+
+/// The sequence of ``ClusterClient/watchWithWarnings(followsReset:)``. It ends at a graceful shutdown, or when its task
+/// is cancelled.
+public struct ValueWatch: AsyncSequence, Sendable {
+  /// What a watch reports.
+  public enum Event: Equatable, Sendable {
+    /// The first stamp, or a greater one than the last.
+    case value(Stamp)
+    /// An older stamp, which replaces the last one and the client's session. Only with `followsReset`.
+    case reset(Stamp)
+    /// Something has been wrong for two seconds. It is reported once, until it ends and begins again.
+    case warning(Warning)
+  }
+
+  /// Why the last value may be stale, or an address is of no use.
+  public enum Warning: Equatable, Sendable, CustomStringConvertible {
+    /// No node of the cluster answers; with the failure at each address.
+    case noAnswer([NodeFailure])
+    /// No node serves the watch, and some refuse it, as for its token; with the failure at each address.
+    case refused([NodeFailure])
+    /// All ready nodes are behind the last stamp, and this is the greatest that they hold.
+    case behind(Stamp)
+    /// Each node that answers is cut off from the other members, or is not ready.
+    case cutOff
+    /// This address is ignored, because its node belongs to a cluster with another name.
+    case otherCluster(address: String)
+
+    /// One line for people.
+    public var description: String {
+      switch self {
+      case .noAnswer(let failures): "no node answers (\(failures.inWords)); still trying"
+      case .refused(let failures): "the nodes refuse this watch (\(failures.inWords)); still trying"
+      case .behind(let stamp):
+        "every node that answers is behind, with \(stamp.inWords) at most; the cluster may have started over"
+      case .cutOff:
+        "every node that answers is cut off from the others or not ready, so the value may be stale or unknown"
+      case .otherCluster(let address): "\(address) belongs to another cluster, and is ignored"
+      }
+    }
+  }
+
+  let client: ClusterClient
+  let followsReset: Bool
+
+  /// Connects to the nodes.
+  public func makeAsyncIterator() -> Iterator { Iterator(WatchConnections(of: client, followsReset: followsReset)) }
+
+  /// One loop over a watch. Its connections close when it is released.
+  public final class Iterator: AsyncIteratorProtocol {
+    private let streams: WatchConnections
+
+    fileprivate init(_ streams: WatchConnections) {
+      self.streams = streams
+      streams.open()
+    }
+
+    deinit { streams.close() }
+
+    /// Waits for the next event; nil at a graceful shutdown, or if the task is cancelled.
+    public func next() async throws(StoreError) -> Event? {
+      // A timer also yields several times a second.
+      for await _ in streams.wakeups {
+        guard !Task.isCancelled, !Task.isShuttingDownGracefully else { break }
+        if let event = try streams.nextEvent() { return event }
+      }
+      return nil
+    }
+  }
+}
+
+/// The connections of one loop over a watch. They run on the client's event loop, and need no tasks.
+private final class WatchConnections: Sendable {
+  private struct State {
+    var view: WatchStateMachine
+    /// What ends each node's stream, by its name; nil once the watch is closed.
+    var cancels: [String: @Sendable () -> Void]? = [:]
+    var timers: [RepeatedTask] = []
+  }
+
+  /// The pause before a node is asked again: quick enough for a restart, and no burden for a node that is full.
+  private static let pause: TimeAmount = .seconds(1)
+  /// Warnings depend on time alone, and may be this late.
+  private static let tick: TimeAmount = .milliseconds(250)
+
+  /// Has an element whenever there may be an event.
+  let wakeups: AsyncStream<Void>
+  private let wake: AsyncStream<Void>.Continuation
+  private let client: ClusterClient
+  private let state: NIOLockedValueBox<State>
+
+  init(of client: ClusterClient, followsReset: Bool) {
+    self.client = client
+    (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+    let view = WatchStateMachine(
+      cluster: client.cluster, floor: client.session?.stamp, hasToken: client.hasToken, followsReset: followsReset,
+      at: .now)
+    state = NIOLockedValueBox(State(view: view))
+  }
+
+  func open() {
+    let interval = TimeAmount(ClientRequest.probeInterval)
+    let timers = [
+      client.loop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { _ in self.wake.yield() },
+      client.loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in self.seekBetterNodes() },
+    ]
+    state.withLockedValue { $0.timers = timers }
+    client.finder.addObserver(self) { self.followNewNodes() }
+    client.finder.refresh(afterTrouble: false)
+    followNewNodes()
+  }
+
+  func close() {
+    let (timers, cancels) = state.withLockedValue { state in
+      defer {
+        state.timers = []
+        state.cancels = nil
+      }
+      return (state.timers, state.cancels ?? [:])
+    }
+    client.finder.removeObserver(self)
+    for timer in timers { timer.cancel() }
+    for cancel in cancels.values { cancel() }
+  }
+
+  func nextEvent() throws(StoreError) -> ValueWatch.Event? {
+    let (result, session) = state.withLockedValue { state in
+      (Result { () throws(StoreError) in try state.view.nextEvent(at: .now) }, state.view.session)
+    }
+    guard let event = try result.get() else { return nil }
+    client.keep(session, isReset: session.map { event == .reset($0.stamp) } ?? false)
+    // Another event may be due already.
+    wake.yield()
+    return event
+  }
+
+  /// Follows the nodes that the addresses stand for now.
+  private func followNewNodes() {
+    client.loop.execute { [self] in
+      guard isOpen else { return }
+      for node in state.withLockedValue({ $0.view.update(client.finder.nodes, at: .now) }) { follow(node) }
+      wake.yield()
+    }
+  }
+
+  /// A name may have new addresses, and an address may be that of a load balancer with other nodes behind it.
+  private func seekBetterNodes() {
+    let (lacksNodes, lastResorts) = state.withLockedValue { ($0.view.lacksNodes, $0.view.lastResorts) }
+    if lacksNodes { client.finder.refresh(afterTrouble: true) }
+    for node in lastResorts {
+      client.probe(node) {
+        let cancel = self.state.withLockedValue { $0.view.foundBetter(at: node) ? $0.cancels?[node.name] : nil }
+        cancel?()
+      }
+    }
+  }
+
+  private func follow(_ node: Endpoint) {
+    let (isWanted, isSpare) = state.withLockedValue { state in
+      (state.cancels != nil && state.view.has(node) && state.cancels?[node.name] == nil, state.view.isSpare(node))
+    }
+    guard isWanted else { return }
+    guard !isSpare else { return end(node, with: nil) }
+    let cancel = client.start(node, .events(["state"]), within: ClientRequest.longestSilence) { part in
+      try self.state.withLockedValue { try $0.view.take(part, from: node) }
+      // Only an empty line completes an event, and to wake the reader for each of the others costs more than the rest.
+      if case .line(let line) = part, !line.isEmpty { return }
+      self.wake.yield()
+    } end: { failure in
+      // An exchange may end before `start` has returned.
+      self.client.loop.execute { self.end(node, with: failure) }
+    }
+    state.withLockedValue { $0.cancels?[node.name] = cancel }
+    if !isOpen { cancel() }
+  }
+
+  private func end(_ node: Endpoint, with failure: NodeFailure?) {
+    let isDue = state.withLockedValue { state in
+      state.cancels?[node.name] = nil
+      return state.view.end(node, with: failure)
+    }
+    wake.yield()
+    if isOpen { client.loop.scheduleTask(in: isDue ? .zero : Self.pause) { self.follow(node) } }
+  }
+
+  private var isOpen: Bool { state.withLockedValue { $0.cancels != nil } }
+}

@@ -1,0 +1,219 @@
+// Merges the streams of all nodes into the events of a watch. It is a state machine without a clock, so tests need not
+// wait.
+
+/// Takes what each node says, and decides what to report.
+struct WatchStateMachine {
+  /// What one address says now.
+  private struct Source {
+    let node: Endpoint
+    /// Nil unless a stream is open.
+    var head: NodeHeaders?
+    var stamp: Stamp?
+    /// Why the last stream ended.
+    var failure: NodeFailure?
+    var event = NodeEvent()
+    /// Whether the next stream should open at once.
+    var isDue = false
+  }
+
+  /// A problem that ends sooner is not worth a warning: a node restarts, or a write is still on its way.
+  static let warningDelay: Duration = .seconds(2)
+  /// Long enough for a restarted node to hear of the value from any member that it can reach.
+  static let resetDelay: Duration = .seconds(5)
+  /// How long all nodes may refuse the token. They may get a new one first, and Kubernetes takes up to two minutes to
+  /// update a mounted secret.
+  static let tokenGracePeriod: Duration = .seconds(180)
+  /// With two, a node that hangs or is cut off costs no time. With all, each watcher would burden every node.
+  private static let streamsPerName = 2
+
+  private var sources: [Source] = []
+  private var cluster: String?
+  /// The last stamp that was reported, or else the session's.
+  private var last: Stamp?
+  private var hasReported = false
+  private var wasAnswered = false
+  private var problem: (warning: ValueWatch.Warning, since: ContinuousClock.Instant, isReported: Bool)?
+  private let followsReset: Bool
+  /// Without a token, it is no use to wait for a new one.
+  private let hasToken: Bool
+  private var refusedSince: ContinuousClock.Instant?
+  private var began: ContinuousClock.Instant
+
+  /// It has no nodes until `update` names them.
+  init(cluster: String?, floor: Stamp?, hasToken: Bool = true, followsReset: Bool, at now: ContinuousClock.Instant) {
+    self.hasToken = hasToken
+    self.cluster = cluster
+    self.followsReset = followsReset
+    last = floor
+    began = now
+  }
+
+  var session: ClusterSession? { cluster.flatMap { name in last.map { ClusterSession(stamp: $0, cluster: name) } } }
+
+  /// Takes the nodes that the addresses stand for now, and returns the new ones. One that is no longer among them stays
+  /// for as long as its stream is open.
+  mutating func update(_ nodes: [Endpoint], at now: ContinuousClock.Instant) -> [Endpoint] {
+    if sources.allSatisfy({ $0.node.lookup != nil }) { began = now }
+    sources.removeAll { source in
+      let isGone = source.head == nil && source.failure != nil && !nodes.contains { $0.name == source.node.name }
+      return isGone || source.node.lookup != nil
+    }
+    let new = nodes.filter { place(of: $0) == nil }
+    let all = sources + new.map { Source(node: $0, failure: $0.lookupFailure) }
+    // The order of the addresses decides the cluster, whichever name was looked up first.
+    let order = nodes.map(\.given)
+    sources = all.sorted { order.firstIndex(of: $0.node.given) ?? 0 < order.firstIndex(of: $1.node.given) ?? 0 }
+    return new.filter { $0.lookup == nil }
+  }
+
+  func has(_ node: Endpoint) -> Bool { place(of: node) != nil }
+
+  /// Whether enough other nodes of the same name are followed.
+  func isSpare(_ node: Endpoint) -> Bool {
+    sources.count { $0.node.given == node.given && $0.node.name != node.name && isGood($0) } >= Self.streamsPerName
+  }
+
+  /// Whether an address lacks a good stream, so that it is worth another look-up.
+  var lacksNodes: Bool { sources.contains { !isGood($0) && !isSpare($0.node) } }
+
+  /// The nodes with open streams, if none of them is good.
+  var lastResorts: [Endpoint] {
+    sources.contains(where: isGood) ? [] : sources.filter { $0.head != nil && $0.head?.state != .ready }.map(\.node)
+  }
+
+  private func isGood(_ source: Source) -> Bool { source.head?.state == .ready && source.head?.cluster == cluster }
+
+  private func place(of node: Endpoint) -> Int? { sources.firstIndex { $0.node.name == node.name } }
+
+  /// Takes a part of a node's stream, and throws if the stream should end.
+  mutating func take(_ part: Exchange.Part, from node: Endpoint) throws(NodeFailure) {
+    guard let place = place(of: node), !isSpare(node) else {
+      // From now on it must not make another node look spare.
+      _ = end(node, with: nil)
+      throw NodeFailure(node, .broken("it is not needed"))
+    }
+    switch part {
+    case .head(let head):
+      sources[place] = Source(node: node, head: head)
+      wasAnswered = true
+    case .line(let line):
+      guard let event = sources[place].event.add(line) else { return }
+      if let stamp = event.stamp { sources[place].stamp = stamp }
+      guard let state = event.state else { return }
+      // The stamp that we have is from before it was ready, and a better one may follow or not. A new stream tells.
+      if sources[place].head?.state == .unready, state != .unready {
+        sources[place].isDue = true
+        throw NodeFailure(node, .unready)
+      }
+      sources[place].head?.state = state
+    }
+  }
+
+  /// Notes that a better node has answered at this address, and returns whether to end its stream for that.
+  mutating func foundBetter(at node: Endpoint) -> Bool {
+    guard lastResorts.contains(where: { $0.name == node.name }), let place = place(of: node) else { return false }
+    sources[place].isDue = true
+    return true
+  }
+
+  /// Notes that a stream has ended, and returns whether to open the next one at once.
+  mutating func end(_ node: Endpoint, with failure: NodeFailure?) -> Bool {
+    guard let place = place(of: node) else { return false }
+    let isDue = sources[place].isDue
+    sources[place] = Source(node: node, failure: failure ?? NodeFailure(node, .broken("it ended the stream")))
+    return isDue
+  }
+
+  mutating func nextEvent(at now: ContinuousClock.Instant) throws(StoreError) -> ValueWatch.Event? {
+    try throwIfUnrecoverable(at: now)
+    if cluster == nil {
+      let first = sources.first { $0.head != nil || ($0.failure == nil && now - began < EndpointResolver.precedence) }
+      cluster = first?.head?.cluster
+    }
+    let ours = sources.filter { $0.head != nil && $0.head?.cluster == cluster }
+    let stamps = stamps(of: ours, at: now)
+    let best = stamps.max()
+    if best?.generation == 0, last?.generation ?? 0 == 0 {
+      if let first = initialStamp(among: stamps, at: now) {
+        last = first
+        hasReported = true
+        return .value(first)
+      }
+      return report(warning(ours: ours, best: nil), at: now)
+    }
+    if let best, last.map({ hasReported ? best > $0 : best >= $0 }) ?? true {
+      last = best
+      hasReported = true
+      return .value(best)
+    }
+    return report(warning(ours: ours, best: best), at: now)
+  }
+
+  /// What to report while nobody has written; nil if there is nothing new. Each node has its own initial value, and the
+  /// greatest may be that of one that lacks the option. So the first address decides, for as long as any node agrees.
+  private func initialStamp(among stamps: [Stamp], at now: ContinuousClock.Instant) -> Stamp? {
+    if hasReported, let last, stamps.contains(last) { return nil }
+    let isChoosing = sources.first { $0.stamp != nil || $0.failure == nil }?.stamp == nil
+    return isChoosing && now - began < EndpointResolver.precedence ? nil : stamps.first
+  }
+
+  /// The stamps of the nodes that are connected to their cluster; without any such node, of those that are cut off.
+  private func stamps(of ours: [Source], at now: ContinuousClock.Instant) -> [Stamp] {
+    let mayFindBetter = now - began < Self.warningDelay && sources.contains { $0.head == nil && $0.failure == nil }
+    let wanted: NodeState = mayFindBetter || ours.contains(where: isGood) ? .ready : .alone
+    return ours.filter { $0.head?.state == wanted }.compactMap(\.stamp)
+  }
+
+  /// At the start, somebody may have mistyped an address. Later the nodes will come back, but a token may not.
+  private mutating func throwIfUnrecoverable(at now: ContinuousClock.Instant) throws(StoreError) {
+    let failures = sources.compactMap(\.failure)
+    let haveAllFailed = !sources.isEmpty && failures.count == sources.count
+    let isRefused = haveAllFailed && failures.allSatisfy { [401, 403].contains($0.refusal?.status) }
+    refusedSince = isRefused ? refusedSince ?? now : nil
+    let isHopeless = refusedSince.map { !hasToken || now - $0 >= Self.tokenGracePeriod } ?? false
+    guard wasAnswered ? isHopeless : haveAllFailed else { return }
+    throw failures.first { $0.refusal?.status ?? 500 < 500 }.map { .refused($0) } ?? .unavailable(failures)
+  }
+
+  /// The most serious current problem.
+  private func warning(ours: [Source], best: Stamp?) -> ValueWatch.Warning? {
+    let foreign = sources.first { source in
+      source.head.map { $0.cluster != cluster } ?? (source.failure?.isInOtherCluster == true)
+    }
+    if ours.isEmpty {
+      guard wasAnswered else { return nil }
+      let failures = sources.compactMap {
+        $0.head == nil ? $0.failure : NodeFailure($0.node, .broken("it is in another cluster"))
+      }
+      return failures.contains { $0.state != nil } ? .refused(failures) : .noAnswer(failures)
+    }
+    if let best, let last, best < last { return .behind(best) }
+    if !ours.contains(where: { $0.head?.state == .ready }) { return .cutOff }
+    return foreign.map { .otherCluster(address: $0.node.name) }
+  }
+
+  private mutating func report(_ warning: ValueWatch.Warning?, at now: ContinuousClock.Instant) -> ValueWatch.Event? {
+    guard let warning, let (earlier, since, isReported) = problem, warning.isSameKind(with: earlier) else {
+      problem = warning.map { ($0, now, false) }
+      return nil
+    }
+    if !isReported, now - since >= Self.warningDelay {
+      problem?.isReported = true
+      return .warning(warning)
+    }
+    guard followsReset, case .behind(let stamp) = warning, now - since >= Self.resetDelay else { return nil }
+    last = stamp
+    hasReported = true
+    problem = nil
+    return .reset(stamp)
+  }
+}
+
+extension ValueWatch.Warning {
+  fileprivate func isSameKind(with other: Self) -> Bool {
+    switch (self, other) {
+    case (.noAnswer, .noAnswer), (.refused, .refused), (.behind, .behind): true
+    default: self == other
+    }
+  }
+}

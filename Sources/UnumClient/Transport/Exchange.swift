@@ -1,0 +1,310 @@
+// One request to one address, and its answer line by line.
+//
+// This is the only place that decides whether an answer is a node's, and whether a request has left. It uses the
+// delegate API of async-http-client. Rejected: its async API, which does not say whether a request was sent, follows
+// redirects as the caller's client is configured, and needs a task for each open stream.
+
+import AsyncHTTPClient
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOHTTP1
+import NIOSSL
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+/// Where a node's routes are.
+struct Endpoint: Sendable {
+  /// Why a name has no address.
+  enum Lookup: Equatable {
+    case pending
+    case failed(String)
+  }
+
+  /// For messages.
+  private(set) var name: String
+  /// The name of the address that the client was given. It differs if that stands for several nodes.
+  let given: String
+  /// The host, unless it is an IP literal or has been resolved.
+  private(set) var hostToResolve: String?
+  /// Set if this stands in for the nodes of a name that has no address yet.
+  var lookup: Lookup?
+  /// Which of the host's addresses this is, and the connections to it.
+  private(set) var pin: (ip: String, connections: ConnectionPool)?
+  /// Whether connections stay on this machine, as they also do for the unspecified address.
+  let isLoopback: Bool
+  private let base: URLComponents
+  /// The same as text, without a slash at its end.
+  private let baseText: String
+
+  /// A node's default port. URLs keep the default of their scheme.
+  private static let port = 8080
+
+  init(_ text: String) throws(StoreError) {
+    let isURL = text.contains("://")
+    let isBareIPv6 = !text.hasPrefix("[") && text.count { $0 == ":" } > 1
+    // The resolver would take a bare number for an IPv4 address.
+    guard UInt32(text) == nil else { throw .invalid("'\(text)' is not an address; for that port here, write :\(text)") }
+    let url =
+      isURL
+      ? text : isBareIPv6 ? "http://[\(text)]" : text.hasPrefix(":") ? "http://127.0.0.1\(text)" : "http://\(text)"
+    guard var base = URLComponents(string: url, encodingInvalidCharacters: false),
+      base.scheme == "http" || base.scheme == "https", let host = base.host, !host.isEmpty, !host.hasPrefix("-"),
+      (1...65535).contains(base.port ?? 1), base.user == nil, base.query == nil, base.fragment == nil
+    else { throw .invalid("'\(text)' is not the address of a node") }
+    while base.path.hasSuffix("/") { base.path.removeLast() }
+    if !isURL { base.port = base.port ?? Endpoint.port }
+    self.base = base
+    baseText = base.string ?? url
+    name = isURL ? text : String(baseText.dropFirst("http://".count))
+    given = name
+    let isNumber = host.contains(":") || (try? SocketAddress(ipAddress: host, port: 0)) != nil
+    isLoopback =
+      ["localhost", "::1", "[::1]", "0.0.0.0", "::", "[::]"].contains(host) || isNumber && host.hasPrefix("127.")
+    hostToResolve = isNumber ? nil : host
+  }
+
+  /// One of the nodes that the host's name stands for.
+  func pinned(to ip: String, with connections: ConnectionPool) -> Endpoint {
+    var node = self
+    node.name = "\(given) (\(ip))"
+    node.hostToResolve = nil
+    node.lookup = nil
+    node.pin = (ip, connections)
+    return node
+  }
+
+  /// The failure of any request to it, if its name could not be looked up.
+  var lookupFailure: NodeFailure? {
+    guard case .failed(let reason) = lookup else { return nil }
+    var failure = NodeFailure(self, .unresolved(reason))
+    failure.wasSent = false
+    return failure
+  }
+
+  var isSecure: Bool { base.scheme == "https" }
+
+  /// A hint for a failed connection to a URL without a port; nil if it has one.
+  var portHint: String? {
+    let meant = isSecure ? 443 : 80
+    let usual = isSecure ? 8443 : Endpoint.port
+    return base.port == nil ? "without a port that means \(meant), and nodes usually have \(usual)" : nil
+  }
+
+  func url(of request: ClientRequest) -> String {
+    let query = request.query.sorted { $0.key < $1.key }.map { $0.key + "=" + Self.percentEncoded($0.value) }
+    return baseText + "/" + request.path + (query.isEmpty ? "" : "?") + query.joined(separator: "&")
+  }
+
+  /// Stamps, and nearly all names, need no encoding, and `URLComponents` takes as long as a node needs to answer.
+  private static func percentEncoded(_ value: String) -> String {
+    if value.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "." || $0 == "-") }) { return value }
+    var url = URLComponents()
+    url.queryItems = [URLQueryItem(name: "", value: value)]
+    // Many servers read a plus as a space.
+    return String(url.percentEncodedQuery?.dropFirst() ?? "").replacing("+", with: "%2B")
+  }
+}
+
+/// What to ask of a node.
+struct ClientRequest: Sendable {
+  var path: String
+  var query: [String: String]
+  var isWrite: Bool
+  /// The stamp for `If-Match`.
+  var condition: Stamp?
+  var accept = "application/json"
+  /// Whether the time and the limit apply to each line, and not to the whole answer.
+  var isStream = false
+  var closesConnection = false
+  /// In bytes. The members of the largest cluster take a tenth of this.
+  var limit = 4 << 20
+
+  init(_ path: String, query: [String: String] = [:], isWrite: Bool = false) {
+    self.path = path
+    self.query = query
+    self.isWrite = isWrite
+  }
+}
+
+extension NodeState {
+  /// The order in which a client prefers nodes; the lowest comes first.
+  var rank: Int { self == .ready ? 0 : self == .alone ? 1 : 2 }
+}
+
+/// The response headers that only a node sends.
+struct NodeHeaders: Equatable, Sendable {
+  var state: NodeState
+  var cluster: String?
+  var tag: Stamp?
+
+  func session(at stamp: Stamp) -> ClusterSession? { cluster.map { ClusterSession(stamp: stamp, cluster: $0) } }
+}
+
+extension NodeHeaders {
+  init?(_ fields: HTTPHeaders) {
+    guard let state = fields.first(name: "Unum-State").flatMap(NodeState.init(rawValue:)) else { return nil }
+    let cluster = fields.first(name: "Unum-Cluster").flatMap { name in
+      name.utf8.contains(UInt8(ascii: "%")) ? URLComponents(string: "?name=" + name)?.queryItems?.first?.value : name
+    }
+    self.init(state: state, cluster: cluster, tag: fields.first(name: "ETag").flatMap(Stamp.init(text:)))
+  }
+}
+
+/// Passes on a node's answer with status 200. Everything else ends as a `NodeFailure`.
+final class Exchange: HTTPClientResponseDelegate {
+  enum Part: Sendable {
+    case head(NodeHeaders)
+    case line(String)
+  }
+
+  private struct State {
+    var isSent = false
+    var isAnswered = false
+    var isOver = false
+    /// When the timeout started.
+    var since = NIODeadline.now()
+    var timer: Scheduled<Void>?
+    /// The head of a node's error, whose body is then collected whole.
+    var refusal: (status: Int, head: NodeHeaders)?
+    /// The bytes that are not passed on yet, and how many count against the limit.
+    var rest: [UInt8] = []
+    var size = 0
+  }
+
+  private let node: Endpoint
+  private let request: ClientRequest
+  private let connectTime: Duration
+  private let time: Duration
+  private let take: @Sendable (Part) throws -> Void
+  private let end: @Sendable (NodeFailure?) -> Void
+  private let state = NIOLockedValueBox(State())
+
+  /// - Parameters:
+  ///   - take: may throw to end the exchange.
+  ///   - end: is called once, with nil if the answer was complete.
+  init(
+    _ node: Endpoint, _ request: ClientRequest, connectTime: Duration, time: Duration,
+    take: @escaping @Sendable (Part) throws -> Void,
+    end: @escaping @Sendable (NodeFailure?) -> Void
+  ) {
+    self.node = node
+    self.request = request
+    self.take = take
+    self.end = end
+    self.connectTime = connectTime
+    self.time = time
+  }
+
+  /// Sends the request, and returns a function that cancels it.
+  func start(token: String?, tls: TLSConfiguration?, with connections: ConnectionPool, on loop: any EventLoop)
+    -> @Sendable () -> Void
+  {
+    var fields: HTTPHeaders = ["Accept": request.accept]
+    if let token { fields.add(name: "Authorization", value: "Bearer \(token)") }
+    if request.closesConnection { fields.add(name: "Connection", value: "close") }
+    if let condition = request.condition { fields.add(name: "If-Match", value: "\"\(condition.text)\"") }
+    do {
+      // Writes use POST, because proxies repeat GET and PUT.
+      let request = try HTTPClient.Request(
+        url: node.url(of: request), method: request.isWrite ? .POST : .GET, headers: fields, body: nil,
+        tlsConfiguration: tls)
+      // The connection shares the timer's loop, so a request cannot leave while we give it up as not sent.
+      let task = connections.client.execute(request: request, delegate: self, eventLoop: .delegateAndChannel(on: loop))
+      task.futureResult.whenFailure { self.finish($0) }
+      // A stream may outlive its client.
+      task.futureResult.whenComplete { _ in withExtendedLifetime(connections) {} }
+      loop.execute { self.checkTime(of: task) }
+      return { task.cancel() }
+    } catch {
+      finish(error)
+      return {}
+    }
+  }
+
+  private func checkTime(of task: HTTPClient.Task<Void>) {
+    let (isOver, isSent, since) = state.withLockedValue { ($0.isOver, $0.isSent, $0.since) }
+    guard !isOver else { return }
+    let allowed = isSent ? time : min(time, connectTime)
+    let deadline = since + TimeAmount(allowed)
+    guard deadline > .now() else { return abort(task, NodeFailure(node, .silence(allowed))) }
+    let timer = task.eventLoop.scheduleTask(deadline: deadline) { self.checkTime(of: task) }
+    state.withLockedValue { $0.timer = timer }
+  }
+
+  private func abort(_ task: HTTPClient.Task<Void>, _ error: any Error) {
+    finish(error)
+    task.cancel()
+  }
+
+  private func finish(_ error: (any Error)?) {
+    let (wasOver, isSent, isAnswered) = state.withLockedValue { state in
+      defer { state.isOver = true }
+      return (state.isOver, state.isSent, state.isAnswered)
+    }
+    guard !wasOver else { return }
+    state.withLockedValue { $0.timer.take() }?.cancel()
+    var failure = error.map { NodeFailure(node, $0) }
+    failure?.wasSent = isSent
+    if !isAnswered { failure?.addHint(about: node) }
+    end(failure)
+  }
+
+  func didSendRequestHead(task: HTTPClient.Task<Void>, _ head: HTTPRequestHead) {
+    state.withLockedValue { $0.isSent = true }
+  }
+
+  /// Unlike `didReceiveHead`, this also sees a redirect, before the client follows it.
+  func didVisitURL(task: HTTPClient.Task<Void>, _ request: HTTPClient.Request, _ answer: HTTPResponseHead) {
+    state.withLockedValue {
+      $0.isSent = true
+      $0.isAnswered = true
+    }
+    let status = Int(answer.status.code)
+    guard let head = NodeHeaders(answer.headers), status == 200 || status >= 400 else {
+      return abort(task, NodeFailure(node, .notANode(status: status)))
+    }
+    guard status == 200 else { return state.withLockedValue { $0.refusal = (status, head) } }
+    do { try take(.head(head)) } catch { abort(task, error) }
+  }
+
+  func didReceiveBodyPart(task: HTTPClient.Task<Void>, _ buffer: ByteBuffer) -> EventLoopFuture<Void> {
+    do {
+      for line in try state.withLockedValue({ try lines(completedBy: buffer, &$0) }) { try take(.line(line)) }
+    } catch {
+      abort(task, error)
+    }
+    return task.eventLoop.makeSucceededVoidFuture()
+  }
+
+  private func lines(completedBy buffer: ByteBuffer, _ state: inout State) throws -> [String] {
+    guard !state.isOver else { return [] }
+    var lines: [String] = []
+    for byte in buffer.readableBytesView {
+      state.size += 1
+      guard byte == UInt8(ascii: "\n"), state.refusal == nil else {
+        state.rest.append(byte)
+        continue
+      }
+      lines.append(String(decoding: state.rest, as: UTF8.self))
+      state.rest.removeAll(keepingCapacity: true)
+      if request.isStream { state.size = 0 }
+    }
+    guard state.size <= request.limit else { throw NodeFailure(node, .broken("the answer is too long")) }
+    if request.isStream, state.refusal == nil { state.since = .now() }
+    return lines
+  }
+
+  func didFinishRequest(task: HTTPClient.Task<Void>) throws {
+    let (rest, refusal) = state.withLockedValue { (String(decoding: $0.rest, as: UTF8.self), $0.refusal) }
+    if let (status, head) = refusal {
+      let body = rest.hasSuffix("\n") ? String(rest.dropLast()) : rest
+      throw NodeFailure(node, .refused(NodeProblem(status: status, body: body, head: head)))
+    }
+    if !rest.isEmpty { try take(.line(rest)) }
+    finish(nil)
+  }
+}

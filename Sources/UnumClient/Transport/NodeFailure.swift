@@ -1,0 +1,182 @@
+// How a request to one node can fail, and the `StoreError` that the client derives from that.
+
+import AsyncHTTPClient
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+import SystemPackage
+
+extension StoreError {
+  /// The failure at each address, if the error comes from a ``ClusterClient``.
+  public var failures: [NodeFailure] { causes.compactMap { $0 as? NodeFailure } }
+  /// The last error that a node sent to a ``ClusterClient``.
+  public var refusal: NodeProblem? { failures.compactMap(\.refusal).last }
+
+  static let cancelled = StoreError(.cancelled, "the request was cancelled")
+
+  static func invalid(_ problem: String) -> StoreError { StoreError(.invalid, problem) }
+
+  static func unavailable(_ failures: [NodeFailure]) -> StoreError {
+    let lack = failures.contains(where: \.isFromNode) ? "can do that now" : "answered"
+    return StoreError(.unavailable, "no node \(lack) (\(failures.inWords))", causes: failures)
+  }
+
+  /// A node's own error, with its code and in its words.
+  static func refused(_ failure: NodeFailure) -> StoreError {
+    guard let refusal = failure.refusal else { return .unavailable([failure]) }
+    let code = refusal.reason.flatMap(Code.init(rawValue:)) ?? .refused
+    let receipt = Receipt(json: refusal.body)
+    let current = code.wasWritten == false ? refusal.tagged?.stamp ?? Stamp(json: refusal.body) : nil
+    return StoreError(code, refusal.detail, current: current, receipt: receipt, causes: [failure])
+  }
+
+  /// What this failure means for a write; nil if the write certainly was not taken, and the next node may get it.
+  init?(endingWrite failure: NodeFailure) {
+    guard failure.wasSent, failure.refusal?.isRetryableElsewhere != true else { return nil }
+    self = .refused(failure)
+    let isClear =
+      code.wasWritten == true ? receipt != nil : failure.refusal.map { $0.isFinal && $0.reason != nil } ?? false
+    guard !isClear else { return }
+    // A node's own words end with the same advice.
+    let advice = code == .unknown ? "" : "; sending it again is safe only if it has a condition, and keeps the same one"
+    self = StoreError(
+      .unknown, "the outcome of the write is unknown (\(failure))\(advice)", receipt: receipt, causes: [failure])
+  }
+
+  /// Every address has failed. If every one belongs to another cluster, trying again will not help either.
+  init(afterAll failures: [NodeFailure]) {
+    let foreign = failures.allSatisfy(\.isInOtherCluster) ? failures.first : nil
+    self = foreign.map { .refused($0) } ?? .unavailable(failures)
+  }
+}
+
+/// A node's own error: its problem details (RFC 9457).
+public struct NodeProblem: Equatable, Sendable {
+  /// The HTTP status.
+  public let status: Int
+  /// A fixed word for programs, such as `token_needed`; nil if the request asked for text.
+  public let reason: String?
+  /// A sentence for people.
+  public let detail: String
+  /// The answer as the node sent it.
+  public let body: String
+  /// The stamp in the ETag: that of a write that the node took in spite of the error, or the current one that made it
+  /// fail.
+  var tagged: ClusterSession? { head.tag.flatMap(head.session) }
+  let head: NodeHeaders
+
+  /// Whether nothing was done, for a reason that the next node may not have.
+  var isRetryableElsewhere: Bool { [408, 429, 503].contains(status) || reason == "other_cluster" }
+  /// Whether the request itself is wrong.
+  var isFinal: Bool { status < 500 && !isRetryableElsewhere }
+
+  init(status: Int, body: String, head: NodeHeaders) {
+    struct Details: Decodable {
+      var reason: String?
+      var detail: String
+    }
+    let details = Details(json: body)
+    self.status = status
+    self.body = body
+    reason = details?.reason
+    detail = details?.detail ?? String(body.prefix { !$0.isNewline })
+    self.head = head
+  }
+}
+
+/// Why a request to one address failed.
+public struct NodeFailure: Error, Equatable, CustomStringConvertible {
+  /// The kinds of failure.
+  public enum Cause: Equatable, Sendable {
+    /// The name could not be looked up, for this reason.
+    case unresolved(String)
+    /// The connection was refused.
+    case nobodyListens
+    /// Nothing came for this long.
+    case silence(Duration)
+    /// The answer has no `Unum-State`, so it comes from a proxy or some other server.
+    case notANode(status: Int)
+    /// The node does not know yet what the cluster holds.
+    case unready
+    /// The node answered with an error.
+    case refused(NodeProblem)
+    /// Anything else, such as a cut answer or a certificate that is not trusted, in words.
+    case broken(String)
+  }
+
+  /// One of ``ClusterClient/addresses``. If that is a name, this node's IP address follows in parentheses.
+  public let address: String
+  /// What happened.
+  public let cause: Cause
+  /// False only if the request certainly never left.
+  var wasSent = true
+  /// What may be wrong with the address.
+  private var hint: String?
+
+  private static let cut = Cause.broken("the connection ended before the answer was complete")
+
+  init(_ node: Endpoint, _ cause: Cause) {
+    address = node.name
+    self.cause = cause
+  }
+
+  init(_ node: Endpoint, _ error: any Error) {
+    switch error {
+    case let error as NodeFailure: self = error
+    case let error as NIOConnectionError:
+      self = error.connectionErrors.first.map { Self(node, $0.error) } ?? Self(node, .unresolved("\(error)"))
+    case let error as IOError:
+      let code = Errno(rawValue: error.errnoCode)
+      self.init(node, code == .connectionRefused ? .nobodyListens : .broken(code.description))
+    case _ where error as? HTTPParserError == .invalidEOFState || error as? HTTPClientError == .remoteConnectionClosed:
+      self.init(node, Self.cut)
+    case _ where error as? HTTPClientError == .connectTimeout || error as? HTTPClientError == .tlsHandshakeTimeout:
+      self.init(node, .broken("it did not take the connection in time"))
+    case is HTTPParserError: self.init(node, .broken("the answer is not HTTP"))
+    default: self.init(node, .broken(Self.tlsFaults.first { "\(error)".contains($0.key) }?.value ?? "\(error)"))
+    }
+  }
+
+  /// For a failure without any answer. A port that speaks TLS just hangs up on plain HTTP.
+  mutating func addHint(about node: Endpoint) {
+    switch cause {
+    case .nobodyListens, .silence: hint = node.portHint
+    case .broken: if cause == Self.cut, !node.isSecure { hint = "if that port speaks TLS, use https://" }
+    case .unresolved, .notANode, .unready, .refused: break
+    }
+  }
+
+  /// BoringSSL describes each of these in 250 characters, and has no types for them.
+  private static let tlsFaults: KeyValuePairs = [
+    "CERTIFICATE_VERIFY_FAILED": "its certificate is not trusted, or has expired",
+    "failedToValidateHostname": "its certificate is for another name",
+    "WRONG_VERSION_NUMBER": "it does not speak TLS, so use its HTTPS port, or http://",
+  ]
+
+  /// The node's own error, if that is the cause.
+  public var refusal: NodeProblem? { if case .refused(let refusal) = cause { refusal } else { nil } }
+  /// What a node of our cluster said about itself when it refused.
+  var state: NodeState? { isInOtherCluster ? nil : refusal?.head.state }
+  var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
+  /// Whether a node answered at this address, though not as wanted.
+  public var isFromNode: Bool { refusal != nil || cause == .unready }
+
+  /// The address and the cause, for people.
+  public var description: String { words + (hint.map { "; \($0)" } ?? "") }
+
+  private var words: String {
+    switch cause {
+    case .unresolved(let reason): "cannot look up the name of \(address): \(reason)"
+    case .nobodyListens: "nobody listens at \(address)"
+    case .silence(let time): "no answer from \(address) within \(time)"
+    case .notANode(let status): "\(address): status \(status), but not from a Unum node"
+    case .unready: "\(address): the node is not ready"
+    case .refused(let refusal): "\(address): \(refusal.detail)"
+    case .broken(let words): "\(address): \(words)"
+    }
+  }
+}
+
+extension [NodeFailure] {
+  var inWords: String { map(\.description).joined(separator: "; ") }
+}

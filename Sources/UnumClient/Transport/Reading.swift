@@ -1,0 +1,33 @@
+// A stamp with the time that its timer has left. That time is not part of the stamp, because it differs with each answer.
+
+/// What a node holds, and for how much longer.
+public struct Reading: Equatable, Sendable {
+  /// The node's stamp. Its `timer` has the whole duration, and the value that follows.
+  public var stamp: Stamp
+  /// How long the timer had left when the node answered; nil without a timer. It is zero while voters have yet to agree
+  /// on the end.
+  public var timeLeft: Duration?
+
+  /// Makes a reading from its parts.
+  public init(stamp: Stamp, timeLeft: Duration? = nil) {
+    self.stamp = stamp
+    self.timeLeft = timeLeft
+  }
+}
+
+extension Reading: Codable {
+  private enum CodingKeys: String, CodingKey { case timeLeft = "left_ms" }
+
+  /// Reads the fields of a stamp, and `left_ms` beside them.
+  public init(from decoder: any Swift.Decoder) throws {
+    let left = try decoder.container(keyedBy: CodingKeys.self).decodeIfPresent(UInt32.self, forKey: .timeLeft)
+    self.init(stamp: try Stamp(from: decoder), timeLeft: left.map { .milliseconds($0) })
+  }
+
+  /// Writes the answer to `/get`.
+  public func encode(to encoder: any Swift.Encoder) throws {
+    try stamp.encode(to: encoder)
+    var fields = encoder.container(keyedBy: CodingKeys.self)
+    try fields.encodeIfPresent(timeLeft.map { $0.microseconds / 1000 }, forKey: .timeLeft)
+  }
+}

@@ -1,0 +1,64 @@
+// The status of the voters, for queries and for the log.
+
+/// The voters, as this voter has measured them, or as a voter has told this node.
+public struct ConsensusStatus: Equatable, Sendable {
+  /// Sorted by name.
+  public var voters: [VoterStatus]
+  /// The names that several active members have.
+  public var duplicated: [String]
+  /// The proposer's name; nil without a quorum, and after a proposer has stopped until the next write.
+  public var proposer: String?
+  /// Why this node's operations would fail now; nil if it sees no reason.
+  public var problem: ConsensusProblem?
+  /// The counter of the highest ballot that this voter has seen: it rises when the proposer changes.
+  package var ballot: UInt64
+  /// The last round that this voter knows to be decided.
+  package var round: UInt64
+  /// The outcomes of the operations of this node's own clients.
+  package var outcomes: OutcomeCounts
+
+  /// A member's role. The list also has earlier processes with the proposer's name, which are gone.
+  func role(of member: Member) -> Member.Role {
+    guard voters.contains(where: { $0.name == member.name }) else { return .follower }
+    // A ballot names a seat, and not which of two members with the same name began it.
+    guard !duplicated.contains(member.name) else { return .voter }
+    return member.name == proposer && member.isActive ? .proposer : .voter
+  }
+}
+
+/// How many operations had each `AgreedOutcome`.
+package struct OutcomeCounts: Equatable, Sendable {
+  package private(set) var done: UInt64 = 0
+  package private(set) var conditionFailed: UInt64 = 0
+  package private(set) var overflow: UInt64 = 0
+  package private(set) var timerRunning: UInt64 = 0
+  package private(set) var notApplied: UInt64 = 0
+  package private(set) var unknown: UInt64 = 0
+
+  package init() {}
+
+  mutating func count(_ outcome: AgreedOutcome) {
+    switch outcome {
+    case .done: done += 1
+    case .conditionFailed: conditionFailed += 1
+    case .overflow: overflow += 1
+    case .timerRunning: timerRunning += 1
+    case .notApplied: notApplied += 1
+    case .unknown: unknown += 1
+    }
+  }
+}
+
+/// A change among the voters, for the log.
+package enum ConsensusReport: Equatable, Sendable {
+  /// This voter has learnt that its disk holds the seat of its name.
+  case seated
+  /// This voter proposes from now on, in the ballot with this counter.
+  case proposing(ballot: UInt64)
+  /// Operations have been failing at this node for some seconds.
+  case failing(ConsensusProblem, voters: [VoterStatus])
+  /// Operations succeed again.
+  case recovered
+  /// For some seconds, the active members at these addresses have had one voter's name.
+  case duplicateName(String, [Address])
+}

@@ -1,0 +1,77 @@
+// Makes the members that people see from the entries of the member list.
+//
+// `Member` adds two conclusions that the protocol has no use for: whether the member holds our stamp, and whether a
+// dead member was replaced by a process with its name at another address. Rejected: keeping these in the list, where
+// each change of our stamp would have to update all members.
+
+extension Member {
+  /// The views of all members, in address order.
+  /// - Parameters:
+  ///   - stamp: the stamp that this node holds.
+  ///   - changed: since when it holds that stamp.
+  static func all(in members: Membership, ourselves: Address, stamp: Stamp, since changed: Instant, at now: Instant)
+    -> [Member]
+  {
+    let names = activeNames(in: members)
+    return (0..<members.count).map { index in
+      let member = members[index]
+      let isSelf = member.address == ourselves
+      let isReplaced = member.state == .dead && isHeld(member.name, above: member.incarnation, among: names)
+      return Member(
+        name: member.name, address: member.address, httpPort: member.httpPort,
+        status: isReplaced ? .replaced : member.state.status, incarnation: member.incarnation,
+        stamp: isSelf ? stamp : member.stamp,
+        lastHeard: isSelf ? .zero : member.heard.map { max(now - $0, .zero) },
+        roundTrip: member.roundTrip.estimate,
+        convergence: isSelf ? nil : Convergence(of: member, against: stamp, since: changed), isSelf: isSelf,
+        version: member.version.text)
+    }
+  }
+
+  /// The names of active members with their incarnations, sorted. Without tombstones, nobody needs them.
+  private static func activeNames(in members: Membership) -> [(String, UInt64)] {
+    guard members.tombstones > 0 else { return [] }
+    return (0..<members.count).map { members[$0] }.filter(\.isActive)
+      .map { ($0.name, $0.incarnation) }
+      .sorted { ($0.0, $0.1) < ($1.0, $1.1) }
+  }
+
+  /// Whether an active member has this name with a higher incarnation.
+  private static func isHeld(_ name: String, above incarnation: UInt64, among names: [(String, UInt64)]) -> Bool {
+    let next = BinarySearch.first(below: names.count) { (names[$0].0, names[$0].1) > (name, incarnation) }
+    return next < names.count && names[next].0 == name
+  }
+}
+
+extension Convergence {
+  /// Classifies a member, given that we have held this stamp since `changed`; nil if the member is not active.
+  init?(of member: MemberEntry, against stamp: Stamp, since changed: Instant) {
+    guard member.isActive else { return nil }
+    guard let held = member.stamp, let heard = member.heard else {
+      self = .unheard
+      return
+    }
+    // We never adopt an initial value, so a greater one is not ahead of ours.
+    self = held == stamp || (held > stamp && held.generation > 0) ? .current : heard > changed ? .behind : .unheard
+  }
+}
+
+/// How many active members other than ourselves are in each class of `Convergence`.
+package struct ConvergenceCount: Equatable, Sendable {
+  package var current = 0
+  package var behind = 0
+  package var unheard = 0
+
+  package init() {}
+
+  /// Counts these classes.
+  init(of classes: [Convergence]) {
+    for convergence in classes {
+      switch convergence {
+      case .current: current += 1
+      case .behind: behind += 1
+      case .unheard: unheard += 1
+      }
+    }
+  }
+}

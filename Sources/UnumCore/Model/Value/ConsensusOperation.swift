@@ -1,0 +1,99 @@
+// What a client may ask of the voters, and its outcome.
+//
+// An operation is a pure function of the stamp before it. So outcomes are not sent: whoever knows that stamp computes
+// them.
+
+/// A read or a write that the voters put into one order with all others.
+package struct ConsensusOperation: Equatable, Sendable {
+  /// A write's change, or nil for a read.
+  package typealias Change = Write.Change?
+
+  package var change: Change
+  /// The stamp that must be the present one; nil if any will do.
+  package var condition: Stamp?
+
+  package init(_ change: Change, if condition: Stamp? = nil) {
+    self.change = change
+    self.condition = condition
+  }
+
+  /// No datagram may carry a higher generation, and a condition on the highest fails just as well.
+  package init(_ write: Write) {
+    let condition = write.condition.map {
+      Stamp(generation: min($0.generation, Stamp.maximumGeneration), value: $0.value, timer: $0.timer)
+    }
+    self.init(write.change, if: condition)
+  }
+
+  /// Carries it out. Each write raises the generation by one.
+  package func apply(to stamp: inout Stamp) -> AgreedOutcome {
+    guard condition ?? stamp == stamp else { return .conditionFailed(stamp) }
+    guard let change else { return .done(stamp) }
+    guard stamp.generation < Stamp.maximumGeneration else { return .overflow(stamp) }
+    do {
+      let (value, timer) = try change.applied(to: stamp)
+      stamp = Stamp(generation: stamp.generation + 1, value: value, timer: timer)
+      return .done(stamp)
+    } catch {
+      return error == .overflow ? .overflow(stamp) : .timerRunning(stamp)
+    }
+  }
+}
+
+extension ConsensusOperation.Change {
+  package static var read: Self { nil }
+}
+
+/// The outcome of an operation.
+package enum AgreedOutcome: Equatable, Sendable {
+  /// A write made this stamp, or a read found it.
+  case done(Stamp)
+  /// Nothing was written, because this is the present stamp.
+  case conditionFailed(Stamp)
+  /// Nothing was written, because the sum with this stamp's value does not fit into 64 bits.
+  case overflow(Stamp)
+  /// Nothing was written, because this stamp's timer runs, and the change is not a whole value.
+  case timerRunning(Stamp)
+  /// It has not taken effect, and never will. A read that fails always ends like this.
+  case notApplied(ConsensusProblem)
+  /// It may have taken effect, or may still do so, once at most.
+  case unknown(ConsensusProblem)
+}
+
+/// Why the voters did not decide. The raw value is the byte on the wire.
+public enum ConsensusProblem: UInt8, CaseIterable, Sendable {
+  /// Fewer than a majority of the seats have lately answered with a working disk.
+  case noMajority = 1
+  /// The voters have never all met. They must, once.
+  case notBootstrapped
+  /// This voter's disk is new, and has not been given the seat of its name: that takes a majority of the others, and
+  /// waits while another live member has the name.
+  case noSeat
+  /// Too many voters have lost their disks, or one has during the bootstrap. Waiting does not help.
+  case disksLost
+  /// The voters did not answer in time.
+  case timeout
+  /// The voters that answer hold an older stamp than nodes show: a disk was restored from a copy, or a member lies.
+  /// They wait for a voter that holds the newer one.
+  case belowKnown
+
+  /// Its code in errors, whose raw value also names it in `/members`.
+  package var code: StoreError.Code {
+    switch self {
+    case .noMajority: .noMajority
+    case .notBootstrapped: .notBootstrapped
+    case .noSeat: .noSeat
+    case .disksLost: .disksLost
+    case .timeout: .timeout
+    case .belowKnown: .belowKnown
+    }
+  }
+
+  /// Whether it takes more than a moment to end, so that operations are refused at once.
+  var isLasting: Bool {
+    switch self {
+    case .noMajority, .disksLost, .belowKnown: true
+    case .notBootstrapped, .noSeat, .timeout: false
+    }
+  }
+}

@@ -1,0 +1,144 @@
+// What the voters agree on, and what each of them keeps on its disk. There is no log: the state is the stamp, and a
+// receipt for each voter's last batch.
+
+/// A Paxos ballot. Ballots are ordered by counter, then by seat, then by a random number.
+package struct Ballot: Comparable, Sendable {
+  package var counter: UInt64
+  /// The proposer's seat in the highest byte, and below it a random number: two processes may have the same name, and
+  /// one that restarts does not remember all ballots that it began.
+  package var proposer: UInt64
+
+  package init(counter: UInt64, proposer: UInt64) {
+    self.counter = counter
+    self.proposer = proposer
+  }
+
+  package init(counter: UInt64, seat: Int, random: UInt64) {
+    self.init(counter: counter, proposer: UInt64(seat) << 56 | random >> 8)
+  }
+
+  /// Lower than all ballots that anybody begins.
+  package static let zero = Ballot(counter: 0, proposer: 0)
+
+  package var seat: Int { Int(proposer >> 56) }
+
+  package static func < (left: Ballot, right: Ballot) -> Bool {
+    (left.counter, left.proposer) < (right.counter, right.proposer)
+  }
+}
+
+/// The place of one name in `--voters`: which disk votes under it, and the receipt for that voter's last batch.
+package struct Seat: Equatable, Sendable {
+  /// The identity of a disk, or `vacant`.
+  package var holder: UInt64
+  /// The round that last changed this seat.
+  package var round: UInt64
+  /// The holder's batch in that round; 0 if the round changed the holder.
+  package var batch: UInt64
+  /// The stamp before that batch.
+  package var before: Stamp
+
+  package init(holder: UInt64, round: UInt64, batch: UInt64 = 0, before: Stamp = Stamp(generation: 0, value: 0)) {
+    self.holder = holder
+    self.round = round
+    self.batch = batch
+    self.before = before
+  }
+
+  package static let vacant: UInt64 = 0
+}
+
+/// What a round decides.
+package struct ConsensusState: Equatable, Sendable {
+  /// 0 on a new disk, and 1 for the bootstrap.
+  package var round: UInt64
+  package var stamp: Stamp
+  /// One for each voter; none in round 0.
+  package var seats: [Seat]
+
+  package init(round: UInt64, stamp: Stamp, seats: [Seat]) {
+    self.round = round
+    self.stamp = stamp
+    self.seats = seats
+  }
+
+  package static let blank = ConsensusState(round: 0, stamp: Stamp(generation: 0, value: 0), seats: [])
+
+  /// How many of its own seats must vote for it. The bootstrap needs all: otherwise two new disks could bootstrap a
+  /// second cluster beside one that they know nothing of.
+  package var quorum: Int { round == 1 ? seats.count : seats.count / 2 + 1 }
+
+  /// The disk that holds a seat; `Seat.vacant` if none does, as in round 0.
+  func holder(of seat: Int) -> UInt64 { seat < seats.count ? seats[seat].holder : Seat.vacant }
+
+  /// The stamp, and then the one in each seat's receipt.
+  var stamps: [Stamp] { [stamp] + seats.map(\.before) }
+
+  var holderCount: Int { seats.count { $0.holder != Seat.vacant } }
+}
+
+/// Some of the seats, by their numbers.
+package struct SeatSet: Equatable, Sendable {
+  /// Bit n stands for seat n.
+  package private(set) var bits: UInt8
+
+  package init(bits: UInt8 = 0) { self.bits = bits }
+
+  var count: Int { bits.nonzeroBitCount }
+
+  func contains(_ seat: Int) -> Bool { bits >> seat & 1 == 1 }
+  func subtracting(_ other: SeatSet) -> SeatSet { SeatSet(bits: bits & ~other.bits) }
+  mutating func insert(_ seat: Int) { bits |= 1 << seat }
+}
+
+/// What a voter has on its disk. Whatever it is asked, this is its answer.
+package struct VoterRecord: Equatable, Sendable {
+  /// Drawn when the disk was made, and never `Seat.vacant`. A disk that was emptied has forgotten its promises, and
+  /// must not pass for the old one.
+  package var identity: UInt64
+  /// It accepts nothing from a lower ballot.
+  package var promised = Ballot.zero
+  /// The ballot in which it accepted the state.
+  package var accepted = Ballot.zero
+  package var state = ConsensusState.blank
+
+  /// The record of a new disk.
+  package init(identity: UInt64) { self.identity = identity }
+
+  /// Whether it has accepted something later than the other has.
+  func isNewer(than other: VoterRecord) -> Bool { (accepted, state.round) > (other.accepted, other.state.round) }
+}
+
+// The words on the disk. The timers have a place of their own there.
+extension VoterRecord {
+  /// All but the identity: seven words, and five for each seat.
+  var words: [UInt64] { [promised.counter, promised.proposer, accepted.counter, accepted.proposer] + state.words }
+
+  /// - Parameter words: at least seven.
+  init(identity: UInt64, words: [UInt64]) {
+    self.identity = identity
+    promised = Ballot(counter: words[0], proposer: words[1])
+    accepted = Ballot(counter: words[2], proposer: words[3])
+    state = ConsensusState(words: Array(words[4...]))
+  }
+}
+
+extension ConsensusState {
+  var words: [UInt64] {
+    var words = [round, stamp.generation, UInt64(bitPattern: stamp.value)]
+    words.reserveCapacity(3 + 5 * seats.count)
+    for seat in seats {
+      words += [seat.holder, seat.round, seat.batch, seat.before.generation, UInt64(bitPattern: seat.before.value)]
+    }
+    return words
+  }
+
+  /// - Parameter words: at least three. Zeros after the last seat are padding: every seat has a round.
+  init(words: [UInt64]) {
+    let stamp = { (index: Int) in Stamp(generation: words[index], value: Int64(bitPattern: words[index + 1])) }
+    let seats = stride(from: 3, through: words.count - 5, by: 5).prefix { words[$0 + 1] > 0 }.map { index in
+      Seat(holder: words[index], round: words[index + 1], batch: words[index + 2], before: stamp(index + 3))
+    }
+    self.init(round: words[0], stamp: stamp(1), seats: seats)
+  }
+}

@@ -1,0 +1,27 @@
+// What a change makes of a stamp. Writes with and without voters share it.
+
+extension Write.Change {
+  /// Why a change cannot be made to a stamp.
+  enum Refusal: Error {
+    case overflow
+    /// It changes a part of the value, and would have to change what follows as well.
+    case timerRunning
+  }
+
+  /// The value and the timer that this change, which is valid, makes of a stamp.
+  func applied(to stamp: Stamp) throws(Refusal) -> (value: Int64, timer: Stamp.Timer?) {
+    switch self {
+    case .set(let value): return (value, nil)
+    case .setTimed(let value, let duration, let then):
+      return (value, Stamp.Timer(duration: duration, then: then ?? stamp.timer?.then ?? stamp.value))
+    case .setBit(let bit, let isOn):
+      guard stamp.timer == nil else { throw .timerRunning }
+      return (isOn ? stamp.value | 1 << bit : stamp.value & ~(1 << bit), nil)
+    case .add(let amount):
+      guard stamp.timer == nil else { throw .timerRunning }
+      let (sum, overflows) = stamp.value.addingReportingOverflow(amount)
+      guard !overflows else { throw .overflow }
+      return (sum, nil)
+    }
+  }
+}

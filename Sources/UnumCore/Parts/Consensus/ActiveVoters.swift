@@ -1,0 +1,99 @@
+// The voters' addresses, and sending to them. The member list only supplies addresses; quorums do not depend on it.
+
+/// The active members that have the voters' names.
+struct ActiveVoters: Equatable, Sendable {
+  let voters: VoterSet
+  /// For each seat. Our own address is among them if we vote, also while we leave.
+  private(set) var addresses: [[Address]]
+  private var changes: Int?
+  /// When to ask members who they are, and how many have had their turn.
+  private(set) var askAt = Instant.distantFuture
+  private var asked: UInt64 = 0
+
+  init(_ voters: VoterSet) {
+    self.voters = voters
+    addresses = voters.names.map { _ in [] }
+  }
+
+  var hasMajority: Bool { addresses.count { !$0.isEmpty } >= voters.majority }
+  var duplicated: [Int] { addresses.indices.filter(isDuplicated) }
+
+  func isDuplicated(_ seat: Int) -> Bool { addresses[seat].count > 1 }
+
+  func isStale(_ context: Context) -> Bool { changes != context.members.changes }
+
+  /// - Returns: whether a voter's address has changed.
+  mutating func update(_ context: Context) -> Bool {
+    guard isStale(context) else { return false }
+    let before = addresses
+    changes = context.members.changes
+    addresses = voters.names.map { _ in [] }
+    if let own = voters.seat(of: context.identity.name) { addresses[own] = [context.ourselves] }
+    for index in 0..<context.members.count {
+      let member = context.members[index]
+      guard member.isActive, member.address != context.ourselves, let seat = voters.seat(of: member.name),
+        addresses[seat].count < ActiveVoters.maximumDuplicates
+      else { continue }
+      addresses[seat].append(member.address)
+    }
+    return addresses != before
+  }
+
+  /// A member may stay listed under an earlier process's name, or under none, if we heard of it from others and our
+  /// questions were lost. That would keep a voter from its seat, or us from a voter, for ever. So while the list makes
+  /// us refuse, we ask again: the members that share a name, and without a majority all members in turn.
+  mutating func verifyNames(_ context: Context, into outbox: inout Outbox) {
+    guard !hasMajority || addresses.contains(where: { $0.count > 1 }) else { return askAt = .distantFuture }
+    askAt = min(askAt, context.time + ActiveVoters.askInterval)
+    guard askAt <= context.time else { return }
+    askAt = context.time + ActiveVoters.askInterval
+    let turns = hasMajority ? 0 : UInt64(min(ActiveVoters.askedAtOnce, context.members.activeCount))
+    let others = (asked..<asked + turns).compactMap { context.members.active($0, after: context.ourselves) }
+    asked += turns
+    for address in duplicated.flatMap({ addresses[$0] }) + others where address != context.ourselves {
+      guard let index = context.members.index(of: address), context.members[index].isReached else { continue }
+      outbox.tell(.doubt(address, by: nil))
+    }
+  }
+
+  /// An address that has never answered gets a ping in place of the message, which will be sent again. Otherwise a liar
+  /// could give a third party a voter's name, and have every round sent there.
+  func send(_ message: ConsensusMessage, to address: Address, _ context: inout Context, into outbox: inout Outbox) {
+    guard let index = context.members.index(of: address) else { return }
+    if context.members[index].isReached {
+      return outbox.send(Outgoing(body: .consensus(message), destination: address))
+    }
+    // Suspects are pinged anyway.
+    let member = context.members[index]
+    guard member.isPresumed, member.state == .alive, context.allowPing(to: address) else { return }
+    outbox.ask(.ping(target: address), address, for: .suspicion)
+  }
+
+  /// Sooner than a duplicate is reported. If it is real, all nodes keep asking, so this is no shorter.
+  private static let askInterval: Duration = .seconds(2)
+  /// Most clusters in one turn or two, for 2 kB a second.
+  private static let askedAtOnce = 8
+  /// A voter, its predecessor that is not yet known to be dead, and two mistakes. If a whole fleet has been given one
+  /// name, a round must not go to all of it.
+  private static let maximumDuplicates = 4
+}
+
+/// The messages and results that the roles of consensus produce. The roles never call each other, even within one
+/// voter.
+struct ConsensusOutput {
+  enum Recipient {
+    case seat(Int)
+    case allSeats
+    case node(Address)
+  }
+
+  var messages: [(message: ConsensusMessage, to: Recipient)] = []
+  var verdicts: [(group: OperationGroup, verdict: Verdict)] = []
+
+  var isEmpty: Bool { messages.isEmpty && verdicts.isEmpty }
+
+  mutating func send(_ message: ConsensusMessage, to seat: Int) { messages.append((message, .seat(seat))) }
+  mutating func send(_ message: ConsensusMessage, toNode node: Address) { messages.append((message, .node(node))) }
+  mutating func broadcast(_ message: ConsensusMessage) { messages.append((message, .allSeats)) }
+  mutating func decide(_ group: OperationGroup, _ verdict: Verdict) { verdicts.append((group, verdict)) }
+}

@@ -1,0 +1,196 @@
+// How a node that does not vote gets its clients' operations to the voters, each once at most.
+//
+// A datagram may come twice and however late, and a voter cannot remember every batch for ever. So a batch needs a
+// forwarding token, which names one process of one voter and expires by that voter's own clock; the voter remembers the
+// batch until then. A batch keeps its first token, so it never reaches a second voter. Asking for a token has no side
+// effects, so we ask all voters and take the first answer. Each verdict (a batch's result) brings the next token.
+//
+// Rejected: a seat for every node (the state would not fit into a datagram), and deadlines by the wall clock (a clock
+// that is set back would let a batch in twice).
+
+/// The side of the node that does not vote.
+struct Forwarder: Equatable, Sendable {
+  private struct Offer: Equatable, Sendable {
+    let forwardingToken: ForwardingToken
+    let voter: Address
+    let until: Instant
+  }
+
+  var pending = PendingOperations()
+  private(set) var survey: VoterSurvey
+  private var last: ForwardID
+  private var offer: Offer?
+  private var batch: Forward?
+  private var voter: Address?
+  private var resends = Forwarder.usualResends
+  private var sendAt = Instant.distantFuture
+  /// Whether a voter has answered since the last `advance`.
+  private var hasNews = false
+
+  init(process: UInt64, at now: Instant) {
+    last = ForwardID(process: process, number: 0)
+    survey = VoterSurvey(at: now)
+  }
+
+  var deadline: Instant { min(pending.deadline, sendAt, survey.deadline) }
+
+  mutating func addressesChanged(_ context: Context) { survey.askSoon(context) }
+
+  mutating func receive(
+    _ message: ConsensusMessage, from sender: Address, _ context: Context, into output: inout ConsensusOutput
+  ) {
+    switch message {
+    case .forwardingToken(let token, let view):
+      survey.note(view, problem: token.problem, from: sender, context)
+      take(token, from: sender, at: context.time)
+    case .verdict(let id, let verdict, let token) where id == batch?.id && sender == voter:
+      endBatch(verdict, into: &output)
+      survey.note(problem: token.problem, from: sender, context)
+      take(token, from: sender, at: context.time)
+    default: break
+    }
+  }
+
+  private mutating func take(_ token: ForwardingToken, from sender: Address, at now: Instant) {
+    hasNews = true
+    guard token.problem == nil, batch == nil, offer.map({ $0.until < now }) ?? true else { return }
+    offer = Offer(forwardingToken: token, voter: sender, until: now + Forwarder.freshness)
+  }
+
+  private mutating func endBatch(_ verdict: Verdict, into output: inout ConsensusOutput) {
+    pending.endBatch(verdict, into: &output)
+    batch = nil
+    voter = nil
+    sendAt = .distantFuture
+  }
+
+  /// - Parameter mayRefuse: false while the node may not have met the voters yet.
+  mutating func advance(
+    _ activeVoters: ActiveVoters, mayRefuse: Bool, _ context: Context, into output: inout ConsensusOutput
+  ) {
+    survey.expire(context)
+    if pending.deadline <= context.time {
+      pending.expire(at: context.time, because: survey.problem ?? .timeout, mayBeApplied: true, into: &output)
+    }
+    // Later operations need not wait for a voter that is of no more use, and reads may go to another.
+    if let voter, !pending.isInFlight || !survey.isWorthWaiting(for: voter) {
+      if batch?.operations.areReads == true { pending.retryBatch() }
+      endBatch(.unknown(.timeout), into: &output)
+    }
+    let wantsToken = send(context, into: &output)
+    if wantsToken || survey.isDue(at: context.time) {
+      survey.asked(context)
+      output.broadcast(.forwardingTokenWanted)
+    }
+    // What the voters said may be seconds old, so we refuse only on a new answer, or if none answers at all.
+    if mayRefuse, hasNews || survey.isSilent(activeVoters, at: context.time), let problem = survey.problem,
+      problem.isLasting
+    {
+      pending.refuseWaiting(because: problem, into: &output)
+    }
+    hasNews = false
+    if batch == nil, !pending.isWaiting { sendAt = .distantFuture }
+  }
+
+  /// Begins a batch if there is a forwarding token for it, and sends it when that is due.
+  /// - Returns: whether it is time to ask for a forwarding token.
+  private mutating func send(_ context: Context, into output: inout ConsensusOutput) -> Bool {
+    let now = context.time
+    guard batch != nil || pending.isWaiting else { return false }
+    if batch == nil, let offer, now <= offer.until, context.isActive(offer.voter) { beginBatch(with: offer, at: now) }
+    if sendAt == .distantFuture {
+      sendAt = now
+      resends = Forwarder.usualResends
+    }
+    guard sendAt <= now else { return false }
+    sendAt = now + resends.wait()
+    guard let batch, let voter else { return true }
+    output.send(.forward(batch), toNode: voter)
+    return false
+  }
+
+  private mutating func beginBatch(with offer: Offer, at now: Instant) {
+    let operations = pending.beginBatch()
+    // The voter gives up a little sooner than we do, because it may know more than "unknown".
+    let left = (pending.batchDeadline ?? now) - now
+    let timeout = Duration.milliseconds((left - min(left / 10, Forwarder.longestMargin)).microseconds / 1000)
+    last.number += 1
+    batch = Forward(id: last, forwardingToken: offer.forwardingToken, timeout: timeout, operations: operations)
+    voter = offer.voter
+    self.offer = nil
+    sendAt = .distantFuture
+  }
+
+  /// A round trip around the world.
+  private static let longestMargin: Duration = .milliseconds(300)
+  /// How long a forwarding token shows that its voter runs. If it has died since, the batch's outcome is unknown, so
+  /// this is short.
+  private static let freshness: Duration = .milliseconds(20)
+  /// A voter answers within milliseconds; a dozen tries fit into a client's deadline.
+  private static let usualResends = Backoff(from: .milliseconds(20), to: .milliseconds(250))
+}
+
+/// The voter's side: it hands out forwarding tokens, and admits each batch once.
+struct ForwardDeduplicator: Equatable, Sendable {
+  /// A forwarder's last batch. It has given up on all before.
+  private struct Entry: Equatable, Sendable {
+    var id: ForwardID
+    /// When the forwarding tokens of all its batches so far have expired, and it has stopped waiting.
+    var until: Instant
+    var verdict: Verdict?
+  }
+
+  enum Decision {
+    case new
+    /// It is being dealt with, or nobody waits for it.
+    case ignored
+    case decided(Verdict)
+  }
+
+  private let process: UInt64
+  private var entries: [Entry] = []
+  /// Whether the voter is about to leave. It honours the forwarding tokens that it has given, and gives no more.
+  var isClosing = false
+
+  init(process: UInt64) { self.process = process }
+
+  func forwardingToken(_ problem: ConsensusProblem?, _ context: Context) -> ForwardingToken {
+    ForwardingToken(
+      process: process, expires: context.time + ForwardDeduplicator.lifetime(context.settings),
+      problem: isClosing ? problem ?? .timeout : problem)
+  }
+
+  mutating func admit(_ forward: Forward, _ context: Context) -> Decision {
+    let now = context.time
+    let expires = forward.forwardingToken.expires
+    entries.removeAll { $0.until <= now }
+    let index = entries.firstIndex { $0.id.process == forward.id.process }
+    if let index, forward.id.number <= entries[index].id.number {
+      return forward.id == entries[index].id ? entries[index].verdict.map { .decided($0) } ?? .ignored : .ignored
+    }
+    // We may have admitted it before a restart, or so long ago that we have forgotten it.
+    guard forward.forwardingToken.process == process, now < expires,
+      expires <= now + ForwardDeduplicator.lifetime(context.settings)
+    else {
+      return .decided(.unknown(.timeout))
+    }
+    let until = max(expires, now + forward.timeout + context.settings.consensusTimeout)
+    if let index {
+      entries[index] = Entry(id: forward.id, until: max(entries[index].until, until))
+    } else {
+      guard entries.count < ForwardDeduplicator.capacity else { return .ignored }
+      entries.append(Entry(id: forward.id, until: until))
+    }
+    return .new
+  }
+
+  /// Keeps a verdict, in case its datagram is lost.
+  mutating func note(_ verdict: Verdict, on id: ForwardID) {
+    if let index = entries.firstIndex(where: { $0.id == id }) { entries[index].verdict = verdict }
+  }
+
+  /// Ample for a batch to arrive. Once we have it, we answer for it as long as its forwarder waits.
+  private static func lifetime(_ settings: Settings) -> Duration { settings.consensusTimeout * 2 }
+  /// More nodes than any cluster has had.
+  private static let capacity = 4096
+}

@@ -1,0 +1,102 @@
+// Operations that wait for the voters, at a voter and at a node that forwards them alike.
+//
+// One batch is in flight at a time, and whatever comes meanwhile shares the next. An operation that never left the
+// queue has certainly not been applied; of one in flight, only a verdict can say that.
+
+/// Operations that somebody waits for. They stay together.
+struct OperationGroup: Equatable, Sendable {
+  enum Owner: Equatable, Sendable {
+    case client(RequestID)
+    case forwarder(ForwardID, at: Address)
+    /// The end of a timed write, which this voter submits by itself.
+    case timer
+  }
+
+  let owner: Owner
+  let operations: [ConsensusOperation]
+  let deadline: Instant
+  /// Whether it ran out of time in flight, and has had its verdict. Later groups of its batch still count its effect.
+  var isExpired = false
+}
+
+/// The operation groups of one node, oldest first.
+struct PendingOperations: Equatable, Sendable {
+  private var waiting: [OperationGroup] = []
+  private var inFlight: [OperationGroup] = []
+  /// No group's deadline is earlier. Each client chooses its own, so we search for the next only when this has come.
+  private var earliest = Instant.distantFuture
+
+  var count: Int { waiting.count + inFlight.count }
+  var isWaiting: Bool { !waiting.isEmpty }
+  /// Whether anybody still waits for the batch in flight.
+  var isInFlight: Bool { !inFlight.isEmpty }
+  var deadline: Instant { count == 0 ? .distantFuture : earliest }
+  /// When the last client of the batch in flight gives up.
+  var batchDeadline: Instant? { inFlight.lazy.map(\.deadline).max() }
+
+  mutating func add(_ group: OperationGroup) {
+    earliest = min(deadline, group.deadline)
+    waiting.append(group)
+  }
+
+  /// Puts as many into flight as fit into a datagram.
+  mutating func beginBatch() -> [ConsensusOperation] {
+    assert(!isInFlight, "one batch at a time")
+    var room = Wire.batchRoom
+    let taken = waiting.prefix { group in
+      room -= Wire.size(of: group.operations)
+      return room >= 0
+    }
+    inFlight = Array(taken)
+    waiting.removeFirst(inFlight.count)
+    return inFlight.flatMap(\.operations)
+  }
+
+  /// Gives each group in flight its share of the batch's verdict.
+  mutating func endBatch(_ verdict: Verdict, into output: inout ConsensusOutput) {
+    var verdict = verdict
+    for group in inFlight {
+      if !group.isExpired { output.decide(group, verdict) }
+      guard case .applied(var stamp) = verdict else { continue }
+      for operation in group.operations { _ = operation.apply(to: &stamp) }
+      verdict = .applied(before: stamp)
+    }
+    inFlight = []
+  }
+
+  /// Removes the batch in flight without a verdict, and returns the groups that somebody still waits for.
+  mutating func takeBatch() -> [OperationGroup] {
+    defer { inFlight = [] }
+    return inFlight.filter { !$0.isExpired }
+  }
+
+  /// The batch has not been applied, and never can be, so its groups may go into another.
+  mutating func retryBatch() {
+    let pending = takeBatch()
+    waiting.insert(contentsOf: pending, at: 0)
+  }
+
+  /// Gives up on the groups whose deadline has passed.
+  /// - Parameter mayBeApplied: whether the batch in flight can take effect.
+  mutating func expire(
+    at now: Instant, because problem: ConsensusProblem, mayBeApplied: Bool, into output: inout ConsensusOutput
+  ) {
+    for index in inFlight.indices where !inFlight[index].isExpired && inFlight[index].deadline <= now {
+      output.decide(inFlight[index], mayBeApplied ? .unknown(problem) : .notApplied(problem))
+      inFlight[index].isExpired = true
+    }
+    if inFlight.allSatisfy(\.isExpired) { inFlight = [] }
+    for group in waiting where group.deadline <= now { output.decide(group, .notApplied(problem)) }
+    waiting.removeAll { $0.deadline <= now }
+    earliest = (inFlight + waiting).lazy.filter { !$0.isExpired }.map(\.deadline).min() ?? .distantFuture
+  }
+
+  mutating func refuseWaiting(because problem: ConsensusProblem, into output: inout ConsensusOutput) {
+    for group in waiting { output.decide(group, .notApplied(problem)) }
+    waiting.removeAll()
+  }
+}
+
+extension [ConsensusOperation] {
+  var areReads: Bool { allSatisfy { $0.change == .read } }
+}

@@ -1,0 +1,117 @@
+// Who can vote now, as one voter measures it: by the last answer of each seat to its polls.
+//
+// The member list cannot tell. A voter may be a live member because others reach it, while a firewall keeps it from the
+// voters; or it runs, but its disk hangs or is not the one that holds the seat.
+
+/// The last answers of the voters, and what follows from them.
+struct QuorumMonitor: Equatable, Sendable {
+  private struct Entry: Equatable, Sendable {
+    var answer: PollAnswer
+    var until: Instant
+  }
+
+  private let ownSeat: Int
+  private let majority: Int
+  /// By seat; nil if it has not answered lately.
+  private var entries: [Entry?]
+
+  init(ownSeat: Int, _ voters: VoterSet) {
+    self.ownSeat = ownSeat
+    majority = voters.majority
+    entries = voters.names.map { _ in nil }
+  }
+
+  /// Notes an answer. Of two members with one name, the one that holds the seat speaks for it.
+  mutating func note(_ answer: PollAnswer, from seat: Int, _ activeVoters: ActiveVoters, at now: Instant) {
+    if activeVoters.isDuplicated(seat), let other = entries[seat]?.answer, other.identity != answer.identity,
+      other.holdsSeat, !answer.holdsSeat
+    {
+      return
+    }
+    entries[seat] = Entry(answer: answer, until: now + QuorumMonitor.window)
+  }
+
+  /// A vote is an answer too.
+  mutating func note(_ vote: VoterRecord, from seat: Int, at now: Instant) {
+    if entries[seat]?.answer.identity == vote.identity { entries[seat]?.until = now + QuorumMonitor.window }
+  }
+
+  /// Forgets old answers, and those of voters that are no longer members.
+  mutating func expire(_ activeVoters: ActiveVoters, at now: Instant) {
+    for seat in entries.indices
+    where activeVoters.addresses[seat].isEmpty || entries[seat]?.until ?? .distantFuture <= now {
+      entries[seat] = nil
+    }
+  }
+
+  /// The seats that have answered lately.
+  var heard: SeatSet {
+    var seats = SeatSet()
+    for seat in entries.indices where entries[seat] != nil { seats.insert(seat) }
+    return seats
+  }
+
+  /// Whether a majority of the names answer with working disks. Seats do not matter here, so that the bootstrap and a
+  /// new disk's claim can go ahead.
+  var canBeginRound: Bool { entries.count { $0?.answer.disk == .working } >= majority }
+
+  /// Whether any voter has got past the bootstrap.
+  var hasSeenBootstrapped: Bool { entries.contains { $0?.answer.round ?? 0 > 1 } }
+
+  /// Whether any voter has accepted something later than this record has.
+  func hasSeenNewer(than record: VoterRecord) -> Bool {
+    entries.contains { entry in
+      guard let answer = entry?.answer else { return false }
+      return (answer.accepted, answer.round) > (record.accepted, record.state.round)
+    }
+  }
+
+  /// - Parameter known: the latest state that we know.
+  func hasQuorum(of known: ConsensusState, _ activeVoters: ActiveVoters) -> Bool {
+    entries.indices.count { state(of: $0, in: known, activeVoters) == .voting } >= majority
+  }
+
+  /// Whether so many voters answer with other disks that the rest are no majority. A voter that has its seat begins no
+  /// round without a quorum, so it cannot learn this as a proposer does.
+  func hasLostDisks(of known: ConsensusState, _ activeVoters: ActiveVoters) -> Bool {
+    entries.indices.count { state(of: $0, in: known, activeVoters) != .noSeat || activeVoters.isDuplicated($0) }
+      < majority
+  }
+
+  /// - Parameter known: the latest state that we know. A voter that knows a later one judges its seat itself.
+  func state(of seat: Int, in known: ConsensusState, _ activeVoters: ActiveVoters) -> VoterState {
+    guard let answer = entries[seat]?.answer else { return activeVoters.addresses[seat].isEmpty ? .away : .cutOff }
+    switch answer.disk {
+    case .failed: return .diskFailed
+    case .hung: return .diskHung
+    case .working: break
+    }
+    let holdsSeat = answer.round > known.round ? answer.holdsSeat : known.holder(of: seat) == answer.identity
+    guard holdsSeat else { return .noSeat }
+    return activeVoters.hasMajority && max(heard.count, answer.heard.count) < majority ? .cutOff : .voting
+  }
+
+  /// False if we know that nobody proposes in this ballot: its voter says so, or nobody hears that voter.
+  func mayHaveProposer(in ballot: Ballot, _ activeVoters: ActiveVoters) -> Bool {
+    guard ballot != .zero, !activeVoters.addresses[ballot.seat].isEmpty else { return false }
+    // An answer from before the ballot began says nothing about it.
+    if let answer = entries[ballot.seat]?.answer { return answer.isProposing || answer.highest < ballot }
+    return entries.contains { $0?.answer.heard.contains(ballot.seat) == true }
+  }
+
+  /// What keeps the proposer of this ballot from committing, if it has said so. We may wait minutes for a ballot of our
+  /// own.
+  func impasse(in ballot: Ballot) -> ConsensusProblem? {
+    guard ballot.seat != ownSeat, let answer = entries[ballot.seat]?.answer, answer.highest == ballot else {
+      return nil
+    }
+    return answer.isProposing ? answer.impasse : nil
+  }
+
+  /// A commit shows that what the voters said about an impasse is out of date.
+  mutating func forgetImpasses() { for seat in entries.indices { entries[seat]?.answer.impasse = nil } }
+
+  /// How long an answer counts: several polls, so that loss or a busy machine makes no client fail. With more, an
+  /// operator would wait longer than ten seconds to see an outage at a node that does not vote.
+  static let window: Duration = .seconds(4)
+}

@@ -1,0 +1,344 @@
+// This node's copy of the value: writes from clients, stamps from members and unverified peers, the disk, and clients
+// that wait.
+//
+// The stages of a write, and the type that handles each:
+//
+//   waits until the node knows what the cluster holds        PendingWrites
+//   gets its stamp, on top of the latest write here          Register
+//   waits for the disk, if there is one; nobody sees it yet  PendingWrites
+//   is accepted: shown, answered and pushed                  Register
+//   its client may wait until others hold it                 CopyWaits
+//   ends by itself, if it is timed                           Countdown
+//   may be overwritten by a concurrent write                 OwnWrites
+
+/// The value, and everything that waits for it.
+package struct Replica: Equatable, Sendable {
+  package private(set) var register: Register
+  var copies = CopyWaits()
+  private var writes: PendingWrites
+  private var propagationTimer = PropagationTimer()
+  private var skew: SkewReports
+  /// Nil unless the stamp that we hold is timed.
+  private var countdown: Countdown?
+  private let processStart: Instant
+
+  init(_ restored: StampWithLineage, timeLeft: Duration? = nil, hasDisk: Bool, at now: Instant, _ settings: Settings) {
+    register = Register(restored, isAgreed: settings.voters != nil, at: now)
+    writes = PendingWrites(hasDisk: hasDisk, stored: restored.stamp)
+    skew = SkewReports(at: now)
+    processStart = now
+    countdown = restored.stamp.timer.map { Countdown(timeLeft ?? $0.duration, at: now, processStart: now) }
+  }
+
+  /// Why nothing can be stored now.
+  var diskFailure: String? { writes.failure }
+
+  // MARK: Clients
+
+  /// Takes a client's write: at once if the node is authoritative for its stamp, and otherwise once it is.
+  mutating func set(
+    _ change: Write.Change, _ request: RequestID, readiness: DetailedNodeState, isAuthoritative: Bool,
+    _ context: Context, into outbox: inout Outbox
+  ) {
+    if readiness.refusesWrites { return outbox.emit(.answer(request, .notReady(readiness))) }
+    if let failure = writes.failure { return outbox.emit(.answer(request, .notStored(failure))) }
+    guard writes.count < context.settings.maximumWaitingWrites else {
+      return outbox.emit(.answer(request, .overloaded))
+    }
+    if isAuthoritative {
+      write(change, request, context, into: &outbox)
+    } else {
+      writes.add(change, request, at: context.time)
+    }
+  }
+
+  /// Takes the writes that waited for the cluster's stamp once the wait is over, and refuses them if it will not end
+  /// soon.
+  @inline(__always)
+  mutating func releaseWrites(
+    readiness: DetailedNodeState, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
+  ) {
+    guard writes.awaitFirstStamp else { return }
+    if readiness.refusesWrites { return refuseEarlyWrites(readiness, into: &outbox) }
+    guard isAuthoritative else { return }
+    for (change, request) in writes.takeEarly() { write(change, request, context, into: &outbox) }
+  }
+
+  private mutating func refuseEarlyWrites(_ readiness: DetailedNodeState, into outbox: inout Outbox) {
+    for (_, request) in writes.takeEarly() { outbox.emit(.answer(request, .notReady(readiness))) }
+  }
+
+  private mutating func write(
+    _ change: Write.Change, _ request: RequestID, _ context: Context, into outbox: inout Outbox
+  ) {
+    // Only a sum can overflow, and that needs voters.
+    guard let (value, timer) = try? change.applied(to: register.latest.stamp) else {
+      return outbox.emit(.answer(request, .timerRunning(register.latest.stamp)))
+    }
+    let ceiling = context.ceiling.forMembers
+    guard let write = register.write(value, timer: timer, ceiling: ceiling) else {
+      return outbox.emit(.answer(request, .aboveCeiling(ceiling)))
+    }
+    guard !writes.hasDisk else {
+      writes.add(write, request)
+      return store(context, into: &outbox)
+    }
+    register.accept(write, at: context.time)
+    publishOwnWrite(context, into: &outbox)
+    outbox.emit(.answer(request, .accepted(write.stamp)))
+  }
+
+  private mutating func publishOwnWrite(_ context: Context, into outbox: inout Outbox) {
+    beginCountdown(context)
+    outbox.emit(.publish(register.stamp))
+    outbox.tell(.stampChanged(.write))
+    propagationTimer.wrote(register.stamp, at: context.time)
+  }
+
+  /// A client wants to know when enough members hold its write.
+  mutating func waitForCopies(
+    of stamp: Stamp, _ goal: CopyGoal, within time: Duration, _ request: RequestID, _ context: Context,
+    into outbox: inout Outbox
+  ) {
+    let limit = context.settings.maximumCopyWaits
+    if !copies.add(request, for: stamp, goal, within: time, at: context.time, limit: limit) {
+      outbox.emit(.answer(request, .overloaded))
+    }
+  }
+
+  // MARK: The disk
+
+  /// Hands the newest stamp to the disk, if there is one, it lacks that stamp, and it is not busy.
+  private mutating func store(_ context: Context, into outbox: inout Outbox) {
+    let latest = register.latest
+    guard writes.beginStoring(latest.stamp, at: context.time) else { return }
+    // The count of our own write begins when the disk has it.
+    let left = latest.stamp == register.stamp ? timeLeft(at: context.uptime) : latest.stamp.timer?.duration
+    outbox.emit(.store(latest.stamp, latest.lineage, timeLeft: left))
+  }
+
+  /// The disk has stored the stamp, so our writes up to that one are accepted.
+  mutating func stored(_ context: Context, into outbox: inout Outbox) {
+    if writes.isHung { outbox.report(.storeRecovered) }
+    let stored = writes.finishedStoring()
+    let before = register.stamp
+    for (write, _) in stored {
+      register.accept(write, at: context.time)
+      report(register.judge(), into: &outbox)
+    }
+    if register.stamp != before { publishOwnWrite(context, into: &outbox) }
+    for (write, request) in stored { outbox.emit(.answer(request, .accepted(write.stamp))) }
+    store(context, into: &outbox)
+  }
+
+  /// The disk has reported an error. Reading, gossip and everything else go on.
+  mutating func storeFailed(_ reason: String, into outbox: inout Outbox) {
+    if writes.error == nil { refuse(writes.failedStoring(reason), because: reason, into: &outbox) }
+  }
+
+  /// The disk has not answered for `Settings.diskTimeout`. It counts as failed until it does.
+  mutating func storeHangs(into outbox: inout Outbox) {
+    if writes.failure == nil { refuse(writes.gaveUpWaiting(), because: PendingWrites.silence, into: &outbox) }
+  }
+
+  private mutating func refuse(_ requests: [RequestID], because reason: String, into outbox: inout Outbox) {
+    for request in requests { outbox.emit(.answer(request, .notStored(reason))) }
+    register.withdraw()
+    report(register.judge(), into: &outbox)
+    outbox.report(.storeFailed(reason))
+  }
+
+  /// Puts our stamp into a message, with the time that is left and how we keep it.
+  /// - Parameter isBrief: whether there is no room for more than every datagram has: for a timer, or for what only
+  ///   members that wait for copies need.
+  @inline(__always)
+  func describe(in message: inout Message, isBrief: Bool, at uptime: Instant) {
+    message.sender.durability = writes.durability(of: register.stamp)
+    // See `Message.withholdsStamp`. The receiver gets the stamp as soon as it is a member.
+    guard countdown == nil || !isBrief else { return message.sender.isAuthoritative = false }
+    message.stamp = register.stamp
+    message.lineage = register.lineage
+    message.timeLeft = timeLeft(at: uptime)
+    guard message.sender.durability == .storing, !isBrief else { return }
+    message.sender.storedGeneration = writes.stored.generation
+    message.sender.storedHash = Lineage.hash(of: writes.stored)
+  }
+
+  // MARK: Other nodes
+
+  /// Merges a stamp that came through `/notify`, from anyone. If ours is above the ceiling for unverified peers,
+  /// members still post it, and that changes nothing.
+  mutating func notified(
+    of write: StampWithLineage, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
+  ) {
+    guard context.settings.voters == nil else {
+      let isAhead = write.stamp > register.stamp
+      return outbox.emit(.answer(request, isAhead ? .notAgreed(current: register.stamp) : .accepted(write.stamp)))
+    }
+    guard write.generation <= context.ceiling.forUnverifiedPeers || write.stamp <= register.stamp else {
+      outbox.counters.drop(.notify)
+      return outbox.emit(.answer(request, .aboveCeiling(context.ceiling.forUnverifiedPeers)))
+    }
+    merge(write, from: notifier, because: .stamp, context, into: &outbox)
+    outbox.emit(.answer(request, .accepted(write.stamp)))
+  }
+
+  /// Shows a stamp that the voters have committed. Its proposer sends it to all.
+  mutating func agreed(_ stamp: Stamp, isOurs: Bool, _ context: Context, into outbox: inout Outbox) {
+    if isOurs, stamp > register.stamp { propagationTimer.wrote(stamp, at: context.time) }
+    merge(StampWithLineage(stamp), from: "the voters", because: isOurs ? .write : .directMail, context, into: &outbox)
+  }
+
+  /// Merges the stamp of a datagram, and notes what its sender holds.
+  /// - Returns: false if the stamp is above the ceiling, and was ignored.
+  mutating func receive(_ incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) -> Bool {
+    let message = incoming.message
+    let now = context.time
+    let ceiling = context.ceiling
+    let member = incoming.listedProcess(in: context)
+    let isTaken = message.stamp.lastGeneration <= ceiling.forMembers
+    if isTaken {
+      if let member, !message.withholdsStamp { note(message.stamp, heldBy: member, &context, into: &outbox) }
+      // Only from a member: otherwise an unverified peer could keep us from passing the stamp on.
+      let isSentToAll = message.body.kind == .directMail || message.body.kind == .consensus
+      let cause: PushCause = isSentToAll && member != nil ? .directMail : .stamp
+      merge(
+        StampWithLineage(message.stamp, message.lineage),
+        from: context.record(of: incoming.sender)?.name ?? incoming.sender.description, because: cause,
+        timeLeft: message.timeLeft, context, into: &outbox)
+    } else {
+      outbox.counters.drop(.stamp)
+      if member != nil { skew.differs(from: incoming.sender, at: message.stamp.generation, context, into: &outbox) }
+    }
+    if let member {
+      context.members.observe(at: member) {
+        $0.spoke(at: now, durability: message.sender.durability, isLossy: message.sender.isLossy)
+      }
+      copies.heard(message, at: now)
+    }
+    if message.sender.incarnation > ceiling.tolerated, incoming.member != nil {
+      skew.differs(from: incoming.sender, at: message.sender.incarnation, context, into: &outbox)
+    }
+    if incoming.acknowledged == .copy { copies.answered(at: now) }
+    return isTaken
+  }
+
+  private mutating func note(_ stamp: Stamp, heldBy member: Int, _ context: inout Context, into outbox: inout Outbox) {
+    let before = context.members[member].stamp
+    if let time = propagationTimer.heard(stamp, before: before, of: context.members.activeCount, at: context.time) {
+      outbox.counters.spread(in: time)
+    }
+    context.members.observe(at: member) { $0.showed(stamp) }
+    if before == nil, stamp.generation == 0, register.stamp.generation == 0, stamp != register.stamp {
+      let name = context.members[member].name
+      let address = context.members[member].address
+      outbox.report(.initialValuesDiffer(name: name, address, theirs: stamp.value, ours: register.stamp.value))
+    }
+    if stamp == register.stamp, before.map({ $0 < stamp }) ?? true { outbox.tell(.stampRepeated) }
+  }
+
+  /// - Parameter timeLeft: what its sender says is left of its timer.
+  private mutating func merge(
+    _ write: StampWithLineage, from notifier: @autoclosure () -> String, because cause: PushCause,
+    timeLeft: Duration? = nil, _ context: Context, into outbox: inout Outbox
+  ) {
+    let held = register.stamp
+    let stamp = write.stamp
+    let isEnd = isEnd(stamp, context)
+    let isNew = register.merge(write, at: context.time)
+    if isNew { beginCountdown(context) }
+    if let timeLeft, stamp == register.stamp { countdown?.shorten(to: timeLeft, at: context.uptime) }
+    guard isNew else { return }
+    report(register.judge(), into: &outbox)
+    outbox.emit(.publish(stamp))
+    outbox.report(isEnd ? .timerEnded(held) : .valueChanged(from: held, to: stamp, notifier: notifier()))
+    outbox.tell(.stampChanged(cause))
+    store(context, into: &outbox)
+  }
+
+  private func report(_ losses: OwnWrites.Losses, into outbox: inout Outbox) {
+    for write in losses.overwritten { outbox.report(.writeOverwritten(write, by: register.stamp)) }
+    if losses.unknown > 0 { outbox.report(.writesUnknown(losses.unknown, since: register.stamp)) }
+  }
+
+  // MARK: Timed writes
+
+  /// What is left of our stamp's timer, by the clock of `Context.uptime`; nil without one.
+  func timeLeft(at uptime: Instant) -> Duration? { countdown?.timeLeft(at: uptime) }
+
+  @inline(__always)
+  func timerDeadline(_ context: Context) -> Instant {
+    countdown.map { $0.deadline - context.stalled } ?? .distantFuture
+  }
+
+  /// We hold another stamp, so the last one's timer is cancelled.
+  private mutating func beginCountdown(_ context: Context) {
+    countdown = register.stamp.timer.map { [processStart] in
+      Countdown($0.duration, at: context.uptime, processStart: processStart)
+    }
+  }
+
+  /// Ends a timed write whose time is up, or asks the voters to. This comes before each event, so that after a stall
+  /// nothing is built on a value that has ended.
+  ///
+  /// Without voters we merge the end as if a member had sent it: it waits for no disk and is nobody's own write, and
+  /// all nodes make the same one, on every side of a partition.
+  @inline(__always)
+  mutating func checkTimer(_ context: Context, into outbox: inout Outbox) {
+    if countdown?.takeExpiry(at: context.uptime) == true, let end = register.held.end {
+      if context.settings.voters == nil {
+        merge(end, from: "timer", because: .stamp, context, into: &outbox)
+      } else {
+        outbox.tell(.timerExpired(register.stamp))
+      }
+    }
+    guard countdown?.takeStoreRequest(at: context.uptime) == true else { return }
+    writes.storeAgain()
+    store(context, into: &outbox)
+    outbox.tell(.timeLeftDue)
+  }
+
+  mutating func leave(_ context: Context) { countdown?.storeSoon(at: context.uptime) }
+
+  /// Whether this stamp is the end of the one that we hold. With voters a client may write the very same stamp, so we
+  /// also look at the time: the counts of two nodes differ by much less than the shortest timer.
+  private func isEnd(_ stamp: Stamp, _ context: Context) -> Bool {
+    guard let left = timeLeft(at: context.uptime), stamp == register.stamp.end else { return false }
+    return context.settings.voters == nil || left < Stamp.Timer.durations.lowerBound / 2
+  }
+
+  // MARK: Time
+
+  @inline(__always)
+  var deadline: Instant { min(writes.earlyDeadline, writes.diskDeadline, copies.deadline) }
+
+  /// Gives up on writes that came too early and on a disk that hangs, and serves the clients that wait for copies.
+  mutating func advance(
+    readiness: DetailedNodeState, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
+    if writes.diskDeadline <= context.time { storeHangs(into: &outbox) }
+    guard copies.deadline <= context.time else { return }
+    copies.advance(
+      register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, &context,
+      using: &generator, into: &outbox)
+  }
+
+  /// Gives up a stamp that we accepted while our clock was wrong. No other node accepts that stamp, and nothing can be
+  /// written on top of it. The greatest stamp that members hold replaces it. If none is known, the value stays and its
+  /// generation starts over, so that it survives if all clocks were wrong.
+  mutating func checkCeiling(_ context: inout Context, into outbox: inout Outbox) {
+    let ceiling = context.ceiling.forMembers
+    let givenUp = register.stamp
+    guard givenUp.generation > ceiling else { return }
+    let startedOver = Stamp(generation: 1, value: givenUp.value, timer: givenUp.timer)
+    let stamp = context.members.forgetStamps(above: ceiling) ?? startedOver
+    report(register.giveUp(for: stamp, at: context.time), into: &outbox)
+    for request in writes.abandon() { outbox.emit(.answer(request, .aboveCeiling(ceiling))) }
+    beginCountdown(context)
+    outbox.emit(.retract(stamp))
+    outbox.report(.stampGivenUp(givenUp, for: stamp))
+    outbox.tell(.stampChanged(.stamp))
+    store(context, into: &outbox)
+  }
+}

@@ -1,0 +1,152 @@
+// The messages between voters, and between voters and other nodes. Any of them may be lost, repeated or late.
+
+/// The body of a datagram of the kind `consensus`.
+package enum ConsensusMessage: Equatable, Sendable {
+  /// "Accept nothing from a lower ballot." Answered by `vote`.
+  case prepare(Ballot)
+  /// "Store this state." Answered by `vote`.
+  case accept(Ballot, ConsensusState)
+  /// "This is on my disk."
+  case vote(VoterRecord)
+  /// "A quorum has stored this state."
+  case commit(ConsensusState)
+  /// "Put this into a round", from the voter with this disk to the proposer. Answered by `commit`.
+  case submit(identity: UInt64, Batch)
+  /// "What has your disk synced, and what is your status?" Answered by `pollAnswer`, without a sync.
+  case poll(nonce: UInt64)
+  case pollAnswer(PollAnswer)
+  /// From a node that does not vote. Answered by `forwardingToken`.
+  case forwardingTokenWanted
+  case forwardingToken(ForwardingToken, VoterView)
+  /// "Submit this for me." Answered by `verdict`.
+  case forward(Forward)
+  /// The batch's result, and a forwarding token for the next one.
+  case verdict(ForwardID, Verdict, ForwardingToken)
+}
+
+/// Operations that take effect together, in this order, or not at all.
+package struct Batch: Equatable, Sendable {
+  /// Random, and never 0.
+  package var id: UInt64
+  /// The last round that its voter knows. It is applied only if no later one has changed that voter's seat, and so once
+  /// at most. With 0 it is never applied, and only asks for the seat or for the last commit.
+  package var after: UInt64
+  package var operations: [ConsensusOperation]
+
+  package init(id: UInt64, after: UInt64, operations: [ConsensusOperation]) {
+    self.id = id
+    self.after = after
+    self.operations = operations
+  }
+}
+
+/// The health of a voter's disk. The raw value is what goes on the wire.
+package enum DiskHealth: UInt8, CaseIterable, Sendable {
+  case working
+  /// A sync has been under way for seconds. It works again when that ends.
+  case hung
+  /// It has reported an error, which is final.
+  case failed
+}
+
+/// What a voter says about itself.
+package struct PollAnswer: Equatable, Sendable {
+  package var nonce: UInt64
+  /// Its disk's identity, and the ballot and round of the state that the disk has synced.
+  package var identity: UInt64
+  package var accepted: Ballot
+  package var round: UInt64
+  /// The highest ballot that it has seen.
+  package var highest: Ballot
+  package var disk: DiskHealth
+  /// Whether its disk holds its seat, in the latest state that it knows.
+  package var holdsSeat: Bool
+  /// Whether it proposes in the highest ballot, and hears enough voters to finish a round.
+  package var isProposing: Bool
+  /// The seats that have lately answered its own polls.
+  package var heard: SeatSet
+  /// Why it has found that no round can commit, although enough voters answer.
+  package var impasse: ConsensusProblem?
+
+  package init(
+    nonce: UInt64, identity: UInt64, accepted: Ballot, round: UInt64, highest: Ballot, disk: DiskHealth,
+    holdsSeat: Bool,
+    isProposing: Bool, heard: SeatSet, impasse: ConsensusProblem? = nil
+  ) {
+    self.nonce = nonce
+    self.identity = identity
+    self.accepted = accepted
+    self.round = round
+    self.highest = highest
+    self.disk = disk
+    self.holdsSeat = holdsSeat
+    self.isProposing = isProposing
+    self.heard = heard
+    self.impasse = impasse
+  }
+}
+
+/// Who can vote and who proposes, as one voter has measured it.
+package struct VoterView: Equatable, Sendable {
+  /// By seat.
+  package var states: [VoterState]
+  /// The proposer's seat; nil if nobody proposes.
+  package var proposer: Int?
+
+  package init(states: [VoterState], proposer: Int?) {
+    self.states = states
+    self.proposer = proposer
+  }
+}
+
+/// Permission to forward operations to one process of one voter, for a short while by its own clock.
+package struct ForwardingToken: Equatable, Sendable {
+  /// Drawn when the voter started.
+  package var process: UInt64
+  package var expires: Instant
+  /// Why it would be of no use.
+  package var problem: ConsensusProblem?
+
+  package init(process: UInt64, expires: Instant, problem: ConsensusProblem? = nil) {
+    self.process = process
+    self.expires = expires
+    self.problem = problem
+  }
+}
+
+/// Names the batches of a node that does not vote.
+package struct ForwardID: Equatable, Sendable {
+  /// Drawn when that node started.
+  package var process: UInt64
+  /// Rises with each batch.
+  package var number: UInt64
+
+  package init(process: UInt64, number: UInt64) {
+    self.process = process
+    self.number = number
+  }
+}
+
+/// A batch on its way to a voter.
+package struct Forward: Equatable, Sendable {
+  package var id: ForwardID
+  package var forwardingToken: ForwardingToken
+  /// How long the voter may take: whole milliseconds, up to `Settings.longestConsensusTimeout`.
+  package var timeout: Duration
+  package var operations: [ConsensusOperation]
+
+  package init(id: ForwardID, forwardingToken: ForwardingToken, timeout: Duration, operations: [ConsensusOperation]) {
+    self.id = id
+    self.forwardingToken = forwardingToken
+    self.timeout = timeout
+    self.operations = operations
+  }
+}
+
+/// The result of a group of operations.
+package enum Verdict: Equatable, Sendable {
+  /// They were carried out, beginning with this stamp.
+  case applied(before: Stamp)
+  case notApplied(ConsensusProblem)
+  case unknown(ConsensusProblem)
+}

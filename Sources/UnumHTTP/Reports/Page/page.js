@@ -1,0 +1,439 @@
+"use strict";
+// Keeps the page up to date. It asks only the node that it came from, so all that it shows is what this node knows.
+
+const byId = id => document.getElementById(id);
+/** An application may have mounted the routes under a prefix. */
+const base = location.pathname.replace(/\/+$/, "").replace(/^\/+/, "/");
+for (const link of document.querySelectorAll("footer a")) link.setAttribute("href", base + link.getAttribute("href"));
+const numbers = new Intl.NumberFormat("en");
+const milliseconds = time => time == null ? "–" : `${time < 10 ? time.toFixed(1) : Math.round(time)} ms`;
+
+/** A node sends a heartbeat at least every 4 s. After two missed ones it is hung or unreachable. */
+const longestSilence = 9000;
+
+/** The last answer of /members, the stamp that the page shows, and since when. */
+let view = null, shown = "", changed = 0;
+/** Asks the node. If it wants a token, the user enters one, which is kept until the tab is closed. */
+async function ask(path, options = {}) {
+  const token = sessionStorage.getItem("token");
+  const headers = { Accept: "application/json", ...options.headers, ...token && { Authorization: `Bearer ${token}` } };
+  const answer = await fetch(base + path, { ...options, headers });
+  if (answer.status === 401 || answer.status === 403 && token) byId("access").hidden = false;
+  // A token that needs TLS must not cross the network again with each retry.
+  if (answer.status === 403 && token && (await answer.clone().json().catch(() => ({}))).reason === "tls_needed") {
+    sessionStorage.removeItem("token");
+    byId("token").placeholder = "Only over https://";
+  }
+  return answer;
+}
+
+function useToken(event) {
+  event.preventDefault();
+  sessionStorage.setItem("token", byId("token").value.trim());
+  byId("token").value = "";
+  byId("access").hidden = true;
+  byId("receipt").textContent = "";
+  refresh();
+}
+
+/** The greatest stamp that this page has seen. A write sends it as seen=, so it is ordered after what the user saw. */
+let seen = null;
+let timer = 0;
+
+// The value
+
+/** The numbers of a stamp, in the order in which they are compared. */
+function stampParts(stamp) {
+  return [stamp.generation, stamp.text, ...stamp.timer ? [stamp.timer.for_ms, stamp.timer.then_text] : []].map(BigInt);
+}
+
+function stampText(stamp) { return stampParts(stamp).join("."); }
+
+function isNewer(stamp, other) {
+  if (!other) return true;
+  const ours = stampParts(stamp), theirs = stampParts(other);
+  const first = ours.findIndex((part, index) => part !== theirs[index]);
+  return first >= 0 && (first >= theirs.length || ours[first] > theirs[first]);
+}
+
+/** A time rounded up to seconds, as in "1h 29m 5s". */
+function timeText(time) {
+  const seconds = Math.ceil(time / 1000);
+  const parts = [`${Math.floor(seconds / 86400)}d`, `${Math.floor(seconds / 3600) % 24}h`, `${Math.floor(seconds / 60) % 60}m`];
+  while (parts[0]?.startsWith("0")) parts.shift();
+  return [...parts, `${seconds % 60}s`].join(" ");
+}
+
+let countdownTimer = 0;
+
+/** Counts down between the node's answers, each of which corrects it. Only the node says when the value changes. */
+function showCountdown(stamp, since = performance.now()) {
+  clearTimeout(countdownTimer);
+  const left = Math.max((stamp.left_ms ?? 0) - (performance.now() - since), 0);
+  byId("countdown").textContent = stamp.left_ms == null ? "" : `Timer: ${timeText(left)} left, then ${stamp.timer.then_text}.`;
+  if (left > 0) countdownTimer = setTimeout(showCountdown, left % 1000 + 1, stamp, since);
+}
+
+function showValue(stamp) {
+  showCountdown(stamp);
+  if (isNewer(stamp, seen)) seen = stamp;
+  if (shown === stampText(stamp)) return;
+  shown = stampText(stamp);
+  changed = performance.now();
+  byId("number").textContent = stamp.text;
+  byId("number").classList.toggle("long", stamp.text.length > 7);
+  showTitle();
+  showWriter();
+}
+
+function showTitle() { document.title = `${byId("cluster").textContent}: ${byId("number").textContent} · Unum`; }
+
+/** The node has started anew, and waits for the cluster's value. */
+function showNoValue() {
+  shown = "";
+  showCountdown({});
+  byId("number").textContent = "?";
+}
+
+/** The log says who brought each value. */
+function showWriter() {
+  let writer = "";
+  for (const line of lines) {
+    const found = /^NewVal: (-?\d+) Gen: (\d+) Notifier: (.*?)(?: \((?:for|the end|and) [^()"]*\))*$/.exec(line.message);
+    if (!found || !`${shown}.`.startsWith(`${found[2]}.${found[1]}.`)) continue;
+    writer = found[3] === "self" ? ", written here" : found[3] === "timer" ? `, ${origins.timer()}` : `, brought by ${found[3]}`;
+  }
+  byId("origin").textContent = `Generation ${shown.split(".")[0] || "?"}${writer}`;
+}
+
+/** The stamp shown when the user began to type. The page keeps updating, but the If-Match condition must not. */
+let basis = null;
+
+async function write(event) {
+  event.preventDefault();
+  const field = byId("new"), receipt = byId("receipt"), button = event.submitter?.id;
+  const timing = ["for", "then"].filter(name => byId(name).value).map(name => `&${name}=${encodeURIComponent(byId(name).value)}`);
+  const running = byId("countdown").textContent;
+  if (running && button !== "add" && !confirm(`${running}\nThis write cancels that timer. Write anyway?`)) return;
+  receipt.className = "";
+  receipt.textContent = "Writing …";
+  try {
+    const known = seen ? `&seen=${encodeURIComponent(stampText(seen))}` : "";
+    const path = `/${button === "add" ? "add" : "set"}/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s${known}`
+      + timing.join("");
+    const answer = await ask(path, { method: "POST", headers: button === "swap" && { "If-Match": `"${basis}"` } });
+    const result = await answer.json();
+    // The user has been told the current value, and may decide again.
+    if (answer.ok || answer.status === 412) basis = answer.ok ? null : answer.headers.get("ETag").slice(1, -1);
+    receipt.className = answer.ok ? "" : "bad";
+    receipt.textContent = answer.ok ? copiesText(result) : result.detail;
+    if (answer.ok) byId("write").reset();
+  } catch {
+    receipt.className = "bad";
+    receipt.textContent = "The node did not answer, so nobody knows whether it took the value. "
+      + (button === "swap" ? "It is safe to press the same button again." : "If you write again, both may take effect.");
+  }
+  refresh();
+}
+
+async function readLinearizable() {
+  const receipt = byId("receipt");
+  try {
+    const answer = await ask("/get?linearizable"), result = await answer.json();
+    receipt.className = answer.ok ? "" : "bad";
+    receipt.textContent = answer.ok ? `The voters hold ${result.text}, in generation ${result.generation}.` : result.detail;
+  } catch {
+    receipt.className = "bad";
+    receipt.textContent = "The node did not answer.";
+  }
+}
+
+function copiesText(receipt) {
+  return `${receipt.text} was known to be on ${receipt.copies} of ${receipt.wanted} after ${milliseconds(receipt.waited_ms)}.`;
+}
+
+// The members
+
+const isActive = member => member.status === "alive" || member.status === "suspect";
+
+function roundTrips() {
+  return view.members.filter(isActive).map(member => member.rtt_ms).filter(time => time != null)
+    .sort((a, b) => a - b);
+}
+
+/** The class that gives a member its colour. */
+function appearance(member) {
+  if (member.status !== "alive") return member.status;
+  return member.self || member.convergence === "current" ? "holds" : "lacks";
+}
+
+const shapes = {
+  alive: "M-1 0a1 1 0 1 0 2 0a1 1 0 1 0-2 0", suspect: "M0-1.1L1.1.9H-1.1Z", dead: "M-.8-.8L.8.8M.8-.8L-.8.8",
+  replaced: "M-.8-.8L.8.8M.8-.8L-.8.8", left: "M-.6 0a.6.6 0 1 0 1.2 0a.6.6 0 1 0-1.2 0",
+};
+const nodes = new Map();
+
+function drawn(name, attributes) {
+  const element = document.createElementNS("http://www.w3.org/2000/svg", name);
+  for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, value);
+  return element;
+}
+
+function drawRing(members) {
+  const size = Math.min(13, 250 / Math.max(members.length, 1));
+  const isNamed = members.length <= 16;
+  members.forEach((member, index) => {
+    let node = nodes.get(member.address);
+    if (!node) {
+      node = { group: drawn("g", {}), shape: drawn("path", { stroke: "currentColor" }), title: drawn("title", {}) };
+      node.halo = drawn("circle", { fill: "none", stroke: "currentColor" });
+      node.text = drawn("text", {});
+      node.group.append(node.title, node.halo, node.shape, node.text);
+      nodes.set(member.address, node);
+    }
+    const angle = index / members.length * 2 * Math.PI - Math.PI / 2;
+    node.group.setAttribute("transform", `translate(${80 * Math.cos(angle)} ${80 * Math.sin(angle)})`);
+    node.shape.setAttribute("d", shapes[member.status] || shapes.alive);
+    node.shape.setAttribute("transform", `scale(${size})`);
+    node.shape.setAttribute("stroke-width", (isActive(member) ? 1 : 2) / size);
+    node.shape.setAttribute("class", appearance(member));
+    node.halo.setAttribute("r", member.self ? size + 3 : 0);
+    node.text.setAttribute("y", size + 9);
+    node.text.textContent = isNamed ? member.name.slice(0, 12) : "";
+    node.title.textContent = `${member.name}, ${member.status}, ${member.text ?? "value unknown"}`;
+  });
+  const listed = new Set(members.map(member => member.address));
+  for (const [address, node] of nodes) if (!listed.has(address)) { node.group.remove(); nodes.delete(address); }
+  byId("ring").replaceChildren(...members.map(member => nodes.get(member.address).group));
+}
+
+function cell(text, name) {
+  const element = document.createElement("td");
+  element.textContent = text ?? "–";
+  if (name) element.className = name;
+  return element;
+}
+
+function row(member) {
+  const element = document.createElement("tr");
+  element.append(
+    cell(member.name + (member.role ? ` (${member.role})` : "")), cell(member.address, "more"),
+    cell(member.status, member.status), cell(member.version ?? "unknown", "more"),
+    cell(member.text), cell(member.generation, "more"), cell(milliseconds(member.rtt_ms), "more"),
+    cell(member.self ? "this node" : member.convergence));
+  return element;
+}
+
+/** A node may come back without voters, at the same address. */
+function showVoters(consensus) {
+  for (const id of ["swap", "add", "read"]) byId(id).hidden = !consensus;
+  document.querySelector("label[for=new]").textContent = consensus ? "Number" : "New value";
+  byId("voters").textContent = consensus?.summary ?? "";
+  const isBad = consensus?.problem || consensus?.duplicated.length || consensus?.voters.some(voter => voter.state !== "voting");
+  byId("voters").className = isBad ? "bad" : "";
+}
+
+function show(answer) {
+  showVoters(answer.consensus);
+  byId("cluster").textContent = answer.cluster;
+  if (answer.stamp) showValue(answer.stamp); else showNoValue();
+  showTitle();
+  view = answer;
+  if (isConnected) showLink(answer.warning ?? "Live", answer.warning ? "warning" : "live");
+  showWriter();
+  const { current, behind, unheard } = answer.convergence, others = current + behind + unheard;
+  const text = !answer.stamp ? "This node does not know the value yet" : others ? `${current + 1} of ${others + 1} active members hold ${answer.stamp.text}`
+    : "No other active member is known";
+  // No time is shown: we learn the members' values from their pings, seconds after the values arrived.
+  byId("copies").textContent = `${text}.`;
+  byId("ring").setAttribute("aria-label", text);
+  drawRing(answer.members);
+  byId("rows").replaceChildren(...answer.members.map(row));
+  const trips = roundTrips();
+  byId("trips").textContent = trips.length
+    ? `${milliseconds(trips[trips.length >> 1])}, ${milliseconds(trips[trips.length - 1])}` : "–";
+  byId("health").textContent = answer.local_health;
+  const least = answer.overwritten_writes;
+  const range = numbers.format(least) + (answer.unknown_writes ? ` to ${numbers.format(least + answer.unknown_writes)}` : "");
+  byId("writes").textContent = `${numbers.format(answer.sets)}; ${range}`;
+}
+
+async function refresh() {
+  clearTimeout(timer);
+  try {
+    const answer = await ask("/members", { signal: AbortSignal.timeout(longestSilence) });
+    if (answer.ok) show(await answer.json());
+  } catch { /* watch() reports a lost connection. */ }
+  clearTimeout(timer);
+  timer = setTimeout(refresh, pause());
+}
+
+/** The polling interval: short while a value spreads, otherwise long and in proportion to the number of members. */
+function pause() {
+  if (document.hidden) return 5000;
+  const size = view ? view.members.length : 1;
+  const isSpreading = view && view.convergence.behind + view.convergence.unheard > 0 && performance.now() - changed < 5000;
+  return isSpreading ? Math.max(60, size) : Math.max(1000, size * 5);
+}
+
+// The log
+
+let lines = [];
+
+function showLine(line) {
+  if (lines.some(other => other.time === line.time && other.message === line.message)) return;
+  lines = [...lines, line].slice(-100);
+  const time = document.createElement("time");
+  time.dateTime = line.time;
+  time.textContent = new Date(line.time).toLocaleTimeString();
+  const element = document.createElement("li");
+  element.className = line.level;
+  element.append(time, line.message);
+  const tape = byId("tape");
+  if (lines.length === 1) tape.replaceChildren();
+  tape.prepend(element);
+  while (tape.children.length > 100) tape.lastChild.remove();
+  if (line.message.startsWith("NewVal")) showWriter();
+}
+
+// The history
+
+const origins = {
+  client: entry => `written by ${entry.from ?? "a client"}`, application: () => "written by the application",
+  notifier: entry => `brought by ${entry.from}${entry.via ? ` via ${entry.via}` : ""}`,
+  disk: () => "read from the disk", initial: () => "the initial value", clock: () => "taken when the clock was set back",
+  timer: () => "the end of a timed write",
+};
+let shownHistory = "", historyTimer = 0;
+
+function historyRow(entry) {
+  const { text, timer } = entry.stamp;
+  const value = timer ? `${text} (for ${timeText(timer.for_ms).replace(/( 0\w)+$/, "")}, then ${timer.then_text})` : text;
+  const repeated = entry.repeated_until && `repeated until ${new Date(entry.repeated_until.time).toLocaleString()}`;
+  const element = document.createElement("tr");
+  element.append(
+    cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(value),
+    cell(origins[entry.origin](entry) + (entry.token ? ` as ${entry.token}` : "")),
+    cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome ?? repeated,
+      entry.outcome ?? (repeated ? "" : "none")));
+  return element;
+}
+
+/** Asks only while the list is open, because it may need a token that the rest of the page does not. */
+async function refreshHistory() {
+  clearTimeout(historyTimer);
+  if (!byId("history").open) return;
+  try {
+    const answer = await ask("/history"), text = await answer.text();
+    const needsToken = answer.status === 401 || answer.status === 403;
+    byId("history-note").textContent = answer.ok ? "This node knows only its own clients; unum history asks all members."
+      : needsToken ? "This needs a token with the scope admin." : `/history answers ${answer.status} here.`;
+    if (text !== shownHistory) byId("entries").replaceChildren(...answer.ok ? JSON.parse(text).entries.reverse().map(historyRow) : []);
+    shownHistory = text;
+  } catch { /* watch() reports a lost connection. */ }
+  clearTimeout(historyTimer);
+  historyTimer = setTimeout(refreshHistory, document.hidden ? 5000 : 1000);
+}
+
+// This node's statistics
+
+const samples = [];
+
+async function measure() {
+  if (!document.hidden) {
+    try {
+      const answer = await ask("/metrics"), text = answer.ok ? await answer.text() : "";
+      const sum = pattern => [...text.matchAll(pattern)].reduce((total, found) => total + Number(found[1]), 0);
+      if (text) samples.push({
+        time: performance.now(),
+        sent: sum(/^unum_datagrams_total\{.*"sent"\} (\d+)$/gm),
+        received: sum(/^unum_datagrams_total\{.*"received"\} (\d+)$/gm),
+        pings: sum(/^unum_datagrams_total\{kind="ping",direction="sent"\} (\d+)$/gm),
+        acks: sum(/^unum_datagrams_total\{kind="ack",direction="received"\} (\d+)$/gm),
+      });
+      if (samples.length) showRates();
+    } catch { /* watch() reports a lost connection. */ }
+  }
+  setTimeout(measure, 5000);
+}
+
+function showRates() {
+  while (samples.length > 13) samples.shift();
+  const last = samples[samples.length - 1], before = samples[samples.length - 2];
+  // A node that was started again counts from zero.
+  if (!before || last.sent < before.sent) { samples.splice(0, samples.length - 1); return; }
+  const rate = key => ((last[key] - before[key]) / (last.time - before.time) * 1000).toFixed(1);
+  byId("datagrams").textContent = `${rate("sent")}, ${rate("received")}`;
+  const pings = last.pings - samples[0].pings, missing = Math.max(pings - (last.acks - samples[0].acks), 0);
+  byId("unanswered").textContent = pings ? `${(missing / pings * 100).toFixed(missing ? 1 : 0)} %` : "–";
+}
+
+// The connection
+
+let isConnected = false;
+
+/** Screen readers announce each change, so the same text is left alone. */
+function showLink(text, kind = "") {
+  if (byId("link").textContent !== text) byId("link").textContent = text;
+  byId("link").className = kind;
+}
+
+/** Only the next answer of /members can tell whether the page is live. */
+function connected(isNow) {
+  const page = document.body.classList;
+  if (isNow) showLink("Connected");
+  else if (!page.contains("stale")) {
+    showLink(`No connection since ${new Date().toLocaleTimeString()}: this page is out of date`, "warning");
+  }
+  isConnected = isNow;
+  page.toggle("stale", !isNow);
+}
+
+/** Follows the node's events, and comes back a second after they end. An EventSource cannot send a token. */
+async function watch() {
+  const stream = new AbortController();
+  let isLocked = false, deadline = 0;
+  function expectMore() {
+    clearTimeout(deadline);
+    deadline = setTimeout(() => stream.abort(), longestSilence);
+  }
+  try {
+    expectMore();
+    const answer = await ask("/watch?members&log&state", { signal: stream.signal });
+    isLocked = answer.status === 401 || answer.status === 403;
+    if (answer.ok) {
+      connected(true);
+      refresh();
+      const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+      let text = "";
+      for (let part = await reader.read(); !part.done; part = await reader.read()) {
+        expectMore();
+        const events = (text + part.value).split("\n\n");
+        text = events.pop();
+        events.forEach(take);
+      }
+    }
+  } catch { /* The page says that it is out of date. */ }
+  clearTimeout(deadline);
+  isConnected = false;
+  if (isLocked) showLink("Waiting for a token");
+  else connected(false);
+  setTimeout(watch, 1000);
+}
+
+function take(event) {
+  const [, name, data] = /^event: (.*)\ndata: (.*)$/m.exec(event) ?? [];
+  if (name === "value") { showValue(JSON.parse(data)); refresh(); }
+  if (name === "member" || name === "state") { clearTimeout(timer); timer = setTimeout(refresh, 20); }
+  if (name === "log") showLine(JSON.parse(data));
+}
+
+for (const id of ["write", "picture", "figures", "past"]) byId(id).hidden = false;
+byId("write").addEventListener("submit", write);
+byId("new").addEventListener("input", () => { basis = byId("new").value ? basis ?? shown : null; });
+byId("read").addEventListener("click", readLinearizable);
+byId("access").addEventListener("submit", useToken);
+byId("history").addEventListener("toggle", refreshHistory);
+document.addEventListener("visibilitychange", () => { if (!document.hidden) refresh(); });
+watch();
+measure();

@@ -1,0 +1,103 @@
+// The clients that wait: for a change, with a long poll or a stream, or for the copies of their write.
+//
+// They have a limit of their own, so that they cannot crowd out ordinary requests. A cancelled wait is answered at
+// once: a poll gets its answer, a stream ends, and a write gets the receipt so far.
+
+import NIOConcurrencyHelpers
+import Unum
+
+/// The slots of one node.
+final class WatcherRegistry: Sendable {
+  private struct Entry {
+    let client: Client
+    let machine: Address
+    let hasWritten: Bool
+    let cancellation: Cancellation
+  }
+
+  private struct State {
+    /// By the number of the slot, which rises.
+    var entries: [Int: Entry] = [:]
+    var machines: [Address: Int] = [:]
+    var last = 0
+
+    @discardableResult
+    mutating func remove(_ number: Int) -> Entry? {
+      guard let entry = entries.removeValue(forKey: number) else { return nil }
+      entry.client.slots.withLockedValue { $0 -= 1 }
+      let left = machines[entry.machine, default: 1] - 1
+      machines[entry.machine] = left > 0 ? left : nil
+      return entry
+    }
+
+    /// Frees the oldest slot of the machine that has the most, if that has more than its share and the newcomer's does
+    /// not. An evicted client reconnects at once, so without that condition clients would evict each other for ever.
+    mutating func makeRoom(for machine: Address, share: Int) -> Entry? {
+      guard machines[machine, default: 0] < share, let most = machines.max(by: { $0.value < $1.value }),
+        most.value > share
+      else {
+        return nil
+      }
+      return entries.lazy.filter { $0.value.machine == most.key }.map(\.key).min().flatMap { remove($0) }
+    }
+  }
+
+  /// One client's slot. It is freed when the wait ends, or on deinit.
+  final class Slot: Sendable {
+    /// Cancelled when the client is to get its response now.
+    let cancellation: Cancellation
+    /// Frees the slot.
+    let leave: @Sendable () -> Void
+
+    fileprivate init(cancellation: Cancellation, leave: @escaping @Sendable () -> Void) {
+      self.cancellation = cancellation
+      self.leave = leave
+    }
+
+    deinit { leave() }
+  }
+
+  let limit: Int
+  private let share: Int
+  private let state = NIOLockedValueBox(State())
+
+  init(limit: Int, share: Int) {
+    self.limit = limit
+    self.share = share
+  }
+
+  var count: Int { state.withLockedValue { $0.entries.count } }
+
+  /// Finds a slot, if there is one.
+  func enter(_ client: Client, hasWritten: Bool = false) throws(HTTPProblem) -> Slot {
+    let entry = Entry(
+      client: client, machine: Client.machine(at: client.address), hasWritten: hasWritten, cancellation: Cancellation())
+    let (number, displaced) = state.withLockedValue { state -> (Int?, Entry?) in
+      let displaced = state.entries.count >= limit ? state.makeRoom(for: entry.machine, share: share) : nil
+      guard state.entries.count < limit else { return (nil, nil) }
+      client.slots.withLockedValue { $0 += 1 }
+      state.last += 1
+      state.entries[state.last] = entry
+      state.machines[entry.machine, default: 0] += 1
+      return (state.last, displaced)
+    }
+    guard let number else {
+      throw .notNow(
+        "overloaded",
+        "As many clients wait for changes at this node as may (\(limit)); ask another node, or do not wait.")
+    }
+    displaced?.cancellation.cancel()
+    client.cancellation.whenCancelled { entry.cancellation.cancel() }
+    return Slot(cancellation: entry.cancellation) { [state] in
+      state.withLockedValue { _ = $0.remove(number) }
+    }
+  }
+
+  /// Cancels the waits for a change, so that those clients authenticate again. Waits for copies continue: their writes
+  /// were authorized.
+  func cancelReaders() {
+    for entry in state.withLockedValue({ Array($0.entries.values) }) where !entry.hasWritten {
+      entry.cancellation.cancel()
+    }
+  }
+}

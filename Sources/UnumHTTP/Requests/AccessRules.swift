@@ -1,0 +1,118 @@
+// Which requests a client may make: tokens, each with a scope.
+//
+// A client sends its token with each request (RFC 6750), and the node compares it with those that it knows. Without any
+// tokens, everybody may do everything, which suits a trusted network. Rejected: passwords (a slow hash would cost as
+// much as a thousand writes), and sessions (nodes keep no client state, and clients often switch nodes).
+
+import HTTPTypes
+import Unum
+
+extension AccessScope {
+  fileprivate var rights: AccessRights {
+    switch self {
+    case .read: [.read]
+    case .write: [.read, .notify, .write]
+    case .admin: .all
+    }
+  }
+}
+
+/// What a client may do.
+struct AccessRights: OptionSet, Equatable, Sendable {
+  let rawValue: UInt8
+
+  static let read = AccessRights(rawValue: 1)
+  static let notify = AccessRights(rawValue: 2)
+  static let write = AccessRights(rawValue: 4)
+  static let admin = AccessRights(rawValue: 8)
+  static let all: AccessRights = [.read, .notify, .write, .admin]
+}
+
+extension Route {
+  /// The rights that a request to this route needs.
+  var needed: AccessRights {
+    switch self {
+    case .get, .check, .watch, .members, .metrics, .summary, .flags: .read
+    case .set, .add: .write
+    case .notify: .notify
+    case .trace, .history: .admin
+    // Orchestrators have no tokens, and the description of the interface is no secret.
+    case .livez, .readyz, .openapi: []
+    }
+  }
+}
+
+/// The tokens of one node, and what clients may do without one.
+struct AccessRules: Equatable, Sendable {
+  private let tokens: [AccessToken]
+  private let opensNotify: Bool
+  private let open: AccessRights
+
+  /// - Parameters:
+  ///   - tokens: the tokens that the node accepts; nil if it requires none.
+  ///   - opensNotify: whether anybody may post a stamp to this node, as nodes without tokens do.
+  init(tokens: AccessTokens?, opensNotify: Bool) {
+    self.tokens = tokens?.all ?? []
+    self.opensNotify = opensNotify
+    // An operator who hands out read tokens wants to keep other readers out.
+    let reading: AccessRights = self.tokens.contains { $0.scope == .read } ? [] : .read
+    open = tokens == nil ? .all : reading.union(opensNotify ? .notify : [])
+  }
+
+  /// What a client may do.
+  /// - Parameters:
+  ///   - fields: the values of its Authorization fields.
+  ///   - isEncrypted: whether members must sign their notifies. Then anybody else's need a token, even if writes need
+  ///     none.
+  func rights(_ fields: [String] = [], isEncrypted: Bool = false) -> AccessRights {
+    open.subtracting(isEncrypted && !opensNotify ? .notify : []).union(rightsOfToken(in: fields))
+  }
+
+  /// What the token in these fields allows; nothing if there is none, or the node does not know it.
+  private func rightsOfToken(in fields: [String]) -> AccessRights {
+    guard fields.count == 1, let token = AccessRules.token(in: fields[0]) else { return [] }
+    // Compare every byte of every token, or the timing would reveal how much of a guess is right.
+    return tokens.reduce([]) { $0.union(AccessRules.isEqual($1.bytes, token) ? $1.scope.rights : []) }
+  }
+
+  /// The name of the token in these fields, if it has one. Only for clients that are already authorized.
+  func nameOfToken(in fields: [String]) -> String? {
+    guard fields.count == 1, let token = AccessRules.token(in: fields[0]) else { return nil }
+    return tokens.first { $0.name != nil && AccessRules.isEqual($0.bytes, token) }?.name
+  }
+
+  /// The error for a client that lacks a right.
+  /// - Parameter fields: the values of its Authorization fields.
+  func problem(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> HTTPProblem {
+    let scope = (AccessScope.allCases.first { $0.rights.contains(needed) } ?? .admin).rawValue
+    let example = fields.contains { Self.token(in: $0) != nil } ? "" : ", as in curl -H 'Authorization: Bearer <token>'"
+    var problem = HTTPProblem(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
+    if needed == .notify, hasKeys {
+      problem.detail = "No member signed this with a key of this node; write with /set. " + problem.detail
+      problem.settings = [.opensNotify]
+    }
+    var challenge = "Bearer realm=\"unum\""
+    if !rightsOfToken(in: fields).isEmpty {
+      problem.status = .forbidden
+      problem.reason = "forbidden"
+      challenge += ", error=\"insufficient_scope\", scope=\"\(scope)\""
+    } else if !fields.isEmpty {
+      problem.detail = "This node does not know the token that came with this request. " + problem.detail
+      challenge += ", error=\"invalid_token\""
+    }
+    problem.fields = ["WWW-Authenticate": challenge]
+    return problem
+  }
+
+  /// The token in the value of an Authorization field (RFC 6750, section 2.1); nil if it has none.
+  static func token(in field: String) -> [UInt8]? {
+    guard field.matches("bearer ", asPrefix: true) else { return nil }
+    let words = Array(field.utf8).split(separator: UInt8(ascii: " "))
+    return words.count == 2 ? Array(words[1]) : nil
+  }
+
+  /// Compares in a time that depends only on the lengths.
+  private static func isEqual(_ one: [UInt8], _ other: [UInt8]) -> Bool {
+    one.count == other.count && zip(one, other).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
+  }
+}

@@ -1,0 +1,40 @@
+// The errors for a request that exceeds a limit, and for input that is not a request at all.
+
+import HTTPTypes
+import NIOHTTP1
+
+extension HTTPProblem {
+  static let targetTooLong = HTTPProblem(
+    .uriTooLong, "too_large", "A request's target has at most \(HTTPLimits.target) bytes.")
+  static let bodyTooLong = HTTPProblem(
+    .contentTooLarge, "too_large",
+    "A body has at most \(HTTPLimits.body) bytes, or \(HTTPLimits.context) for flags; "
+      + "POST /set needs only the value, and flags only the targetingKey.")
+  static let tooManyBodies = notNow(
+    "overloaded", "This node is receiving as many large bodies as it may; send yours again, or a smaller one.")
+  static let tooSlow = HTTPProblem(
+    .requestTimeout, "too_slow", "The request did not arrive in full within \(HTTPLimits.requestSeconds) seconds.")
+  static let evicted = notNow(
+    "overloaded", "This node has as many connections open as it may; those that waited longest were closed.")
+  static let stalled = notNow(
+    "stalled", "This node stalled while your write waited, and did not apply it; send it again.")
+  static let otherProtocol = HTTPProblem(
+    .httpVersionNotSupported, "bad_request",
+    "This server speaks only HTTP/1.1 and HTTP/1.0, in lines that end in CR and LF.")
+
+  init(_ error: HTTPParserError) {
+    switch error {
+    case .invalidVersion: self = .otherProtocol
+    // Where the decoder expects "HTTP/", it found another protocol, or the rest of a target that contains a space.
+    case .invalidConstant:
+      self = .badRequest("After its target, a request says HTTP/1.1 or HTTP/1.0; a blank in a target is %20.")
+    case .headerOverflow:
+      self.init(
+        .requestHeaderFieldsTooLarge, "too_large",
+        "A request has at most \(HTTPLimits.fieldCount) header fields, "
+          + "and with its target they have at most \(HTTPLimits.head) bytes."
+      )
+    default: self = .badRequest("This is not an HTTP request: \(error).")
+    }
+  }
+}

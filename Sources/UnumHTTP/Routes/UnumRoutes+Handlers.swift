@@ -1,0 +1,385 @@
+// The handler of each route. The request is already authorized.
+
+import HTTPTypes
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOHTTP1
+import Unum
+import UnumText
+
+extension UnumRoutes {
+  func answer(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    switch request.route {
+    case .get: try get(request)
+    case .check: try check(request)
+    case .set, .add: try write(request)
+    case .notify: try notify(request)
+    case .watch: try watch(request)
+    case .trace: .task { [self] () async throws(HTTPProblem) in try trace(request) }
+    // Decoding a large context takes up to a millisecond.
+    case .flags where request.body?.readableBytes ?? 0 > HTTPLimits.body:
+      .task { [self] () async throws(HTTPProblem) in .ready(flags(request)) }
+    case .flags: .ready(flags(request))
+    case .livez: .ready(RouteResponse(request.format, text: "alive\n", json: ["alive": true]))
+    case .readyz: .ready(readiness(request))
+    case .history: .task { [self] () async throws(HTTPProblem) in .ready(await history(request.format)) }
+    case .members: report { [self] in memberList(overview($0), request.format) }
+    case .metrics: report { [self] in metrics($0) }
+    case .summary where request.wantsPage:
+      report { [self] in PageText.page(overview($0), node.recentLines) }
+    case .summary where request.format == .text: .ready(summary(of: node.current))
+    case .summary, .openapi: .ready(RouteResponse(PageText.openapi, type: "application/json"))
+    }
+  }
+
+  /// A response about the node's whole state. It takes time in proportion to the members, which no other client should
+  /// have to wait for.
+  private func report(_ make: @escaping @Sendable (StatusSnapshot) -> RouteResponse) -> RouteResult {
+    .task { [node] () async throws(HTTPProblem) in
+      await node.waitBrieflyForStart()
+      guard let status = node.status() else { throw .notNow("not_ready", "This node has not started.") }
+      return .ready(make(status))
+    }
+  }
+
+  private func summary(of stamp: Stamp) -> RouteResponse {
+    PageText.summary(
+      node.lacksValue(holding: stamp) ? nil : stamp, timeLeft: node.timeLeft(of: stamp), hasVoters: node.hasVoters)
+  }
+
+  private func overview(_ status: StatusSnapshot) -> Overview {
+    Overview(
+      status.sortedByName, cluster: node.configuration.cluster, size: node.configuration.size, warning: warning(status),
+      knowsValue: !node.lacksValue(holding: status.stamp))
+  }
+
+  private func memberList(_ overview: Overview, _ format: Format) -> RouteResponse {
+    var response = RouteResponse(
+      format, text: MembersText.text(overview),
+      json: JSON.Members(overview, httpsPort: securePort.withLockedValue { $0 }))
+    response.fields.add(clusterField)
+    return response
+  }
+
+  private func metrics(_ status: StatusSnapshot) -> RouteResponse {
+    let others = configuration.extraMetrics() + counts.metrics(watchers: watchers.count, of: watchers.limit)
+    return RouteResponse(MetricsText.render(node.metrics(with: status) + others), type: MetricsText.mediaType)
+  }
+
+  func warning(_ status: StatusSnapshot) -> String? {
+    // Draining does not make the value less reliable, so use the state from before.
+    let readiness = node.readiness == .leaving ? node.serving.map { .ready($0) } ?? .leaving : node.readiness
+    let size = node.configuration.size
+    let own = [
+      MembersText.warning(status, readiness, size: size).map {
+        node.configuration.message($0, about: readiness.settings)
+      },
+      node.sendingProblem.map { "Cannot gossip: \($0)" },
+      MembersText.sizeWarning(status, size: size).map { node.configuration.message($0, about: [.size]) },
+    ]
+    let all = own.compactMap(\.self) + configuration.extraWarnings()
+    return all.isEmpty ? nil : all.joined(separator: ". ")
+  }
+
+  private func history(_ format: Format) async -> RouteResponse {
+    await node.waitBrieflyForStart()
+    let history = NodeHistory(
+      address: node.address?.description ?? "", httpsPort: securePort.withLockedValue { $0 }, entries: node.history)
+    return RouteResponse(format, text: HistoryEntry.table(history.entries), json: history)
+  }
+
+  /// Anybody may ask, but only a reader learns the cluster's name. Clients choose their cluster by it.
+  private func readiness(_ request: RouteRequest) -> RouteResponse {
+    let (state, format) = (node.readiness, request.format)
+    let reason =
+      node.configuration.message(state.inWords, about: state.settings) + (node.sendingProblem.map { "; \($0)" } ?? "")
+    let problem = format == .text ? "not ready: \(reason)" : "Not ready: \(reason)."
+    var response =
+      state.isReady
+      ? RouteResponse(format, text: "ready: \(reason)\n", json: JSON.Ready(reason: reason))
+      : RouteResponse(HTTPProblem(.serviceUnavailable, "not_ready", problem), format)
+    if allows(.read, in: request) { response.fields.add(clusterField) }
+    return response
+  }
+
+  /// Submits an operation to the node, and continues with its result. An application's services start together, so a
+  /// request may come a moment before the node runs.
+  private func ask(
+    _ start: @escaping @Sendable (@escaping WriteCompletion) -> Void, then next: @escaping RouteResult.Step
+  )
+    -> RouteResult
+  {
+    let work = RouteResult.operation(start, then: next)
+    guard !node.hasBegun else { return work }
+    return .task { [node] () async throws(HTTPProblem) in
+      await node.waitBrieflyForStart()
+      return work
+    }
+  }
+
+  /// Makes this node at least as current as the request demands (`seen=` or `linearizable`). With voters, clients
+  /// cannot supply a stamp, so a node that is behind does a linearizable read, after which it holds the result. Writes
+  /// need no such read, because consensus orders them after every stamp that was seen.
+  /// - Parameter next: gets the voters' answer, if they were asked.
+  private func catchUp(
+    for request: RouteRequest, then next: @escaping @Sendable (_ agreed: Stamp?) throws(HTTPProblem) -> RouteResult
+  ) throws(HTTPProblem) -> RouteResult {
+    let newer = try request.stamp("seen").flatMap { $0 > node.current ? $0 : nil }
+    let timeout = try request.timeout(hasVoters: node.hasVoters)
+    if try request.isLinearizable() || node.hasVoters && newer != nil && !request.route.isWrite {
+      return ask { [node] in
+        node.submitRead(timeout: timeout, completion: $0)
+      } then: { result throws(HTTPProblem) in
+        try next(result.mapError(HTTPProblem.init).get().stamp)
+      }
+    }
+    // A crawler that follows a link with HEAD must change nothing. Generation 0 is another node's initial value, which
+    // this one will never hold.
+    guard let newer, !node.hasVoters, !request.isHead, newer.generation > 0 else { return try next(nil) }
+    return try merge(seen: newer, for: request) { () throws(HTTPProblem) in try next(nil) }
+  }
+
+  /// Merges the last stamp that the client knows of, perhaps from another node. So the client never goes back in time,
+  /// and its write comes after what it has seen.
+  private func merge(
+    seen: Stamp, for request: RouteRequest, then next: @escaping @Sendable () throws(HTTPProblem) -> RouteResult
+  ) throws(HTTPProblem)
+    -> RouteResult
+  {
+    let lacks = "This node does not hold generation \(seen.generation) yet"
+    guard allows(.write, in: request) || allows(.notify, in: request) else {
+      throw .notNow(
+        "behind", "\(lacks), and only a client with a token for writing may supply it: try again, or ask another node.")
+    }
+    // The stamp's lineage is unknown until a datagram from its writer arrives.
+    return ask { [self] in
+      node.merge(seen, .unknown, from: "client", via: writer(of: request), completion: $0)
+    } then: { result throws(HTTPProblem) in
+      guard case .failure(let error) = result else { return try next() }
+      guard let ceiling = error.ceiling else { throw HTTPProblem(error) }
+      // If members hold it, this node will have it in a moment.
+      throw .notNow(
+        "above_ceiling",
+        "\(lacks), and nobody outside the cluster may supply one above \(ceiling): try again, or leave out seen=.")
+    }
+  }
+
+  /// Takes a watcher's slot, and authorizes again: a change of tokens before this point would not have cancelled the
+  /// slot.
+  private func slot(for request: RouteRequest) throws(HTTPProblem) -> WatcherRegistry.Slot {
+    let slot = try watchers.enter(request.client, hasWritten: request.route.isWrite)
+    try authorize(request)
+    return slot
+  }
+}
+
+// MARK: Reading
+
+extension UnumRoutes {
+  /// A read: at once, or when there is something new.
+  private func get(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let after = try request.stamp("after")
+    let wait = try request.time("wait")
+    guard after != nil || wait == nil else {
+      throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
+    }
+    // Most reads need none of the steps below, whose closures would double their allocations.
+    if request.target.parameters.isEmpty, case let stamp = node.current, !node.lacksValue(holding: stamp) {
+      return try read(stamp, for: request)
+    }
+    return try catchUp(for: request) { [self] agreed throws(HTTPProblem) in
+      try withStamp(agreed) { [self] stamp throws(HTTPProblem) in
+        if let after { return try poll(request, after: after, for: wait ?? .zero) }
+        return try read(stamp, for: request)
+      }
+    }
+  }
+
+  /// Continues with the voters' stamp, or else with the node's. A node that does not know the value yet waits as it
+  /// does for a write, and then refuses: pollers would take its initial value for the cluster's.
+  private func withStamp(
+    _ agreed: Stamp? = nil, then next: @escaping @Sendable (Stamp) throws(HTTPProblem) -> RouteResult
+  )
+    throws(HTTPProblem) -> RouteResult
+  {
+    let stamp = agreed ?? node.current
+    guard agreed == nil, node.lacksValue(holding: stamp) else { return try next(stamp) }
+    return .task { [node] () async throws(HTTPProblem) in
+      await node.waitBrieflyForValue()
+      let stamp = node.current
+      guard node.lacksValue(holding: stamp) else { return try next(stamp) }
+      throw .notNow("not_ready", "This node does not know the value yet: \(node.readiness.inWords). Ask another node.")
+    }
+  }
+
+  private func read(_ stamp: Stamp, for request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let tags = request.fields["if-none-match"]
+    if let time = request.fields["prefer"].flatMap(WaitTime.preferred), let known = tags.flatMap({ Stamp(text: $0) }) {
+      return try poll(request, after: known, for: time)
+    }
+    // The weak comparison of RFC 9110 (section 8.8.3.2). Our tags hold no commas.
+    let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains {
+      $0 == "*" || Stamp(text: String($0)) == stamp
+    }
+    return .ready(isKnown == true ? unchanged(after: stamp, .notModified) : value(stamp, request.format))
+  }
+
+  /// A status for probes and proxies. A proxy may pass the response on to its own client, so that omits the value.
+  private func check(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let isExpected = try request.expectation()
+    let status = try request.parameter("else", is: "a status from 400 to 499, or 503") { text in
+      UInt16(text).flatMap {
+        (400..<500).contains($0) || $0 == 503 ? HTTPResponse.Status(code: Int($0), reasonPhrase: "Check Failed") : nil
+      }
+    }
+    return try withStamp { stamp throws(HTTPProblem) in
+      guard isExpected(stamp.value) else {
+        throw HTTPProblem(
+          status ?? .serviceUnavailable, "check_failed", "The value is not the one that was checked for.")
+      }
+      return .ready(RouteResponse(request.format, text: "ok\n", json: ["ok": true]))
+    }
+  }
+
+  /// The response to a read.
+  private func value(_ stamp: Stamp, _ format: Format) -> RouteResponse {
+    func make() -> RouteResponse {
+      response(about: stamp) { RouteResponse(stamp, format, timeLeft: $0) }
+    }
+    // The time that is left differs for each client.
+    guard stamp.timer == nil else { return make() }
+    return prepared.response(.value(isJSON: format == .json), at: stamp, in: node.servingState, otherwise: make)
+  }
+
+  private func unchanged(after stamp: Stamp, _ status: HTTPResponse.Status) -> RouteResponse {
+    response(about: stamp) { _ in RouteResponse(status: status) }
+  }
+
+  /// The value, once it is newer than what the client knows. If this node is behind, we withhold its value, or the
+  /// client would go back in time.
+  private func poll(_ request: RouteRequest, after known: Stamp, for time: Duration) throws(HTTPProblem) -> RouteResult
+  {
+    let answer: @Sendable () -> RouteResult = { [self] in
+      let stamp = node.current
+      if stamp.isNews(after: known) { return .ready(value(stamp, request.format)) }
+      // Caches take a 304 to a request without a condition for an error.
+      return .ready(unchanged(after: known, request.fields["if-none-match"] == nil ? .noContent : .notModified))
+    }
+    guard time > .zero, !request.isHead, !node.current.isNews(after: known) else { return answer() }
+    let slot = try slot(for: request)
+    return .task { [node] () async throws(HTTPProblem) in
+      defer { slot.leave() }
+      let changes = node.changes(of: .value)
+      slot.cancellation.whenCancelled { [wakeup = changes.wakeup] in wakeup.finish() }
+      _ = await changes.wait(atMost: time) { node.current > known }
+      return answer()
+    }
+  }
+
+  private func watch(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    var topics = Topics.value
+    for (name, topic) in [("state", Topics.readiness), ("members", .members), ("log", .log)] where request[name] != nil
+    {
+      topics.insert(topic)
+    }
+    if request["flags"] != nil { topics.insert(.readiness) }
+    let after = try request.stamp("after")
+    // A browser that reconnects says in this field how far it got, and repeats the target unchanged. A provider
+    // shows whatever this node holds, so it must hear of each change even if the cluster has started over.
+    let last = request["flags"] != nil ? nil : request.fields["last-event-id"].flatMap { Stamp(text: $0) }
+    let stream = EventStream(
+      node: node, members: members, topics: topics, isForFlags: request["flags"] != nil, seen: last ?? after)
+    return try catchUp(for: request) { [self] _ throws(HTTPProblem) in
+      var response = RouteResponse(type: EventStream.mediaType)
+      response.fields.add(clusterField)
+      // This keeps nginx from holding back the stream.
+      response.fields.add("X-Accel-Buffering", "no")
+      guard !request.isHead else { return .ready(response) }
+      let slot = try slot(for: request)
+      response.stream = { [self] write in
+        defer { slot.leave() }
+        try await stream.write(with: write, until: slot.cancellation) { allows(.read, in: request) }
+      }
+      return .ready(response)
+    }
+  }
+
+  /// Traces show who said what to whom, so they are for the node's operators. A proxy on the node's machine connects
+  /// from loopback for everybody, and usually says so.
+  private func trace(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let isForwarded = request.fields.all.contains { name, _ in
+      ["forwarded", "via", "x-real-ip"].contains { name.matches($0) } || name.matches("x-forwarded-", asPrefix: true)
+    }
+    guard configuration.showsTraces || request.client.isLocal && !isForwarded else {
+      throw HTTPProblem(
+        .forbidden, "forbidden",
+        "Only this node's own machine may ask for traces, and not through a proxy, unless it shows them to all.",
+        about: [.showsTraces])
+    }
+    // A minute is what people mean by "just now".
+    let last = try request.time("last", longest: WaitTime.longestTrace) ?? .seconds(60)
+    guard last > .zero else { throw .badRequest("last= is a time above 0, as in 60s.") }
+    do {
+      let trace = try node.trace(last: last, about: request["about"])
+      return .ready(TraceText.response(trace, about: request["about"], request.format))
+    } catch {
+      switch error {
+      case .busy:
+        throw .notNow("busy", "This node is making another trace; try again in a second.", status: .tooManyRequests)
+      case .off:
+        throw HTTPProblem(
+          .serviceUnavailable, "off", "This node records nothing: it has no memory for traces.", about: [.traceMemory])
+      }
+    }
+  }
+}
+
+// MARK: Writing
+
+extension UnumRoutes {
+  private func write(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let write = try request.write(hasVoters: node.hasVoters)
+    // The node checks this too, but by then `seen=` would be merged.
+    guard write.copies != .majority || node.knowsMajority else { throw HTTPProblem(.noSize) }
+    let slot = write.copies == nil ? nil : try slot(for: request)
+    guard request["seen"] != nil else { return submit(write, for: request, waitingIn: slot) }
+    return try catchUp(for: request) { [self] _ in submit(write, for: request, waitingIn: slot) }
+  }
+
+  /// - Parameter slot: for a write that waits for copies. In JSON its response has the receipt, also if it is an error.
+  private func submit(_ write: Write, for request: RouteRequest, waitingIn slot: WatcherRegistry.Slot?) -> RouteResult {
+    ask { [self] completion in
+      let writer = History.Source.client(writer(of: request))
+      guard let slot else { return node.submit(write, by: writer, completion: completion) }
+      node.submit(write, by: writer, until: slot.cancellation, completion: completion)
+    } then: { [self] result throws(HTTPProblem) in
+      slot?.leave()
+      let written = try result.mapError(HTTPProblem.init).get()
+      // The token may have been revoked while the write waited, and a sum or a bit's write shows the whole value.
+      guard allows(.read, in: request) else { return .ready(RouteResponse()) }
+      return .ready(
+        response(about: written.stamp) {
+          slot == nil
+            ? RouteResponse(written.stamp, request.format, timeLeft: $0)
+            : RouteResponse(request.format, text: String(written.stamp.value), json: JSON.WithTimeLeft(written, $0))
+        })
+    }
+  }
+
+  /// The body is empty: only then can the Go tutorial's clients reuse a connection.
+  private func notify(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let (stamp, lineage, notifier) = try request.notify()
+    return ask { [self] in
+      node.merge(stamp, lineage, from: notifier, via: writer(of: request), completion: $0)
+    } then: { [self] result throws(HTTPProblem) in
+      guard case .failure(let error) = result else { return .ready(RouteResponse()) }
+      // Whether a stamp is ahead of the voters' would let a client find the value by guessing.
+      if error.current != nil, !allows(.read, in: request) { return .ready(RouteResponse()) }
+      guard let ceiling = error.ceiling else { throw HTTPProblem(error) }
+      throw HTTPProblem(
+        .badRequest, "above_ceiling",
+        "Generation \(stamp.generation) is above \(ceiling), the highest that anybody may supply now: the clock in "
+          + "microseconds since 1970, plus a day.")
+    }
+  }
+}

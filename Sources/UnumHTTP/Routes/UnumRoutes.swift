@@ -1,0 +1,249 @@
+// The steps common to every request, in `UnumServer` and in an application's router: access control, errors and shared
+// headers. `UnumRoutes+Handlers` has the handler of each route.
+
+import HTTPTypes
+import Logging
+import NIOConcurrencyHelpers
+package import NIOCore
+package import NIOHTTP1
+public import Unum
+import UnumCore
+import UnumText
+
+/// A node's HTTP interface. ``UnumServer`` runs it on a port by itself, and the library `UnumHummingbird` mounts it in a
+/// router of your own.
+public final class UnumRoutes: Sendable {
+  /// Access control and limits.
+  public struct Configuration: Sendable {
+    /// The tokens that clients need. Without any, whoever reaches the routes may write.
+    public var tokens: AccessTokens?
+    /// Whether anybody may post a notify, even if there are tokens or keys. Anybody can then replace the value.
+    public var opensNotify = false
+    /// Host names that browsers may use, besides IP addresses, `localhost`, the node's name and that of its machine.
+    public var allowedHosts: [String] = []
+    /// Sites whose pages may read flags, `/get` and `/watch`, each as in `https://shop.example.com:8443`. They can
+    /// never write.
+    public var allowedOrigins: [String] = []
+    /// Whether other machines, and requests that a proxy forwards, may ask for traces.
+    public var showsTraces = false
+    /// How many clients may wait at once, for a change or for copies. Each takes 20 KB, or up to 90 with a huge
+    /// request.
+    public var watchers = 1024
+    /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all. A proxy
+    /// counts as one machine.
+    public var connectionsPerClient: Int?
+    /// More series for `/metrics`.
+    public var extraMetrics: @Sendable () -> [Metric] = { [] }
+    /// More sentences for ``UnumRoutes/warning``, without full stops. Any reader sees them.
+    public var extraWarnings: @Sendable () -> [String] = { [] }
+
+    /// Makes a configuration that needs these tokens, if any.
+    public init(tokens: AccessTokens? = nil) { self.tokens = tokens }
+
+    /// Whether an entry of ``allowedHosts`` can match any request: it is a host name, without a port.
+    public static func isValid(host: String) -> Bool {
+      !host.contains(":") && HostPort.isPlausible(host, defaultPort: DefaultPort.http)
+    }
+
+    /// Whether an entry of ``allowedOrigins`` can match any request: it has a scheme, a host and perhaps a port.
+    public static func isValid(origin: String) -> Bool { Origin(origin) != nil }
+  }
+
+  let node: UnumNode
+  let configuration: Configuration
+  let counts = RequestCounts()
+  let watchers: WatcherRegistry
+  let members = SharedMembers()
+  let prepared = PreparedResponses()
+  private let browsers: BrowserRules
+  private let access: NIOLockedValueBox<AccessRules>
+  let clusterField: ResponseFields
+  /// Where the server of these routes speaks TLS, if it does.
+  let securePort = NIOLockedValueBox<UInt16?>(nil)
+
+  /// Makes the routes of a node, which you run as a service of its own.
+  public init(node: UnumNode, configuration: Configuration = Configuration()) {
+    self.node = node
+    self.configuration = configuration
+    watchers = WatcherRegistry(
+      limit: configuration.watchers, share: configuration.connectionsPerClient ?? configuration.watchers / 16)
+    browsers = BrowserRules(
+      names: [node.configuration.name ?? "", Machine.hostName] + configuration.allowedHosts,
+      origins: configuration.allowedOrigins)
+    access = NIOLockedValueBox(AccessRules(tokens: configuration.tokens, opensNotify: configuration.opensNotify))
+    clusterField = ["Unum-Cluster": node.configuration.cluster.queryEncoded]
+  }
+
+  /// Switches to these tokens at once, even on open connections. Clients that wait for a change have to ask again.
+  public func replaceTokens(with tokens: AccessTokens?) {
+    let new = AccessRules(tokens: tokens, opensNotify: configuration.opensNotify)
+    let old = access.withLockedValue { rules in
+      defer { rules = new }
+      return rules
+    }
+    guard new != old else { return }
+    watchers.cancelReaders()
+    let opened = new.rights().subtracting(old.rights())
+    guard !opened.isEmpty else { return }
+    let action = opened.contains(.write) ? "write" : "read"
+    node.logger.warning(
+      "The new tokens open this node: anybody may \(action) now, which needed a token before",
+      metadata: ["event": "unauthenticated"]
+    )
+  }
+
+  /// What is wrong with the node, for people, as `/members` and the page show it; nil if all is well. It takes time in
+  /// proportion to the members.
+  public var warning: String? { node.status().flatMap(warning) }
+}
+
+// MARK: From a request to its response
+
+extension UnumRoutes {
+  /// Checks what is the same for all routes, and then lets the route answer.
+  func handle(_ request: RouteRequest) -> RouteResult {
+    do {
+      try request.checkCluster(node.configuration.cluster)
+      try request.checkEncryption()
+      try request.checkMethod()
+      try browsers.check(request)
+      if case .OPTIONS = request.method {
+        var response = RouteResponse()
+        response.fields.add("Allow", request.allowedMethods)
+        return .ready(response)
+      }
+      // The page asks for the token.
+      if request.wantsPage, !allows(.read, in: request) { return .ready(PageText.lockedPage) }
+      try authorize(request)
+      try request.checkParameters()
+      return try answer(request)
+    } catch {
+      return refuse(request, error)
+    }
+  }
+
+  /// Takes the next step with a request that has waited. An error becomes its response.
+  ///
+  /// The tokens may have changed meanwhile, so a read is authorized again, after the step has read the value.
+  func resume(_ request: RouteRequest, with step: () throws(HTTPProblem) -> RouteResult) -> RouteResult {
+    let result = Result(catching: step)
+    do {
+      if !request.route.isWrite, request.route != .notify { try authorize(request) }
+      return try result.get()
+    } catch {
+      return refuse(request, error)
+    }
+  }
+
+  /// The same for a step that needs a task.
+  @concurrent func resume(_ request: RouteRequest, after work: RouteResult.Work) async -> RouteResult {
+    do {
+      let result = try await work()
+      return resume(request) { result }
+    } catch {
+      return resume(request) { () throws(HTTPProblem) in throw error }
+    }
+  }
+
+  /// An error, with the ETag of the current stamp if that is the reason, or of a write that was applied anyway.
+  private func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> RouteResult {
+    var problem = problem
+    if problem.reason == StoreError.Code.notReady.rawValue { problem.settings += node.readiness.settings }
+    problem.detail = node.configuration.message(problem.detail, about: problem.settings)
+    // These errors quote the request. Others name the cluster or its members, whose names may look like tokens.
+    if problem.status.kind == .clientError, problem.status != .conflict {
+      problem.detail = UntrustedText.withoutSecrets(problem.detail)
+    }
+    guard let stamp = problem.current ?? problem.receipt?.stamp else {
+      return .ready(RouteResponse(problem, request.format))
+    }
+    guard allows(.read, in: request) else {
+      let detail = "The details name the value, so they need a token for reading."
+      return .ready(RouteResponse(HTTPProblem(problem.status, problem.reason, detail), request.format))
+    }
+    return .ready(response(about: stamp) { RouteResponse(problem, request.format, timeLeft: $0) })
+  }
+
+  /// Answers a request that another server has read, in that server's task.
+  /// - Parameters:
+  ///   - argumentCount: how many segments of the path follow the route's own.
+  ///   - body: nil if it is longer than the route allows.
+  package func response(
+    to head: HTTPRequestHead, for route: Route, argumentCount: Int, body: ByteBuffer?, from client: Client
+  ) async -> RouteResponse {
+    let request = RouteRequest(
+      route, head.method, RequestTarget(head.uri), argumentCount: argumentCount, fields: RequestFields(head.headers),
+      body: body, client: client)
+    var result = body == nil ? refuse(request, .bodyTooLong) : handle(request)
+    while true {
+      switch result {
+      case .ready(let response): return finished(response, to: request)
+      case .operation(let start, let next):
+        let outcome = await withCheckedContinuation { waiting in start { waiting.resume(returning: $0) } }
+        result = resume(request) { () throws(HTTPProblem) in try next(outcome) }
+      case .task(let work): result = await resume(request, after: work)
+      }
+    }
+  }
+
+  /// Adds the fields that do not come from the route, and counts the response.
+  func finished(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
+    response.fields.add(browsers.grants(for: request))
+    let hasWaited = response.stream != nil || request["wait"] != nil || request.fields["prefer"] != nil
+    if request.isHead { response.stream = nil }
+    return finished(response, of: request.route, after: hasWaited ? nil : .sinceBoot - request.began)
+  }
+
+  /// The same for any response, also one that no route has made.
+  /// - Parameter time: since the request was complete; nil if the client asked to wait.
+  func finished(_ response: consuming RouteResponse, of route: Route?, after time: Duration?) -> RouteResponse {
+    response.commonFields = prepared.commonFields(in: node.servingState)
+    counts.count(route, status: response.status.code, after: time)
+    return response
+  }
+
+  /// A response whose headers name a stamp, its timer and its cluster.
+  /// - Parameter make: gets the time that is left, so that the body and the header say the same.
+  func response(about stamp: Stamp, _ make: (_ timeLeft: Duration?) -> RouteResponse) -> RouteResponse {
+    let timeLeft = node.timeLeft(of: stamp)
+    var response = make(timeLeft)
+    response.fields.add("ETag", "\"" + stamp.text + "\"")
+    if let timeLeft { response.fields.add("Unum-Time-Left", timeLeft.inDecimalSeconds) }
+    if let timer = stamp.timer { response.fields.add("Unum-Then", String(timer.then)) }
+    response.fields.add(clusterField)
+    return response
+  }
+}
+
+// MARK: Access
+
+extension UnumRoutes {
+  /// Whether a client with these Authorization fields has these rights.
+  func allows(_ needed: AccessRights, with authorization: [String] = []) -> Bool {
+    let isEncrypted = needed.contains(.notify) && node.signatures?.areRequired == true
+    return access.withLockedValue { $0.rights(authorization, isEncrypted: isEncrypted) }.contains(needed)
+  }
+
+  func allows(_ needed: AccessRights, in request: RouteRequest) -> Bool {
+    allows(needed, with: request.fields.values("authorization"))
+  }
+
+  /// Refuses a client that lacks the route's rights. A notify that a member has signed needs no token.
+  func authorize(_ request: RouteRequest) throws(HTTPProblem) {
+    guard !allows(request.route.needed, in: request) else { return }
+    if request.route == .notify, let signature = request.fields["unum-signature"], let notify = try? request.notify(),
+      node.signatures?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true
+    {
+      return
+    }
+    throw access.withLockedValue { $0 }
+      .problem(for: request.route.needed, request.fields.values("authorization"), hasKeys: node.signatures != nil)
+  }
+
+  /// Who writes, for the history.
+  func writer(of request: RouteRequest) -> History.Client {
+    let authorization = request.fields.values("authorization")
+    let name = authorization.isEmpty ? nil : access.withLockedValue { $0.nameOfToken(in: authorization) }
+    return (request.client.address, name)
+  }
+}

@@ -1,0 +1,65 @@
+// The limits on what a client may cost, each with its reason.
+//
+// A node's HTTP port is open to anyone who can reach it, and it shares the machine's memory with others. Each limit has
+// an error response that names it, because a closed connection would not tell the client why.
+
+/// The bounds of `UnumServer`.
+struct HTTPLimits: Sendable {
+  /// Bytes of a target. Our longest, a notify with fully encoded names, has 500. This is half of what RFC 9112 (section
+  /// 3) recommends, because our targets are numbers.
+  static let target = 4096
+  /// Bytes of the target and all fields. Browsers send 1 to 2 KiB, or up to 8 with cookies for other ports of the host.
+  static let head = 16_384
+  /// Fields of one request, as a bound on allocations. Browsers send 15.
+  static let fieldCount = 100
+  /// Bytes of a body. `/set` needs twenty. Clients may send one anywhere, but a larger one is a mistake.
+  static let body = 4096
+  /// Bytes of the body that asks for flags. An application has one context for all of its flags, perhaps with hundreds
+  /// of a user's groups.
+  static let context = 65_536
+  /// Bytes of memory for all bodies above `body`: one of 8 KiB on every connection, or 128 of the largest. Without
+  /// this bound, clients that never finish theirs would take 64 MiB, which is a third of what the manifests allow a node.
+  static let largeBodies = 8 << 20
+  /// Bytes of a request besides its body, including blanks and the framing of chunks, which no other limit counts.
+  static let request = 32_768
+  /// Bytes of one read, after which the other connections get their turn. They hold 70 requests at most, which take the
+  /// loop less than a millisecond, and which we keep while the first of them waits.
+  static let read = 2048
+  /// Seconds within which a request must have arrived in full. Slow radio links need two. An attacker who drips bytes
+  /// can hold each connection for this long.
+  static let requestSeconds = 10
+  /// Seconds after which a silent connection is closed. Notifies come every two seconds, and monitors every 15 to 60. A
+  /// shorter time makes them reconnect; a longer one keeps the connections of clients that are gone.
+  static let idleSeconds = 60
+  /// Seconds that a client has to read our last response and close. If we closed with input unread, the kernel would
+  /// reset the connection, and the response might be lost on the way (RFC 9112, section 9.6).
+  static let lingerSeconds = 2
+  /// Connections per second that machines with more than their share may open while there is no room. With more, a
+  /// flood delays all other clients; with fewer, a proxy that leaves its connections open cannot serve its clients.
+  static let replacementsPerSecond = 1000
+
+  /// Open connections, besides those that wait. A cluster of a hundred nodes and its monitors opens a few hundred. With
+  /// more, one careless client could take the memory that the machine's other work needs.
+  let connections: Int
+  /// More connections, for when no greedy machine has one to give up. Health probes must get through under load.
+  let spare: Int
+  /// Connections that wait for a change or for copies.
+  let watchers: Int
+  /// Connections that one machine may keep when there is no room. A sixteenth is more than a browser, a monitor or a
+  /// peer opens, and leaves room for sixteen machines that open as many as they can.
+  let share: Int
+
+  /// Fits the limits into the available file descriptors. If connections used up all of them, the system would refuse
+  /// to accept the next one, and that client would never learn why.
+  init(openFiles: Int, watchers wanted: Int, share: Int?) {
+    // Sockets, event loops, the log, DNS lookups and notifies take about 30. If there are enough, as many stay free.
+    let files = max(openFiles - 32, 2)
+    let ordinary = min(1024, max(files - 64 - 32, files / 2))
+    spare = min(64, files - ordinary)
+    // If files are scarce, watchers take a quarter of the ordinary connections.
+    let own = files - ordinary - spare - 32
+    watchers = min(wanted, max(own, ordinary / 4))
+    connections = watchers > own ? ordinary - watchers : ordinary
+    self.share = share ?? max(connections / 16, 1)
+  }
+}

@@ -1,0 +1,47 @@
+// Encryption for simulated nodes. It is the real code (`UnumCore/Wire/Encryption`) with an insecure toy cipher: trials are
+// about who has which key when, and not about cryptography.
+
+package import UnumCore
+
+/// A key of a simulated cluster.
+package struct SimulatedKey: EncryptionKey {
+  package let number: UInt64
+
+  /// The key that trials start with.
+  package static let first = SimulatedKey(1)
+
+  package init(_ number: UInt64) { self.number = number }
+
+  package var id: KeyID { KeyID(number) }
+
+  package func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey {
+    ToyCipher(key: SecretKey(low: cluster ^ boot.high, high: number ^ boot.low << 32))
+  }
+}
+
+/// The key of one simulated process.
+private struct ToyCipher: ProcessKey {
+  let key: SecretKey
+
+  func encrypt(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool {
+    let hidden = masked(body)
+    datagram += hidden + tag(hidden[...], datagram[...])
+    return true
+  }
+
+  func decrypt(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
+    let hidden = datagram[EncryptedDatagram.bodyOffset...].dropLast(EncryptedDatagram.tagSize)
+    plain += masked(hidden)
+    return datagram.suffix(EncryptedDatagram.tagSize).elementsEqual(
+      tag(hidden, datagram[..<EncryptedDatagram.bodyOffset]))
+  }
+
+  /// Scrambles a body, so that a node that mistakes it for a plain one cannot understand it.
+  private func masked(_ body: ArraySlice<UInt8>) -> [UInt8] { body.map { $0 ^ 0xA5 } }
+
+  private func tag(_ hidden: ArraySlice<UInt8>, _ header: ArraySlice<UInt8>) -> [UInt8] {
+    [SipHash.hash(of: header, key: key), SipHash.hash(of: hidden, key: key)].flatMap { hash in
+      (0..<8).map { UInt8(truncatingIfNeeded: hash >> (8 * $0)) }
+    }
+  }
+}

@@ -1,0 +1,139 @@
+// The member list as people see it in `/members`.
+
+/// One member, as a node sees it.
+public struct Member: Equatable, Sendable {
+  /// What a member does in a cluster with voters.
+  public enum Role: String, Codable, Sendable {
+    /// It votes, and puts the writes in order (other systems' leader).
+    case proposer
+    /// It votes.
+    case voter
+    /// It passes writes on to a voter, and learns the value by gossip.
+    case follower
+  }
+
+  /// A label for people; two members may have the same.
+  public var name: String
+  /// Its UDP address, which identifies it.
+  public var address: Address
+  /// Its HTTP port; 0 if it has none that others can reach.
+  public var httpPort: UInt16
+  /// Whether it runs, as far as this node knows.
+  public var status: MemberStatus
+  /// The release of Unum that it runs, such as `0.1.0`; nil if nobody has told this node.
+  public var version: String?
+  /// Rises when it restarts or refutes a suspicion (SWIM, section 4.2).
+  public var incarnation: UInt64
+  /// The greatest stamp that it sent us in this incarnation; nil when it sent none.
+  public var stamp: Stamp?
+  /// The time since we last heard from it; nil when we never did. Zero for ourselves.
+  public var lastHeard: Duration?
+  /// Smoothed round-trip time; nil when it was never measured.
+  public var roundTrip: Duration?
+  /// Nil for ourselves and for members that are not active.
+  public var convergence: Convergence?
+  /// Whether it is this node.
+  public var isSelf: Bool
+  /// The key of the last encrypted datagram that came from it; nil if none came.
+  public var encryptionKey: KeyID?
+  /// Its part in consensus; nil if the cluster has no voters, and in the events of `/watch`.
+  public var role: Role?
+
+  /// Makes a member, as a test may need one. The properties of the same names say what the parameters mean.
+  public init(
+    name: String, address: Address, httpPort: UInt16 = 0, status: MemberStatus = .alive, incarnation: UInt64 = 1,
+    stamp: Stamp? = nil, lastHeard: Duration? = nil, roundTrip: Duration? = nil, convergence: Convergence? = nil,
+    isSelf: Bool = false, encryptionKey: KeyID? = nil, role: Role? = nil, version: String? = nil
+  ) {
+    self.name = name
+    self.address = address
+    self.httpPort = httpPort
+    self.status = status
+    self.incarnation = incarnation
+    self.stamp = stamp
+    self.lastHeard = lastHeard
+    self.roundTrip = roundTrip
+    self.convergence = convergence
+    self.isSelf = isSelf
+    self.encryptionKey = encryptionKey
+    self.role = role
+    self.version = version
+  }
+
+  /// Whether it is alive or suspect, and so may hold the value.
+  public var isActive: Bool { status == .alive || status == .suspect }
+}
+
+/// A member's status as shown to users.
+public enum MemberStatus: String, Codable, Sendable, CaseIterable {
+  /// It answers.
+  case alive = "alive"
+  /// It has missed a probe, and has a moment to refute that (SWIM, section 4.2).
+  case suspect = "suspect"
+  /// It has not refuted a suspicion in time.
+  case dead = "dead"
+  /// It has left gracefully.
+  case left = "left"
+  /// It is dead, and its name is active at another address.
+  case replaced = "replaced"
+}
+
+/// A change in the list of members.
+public enum MemberEvent: Equatable, Sendable {
+  /// A member is new, has another status, or has restarted.
+  case changed(Member)
+  /// A dead or departed member is no longer listed.
+  case forgotten(Address)
+}
+
+extension Member: Codable {
+  private enum CodingKeys: String, CodingKey {
+    case name, address, status, version, incarnation, generation, value, text, convergence, key, role
+    case httpPort = "http_port"
+    case lastHeard = "last_heard_ms"
+    case roundTrip = "rtt_ms"
+    case isSelf = "self"
+  }
+
+  /// Reads a member of `/members`.
+  public init(from decoder: any Swift.Decoder) throws {
+    let fields = try decoder.container(keyedBy: CodingKeys.self)
+    guard let address = Address(text: try fields.decode(String.self, forKey: .address)) else {
+      throw DecodingError.dataCorruptedError(forKey: .address, in: fields, debugDescription: "not ip:port")
+    }
+    self.address = address
+    name = try fields.decode(String.self, forKey: .name)
+    httpPort = try fields.decodeIfPresent(UInt16.self, forKey: .httpPort) ?? 0
+    status = try fields.decode(MemberStatus.self, forKey: .status)
+    version = try fields.decodeIfPresent(String.self, forKey: .version)
+    incarnation = try fields.decode(UInt64.self, forKey: .incarnation)
+    stamp = try? Stamp(from: decoder)
+    lastHeard = try fields.decodeIfPresent(Double.self, forKey: .lastHeard).map(Duration.init(jsonMilliseconds:))
+    roundTrip = try fields.decodeIfPresent(Double.self, forKey: .roundTrip).map(Duration.init(jsonMilliseconds:))
+    convergence = try fields.decodeIfPresent(String.self, forKey: .convergence).flatMap(Convergence.init(rawValue:))
+    isSelf = try fields.decode(Bool.self, forKey: .isSelf)
+    encryptionKey = try fields.decodeIfPresent(String.self, forKey: .key).flatMap { UInt64($0, radix: 16) }.map(
+      KeyID.init)
+    role = try fields.decodeIfPresent(Role.self, forKey: .role)
+  }
+
+  /// Writes a member of `/members`. What is unknown is `null`; only the key and the role may be left out.
+  public func encode(to encoder: any Swift.Encoder) throws {
+    var fields = encoder.container(keyedBy: CodingKeys.self)
+    try fields.encode(name, forKey: .name)
+    try fields.encode(address.description, forKey: .address)
+    try fields.encode(httpPort == 0 ? nil : httpPort, forKey: .httpPort)
+    try fields.encode(status, forKey: .status)
+    try fields.encode(version, forKey: .version)
+    try fields.encode(incarnation, forKey: .incarnation)
+    try fields.encode(stamp?.generation, forKey: .generation)
+    try fields.encode(stamp?.value, forKey: .value)
+    try fields.encode(stamp.map { String($0.value) }, forKey: .text)
+    try fields.encode(lastHeard?.milliseconds, forKey: .lastHeard)
+    try fields.encode(roundTrip?.milliseconds, forKey: .roundTrip)
+    try fields.encode(convergence?.rawValue, forKey: .convergence)
+    try fields.encode(isSelf, forKey: .isSelf)
+    try fields.encodeIfPresent(encryptionKey?.description, forKey: .key)
+    try fields.encodeIfPresent(role, forKey: .role)
+  }
+}

@@ -1,0 +1,108 @@
+// What a client may ask about the copies of its write, and what it learns (see `CopyWaits`).
+
+/// How many members must hold a write. The node that accepted it counts.
+public enum CopyGoal: Equatable, Sendable {
+  /// More than half of the cluster's stated size, or of the active members if they are more. It needs a size.
+  case majority
+  /// All active members, as of the answer.
+  case all
+  /// This many. The node itself is enough for 1 or less.
+  case count(Int)
+
+  /// As in `?wait=`.
+  package var text: String {
+    switch self {
+    case .majority: "majority"
+    case .all: "all"
+    case .count(let count): "\(count)"
+    }
+  }
+}
+
+/// What a client learns about the copies of its write.
+public struct Receipt: Equatable, Sendable {
+  /// The write.
+  public var stamp: Stamp
+  /// How many members are known to hold it, or one written on top of it; on their disk, if they have one.
+  public var copies: Int
+  /// How many of these are on a disk.
+  public var onDisk: Int
+  /// How many copies were wanted.
+  public var needed: Int
+  /// The names of some active members that are not known to hold the write.
+  public var behind: [String]
+  /// How long the node waited for the copies.
+  public var waited: Duration
+  /// The cluster's size, or the number of active members if that is greater or no size is stated.
+  public var members: Int
+  /// Another write took its place and was not made on top of it. Nil if this node cannot tell.
+  package var isSuperseded: Bool?
+
+  /// What became of a write.
+  public enum Outcome: Equatable, Sendable {
+    /// Enough members hold it.
+    case copied
+    /// Too few members held it in time.
+    case tooFewCopies
+    /// A concurrent write took its place.
+    case overwritten
+    /// A greater stamp took its place, which may or may not be on top of it.
+    case unknown
+  }
+
+  /// What became of it.
+  public var outcome: Outcome {
+    guard let isSuperseded else { return .unknown }
+    return isSuperseded ? .overwritten : copies >= needed ? .copied : .tooFewCopies
+  }
+
+  /// Makes a receipt from its parts.
+  /// - Parameter isSuperseded: whether a concurrent write took its place; nil if nobody can tell.
+  public init(
+    stamp: Stamp, copies: Int, onDisk: Int, needed: Int, members: Int, behind: [String], waited: Duration,
+    isSuperseded: Bool? = false
+  ) {
+    self.stamp = stamp
+    self.copies = copies
+    self.onDisk = onDisk
+    self.needed = needed
+    self.members = members
+    self.behind = behind
+    self.waited = waited
+    self.isSuperseded = isSuperseded
+  }
+}
+
+extension Receipt: Codable {
+  private enum CodingKeys: String, CodingKey {
+    case copies, behind, superseded
+    case onDisk = "on_disk"
+    case needed = "wanted"
+    case members = "of"
+    case waited = "waited_ms"
+  }
+
+  /// Reads the answer to `/set/<n>?wait=…`.
+  public init(from decoder: any Swift.Decoder) throws {
+    let fields = try decoder.container(keyedBy: CodingKeys.self)
+    self.init(
+      stamp: try Stamp(from: decoder), copies: try fields.decode(Int.self, forKey: .copies),
+      onDisk: try fields.decode(Int.self, forKey: .onDisk), needed: try fields.decode(Int.self, forKey: .needed),
+      members: try fields.decode(Int.self, forKey: .members), behind: try fields.decode([String].self, forKey: .behind),
+      waited: Duration(jsonMilliseconds: try fields.decode(Double.self, forKey: .waited)),
+      isSuperseded: try fields.decodeIfPresent(Bool.self, forKey: .superseded))
+  }
+
+  /// Writes that answer: the stamp's fields, and beside them the receipt's own.
+  public func encode(to encoder: any Swift.Encoder) throws {
+    try stamp.encode(to: encoder)
+    var fields = encoder.container(keyedBy: CodingKeys.self)
+    try fields.encode(copies, forKey: .copies)
+    try fields.encode(onDisk, forKey: .onDisk)
+    try fields.encode(needed, forKey: .needed)
+    try fields.encode(members, forKey: .members)
+    try fields.encode(behind, forKey: .behind)
+    try fields.encode(waited.milliseconds, forKey: .waited)
+    try fields.encode(isSuperseded, forKey: .superseded)
+  }
+}

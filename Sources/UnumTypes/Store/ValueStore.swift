@@ -1,0 +1,93 @@
+// What a node and a client have in common, so that an application can use either, or a fake in its tests.
+
+/// Reads, writes and watches a cluster's value. `UnumNode` and `ClusterClient` conform.
+public protocol ValueStore: Sendable {
+  /// Reads the copy of one node that is ready. It is eventually consistent: it may be behind a write elsewhere.
+  func read() async throws(StoreError) -> Stamp
+
+  /// Reads through the voters, so that the stamp includes every write that was confirmed before this call.
+  /// - Parameter timeout: how long a node waits for the voters, two minutes at most; nil for two seconds.
+  func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp
+
+  /// Writes, with the next generation. Cancellation does not take a write back.
+  ///
+  /// Without voters it returns as soon as one node holds the value, on its disk if it has one. A concurrent write may
+  /// still win: the greatest generation does, and within a generation the greater value. With voters it returns once a
+  /// majority of them has the value on disk, and only a later write can replace it.
+  /// - Throws: an error whose ``StoreError/Code/wasWritten`` says whether the value was written all the same.
+  func write(_ write: Write) async throws(StoreError) -> WriteResult
+
+  /// The present stamp, and then always the newest. A slow reader skips those in between. It ends at a graceful
+  /// shutdown, or when its task is cancelled.
+  func watch() -> StampSequence
+}
+
+extension ValueStore {
+  /// Reads through the voters, and waits two seconds for them.
+  public func readLinearizable() async throws(StoreError) -> Stamp { try await readLinearizable(timeout: nil) }
+
+  /// Replaces the value. See ``Write`` for the parameters, and ``write(_:)`` for what is promised.
+  @discardableResult
+  public func set(
+    _ value: Int64, ifCurrent condition: Stamp? = nil, waitFor copies: CopyGoal? = nil, timeout: Duration? = nil
+  ) async throws(StoreError) -> WriteResult {
+    try await write(Write(.set(value), ifCurrent: condition, waitFor: copies, timeout: timeout))
+  }
+
+  /// Replaces the value for a time, from one second to thirty days. It never ends early, and any later write cancels
+  /// it. See ``Write/Change/setTimed(_:for:then:)`` for what follows, and ``Write`` for the other parameters.
+  @discardableResult
+  public func set(
+    _ value: Int64, for duration: Duration, then: Int64? = nil, ifCurrent condition: Stamp? = nil,
+    waitFor copies: CopyGoal? = nil, timeout: Duration? = nil
+  ) async throws(StoreError) -> WriteResult {
+    let change = Write.Change.setTimed(value, for: duration, then: then)
+    return try await write(Write(change, ifCurrent: condition, waitFor: copies, timeout: timeout))
+  }
+
+  /// Turns one bit on or off. See ``Write/Change/setBit(_:to:)``, and ``Write`` for the other parameters.
+  @discardableResult
+  public func setBit(
+    _ bit: Int, to isOn: Bool, ifCurrent condition: Stamp? = nil, waitFor copies: CopyGoal? = nil,
+    timeout: Duration? = nil
+  ) async throws(StoreError) -> WriteResult {
+    try await write(Write(.setBit(bit, to: isOn), ifCurrent: condition, waitFor: copies, timeout: timeout))
+  }
+
+  /// Adds to the value, which needs voters. See ``Write`` for the parameters, and ``write(_:)`` for what is promised.
+  @discardableResult
+  public func add(
+    _ amount: Int64, ifCurrent condition: Stamp? = nil, waitFor copies: CopyGoal? = nil, timeout: Duration? = nil
+  ) async throws(StoreError) -> WriteResult {
+    try await write(Write(.add(amount), ifCurrent: condition, waitFor: copies, timeout: timeout))
+  }
+}
+
+/// The stamps of ``ValueStore/watch()``. It is one concrete type, so that it also works with `any ValueStore`.
+public struct StampSequence: AsyncSequence, Sendable {
+  private let begin: @Sendable () -> Iterator
+
+  /// Wraps any sequence of stamps. If that throws another error than a `StoreError`, the code is `unavailable`.
+  public init<Base: AsyncSequence & Sendable>(_ base: Base)
+  where Base.Element == Stamp, Base.AsyncIterator: SendableMetatype {
+    begin = { Iterator(base: base.makeAsyncIterator()) }
+  }
+
+  /// Begins with the present stamp.
+  public func makeAsyncIterator() -> Iterator { begin() }
+
+  /// One reader's place.
+  public struct Iterator: AsyncIteratorProtocol {
+    fileprivate var base: any AsyncIteratorProtocol
+
+    /// The next stamp; nil at the end.
+    public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async throws(StoreError) -> Stamp? {
+      do {
+        return try await base.next(isolation: actor) as? Stamp
+      } catch {
+        let code: StoreError.Code = error is CancellationError ? .cancelled : .unavailable
+        throw error as? StoreError ?? StoreError(code, "\(error)", causes: [error])
+      }
+    }
+  }
+}

@@ -1,0 +1,82 @@
+// What a client asks to write, and what it gets back. Nodes, the HTTP interface and the client all use these types.
+
+/// A change of the value, and what it depends on and waits for.
+public struct Write: Equatable, Sendable {
+  /// What to do with the value.
+  public enum Change: Equatable, Sendable {
+    /// Replace it with this one.
+    case set(Int64)
+    /// Replace it with this one for a time within `Stamp.Timer.durations`, after which `then` follows. If that is nil,
+    /// the value before follows; on top of a timed write, what was to follow that. Any later write cancels the timer.
+    case setTimed(Int64, for: Duration, then: Int64?)
+    /// Turn one bit on or off, from 0 (the lowest) to 63. With voters that is atomic. Without, it is a write on the
+    /// node's present value, and two at once can collide like any others.
+    case setBit(Int, to: Bool)
+    /// Add this amount, which may be negative, in one step that no other write can come between. It needs voters.
+    case add(Int64)
+  }
+
+  /// What to do with the value.
+  public var change: Change
+  /// The stamp that must be the present one (compare-and-swap); nil if any will do. It needs voters.
+  public var condition: Stamp?
+  /// How many members must hold the write before it returns; nil to wait for none. A member with a disk counts once the
+  /// write is on that disk. Without voters this is not consensus: a concurrent write may still replace it.
+  public var copies: CopyGoal?
+  /// How long a node waits for the voters and the copies together; nil for two seconds. It needs one of the two.
+  ///
+  /// With voters it is two minutes at most. Without, it is an hour at most, or five minutes over HTTP.
+  public var timeout: Duration?
+
+  /// Makes a write from its parts.
+  public init(
+    _ change: Change, ifCurrent condition: Stamp? = nil, waitFor copies: CopyGoal? = nil, timeout: Duration? = nil
+  ) {
+    self.change = change
+    self.condition = condition
+    self.copies = copies
+    self.timeout = timeout
+  }
+
+  /// Whether it depends on the present value, which only a cluster with voters can know.
+  public var needsVoters: Bool { if case .add = change { true } else { condition != nil } }
+
+  /// Checks the duration or the bit. Nodes and clients do this before anything else.
+  /// - Throws: `invalid` if it is out of range.
+  public func validate() throws(StoreError) {
+    switch change {
+    case .setTimed(_, let duration, _) where !Stamp.Timer.durations.contains(duration):
+      throw StoreError(.invalid, "Nothing was written: a timer runs for 1 s to 30 days, and \(duration) is not that.")
+    case .setBit(let bit, _) where !(0..<Int64.bitWidth).contains(bit):
+      throw StoreError(.invalid, "Nothing was written: bits are numbered from 0 to 63, and \(bit) is not.")
+    case .set, .setTimed, .setBit, .add: break
+    }
+  }
+
+  /// The timeout, or the usual one if it waits for copies; nil leaves the time to the node.
+  package var timeLimit: Duration? { timeout ?? copies.map { _ in Write.usualTimeout } }
+
+  /// Short enough for people to wait, and long enough to notice dead members.
+  package static let usualTimeout: Duration = .seconds(2)
+}
+
+/// A write that has succeeded.
+public struct WriteResult: Equatable, Sendable {
+  /// The new stamp. With voters, no other write gets the same one.
+  public var stamp: Stamp
+  /// Who holds the write, and how long that took; nil unless it waited for copies.
+  public var receipt: Receipt?
+
+  /// Makes a result from its parts.
+  public init(stamp: Stamp, receipt: Receipt? = nil) {
+    self.stamp = stamp
+    self.receipt = receipt
+  }
+}
+
+extension WriteResult: Encodable {
+  /// Writes the answer to `/set`: the receipt if there is one, and else the stamp.
+  public func encode(to encoder: any Swift.Encoder) throws {
+    try receipt?.encode(to: encoder) ?? stamp.encode(to: encoder)
+  }
+}

@@ -1,0 +1,72 @@
+// The timer of a timed write: how long its value holds, and what follows.
+//
+// It is part of the stamp, so whoever knows the stamp knows the timer, and two writes that differ only in it collide
+// like any others. The time that is left is not: each node counts that by itself (see `Countdown`).
+
+extension Stamp {
+  /// How long a value holds, and which value follows. Timers are ordered by duration, then by what follows.
+  public struct Timer: Comparable, Hashable, Sendable {
+    /// The value that follows.
+    public let then: Int64
+    /// Never 0, and thirty days fit.
+    @usableFromInline package let milliseconds: UInt32
+
+    /// From one second to thirty days. A shorter timer could end before a lost datagram has been sent again.
+    public static let durations: ClosedRange<Duration> = .seconds(1)...(.seconds(30 * 86_400))
+
+    /// Nil unless the duration is within ``durations``. It is rounded up to whole milliseconds.
+    public init?(duration: Duration, then: Int64) {
+      guard Timer.durations.contains(duration) else { return nil }
+      self.init(milliseconds: duration.wholeMilliseconds, then: then)
+    }
+
+    package init(milliseconds: UInt32, then: Int64) {
+      self.milliseconds = milliseconds
+      self.then = then
+    }
+
+    /// How long the value holds, counted from the write.
+    public var duration: Duration { .milliseconds(milliseconds) }
+
+    /// By duration, then by what follows.
+    public static func < (left: Timer, right: Timer) -> Bool {
+      (left.milliseconds, left.then) < (right.milliseconds, right.then)
+    }
+  }
+
+  /// The stamp that replaces this one when its time is up; nil without a timer. All nodes make the same one.
+  public var end: Stamp? { timer.map { Stamp(generation: generation &+ 1, value: $0.then) } }
+
+  /// The highest generation that this write takes, with its end.
+  @inlinable package var lastGeneration: UInt64 { timer == nil ? generation : generation &+ 1 }
+}
+
+extension Stamp.Timer: Codable {
+  private enum CodingKeys: String, CodingKey {
+    case then
+    case milliseconds = "for_ms"
+    case thenText = "then_text"
+    /// What a decoder that converts keys from snake case makes of `for_ms`.
+    case forMs
+  }
+
+  /// Reads `for_ms` and `then`.
+  public init(from decoder: any Swift.Decoder) throws {
+    let fields = try decoder.container(keyedBy: CodingKeys.self)
+    let key: CodingKeys = fields.contains(.forMs) ? .forMs : .milliseconds
+    let duration = Duration.milliseconds(try fields.decode(UInt32.self, forKey: key))
+    guard let timer = Stamp.Timer(duration: duration, then: try fields.decode(Int64.self, forKey: .then)) else {
+      throw DecodingError.dataCorruptedError(
+        forKey: .milliseconds, in: fields, debugDescription: "A timer runs for 1 s to 30 days.")
+    }
+    self = timer
+  }
+
+  /// Writes `{"for_ms":1800000,"then":0,"then_text":"0"}`. The text is for readers whose numbers are doubles.
+  public func encode(to encoder: any Swift.Encoder) throws {
+    var fields = encoder.container(keyedBy: CodingKeys.self)
+    try fields.encode(milliseconds, forKey: .milliseconds)
+    try fields.encode(then, forKey: .then)
+    try fields.encode(String(then), forKey: .thenText)
+  }
+}

@@ -1,0 +1,47 @@
+// The whole database: one value and the generation that it was written in.
+//
+// Stamps are totally ordered and merging takes the greater, so that merging is commutative, associative and idempotent:
+// any order, any number of deliveries, any path, the same end. Two writes of one generation are ordered by value and
+// timer, which takes nothing but what they carry. Rejected: the writer's name as tie-break (a notify does not carry it)
+// and wall-clock timestamps (last writer would mean fastest clock).
+
+/// A generation, the value written in it, and its timer if the write was timed.
+public struct Stamp: Comparable, Hashable, Sendable {
+  /// How many writes came before this one on the path that led to it. It stays below 2^53.
+  public var generation: UInt64
+  /// What was written.
+  public var value: Int64
+  /// How long the value holds, and what follows; nil if it holds until the next write.
+  public var timer: Timer?
+
+  /// Makes a stamp from its parts.
+  @inlinable public init(generation: UInt64, value: Int64, timer: Timer? = nil) {
+    self.generation = generation
+    self.value = value
+    self.timer = timer
+  }
+
+  /// What a node holds before anyone has written, unless it is given another initial value.
+  public static let initial = Stamp(generation: 0, value: 42)
+
+  /// Below all others, so merging it changes nothing.
+  package static let least = Stamp(generation: 0, value: .min)
+
+  /// The highest generation of any stamp: a double holds integers exactly up to here. The ceiling is below it.
+  package static var maximumGeneration: UInt64 { 1 << 53 }
+
+  /// Compares all three parts. It is written out so that the core can inline it.
+  @inlinable public static func == (left: Stamp, right: Stamp) -> Bool {
+    left.generation == right.generation && left.value == right.value && left.timer == right.timer
+  }
+
+  /// By generation, then by value, then by timer, with none as the least.
+  @inlinable public static func < (left: Stamp, right: Stamp) -> Bool {
+    guard left.generation == right.generation else { return left.generation < right.generation }
+    guard left.value == right.value else { return left.value < right.value }
+    return right.timer.map { other in left.timer.map { $0 < other } ?? true } ?? false
+  }
+
+  /// Whether both are timed writes with the same value and timer, as the renewals of a lock are.
+  package func repeats(_ other: Stamp) -> Bool { timer != nil && timer == other.timer && value == other.value }
+}

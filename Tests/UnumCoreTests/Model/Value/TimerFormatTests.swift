@@ -1,0 +1,83 @@
+// A timer in each form that a stamp takes: in its order, as text, in a datagram and on the disk.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct TimerFormatTests {
+  private let stamp = Stamp.timed(7, -1, seconds: 1800, then: .min)
+
+  @Test func `stamps that differ only in their timers have an order and other hashes`() {
+    let rising = [
+      Stamp(generation: 7, value: 1), .timed(7, 1, seconds: 1, then: 4), .timed(7, 1, seconds: 1, then: 5),
+      .timed(7, 1, seconds: 2, then: 0), Stamp(generation: 7, value: 2),
+    ]
+    #expect(zip(rising, rising.dropFirst()).allSatisfy { $0 < $1 && !($1 < $0) })
+    #expect(Set(rising.map(Lineage.hash)).count == rising.count)
+  }
+
+  @Test func `text names the timer`() {
+    #expect(stamp.text == "7.-1.1800000.-9223372036854775808")
+    #expect(Stamp(text: "W/\"\(stamp.text)-gzip\"") == stamp)
+    for wrong in ["7.1.1000", "7.1.999.0", "7.1.2592000001.0", "7.1.1000.0.0", "7.1.1000."] {
+      #expect(Stamp(text: wrong) == nil, "\(wrong)")
+    }
+  }
+
+  @Test func `values are decimal or patterns of bits`() {
+    let valid: [(String, Int64)] = [("-12", -12), ("010", 10), ("0x1F", 31), ("0B101", 5), ("0xffffffffffffffff", -1)]
+    for (text, value) in valid { #expect(Int64(valueText: text) == value) }
+    for wrong in ["", "0x", "0x+1", "-0x1", "0b2", "0x10000000000000000"] { #expect(Int64(valueText: wrong) == nil) }
+  }
+
+  @Test func `durations and bits have limits`() throws {
+    let month = Duration.seconds(30 * 86_400)
+    let valid: [Write.Change] = [
+      .setTimed(1, for: .seconds(1), then: nil), .setTimed(1, for: month, then: 0), .setBit(0, to: true),
+      .setBit(63, to: true),
+    ]
+    for change in valid { try Write(change).validate() }
+    let invalid: [Write.Change] = [
+      .setTimed(1, for: .milliseconds(999), then: nil), .setTimed(1, for: month + .nanoseconds(1), then: 0),
+      .setBit(-1, to: true), .setBit(64, to: true),
+    ]
+    for change in invalid { #expect(throws: StoreError.self) { try Write(change).validate() } }
+  }
+
+  @Test func `only a timed stamp makes a datagram larger`() throws {
+    var peer = Peer(1)
+    let untimed = Wire.encode(peer.message(.gossip), cluster: 1)
+    peer.stamp = stamp
+    peer.timeLeft = .seconds(3)
+    let timed = Wire.encode(peer.message(.gossip), cluster: 1)
+    #expect(timed.count == untimed.count + 16)
+    #expect(timed.count == Wire.size(of: peer.message(.gossip)))
+    #expect(try Wire.decode(timed, cluster: 1) == peer.message(.gossip))
+  }
+
+  @Test func `the largest agreed state with timers survives a datagram`() throws {
+    let message = Peer(1).message(.consensus(.commit(largestState)))
+    let bytes = Wire.encode(message, cluster: 1)
+    #expect(bytes.count == Wire.size(of: message) && bytes.count <= Wire.safePlainSize)
+    #expect(try Wire.decode(bytes, cluster: 1) == message)
+  }
+
+  @Test func `the disk keeps each timer and the time that is left`() throws {
+    var store = DiskFormat(cluster: 1, identityLow: 3, identityHigh: 4)
+    var votes = store.last.votes
+    votes.state = largestState
+    _ = store.next(stamp, .unknown, timeLeft: .seconds(5), votes: votes)
+    _ = store.again()
+    let read = try DiskFormat.reading(store.image, cluster: 1).store.last
+    #expect(read.stamp == stamp)
+    #expect(read.timeLeft == .seconds(5))
+    #expect(read.votes == votes)
+  }
+
+  private var largestState: ConsensusState {
+    let seats = (1...5).map {
+      Seat(holder: UInt64($0), round: 1, batch: 2, before: .timed(3, 4, seconds: $0, then: Int64($0)))
+    }
+    return ConsensusState(round: 9, stamp: stamp, seats: seats)
+  }
+}

@@ -1,0 +1,301 @@
+// Operations from nodes that do not vote take effect once at most, whatever comes twice or late.
+
+import Testing
+
+@testable import UnumCore
+
+/// The voter's side.
+@Suite struct ForwardDeduplicatorTests {
+  private func forwardingToken(from voting: inout VoterFixture) throws -> ForwardingToken {
+    try #require(voting.hear(.forwardingTokenWanted, from: VoterFixture.follower).forwardingTokens.first)
+  }
+
+  private func forward(
+    _ number: UInt64, _ forwardingToken: ForwardingToken, process: UInt64 = 1, timeout: Duration = .seconds(2),
+    to voting: inout VoterFixture
+  ) -> [Effect] {
+    let forward = Forward(
+      id: ForwardID(process: process, number: number), forwardingToken: forwardingToken, timeout: timeout,
+      operations: [.init(.add(1))])
+    return voting.hear(.forward(forward), from: VoterFixture.follower)
+  }
+
+  /// Commits the batch that these effects submit, on top of this state.
+  @discardableResult
+  private func commit(_ effects: [Effect], on state: inout ConsensusState, _ voting: inout VoterFixture) throws
+    -> [Effect]
+  {
+    state = state.next(applying: try #require(effects.batches.first))
+    return voting.hear(.commit(state), from: 1)
+  }
+
+  @Test func `a batch is taken once, and its verdict is repeated until the forwarding token expires`() throws {
+    var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
+    let forwardingToken = try forwardingToken(from: &voting)
+    let taken = forward(1, forwardingToken, to: &voting)
+    #expect(forward(1, forwardingToken, to: &voting).messages.isEmpty)
+    let committed = try commit(taken, on: &state, &voting)
+    #expect(committed.verdicts == [.applied(before: VoterFixture.stamp)] && committed.batches.isEmpty)
+    // The follower shows the stamp before it answers its client.
+    #expect(committed.sent(.consensus).map(\.message.stamp) == [state.stamp])
+    voting.pass(3999)
+    let again = forward(1, forwardingToken, to: &voting)
+    #expect(again.verdicts == committed.verdicts && again.batches.isEmpty)
+    voting.pass(1)
+    let expired = forward(1, forwardingToken, to: &voting)
+    #expect(expired.verdicts == [.unknown(.timeout)] && expired.batches.isEmpty)
+  }
+
+  @Test func `a batch with a long timeout gets its verdict after its forwarding token has expired`() throws {
+    var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
+    let forwardingToken = try forwardingToken(from: &voting)
+    let taken = forward(1, forwardingToken, timeout: .seconds(30), to: &voting)
+    #expect(voting.pass(20_000).verdicts.isEmpty && forward(1, forwardingToken, to: &voting).verdicts.isEmpty)
+    try commit(taken, on: &state, &voting)
+    #expect(forward(1, forwardingToken, to: &voting).verdicts == [.applied(before: VoterFixture.stamp)])
+  }
+
+  @Test func `a forwarding token comes with what its voter has measured`() {
+    var voting = VoterFixture.seated()
+    voting.bury(Peer(2))
+    #expect(
+      voting.hear(.forwardingTokenWanted, from: VoterFixture.follower).views == [
+        VoterView(states: [.voting, .voting, .away], proposer: 1)
+      ])
+  }
+
+  @Test
+  func `a voter that has restarted takes no forwarding token of its last process, and does not say "not applied"`()
+    throws
+  {
+    var (voting, restarted) = (VoterFixture.seated(seed: 1), VoterFixture.seated(seed: 2))
+    let effects = forward(1, try forwardingToken(from: &voting), to: &restarted)
+    #expect(effects.verdicts == [.unknown(.timeout)] && effects.batches.isEmpty)
+  }
+
+  @Test func `a forwarding token that would last longer than any of ours is refused`() throws {
+    var voting = VoterFixture.seated()
+    var forwardingToken = try forwardingToken(from: &voting)
+    forwardingToken.expires = .distantFuture
+    #expect(forward(1, forwardingToken, to: &voting).verdicts == [.unknown(.timeout)])
+  }
+
+  @Test func `an earlier batch stays out until its own forwarding token expires, even if a later one's has`() throws {
+    var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
+    let early = try forwardingToken(from: &voting)
+    voting.pass(2000)
+    let late = try forwardingToken(from: &voting)
+    try commit(forward(1, late, to: &voting), on: &state, &voting)
+    try commit(forward(2, early, to: &voting), on: &state, &voting)
+    voting.pass(3000)
+    #expect(forward(1, late, to: &voting).messages.isEmpty)
+    // Another follower, or this one after a restart, has its own numbers.
+    #expect(forward(1, late, process: 2, to: &voting).batches.count == 1)
+  }
+
+  @Test func `the verdict on an earlier batch is not kept for a later one`() throws {
+    var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
+    let forwardingToken = try forwardingToken(from: &voting)
+    let first = forward(1, forwardingToken, to: &voting)
+    _ = forward(2, forwardingToken, to: &voting)
+    try commit(first, on: &state, &voting)
+    #expect(forward(2, forwardingToken, to: &voting).verdicts.isEmpty)
+  }
+
+  @Test func `a batch that found no room is not taken when it comes again`() throws {
+    var (voting, state) = (VoterFixture.seated { $0.maximumWaitingWrites = 1 }, VoterFixture.state())
+    let (forwardingToken, own) = (try forwardingToken(from: &voting), voting.ask(.add(1)))
+    #expect(forward(1, forwardingToken, to: &voting).verdicts == [.notApplied(.timeout)])
+    try commit(own, on: &state, &voting)
+    let again = forward(1, forwardingToken, to: &voting)
+    #expect(again.verdicts == [.notApplied(.timeout)] && again.batches.isEmpty)
+  }
+
+  @Test func `a voter that is about to leave honours its forwarding tokens, and gives no more`() throws {
+    var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
+    let given = try forwardingToken(from: &voting)
+    _ = voting.fixture.handle(.drainRequested)
+    #expect(
+      try commit(forward(1, given, to: &voting), on: &state, &voting).verdicts == [.applied(before: VoterFixture.stamp)]
+    )
+    #expect(try forwardingToken(from: &voting).problem != nil && voting.status?.problem == nil)
+  }
+
+  @Test func `a voter whose disk has failed sends followers to the others`() throws {
+    var voting = VoterFixture.seated()
+    _ = voting.fixture.handle(.storeFailed("no room"))
+    #expect(try forwardingToken(from: &voting).problem != nil)
+  }
+
+  @Test func `a forwarding token says why it would be of no use`() throws {
+    var voting = VoterFixture(.blank)
+    #expect(try forwardingToken(from: &voting).problem == .notBootstrapped)
+  }
+}
+
+/// The side of the node that does not vote.
+@Suite struct ForwarderTests {
+  private func forwardingToken(_ process: UInt64, problem: ConsensusProblem? = nil) -> ForwardingToken {
+    ForwardingToken(process: process, expires: Instant(microseconds: 1), problem: problem)
+  }
+
+  /// A follower that has sent this change to p1.
+  private func forwarding(_ change: ConsensusOperation.Change = .add(1), seed: UInt64 = 1) throws -> (
+    VoterFixture, Forward
+  ) {
+    var voting = VoterFixture(name: "follower", seed: seed)
+    #expect(
+      voting.ask(change).messages.map(\.message) == [
+        .forwardingTokenWanted, .forwardingTokenWanted, .forwardingTokenWanted,
+      ])
+    let forward = try #require(voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1).forwards.first)
+    return (voting, forward)
+  }
+
+  @Test func `a verdict answers the clients, and brings the forwarding token for those that wait`() throws {
+    var (voting, forward) = try forwarding()
+    #expect((voting.ask(.add(2)) + voting.ask(.read)).messages.isEmpty)
+    let effects = voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
+    #expect(effects.outcomes == [.done(Stamp(generation: 4, value: 46))])
+    let next = try #require(effects.forwards.first)
+    #expect(
+      next.id == ForwardID(process: forward.id.process, number: forward.id.number + 1)
+        && next.forwardingToken == forwardingToken(2))
+    let refused = voting.hear(.verdict(next.id, .notApplied(.noSeat), forwardingToken(3)), from: 1)
+    #expect(refused.outcomes == [.notApplied(.noSeat), .notApplied(.noSeat)])
+  }
+
+  @Test func `a batch keeps its first forwarding token and its voter, and is unknown at the deadline`() throws {
+    var (voting, forward) = try forwarding()
+    var effects: [Effect] = []
+    for _ in 0..<39 {
+      effects +=
+        [1, 2].flatMap { voting.hear(.forwardingToken(forwardingToken(7), .healthy), from: $0) } + voting.pass(50)
+    }
+    effects += voting.pass(49)
+    #expect(effects.messages.count > 5 && effects.messages.allSatisfy { $0 == (.forward(forward), Peer(1).address) })
+    #expect(effects.answers.isEmpty && voting.pass(1).outcomes == [.unknown(.timeout)])
+    #expect(voting.pass(1000).forwards.isEmpty)
+  }
+
+  @Test func `the voter gets a little less time than the client gives`() {
+    for (given, passed) in [(1000, 900), (30_000, 29_700)] {
+      var voting = VoterFixture(name: "follower")
+      voting.ask(.add(1), within: .milliseconds(given))
+      #expect(
+        voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
+          .milliseconds(passed)
+        ])
+    }
+  }
+
+  @Test func `a short timeout does not cut short the other operations of its batch`() {
+    var voting = VoterFixture(name: "follower")
+    for seconds in [1, 30, 2] { voting.ask(.add(1), within: .seconds(seconds)) }
+    #expect(
+      voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
+        .milliseconds(29_700)
+      ])
+  }
+
+  @Test(arguments: [true, false])
+  func `a long batch does not hold up others if its voter falls silent, or alone loses the quorum`(isSilent: Bool) {
+    var voting = VoterFixture(name: "follower")
+    voting.ask(.add(1), within: .seconds(60))
+    voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1)
+    #expect((voting.pass(4999) + voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2)).answers.isEmpty)
+    let effects =
+      isSilent
+      ? voting.pass(1) : voting.hear(.forwardingToken(forwardingToken(1, problem: .noMajority), .healthy), from: 1)
+    #expect(effects.outcomes == [.unknown(.timeout)])
+  }
+
+  @Test func `an idle follower asks every two seconds, and shows what the best voter sees`() {
+    var voting = VoterFixture(name: "follower")
+    let isolated = VoterView(states: [.voting, .voting, .cutOff], proposer: 1)
+    voting.hear(.forwardingToken(forwardingToken(1), isolated), from: 1)
+    voting.hear(
+      .forwardingToken(
+        forwardingToken(2, problem: .noMajority), VoterView(states: [.cutOff, .cutOff, .cutOff], proposer: nil)),
+      from: 2)
+    #expect(voting.states == isolated.states && voting.status?.proposer == "p1" && voting.status?.problem == nil)
+    #expect(voting.pass(1999).messages.isEmpty && voting.pass(1).messages.count == 3)
+    // Nobody answers any more.
+    #expect(voting.pass(500).messages.count == 3)
+    voting.pass(2500)
+    #expect(voting.states == [.cutOff, .cutOff, .cutOff] && voting.status?.proposer == nil)
+    #expect(voting.ask(.add(1)).outcomes == [.notApplied(.noMajority)])
+  }
+
+  @Test func `a follower shows a voter as away as soon as it knows that it is gone`() {
+    var voting = VoterFixture(name: "follower")
+    voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2)
+    #expect(voting.bury(Peer(1)).messages.count == 2 && voting.states == [.voting, .away, .voting])
+    #expect(voting.status?.proposer == nil)
+  }
+
+  @Test func `when its voter is gone a batch is unknown at once, and only later operations go to another`() throws {
+    var (voting, _) = try forwarding()
+    voting.ask(.add(2))
+    #expect(voting.bury(Peer(1)).outcomes == [.unknown(.timeout)])
+    #expect(
+      voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
+        [.init(.add(2))]
+      ])
+  }
+
+  @Test func `reads go to another voter when theirs is gone`() throws {
+    var (voting, _) = try forwarding(.read)
+    #expect(voting.bury(Peer(1)).outcomes.isEmpty)
+    #expect(
+      voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
+        [.init(.read)]
+      ]
+    )
+  }
+
+  @Test func `a verdict counts only for its own batch and process, and from its own voter`() throws {
+    var (voting, forward) = try forwarding()
+    let (_, earlier) = try forwarding(seed: 2)
+    let verdict = { (id: ForwardID) in ConsensusMessage.verdict(id, .notApplied(.timeout), forwardingToken(2)) }
+    let ids = [earlier.id, ForwardID(process: forward.id.process, number: forward.id.number - 1)]
+    #expect(
+      (ids.flatMap { voting.hear(verdict($0), from: 1) } + voting.hear(verdict(forward.id), from: 2)).answers.isEmpty)
+    #expect(voting.hear(verdict(forward.id), from: 1).answers.count == 1)
+  }
+
+  @Test func `an operation that never got a forwarding token is not applied`() {
+    var voting = VoterFixture(name: "follower")
+    voting.fixture.join([VoterFixture.follower])
+    let asked =
+      voting.ask(.add(1)) + voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: VoterFixture.follower)
+    let effects =
+      asked + voting.hear(.forwardingToken(forwardingToken(1, problem: .notBootstrapped), .healthy), from: 1)
+      + voting.pass(2500)
+    #expect(effects.forwards.isEmpty && effects.outcomes == [.notApplied(.notBootstrapped)])
+  }
+
+  @Test func `an old forwarding token is not used, because its voter may have died since`() throws {
+    var (voting, forward) = try forwarding()
+    voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
+    voting.pass(21)
+    #expect(
+      voting.ask(.add(1)).messages.map(\.message) == [
+        .forwardingTokenWanted, .forwardingTokenWanted, .forwardingTokenWanted,
+      ])
+  }
+
+  @Test func `after hearing that disks are lost, a follower asks again for the next operation`() {
+    var voting = VoterFixture(name: "follower")
+    voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1)
+    voting.pass(2000)
+    voting.ask(.add(1))
+    #expect(
+      voting.hear(.forwardingToken(forwardingToken(1, problem: .disksLost), .healthy), from: 1).outcomes == [
+        .notApplied(.disksLost)
+      ])
+    #expect(
+      voting.ask(.add(1)).answers.isEmpty
+        && voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1).forwards.count == 1)
+  }
+}

@@ -1,0 +1,232 @@
+// Polls, message by message: the reads that they answer, and what they say about who can vote.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct PollTests {
+  private let state = VoterFixture.state()
+
+  /// A voter with a read, and the nonce of the poll that carries it. Only the test answers polls.
+  private func reading(size: Int = 3) throws -> (VoterFixture, UInt64) {
+    var voting = VoterFixture.seated(size: size)
+    voting.fixture.pollAnswers = [:]
+    let nonce = try #require(voting.ask(.read).polls.first)
+    return (voting, nonce)
+  }
+
+  // MARK: Reads
+
+  @Test func `a read is answered once a majority holds our state, without a round or a sync`() throws {
+    var (voting, nonce) = try reading(size: 5)
+    let state = VoterFixture.state(size: 5)
+    let first = [1, 1].flatMap { voting.hear(.pollAnswer(VoterFixture.answer($0, nonce: nonce, state)), from: $0) }
+    #expect(first.answers.isEmpty)
+    let second = voting.hear(.pollAnswer(VoterFixture.answer(2, nonce: nonce, state)), from: 2)
+    #expect(second.outcomes == [.done(VoterFixture.stamp)])
+    let all = first + second + voting.pass(3000)
+    #expect(all.messages.isEmpty && all.storedVotes.isEmpty)
+  }
+
+  @Test func `a read does not join a poll that began before it, and an old answer does not count`() throws {
+    var (voting, nonce) = try reading()
+    #expect(voting.ask(.read).polls.isEmpty)
+    let first = voting.hear(.pollAnswer(VoterFixture.answer(1, nonce: nonce, state)), from: 1)
+    let next = try #require(first.polls.first)
+    #expect(first.answers.count == 1 && next != nonce)
+    #expect(voting.hear(.pollAnswer(VoterFixture.answer(2, nonce: nonce, state)), from: 2).answers.isEmpty)
+    #expect(voting.hear(.pollAnswer(VoterFixture.answer(2, nonce: next, state)), from: 2).answers.count == 1)
+  }
+
+  @Test func `two processes use different nonces`() {
+    var (one, other) = (VoterFixture.seated(seed: 1), VoterFixture.seated(seed: 2))
+    #expect(one.ask(.read).polls != other.ask(.read).polls)
+  }
+
+  @Test(arguments: ["round", "ballot", "disk"])
+  func `if the others differ, the read goes through a round`(difference: String) throws {
+    var (voting, nonce) = try reading()
+    var effects: [Effect] = []
+    for seat in [1, 2] {
+      #expect(effects.batches.isEmpty)
+      var answer = VoterFixture.answer(seat, nonce: nonce, state)
+      switch (difference, seat) {
+      case ("ballot", _): answer.accepted.counter -= 1
+      case ("disk", 1): answer.identity = 777
+      default: answer.round -= 1
+      }
+      effects = voting.hear(.pollAnswer(answer), from: seat)
+    }
+    #expect(effects.outcomes.isEmpty)
+    #expect(effects.batches.map(\.operations) == [[.init(.read)]])
+  }
+
+  @Test(arguments: [true, false])
+  func `a read does not wait long for a third voter that could decide its poll`(isGone: Bool) throws {
+    var (voting, nonce) = try reading()
+    if isGone { voting.bury(Peer(2)) }
+    let differing = voting.hear(
+      .pollAnswer(VoterFixture.answer(1, nonce: nonce, VoterFixture.state(round: 4))), from: 1)
+    #expect((isGone ? differing : voting.pass(10)).batches.map(\.operations) == [[.init(.read)]])
+  }
+
+  @Test func `a poll is sent again to those that have not answered`() throws {
+    var (voting, nonce) = try reading(size: 5)
+    voting.hear(.pollAnswer(VoterFixture.answer(1, nonce: nonce, VoterFixture.state(size: 5))), from: 1)
+    let again = voting.pass(10)
+    #expect(again.polls == [nonce] && again.allLetters.map(\.to) == [2, 3, 4].map { Peer($0).address })
+  }
+
+  @Test func `the bootstrap answers no read, because it may be unfinished`() throws {
+    let bootstrap = VoterFixture.state(round: 1, stamp: .initial)
+    var voting = VoterFixture(bootstrap)
+    for seat in [1, 2] { voting.report(VoterFixture.answer(seat, bootstrap), from: Peer(seat)) }
+    #expect((voting.ask(.read) + voting.pass(1500)).answers.isEmpty)
+  }
+
+  @Test func `a majority with an older stamp than the node shows answers no read, and is reported while idle`() {
+    var voting = VoterFixture.seated()
+    for seat in [1, 2] { voting.report(VoterFixture.answer(seat, state), from: Peer(seat)) }
+    voting.gossip(Stamp(generation: 13, value: 55))
+    var idle = voting
+    #expect((voting.ask(.read) + voting.pass(2000)).outcomes == [.notApplied(.belowKnown)])
+    idle.pass(1100)
+    #expect(idle.status?.problem == .belowKnown)
+  }
+
+  @Test func `a voter answers a poll at once, with what its disk has synced`() {
+    var voting = VoterFixture.seated()
+    voting.fixture.syncsAtOnce = false
+    voting.hear(.accept(VoterFixture.ballot, VoterFixture.state(round: 6)), from: 1)
+    let expected = PollAnswer(
+      nonce: 7, identity: VoterFixture.disk(0), accepted: VoterFixture.ballot, round: 5, highest: VoterFixture.ballot,
+      disk: .working,
+      holdsSeat: true, isProposing: false, heard: SeatSet(bits: 0b111))
+    #expect(voting.hear(.poll(nonce: 7), from: 2).pollAnswers == [expected])
+  }
+
+  @Test func `a confirmed poll shows a stamp whose commit was lost`() {
+    var voting = VoterFixture.seated()
+    let next = VoterFixture.state(round: 6, stamp: Stamp(generation: 4, value: 46))
+    voting.hear(.accept(VoterFixture.ballot, next), from: 1)
+    voting.report(VoterFixture.answer(2, next), from: Peer(2))
+    let effects = voting.pass(1100)
+    #expect(effects.published == [next.stamp] && effects.batches.isEmpty)
+  }
+
+  @Test func `a voter that is behind the stamp that it shows asks for a round`() {
+    var voting = VoterFixture.seated()
+    #expect(voting.gossip(Stamp(generation: 13, value: 55)).batches.map(\.operations) == [[]])
+  }
+
+  @Test func `a read that is waiting for its poll is refused when the quorum is lost`() {
+    var voting = VoterFixture.seated()
+    voting.fixture.pollAnswers = [:]
+    voting.ask(.read, within: .seconds(60))
+    #expect(voting.pass(4500).outcomes == [.notApplied(.noMajority)])
+  }
+
+  // MARK: Who can vote
+
+  @Test func `an idle voter polls each other voter once a second`() {
+    var voting = VoterFixture.seated()
+    voting.pass(1500)
+    #expect(voting.pass(10_000).allLetters.count == 20)
+  }
+
+  @Test func `members that stop answering polls are cut off after four seconds, and operations are refused at once`() {
+    var voting = VoterFixture.seated()
+    voting.fixture.pollAnswers = [:]
+    voting.pass(3999)
+    #expect(voting.states == [.voting, .voting, .voting] && voting.status?.proposer == "p1")
+    voting.pass(251)
+    #expect(voting.states == [.cutOff, .cutOff, .cutOff] && voting.status?.proposer == nil)
+    let refused = voting.ask(.add(1)) + voting.ask(.read)
+    #expect(refused.outcomes == [.notApplied(.noMajority), .notApplied(.noMajority)])
+    voting.fixture.pollAnswers[Peer(2).address] = VoterFixture.answer(2)
+    voting.pass(252)
+    #expect(voting.states == [.voting, .cutOff, .voting] && voting.status?.problem == nil)
+  }
+
+  @Test func `a vote counts as an answer`() {
+    var voting = VoterFixture.seated()
+    voting.fixture.pollAnswers = [:]
+    voting.pass(3000)
+    voting.promise(VoterFixture.ballot, from: 1)
+    voting.promise(VoterFixture.ballot, from: 2, disk: 777)
+    voting.pass(3000)
+    #expect(voting.states == [.voting, .voting, .cutOff])
+  }
+
+  @Test func `a voter counts only with a working disk that holds its seat`() {
+    var voting = VoterFixture.seated(size: 5)
+    var answers = (0..<5).map { VoterFixture.answer($0) }
+    (answers[1].disk, answers[2].disk, answers[3].identity) = (.hung, .failed, 777)
+    for seat in 1...3 { voting.report(answers[seat], from: Peer(seat)) }
+    #expect(
+      voting.states == [.voting, .diskHung, .diskFailed, .noSeat, .voting] && voting.status?.problem == .noMajority)
+    // It knows a later round than we do, in which it has got the seat.
+    answers[3].round = 6
+    voting.report(answers[3], from: Peer(3))
+    #expect(voting.states?[3] == .voting && voting.status?.problem == nil)
+  }
+
+  @Test(arguments: [DiskHealth.hung, .failed])
+  func `a voter begins no ballot until a majority has working disks`(disk: DiskHealth) {
+    var voting = VoterFixture()
+    for seat in [1, 2] {
+      var answer = VoterFixture.answer(seat)
+      answer.disk = disk
+      voting.report(answer, from: Peer(seat))
+    }
+    #expect(voting.pass(5500).prepares.isEmpty)
+    #expect((voting.report(VoterFixture.answer(2), from: Peer(2)) + voting.pass(30)).prepares.count == 1)
+  }
+
+  @Test func `a voter that kept its disk says that disks are lost when two of three come back empty`() {
+    var voting = VoterFixture.seated()
+    for (seat, problem) in [(1, nil), (2, ConsensusProblem.disksLost)] {
+      var answer = VoterFixture.answer(seat)
+      answer.identity = 777 + UInt64(seat)
+      answer.holdsSeat = false
+      voting.report(answer, from: Peer(seat))
+      #expect(voting.status?.problem == problem)
+    }
+    #expect(voting.ask(.add(1)).outcomes == [.notApplied(.disksLost)])
+    // A voter that is away may come back with its disk.
+    voting.bury(Peer(2))
+    #expect(voting.status?.problem == .noMajority)
+  }
+
+  @Test func `a namesake without the seat does not speak for the voter that has it`() {
+    var voting = VoterFixture.seated()
+    let namesake = Peer(20, named: "p2")
+    var answer = VoterFixture.answer(2)
+    (answer.identity, answer.holdsSeat) = (777, false)
+    voting.fixture.join([namesake])
+    voting.report(answer, from: namesake)
+    #expect(voting.states?[2] == .voting)
+  }
+
+  @Test func `a voter reports the impasse that its proposer has found, until the next commit`() {
+    var voting = VoterFixture.seated()
+    var answers = [VoterFixture.answer(1), VoterFixture.answer(2)]
+    for index in answers.indices {
+      (answers[index].highest, answers[index].impasse) = (VoterFixture.ballot, .belowKnown)
+    }
+    voting.report(answers[1], from: Peer(2))
+    #expect(voting.status?.problem == nil)
+    voting.report(answers[0], from: Peer(1))
+    #expect(voting.ask(.add(1)).outcomes == [.notApplied(.belowKnown)])
+    voting.hear(.commit(VoterFixture.state(round: 6)), from: 1)
+    #expect(voting.status?.problem == nil)
+  }
+
+  @Test func `a proposer learns from a poll that it has been replaced`() throws {
+    var (voting, ballot, _) = try VoterFixture.proposing()
+    var answer = VoterFixture.answer(1)
+    answer.highest = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
+    voting.report(answer, from: Peer(1))
+    #expect(voting.status?.proposer == "p1" && voting.ask(.add(1)).proposals.isEmpty)
+  }
+}

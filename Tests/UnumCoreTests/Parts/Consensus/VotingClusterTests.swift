@@ -1,0 +1,205 @@
+// Whole nodes with voters, on a perfect network: the pieces fit together. Faults at random belong to the simulation.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct VotingClusterTests {
+  /// These voters and the follower f, three seconds after their start.
+  private func cluster(_ voters: [String] = ["a", "b", "c"], initial: Stamp = .initial) -> Harness {
+    var harness = Harness()
+    harness.change = { $0.voters = VoterSet(voters, initial: initial) }
+    for name in voters + ["f"] { harness.start(name, seeds: name == "a" ? [] : ["a"]) }
+    harness.run(.seconds(3))
+    return harness
+  }
+
+  /// Adds 1 at each of these nodes at the same moment, and returns all that happens until they have answered.
+  private func add(at names: String..., in harness: inout Harness) -> [Effect] {
+    let start = harness.log.count
+    let effects = { (harness: Harness) in harness.log[start...].map(\.effect) }
+    for (number, name) in names.enumerated() {
+      harness.handle(name, .operationRequested(ConsensusOperation(.add(1)), RequestID(UInt64(start + number))))
+    }
+    #expect(harness.run(atMost: .seconds(3)) { effects($0).answers.count == names.count })
+    return effects(harness)
+  }
+
+  private func done(_ generation: UInt64) -> AgreedOutcome {
+    .done(Stamp(generation: generation, value: 42 + Int64(generation)))
+  }
+
+  @Test(arguments: [["a"], ["a", "b", "c"], ["a", "b", "c", "d", "e"]])
+  func `additions at the same moment each get a number of their own, and all nodes show the last`(voters: [String]) {
+    var harness = cluster(voters)
+    let outcomes = add(at: "a", "f", voters[voters.count / 2], "f", voters[voters.count - 1], in: &harness).outcomes
+    #expect((1...5).allSatisfy { outcomes.contains(done($0)) })
+    harness.run(.milliseconds(50))
+    #expect(harness.hosts.allSatisfy { $0.node.stamp.value == 47 && $0.node.consensusStatus?.problem == nil })
+  }
+
+  @Test func `the voters begin with the stamp that they were given`() {
+    var harness = cluster(initial: Stamp(generation: 1000, value: -5))
+    #expect(add(at: "f", in: &harness).outcomes == [.done(Stamp(generation: 1001, value: -4))])
+  }
+
+  @Test func `a write costs each voter one sync, and the last stamp reaches every disk`() {
+    var harness = cluster()
+    let start = harness.log.count
+    for _ in 0..<50 { _ = add(at: "b", in: &harness) }
+    harness.run(.seconds(1))
+    for host in harness.hosts.prefix(3) {
+      let effects = harness.log[start...].filter { $0.name == host.name }.map(\.effect)
+      #expect(effects.storedVotes.count == 51 && effects.prepares.isEmpty && host.disk?.stamp.value == 92)
+    }
+  }
+
+  @Test func `when the proposer vanishes, the next write takes less than 50 ms`() throws {
+    var harness = cluster()
+    let proposer = try #require(harness["a"].consensusStatus?.proposer)
+    harness.crash(proposer)
+    let start = harness.time
+    #expect(add(at: proposer == "a" ? "b" : "a", in: &harness).outcomes == [done(1)] && harness.time - start < 50_000)
+  }
+
+  @Test func `a write survives a power cut of all nodes, and is shown without another`() {
+    var harness = cluster()
+    #expect(add(at: "b", in: &harness).outcomes == [done(1)])
+    for host in harness.hosts { harness.crash(host.name) }
+    #expect(harness.hosts.allSatisfy { $0.disk?.stamp ?? .initial == .initial })
+    for host in harness.hosts { harness.start(host.name, seeds: host.seeds) }
+    harness.run(.seconds(3))
+    #expect(harness.hosts.allSatisfy { $0.node.stamp.value == 43 })
+  }
+
+  @Test func `all disks can be replaced, one after the other`() {
+    var harness = cluster()
+    for (number, name) in ["a", "b", "c"].enumerated() {
+      harness.wipe(name)
+      harness.start(name, seeds: ["f"])
+      harness.run(.seconds(2))
+      #expect(add(at: name, in: &harness).outcomes == [done(UInt64(number) + 1)])
+    }
+  }
+
+  @Test func `with two of three disks gone nothing is written, until one of them is back`() {
+    var harness = cluster()
+    _ = add(at: "a", in: &harness)
+    let disk = harness.hosts[1].disk
+    for name in ["b", "c"] {
+      harness.wipe(name)
+      harness.start(name, seeds: ["f"])
+    }
+    harness.run(.seconds(5))
+    #expect(add(at: "b", "c", in: &harness).outcomes == [.notApplied(.disksLost), .notApplied(.disksLost)])
+    harness.mount(disk, on: "b")
+    harness.start("b", seeds: ["f"])
+    harness.run(.seconds(5))
+    #expect(add(at: "c", in: &harness).outcomes == [done(2)] && add(at: "f", in: &harness).outcomes == [done(3)])
+  }
+
+  @Test func `reads at any node cause no sync, nor does a voter's restart`() {
+    var harness = cluster()
+    _ = add(at: "a", in: &harness)
+    harness.run(.seconds(1))
+    let start = harness.log.count
+    harness.start("b", seeds: ["a"])
+    harness.run(.seconds(1))
+    for (number, name) in ["a", "b", "c", "f"].enumerated() {
+      harness.handle(name, .operationRequested(ConsensusOperation(.read), RequestID(UInt64(number))))
+    }
+    harness.run(.seconds(5))
+    let effects = harness.log[start...].map(\.effect)
+    #expect(effects.outcomes == Array(repeating: done(1), count: 4) && effects.storedVotes.isEmpty)
+  }
+
+  @Test func `voters that are cut off from each other are known as such everywhere within ten idle seconds`() {
+    var harness = cluster()
+    harness.link(["a"], ["b", "c"], isCut: true)
+    harness.run(.seconds(10))
+    for name in ["b", "c", "f"] {
+      #expect(harness[name].consensusStatus?.voters.map(\.state) == [.cutOff, .voting, .voting])
+    }
+    #expect(add(at: "a", in: &harness).outcomes == [.notApplied(.noMajority)])
+    #expect(add(at: "f", in: &harness).outcomes == [done(1)])
+    harness.link(["b"], ["c"], isCut: true)
+    harness.run(.seconds(10))
+    for host in harness.hosts {
+      #expect(host.node.consensusStatus?.problem == .noMajority && host.node.consensusStatus?.proposer == nil)
+      #expect(
+        host.node.consensusStatus?.voters.map(\.state) == [.cutOff, .cutOff, .cutOff]
+          && host.node.activeMembers.count == 4)
+    }
+  }
+
+  @Test func `one start on an empty directory does not stop two good disks`() {
+    var harness = cluster()
+    harness.crash("c")
+    harness.run(.seconds(3))
+    _ = add(at: "a", in: &harness)
+    let disk = harness.hosts[1].disk
+    for mounted in [nil, disk] {
+      harness.mount(mounted, on: "b")
+      harness.start("b", seeds: ["f"])
+      harness.run(.seconds(5))
+    }
+    #expect(add(at: "b", in: &harness).outcomes == [done(2)])
+  }
+
+  @Test func `a restored disk stops the writes instead of issuing numbers again, until the newest state is back`() {
+    var harness = cluster()
+    let copy = harness.hosts[1].disk
+    harness.crash("c")
+    for _ in 0..<3 { _ = add(at: "a", in: &harness) }
+    harness.run(.seconds(1))
+    harness.crash("a")
+    harness.mount(copy, on: "b")
+    for name in ["b", "c"] { harness.start(name, seeds: ["f"]) }
+    harness.run(.seconds(5))
+    #expect(add(at: "b", "c", "f", in: &harness).outcomes == Array(repeating: .notApplied(.belowKnown), count: 3))
+    harness.start("a", seeds: ["f"])
+    harness.run(.seconds(3))
+    #expect(add(at: "b", in: &harness).outcomes == [done(4)])
+  }
+
+  @Test func `a new disk is ready only with its seat, and tells others the value meanwhile`() {
+    var harness = cluster()
+    _ = add(at: "a", in: &harness)
+    for name in ["a", "c"] { harness.crash(name) }
+    harness.wipe("b")
+    harness.start("b", seeds: ["f"])
+    harness.run(.seconds(5))
+    harness.crash("f")
+    harness.start("g", seeds: ["b"])
+    harness.run(.milliseconds(100))
+    #expect(harness["b"].readinessState == .withoutSeat(.synchronised))
+    #expect(harness["g"].readinessState == .ready(.synchronised) && harness["g"].stamp.value == 43)
+    for name in ["a", "c"] { harness.start(name, seeds: ["b"]) }
+    #expect(harness.run(atMost: .seconds(5)) { $0["b"].readinessState == .ready(.synchronised) })
+    #expect(harness["b"].consensusStatus?.voters[1].state == .voting)
+  }
+
+  @Test func `readiness needs neither the bootstrap nor a quorum`() {
+    var harness = Harness()
+    harness.change = { $0.voters = VoterSet(["a", "b", "c"]) }
+    harness.start("a")
+    harness.run(.seconds(3))
+    #expect(harness["a"].readinessState == .ready(.first))
+    harness = cluster()
+    for host in harness.hosts { harness.crash(host.name) }
+    harness.start("a")
+    harness.run(.seconds(2))
+    #expect(harness["a"].readinessState == .ready(.first))
+  }
+
+  @Test func `nodes with other voters, or another first stamp, are another cluster`() {
+    let identities = [nil, VoterSet(["a"]), VoterSet(["b"]), VoterSet(["a"], initial: VoterFixture.stamp)].map {
+      voters in
+      var settings = Settings()
+      settings.voters = voters
+      return settings.clusterIdentity
+    }
+    #expect(Set(identities).count == 4 && identities[0] == Settings().cluster)
+    #expect(VoterSet(["c", "a", "b"]) == VoterSet(["a", "b", "c"]))
+  }
+}
