@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 import pytest
 
@@ -19,12 +20,10 @@ def test_the_commands_in_the_greeting_of_a_local_cluster_find_it(network, option
 
 
 @pytest.mark.parametrize("line, advice", [
-    ("memebrs", "command 'memebrs'; did you mean members?"), ("locl --nodes 3", "did you mean local?"), ("hist", "did you mean history?"),
-    ("help wacth", "did you mean watch?"), ("version", "did you mean --version?"), ("dance", "command 'dance' (see"),
-    ("set 5 --wiat majority", "did you mean --wait? (see unum help set)"), ("add --timeuot=1s -5", "'--timeuot'; did you mean --timeout?"),
-    ("get --linearisable", "did you mean --linearizable?"), ("watch -file x", "did you mean --file?"),
-    ("get --jion a", "'--jion'; did you mean --json?"), ("get --seeds a", "'--seeds' (see"), ("get --port 1", "an argument such as"),
-    ("--data-dir x", "use --data <dir>")])
+    ("memebrs", "memebrs: no such command; give --version, or one of serve, local, "), ("help wacth", "wacth: no such command"),
+    ("set 5 --wiat majority", "Did you mean '--wait'? (see unum help set)"), ("add --timeuot=1s -5", "Did you mean '--timeout'?"),
+    ("set 5 -- --json", "--json stands after --"), ("get --linearisable", "Did you mean '--linearizable'?"),
+    ("get --seeds a", "Unknown option '--seeds'"), ("get --port 1", "an argument such as"), ("--data-dir x", "use --data <dir>")])
 def test_a_mistyped_word_gets_one_of_that_commands_own(line, advice):
     done = unum(line)
     assert done.returncode == 64 and advice in done.stderr and done.stderr.count("\n") == 1, done.stderr
@@ -38,9 +37,13 @@ NO_MISTAKES = {
 def test_a_client_warns_of_unknown_variables_without_their_values_and_goes_on(node):
     done = unum("get", UNUM_ADDR=node.url, UNUM_ADDRESS="a", UNUM_CACHE="b", UNUM_JSON="1", UNUM_TOKEN="secret", **NO_MISTAKES)
     assert (done.returncode, done.stdout) == (0, f"{node.stamp().split('.')[1]}\n")
-    assert done.stderr.replace(" is ignored: there is no such variable", "").splitlines() == [
-        "unum: UNUM_ADDRESS; did you mean UNUM_ADDR?", "unum: UNUM_CACHE", "unum: UNUM_JSON; did you mean --json?",
-        "unum: UNUM_TOKEN; did you mean UNUM_TOKEN_FILE?"]
+    assert [line.split()[1] for line in done.stderr.splitlines()] == ["UNUM_ADDRESS", "UNUM_CACHE", "UNUM_JSON", "UNUM_TOKEN"]
+    assert "secret\n" not in done.stderr and "; clients read UNUM_ADDR, " in done.stderr
+
+
+def test_no_variable_that_a_help_names_gets_a_warning():
+    named = set(re.findall(r"UNUM_[A-Z_]+", unum("--experimental-dump-help").stdout))
+    assert len(named) > 5 and "is ignored" not in unum("keygen", **dict.fromkeys(named, "x")).stderr
 
 
 def test_a_port_number_is_not_taken_for_a_variable_of_kubernetes(node):

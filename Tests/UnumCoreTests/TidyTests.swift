@@ -75,6 +75,12 @@ import Testing
     Self.expectNone("Sources/UnumTypes", "an import") { Self.imported(by: $0) != nil }
   }
 
+  @Test func `only the failure detector can change the member list`() {
+    for part in ["Admission", "Consensus", "Gossip", "Lifecycle", "Replica"] {
+      Self.expectNone("Sources/UnumCore/Parts/\(part)", "a context to change") { $0.contains("inout Context") }
+    }
+  }
+
   /// Their order differs in every process, so no run could be replayed.
   @Test func `the core has no dictionary and no set`() {
     let isUnordered = { (code: String) in

@@ -17,7 +17,7 @@ enum DiskPlants {
         guard case .writeRequested(_, let request) = event, !effects.contains(where: \.isAnswer) else { return late }
         for case .store(let stamp, _, _) in effects {
           answered.append(request)
-          return late + [.answer(request, .accepted(stamp))]
+          return late + [.answer(request, .done(stamp))]
         }
         return late
       }

@@ -21,7 +21,7 @@ import UnumSimulation
       cluster.perform(.fillDisk(0, isFull))
       cluster.perform(.set(0, 5))
       cluster.run(for: .seconds(1))
-      #expect(cluster.trace.lines.last?.hasSuffix("its disk failed (No space left on device)") == true)
+      #expect(cluster.trace.lines.last?.hasSuffix("the disk failed (No space left on device)") == true)
       #expect(cluster.stamp(of: 0).value != 5)
     }
     cluster.perform(.set(1, 6))

@@ -49,18 +49,6 @@ import UnumSimulation
     expectOneCluster(&cluster, within: .seconds(30), "names lost, seed \(seed)")
   }
 
-  @Test(arguments: [NameLie.stale, .foreign], [1, 2] as [UInt64])
-  func `they heal though the name now resolves to unreachable nodes`(lie: NameLie, seed: UInt64) {
-    var cluster = halves(20, seed: seed)
-    cluster.perform(.impair(FaultID(1), Impairment.partition([Array(0..<20), Array(20..<40)])))
-    for host in cluster.hosts.indices { cluster.perform(.start(host)) }
-    cluster.run(for: .seconds(20))
-    cluster.perform(.misname(FaultID(2), lie))
-    cluster.run(for: .seconds(60))
-    cluster.perform(.end(FaultID(1)))
-    expectOneCluster(&cluster, within: .seconds(60), "\(lie) names, seed \(seed)")
-  }
-
   @Test(arguments: [
     NameServerBehaviour(strays: 40), NameServerBehaviour(strays: 200), NameServerBehaviour(order: .rotated, most: 1),
     NameServerBehaviour(order: .rotated, most: 8, strays: 20),

@@ -7,11 +7,8 @@ import UnumSimulation
 
 @Suite(.simulationThreads) struct RefusedHTTPTests {
   /// Ten minutes of a cluster in which these HTTP ports refuse everybody.
-  private func cluster(
-    of hosts: Int, refusing: [Int], seed: UInt64, counting refusals: Refusals = Refusals()
-  ) throws -> Cluster {
+  private func cluster(of hosts: Int, refusing: [Int], seed: UInt64) throws -> Cluster {
     var cluster = Cluster(seed: seed)
-    cluster.mutation = refusals.counting
     cluster.startHosts(hosts)
     for host in refusing { cluster.perform(.refuseHTTP(host, true)) }
     cluster.run(for: .seconds(600))
@@ -30,50 +27,11 @@ import UnumSimulation
     #expect(cluster.running.allSatisfy { cluster.status(of: $0).localHealth == 0 })
   }
 
-  @Test func `a port that refuses is asked more and more rarely, and the others get its notifies`() throws {
-    let refusals = Refusals()
-    let cluster = try cluster(of: 5, refusing: [4], seed: 1, counting: refusals)
-    #expect(cluster.membershipLog.falseAlarms.suspicions == 0)
-    // Each of four others at 0, 10, 30, 70, 150, 310 s.
-    #expect((16...28).contains(refusals.refused), "\(refusals.refused)")
-    // Each sends two every two seconds.
-    #expect(refusals.delivered + refusals.refused >= 2 * 5 * 290, "\(refusals.delivered)")
-  }
-
-  @Test func `a port that listens again is found to do so`() throws {
-    let refusals = Refusals()
-    var cluster = try cluster(of: 2, refusing: [1], seed: 1, counting: refusals)
-    let before = refusals.delivered
-    cluster.perform(.refuseHTTP(1, false))
-    cluster.run(for: .seconds(700))
-    // At least one node's notifies over 650 s, at the earlier rate.
-    #expect(refusals.delivered - before >= 350 + 10, "\(refusals.delivered - before)")
-  }
-
   @Test(arguments: [1, 2, 3] as [UInt64])
   func `a process that ends is found no later when its port refused before`(seed: UInt64) throws {
     var cluster = try cluster(of: 5, refusing: [4], seed: seed)
     let start = cluster.time
     cluster.perform(.crash(4))
     #expect(cluster.run(until: start + .seconds(3)) { $0.membershipLog.trueDeaths >= 4 })
-  }
-}
-
-/// The outcomes of notifies that nodes heard, counted on the way in.
-private final class Refusals {
-  private(set) var refused = 0
-  private(set) var delivered = 0
-
-  var counting: Mutation {
-    var mutation = Mutation()
-    mutation.event = { _, event in
-      switch event {
-      case .connectionRefused: self.refused += 1
-      case .notifyDelivered: self.delivered += 1
-      default: break
-      }
-      return event
-    }
-    return mutation
   }
 }

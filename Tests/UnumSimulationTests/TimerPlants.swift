@@ -60,11 +60,11 @@ enum TimerPlants {
       bug.plant { _, effects in
         defer { for case .publish(let stamp) in effects { held = stamp } }
         return effects.map { effect in
-          guard case .answer(let request, .accepted(var stamp)) = effect, stamp.generation == held.generation + 2 else {
+          guard case .answer(let request, .done(var stamp)) = effect, stamp.generation == held.generation + 2 else {
             return effect
           }
           stamp.generation -= 1
-          return .answer(request, .accepted(stamp))
+          return .answer(request, .done(stamp))
         }
       }
     },

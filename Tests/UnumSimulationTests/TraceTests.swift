@@ -67,7 +67,7 @@ import UnumSimulation
       told(.notifyNearCeiling(0, below: -3, 9)).first
         == "-- somebody outside notifies n0 of 9, 3 generations above its ceiling")
     #expect(
-      told(.notifyNearCeiling(0, below: -3, 9)).last?.hasPrefix("n0 refuses request 1: above generation ") == true)
+      told(.notifyNearCeiling(0, below: -3, 9)).last?.hasPrefix("n0 answers request 1: above generation ") == true)
     #expect(told(.notify(1, ahead: 2, 8)) == ["-- somebody outside notifies n1 of 8, 2 generations ahead"])
   }
 

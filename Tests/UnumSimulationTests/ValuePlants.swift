@@ -146,9 +146,9 @@ enum ValuePlants {
   ) -> [Effect] {
     guard case .writeRequested = event else { return effects }
     return effects.map { effect in
-      guard case .answer(let request, .accepted(var stamp)) = effect else { return effect }
+      guard case .answer(let request, .done(var stamp)) = effect else { return effect }
       change(&stamp)
-      return .answer(request, .accepted(stamp))
+      return .answer(request, .done(stamp))
     }
   }
 }
@@ -185,7 +185,7 @@ extension Mutation {
         lies = [.report(.writeOverwritten(write, by: heard.message.stamp))]
         told[host] = write
       }
-      let isAccepted = effects.contains { if case .answer(_, .accepted) = $0 { true } else { false } }
+      let isAccepted = effects.contains { if case .answer(_, .done) = $0 { true } else { false } }
       for case .publish(let stamp) in effects { own[host] = isAccepted ? stamp : nil }
       return lies
         + effects.filter { effect in

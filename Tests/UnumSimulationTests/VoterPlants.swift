@@ -106,7 +106,7 @@ enum VoterPlants {
       var waiting = 0
       bug.effects = { _, event, effects in
         if case .operationRequested = event { waiting += 1 }
-        for case .answer(_, .agreed) in effects { waiting -= 1 }
+        for case .answer in effects { waiting -= 1 }
         return effects
       }
       bug.event = { _, event in
@@ -165,10 +165,10 @@ extension [Effect] {
   }
 
   /// The same with other outcomes for clients.
-  fileprivate func answering(_ change: (RequestID, AgreedOutcome) -> AgreedOutcome) -> [Effect] {
+  fileprivate func answering(_ change: (RequestID, Answer) -> Answer) -> [Effect] {
     map { effect in
-      guard case .answer(let request, .agreed(let outcome)) = effect else { return effect }
-      return .answer(request, .agreed(change(request, outcome)))
+      guard case .answer(let request, let outcome) = effect else { return effect }
+      return .answer(request, change(request, outcome))
     }
   }
 }

@@ -110,14 +110,14 @@ import UnumCore
         .init(
           .error,
           "Member 10.0.0.2:7946 cannot reach us at our advertised address; "
-            + "set the setting `advertise` to one that leads here")
+            + "advertise an address that leads here", about: [.advertise])
       ),
       (
         .advertisedAddressRefused(by: two, .taken),
         .init(
           .error,
           "Member 10.0.0.2:7946 finds another process at our advertised address; "
-            + "set the setting `advertise` to one that leads here")
+            + "advertise an address that leads here", about: [.advertise])
       ),
       (
         .seedUnresolved(seed: 0, failure: "Name or service not known"),
@@ -181,23 +181,11 @@ import UnumCore
 
   @Test func `only a write of this node has the notifier self`() {
     let stamp = Stamp(generation: 7, value: 5)
-    #expect(
-      LogTextTests.lines.lines(for: .written(stamp)).map(\.withoutMetadata) == [
-        .init(.info, "NewVal: 5 Gen: 7 Notifier: self")
-      ])
+    #expect(LogText.written(stamp).withoutMetadata == .init(.info, "NewVal: 5 Gen: 7 Notifier: self"))
     let other = Report.valueChanged(from: .initial, to: stamp, notifier: "self")
     #expect(
       LogTextTests.lines.lines(for: other).map(\.withoutMetadata) == [
         .init(.info, #"NewVal: 5 Gen: 7 Notifier: "self""#)
-      ])
-  }
-
-  @Test func `a line that stands for many events says how many`() {
-    let entry = LogRateLimiter.Entry.report(
-      .valueChanged(from: .initial, to: Stamp(generation: 9, value: 5), notifier: "n2"))
-    #expect(
-      LogTextTests.lines.lines(for: entry, others: 2312).map(\.withoutMetadata) == [
-        .init(.info, "NewVal: 5 Gen: 9 Notifier: n2 (and 2312 more before it)")
       ])
   }
 
@@ -208,5 +196,5 @@ import UnumCore
 }
 
 extension LogLine {
-  fileprivate var withoutMetadata: LogLine { LogLine(level, message) }
+  fileprivate var withoutMetadata: LogLine { LogLine(level, message, about: settings) }
 }

@@ -105,7 +105,7 @@ import UnumFiles
   }
 
   @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
-  func aRefusedPortIsReported() async throws {
+  func aRefusedPortIsCounted() async throws {
     let server = try await RawHTTPServer(answer: NotifierTests.empty, host: Loopback.own(4).host)
     let nobody = server.address
     try await server.close()
@@ -117,8 +117,7 @@ import UnumFiles
         notifier.count(of: .refused) + notifier.count(of: .failed) == attempt
       }
     }
-    try await eventually("it is reported") { events.all == [.connectionRefused(member)] }
-    #expect(notifier.count(of: .refused) == 1)
+    #expect(notifier.count(of: .refused) == 1 && events.all.isEmpty)
     await notifier.close()
   }
 

@@ -164,7 +164,7 @@ import UnumCore
     try await stop(before)
     for (voters, generation, advice) in [
       (["a"], 71 as UInt64, "start all nodes on empty directories"), (["a", "b", "c"], 70, "note the greatest ETag"),
-      ([], 0, "with `cluster` unum `voters` a `initialValue` 70.42, and this node has `cluster` unum;"),
+      ([], 0, "with the name unum, the voters a and the initial stamp 70.42, and this node has the name unum;"),
     ] {
       // Another test may be starting a process, which holds all our files until its program runs.
       let error = try await waitFor("the directory is free") {
@@ -191,8 +191,8 @@ import UnumCore
       $0.keys = keys
       $0.tuning.joinTimeout = .seconds(1)
     }
-    try await eventually("it says why") { log.contains("other voters (setting `voters`)") }
-    #expect(!log.contains("`keys`") && a.node.members.count == 1)
+    try await eventually("it says why") { log.contains("see the setting cluster, the setting voters") }
+    #expect(!log.contains("setting keys") && a.node.members.count == 1)
     try await stop(d, a)
   }
 

@@ -40,7 +40,7 @@ extension Agent {
     _ configuration: AgentConfiguration, on loop: any EventLoop, threads: NIOThreadPool, logger: Logger,
     published: StatePublisher
   ) async throws -> Agent {
-    let log = NodeLog(configuration, logger: logger, published: published, loop: loop)
+    let log = NodeLog(configuration, logger: logger, published: published)
     var disk: Disk?
     if let path = configuration.given.dataDirectory {
       disk = try await threads.runIfActive(eventLoop: loop) {
@@ -189,7 +189,6 @@ extension Agent {
       timer.value?.cancel()
       timer.value = nil
     }
-    log.flush()
     stopped.open()
     if workers != nil { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
   }

@@ -122,13 +122,8 @@ final class Agent: Sendable {
 
 extension Agent {
   /// Lets the node handle an event, and carries out its effects.
-  func handle(_ event: Event, moreFollow: Bool = false) { _ = take(event, moreFollow: moreFollow) }
-
-  /// The same, and returns the outcome.
-  private func take(_ event: Event, moreFollow: Bool) -> AgentState.PendingWork? {
-    let outcome = core.withLockedValue { $0.handle(event, moreFollow: moreFollow) }
-    if let outcome { perform(outcome) }
-    return outcome
+  func handle(_ event: Event, moreFollow: Bool = false) {
+    if let work = core.withLockedValue({ $0.handle(event, moreFollow: moreFollow) }) { perform(work) }
   }
 
   /// Lets the node handle a datagram, or only count it if it cannot be decrypted. Runs on the loop.
@@ -138,8 +133,8 @@ extension Agent {
       joinPorts.keepUsualPort(for: source)
       handle(.dropped(error.reason, from: source), moreFollow: moreFollow)
     case .success(let plain):
-      let outcome = take(.received(plain, from: source), moreFollow: moreFollow)
-      if outcome?.effects.contains(.confirmFresh) == true { encryption.prove(bytes) }
+      let work = core.withLockedValue { $0.handle(.received(plain, from: source), moreFollow: moreFollow) }
+      if let work { perform(work, received: bytes) }
     }
   }
 
@@ -180,9 +175,14 @@ extension Agent {
 // MARK: Effects out
 
 extension Agent {
-  /// Carries out the effects in order. Datagrams are collected and go to the loop in one hop.
-  /// - Parameter sender: the client whose notify caused these effects.
-  func perform(_ outcome: AgentState.PendingWork, via sender: History.Client? = nil) {
+  /// Carries out the effects in order, after the node's lock is released. Datagrams go to the loop in one hop.
+  ///
+  /// Only the effects that change what readers see were carried out under the lock, to keep their order (`AgentState`).
+  /// - Parameters:
+  ///   - sender: the client whose notify caused these effects.
+  ///   - datagram: the datagram that caused them, as it was before decryption.
+  func perform(_ outcome: AgentState.PendingWork, via sender: History.Client? = nil, received datagram: [UInt8] = []) {
+    let hasVoters = configuration.settings.voters != nil
     for wakeup in outcome.wakeups { wakeup.yield() }
     var outgoing: [(bytes: [UInt8], to: Address)] = []
     var hasAgreed = false
@@ -190,9 +190,10 @@ extension Agent {
     for effect in outcome.effects {
       switch effect {
       case .send(let bytes, let target): outgoing.append((bytes, target))
-      case .publish, .retract, .readiness, .publishMembers, .confirmFresh: break
-      case .answer(_, .agreed): hasAgreed = true
-      case .report(let report) where configuration.settings.voters != nil && report.newStamp != nil: hasAgreed = true
+      case .publish, .retract, .readiness, .publishMembers: break
+      case .confirmFresh: encryption.prove(datagram)
+      case .answer where hasVoters: hasAgreed = true
+      case .report(let report) where hasVoters && report.newStamp != nil: hasAgreed = true
       case .answer(let request, let answer):
         let client = core.withLockedValue { $0.waiting.removeValue(forKey: request) }
         give(answer, to: client)
@@ -220,17 +221,15 @@ extension Agent {
   /// Answers the clients of agreed operations. The new value comes last: the log then knows whether it was written
   /// here.
   private func announceAgreed(_ effects: [Effect]) {
-    for case .answer(let request, .agreed(let outcome)) in effects {
-      give(.agreed(outcome), to: core.withLockedValue { $0.waiting.removeValue(forKey: request) })
+    for case .answer(let request, let answer) in effects {
+      give(answer, to: core.withLockedValue { $0.waiting.removeValue(forKey: request) })
     }
     for case .report(let report) in effects where report.newStamp != nil { note(report, via: nil) }
   }
 
   private func note(_ report: Report, via sender: History.Client?) {
-    if history.withLockedValue({ $0.add(report, via: sender, at: Now.timeOfDay) }) {
-      return log.write(repetition: .report(report, via: sender.map(LogRateLimiter.Writer.init)))
-    }
-    log.write(report, via: sender, unresolved: workers?.resolver.unresolved ?? [:])
+    let isRepetition = history.withLockedValue { $0.add(report, via: sender, at: Now.timeOfDay) }
+    log.write(report, via: sender, isRepetition: isRepetition, unresolved: workers?.resolver.unresolved ?? [:])
   }
 
   private func store(_ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord?) {

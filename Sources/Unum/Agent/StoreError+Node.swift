@@ -14,12 +14,12 @@ extension Answer {
         .unknown(
           "The value is written here, as generation \(stamp.generation), but "
             + (self == .overloaded ? "too many clients wait for copies to say more" : "this node has stopped")))
-    case (.accepted(let stamp), _), (.agreed(.done(let stamp)), _): .success(WriteResult(stamp: stamp))
-    case (.agreed(.conditionFailed(let stamp)), _): .failure(.conditionFailed(current: stamp))
-    case (.agreed(.overflow(let stamp)), _): .failure(.overflow(current: stamp))
-    case (.timerRunning(let stamp), _), (.agreed(.timerRunning(let stamp)), _): .failure(.timerRunning(current: stamp))
-    case (.agreed(.notApplied(let problem)), _): .failure(.notDone(problem.code, because: problem.inWords(voters())))
-    case (.agreed(.unknown(let problem)), _): .failure(.undecided(because: problem.inWords(voters())))
+    case (.done(let stamp), _): .success(WriteResult(stamp: stamp))
+    case (.conditionFailed(let stamp), _): .failure(.conditionFailed(current: stamp))
+    case (.overflow(let stamp), _): .failure(.overflow(current: stamp))
+    case (.timerRunning(let stamp), _): .failure(.timerRunning(current: stamp))
+    case (.notApplied(let problem), _): .failure(.notDone(problem.code, because: problem.inWords(voters())))
+    case (.unknown(let problem), _): .failure(.undecided(because: problem.inWords(voters())))
     case (.notAgreed(let current), _): .failure(.notAgreed(current: current))
     case (.aboveCeiling(let ceiling), _): .failure(.aboveCeiling(ceiling))
     case (.overloaded, _): .failure(.overloaded)

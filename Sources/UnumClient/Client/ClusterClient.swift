@@ -10,12 +10,6 @@ import NIOConcurrencyHelpers
 public import NIOCore
 import NIOSSL
 
-#if canImport(FoundationEssentials)
-  import FoundationEssentials
-#else
-  import Foundation
-#endif
-
 /// Reads, writes and watches the value of a cluster over HTTP.
 ///
 /// ```swift
@@ -336,13 +330,6 @@ struct ClientResponse {
       throw NodeFailure(node, .broken("the answer is not the JSON of a node"))
     }
     return value
-  }
-}
-
-extension Decodable {
-  init?(json: String) {
-    guard let value = try? JSONDecoder().decode(Self.self, from: Data(json.utf8)) else { return nil }
-    self = value
   }
 }
 

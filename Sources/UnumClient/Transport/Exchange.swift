@@ -308,3 +308,10 @@ final class Exchange: HTTPClientResponseDelegate {
     finish(nil)
   }
 }
+
+extension Decodable {
+  init?(json: String) {
+    guard let value = try? JSONDecoder().decode(Self.self, from: Data(json.utf8)) else { return nil }
+    self = value
+  }
+}

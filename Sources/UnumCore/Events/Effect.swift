@@ -1,31 +1,9 @@
 // A node's output: everything that it wants done, named in the imperative. `Node.handle` returns effects in order, with
 // datagrams last.
 
-/// The result of a client's write or of a notify.
-package enum Answer: Equatable, Sendable {
-  /// The write was accepted as this stamp, or the notified stamp was merged (even if we held a greater one).
-  case accepted(Stamp)
-  /// The generation is above this ceiling (see `Ceiling`): refused, nothing changed.
-  case aboveCeiling(UInt64)
-  /// Too many writes or clients are already waiting: try again in a second.
-  case overloaded
-  /// This node does not know the value, or its writes would not get out: refused, nothing changed.
-  case notReady(DetailedNodeState)
-  /// Enough members hold the write, or it was overwritten, or it took too long.
-  case copied(Receipt)
-  /// The disk failed, for this reason: nobody sees the write now, but after a restart the disk may turn out to have it.
-  case notStored(String)
-  /// This stamp's timer runs, and the change is not a whole value: refused, nothing changed.
-  case timerRunning(Stamp)
-  /// The outcome of an operation that went to the voters.
-  case agreed(AgreedOutcome)
-  /// With voters, a notify is never merged, and this one is ahead of the stamp that we hold.
-  case notAgreed(current: Stamp)
-}
-
 /// The receiver of a `/notify/<value>/<generation>`.
 package enum NotifyTarget: Equatable, Sendable {
-  /// The member with this UDP address, which names it in `Event.connectionRefused` and `Event.notifyDelivered`. `http`
+  /// The member with this UDP address, which names it in `Event.notifyDelivered`. `http`
   /// is where to post: the same IP address with its HTTP port.
   case member(Address, http: Address)
   /// The peer with this index in the list of extra peers (`--notify`).

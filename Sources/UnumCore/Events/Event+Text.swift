@@ -15,7 +15,6 @@ extension Event {
     case .resolved(let seed, let addresses, let failure):
       failure.map { "seed \(seed): \($0)" }
         ?? "seed \(seed) is at \(addresses.map(\.description).joined(separator: " "))"
-    case .connectionRefused(let member): "\(member) refuses connections"
     case .notifyDelivered(let member, _): "\(member) answered the notify"
     case .connectionEnded(let member): "the connection to \(member) ended"
     case .portAnswered(let member, let isOpen): "\(member) \(isOpen ? "accepts" : "refuses") a connection"
@@ -44,22 +43,32 @@ extension Effect {
     case .dial(_, let http): "tries \(http)"
     case .publish(let stamp): "holds \(stamp.inWords)"
     case .retract(let stamp): "holds \(stamp.inWords) in place of a stamp above the ceiling"
-    case .answer(let request, .accepted(let stamp)): "answers request \(request.number): it is \(stamp.inWords)"
-    case .answer(let request, .aboveCeiling(let most)): "refuses request \(request.number): above generation \(most)"
-    case .answer(let request, .overloaded): "refuses request \(request.number): too many are waiting"
-    case .answer(let request, .notReady(let state)): "refuses request \(request.number): it is \(state)"
-    case .answer(let request, .notStored(let reason)): "refuses request \(request.number): its disk failed (\(reason))"
-    case .answer(let request, .copied(let receipt)):
-      "answers request \(request.number): \(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.inWords)"
-    case .answer(let request, .agreed(let outcome)): "answers request \(request.number): \(outcome.inWords)"
-    case .answer(let request, .notAgreed): "refuses request \(request.number): the voters have not agreed on that"
-    case .answer(let request, .timerRunning): "refuses request \(request.number): a timer runs"
+    case .answer(let request, let answer): "answers request \(request.number): \(answer.inWords)"
     case .storeVotes(let record, _, _): "stores \(record.inWords)"
     case .store(let stamp, _, _): "stores \(stamp.inWords)"
     case .resolve(let seed): "looks up seed \(seed)"
     case .readiness(let state): "is \(state)"
     case .report: ""
     case .left(let confirmed): "has left, confirmed by \(confirmed)"
+    }
+  }
+}
+
+extension Answer {
+  package var inWords: String {
+    switch self {
+    case .done(let stamp): "it is \(stamp.inWords)"
+    case .conditionFailed(let stamp): "the condition fails at \(stamp.inWords)"
+    case .overflow(let stamp): "the sum overflows at \(stamp.inWords)"
+    case .timerRunning(let stamp): "a timer runs at \(stamp.inWords)"
+    case .notApplied(let problem): "not applied (\(problem))"
+    case .unknown(let problem): "unknown (\(problem))"
+    case .copied(let receipt): "\(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.inWords)"
+    case .aboveCeiling(let most): "above generation \(most)"
+    case .overloaded: "too many are waiting"
+    case .notReady(let state): "this node is \(state)"
+    case .notStored(let reason): "the disk failed (\(reason))"
+    case .notAgreed: "the voters have not agreed on that"
     }
   }
 }

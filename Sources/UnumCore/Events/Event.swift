@@ -13,18 +13,14 @@ package enum Event: Equatable, Sendable {
   /// node's first moments, when it knows what the cluster holds; and with a disk, when the disk has the write.
   case writeRequested(Write.Change, RequestID)
   /// A client asks for an operation that the voters agree on; the cluster must have some. With voters `writeRequested`
-  /// is one, too. The answer is `Answer.agreed`, or a refusal, and comes within this time, or else within
-  /// `Settings.consensusTimeout`.
+  /// is one, too. The answer comes within this time, or else within `Settings.consensusTimeout`.
   case operationRequested(ConsensusOperation, RequestID, within: Duration? = nil)
   /// A peer, or anybody who can reach us, told us the value through `/notify`; the Go tutorial's program and people
   /// send no lineage. Answered at once by `Effect.answer`.
   case notified(Stamp, Lineage = .unknown, by: String, RequestID)
   /// Seed number `seed` now has these addresses; none when it does not resolve (with the reason, for the log).
   case resolved(seed: Int, [Address], failure: String?)
-  /// The member's HTTP port refused a connection: nothing listens there, so the process is most likely gone.
-  case connectionRefused(Address)
-  /// The member answered our notify over HTTP, so its process runs. That excuses a suspect's silence once. It has
-  /// not taken the stamp if it wants a token or another signature.
+  /// The member answered our notify over HTTP, so its process runs. It has not taken the stamp if it wants a token or another signature.
   case notifyDelivered(Address, isTaken: Bool = true)
   /// The connection to a member that we monitor ended, and we did not close it.
   case connectionEnded(Address)

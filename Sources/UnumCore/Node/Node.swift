@@ -61,7 +61,7 @@ package struct Node: Equatable, Sendable {
     replica = Replica(
       restored, timeLeft: timeLeft, hasDisk: settings.hasDisk && consensus?.voter == nil, at: start, settings)
     gossip = Gossip(at: start, settings, using: &generator)
-    lifecycle = Lifecycle(restored: restored.stamp, lastSeen: lastSeen, context, using: &generator)
+    lifecycle = Lifecycle(restored: restored.stamp, lastSeen: lastSeen, context)
     summaries = Summaries(at: start, settings)
     self.generator = generator
     nextDeadline = start
@@ -73,7 +73,7 @@ package struct Node: Equatable, Sendable {
   package mutating func handle(_ event: Event, at real: Now, moreFollow: Bool = false) -> [Effect] {
     let changes = context.members.changes
     setTime(to: real)
-    replica.checkCeiling(&context, into: &outbox)
+    if replica.checkCeiling(context, into: &outbox) { detector.clockWasWrong(&context) }
     replica.checkTimer(context, into: &outbox)
     dispatch(event)
     catchUp()
@@ -121,12 +121,10 @@ package struct Node: Equatable, Sendable {
     case .copiesUnwanted(let request): replica.copies.end(request, at: context.time)
     case .stored:
       replica.stored(context, into: &outbox)
-      consensus?.stored(shown: replica.register.stamp, &context, using: &generator, into: &outbox)
+      consensus?.stored(shown: replica.register.stamp, context, using: &generator, into: &outbox)
     case .storeFailed(let reason): storeFailed(reason)
     case .resolved(let seed, let addresses, let failure):
       lifecycle.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
-    case .connectionRefused(let member):
-      if gossip.notifyRefused(by: member, context) { detector.probe.prioritize(member, context) }
     case .notifyDelivered(let member, let isTaken):
       if gossip.notifyAnswered(by: member, isTaken: isTaken, context, into: &outbox) {
         detector.notifyAnswered(by: member, &context)
@@ -166,33 +164,28 @@ package struct Node: Equatable, Sendable {
     }
   }
 
-  /// Handles a member's datagram. Its claims come first, because they may make its sender a member, and answers last.
+  /// Handles a member's datagram. Each part sees it once, the detector first: the datagram's claims may make its sender
+  /// a member, and the other parts treat members differently.
+  ///
+  /// Only `Admission` may see it a second time, if it answers a request of ours. Screening has to come before the claims
+  /// are merged, and what an answer has verified depends on who is a member afterwards.
   private mutating func receive(_ incoming: inout Incoming) {
-    let (owed, learnt) = detector.merge(&incoming, &context, using: &generator, into: &outbox)
+    let (owed, learnt) = detector.receive(&incoming, &context, using: &generator, into: &outbox)
     passOnNews()
-    admission.receive(incoming, &context, into: &outbox)
-    let isStampTaken = replica.receive(incoming, &context, into: &outbox)
-    lifecycle.receive(incoming, isStampTaken: isStampTaken, context, into: &outbox)
+    if incoming.request != nil { admission.receive(answer: incoming, context, into: &outbox) }
+    replica.receive(incoming, context, into: &outbox)
+    lifecycle.receive(incoming, context, into: &outbox)
     if case .consensus(let message) = incoming.message.body {
-      consensus?.receive(message, incoming, shown: replica.register.stamp, &context, using: &generator, into: &outbox)
+      consensus?.receive(message, incoming, shown: replica.register.stamp, context, using: &generator, into: &outbox)
     }
-    gossip.compareLists(with: incoming, context, into: &outbox)
-    detector.receive(incoming, owing: owed, &context, using: &generator, into: &outbox)
-    gossip.receive(incoming, learnt: learnt, context, into: &outbox)
-    if case .pull = incoming.message.body { answerPull(incoming) }
-    gossip.reply(to: incoming, owing: owed, stamp: replica.register.stamp, context, into: &outbox)
-  }
-
-  private mutating func answerPull(_ incoming: Incoming) {
-    let page = gossip.page(
-      answering: incoming.message, at: incoming.replyAddress, limit: incoming.size,
-      prepare: detector.suspicions.withAccuser, context)
-    if let page { outbox.send(page) }
+    gossip.receive(
+      incoming, owing: owed, learnt: learnt, stamp: replica.register.stamp,
+      prepare: { detector.suspicions.withAccuser($0) }, context, into: &outbox)
   }
 
   /// Forgets the members, and joins again as at the start.
   private mutating func rejoin() {
-    lifecycle.restart(context, using: &generator)
+    lifecycle.restart(context)
     detector.restart(&context)
     gossip.restart(canJoin: lifecycle.book.count > 0, context)
     summaries.changed()
@@ -248,7 +241,7 @@ package struct Node: Equatable, Sendable {
       replica.copies.memberJoined(at: context.time)
       summaries.changed(member)
     case .gone(let member, let isDead):
-      lifecycle.memberGone(member, isDead: isDead, context, using: &generator)
+      lifecycle.memberGone(member, isDead: isDead, context)
       gossip.membersChanged(byArrival: false, context)
       summaries.changed(member)
     case .changed(let member): summaries.changed(member)
@@ -269,7 +262,7 @@ package struct Node: Equatable, Sendable {
       summaries.changed(to: replica.register.stamp)
     case .stampRepeated: gossip.stampRepeated()
     case .agreed(let stamp, let isOurs): replica.agreed(stamp, isOurs: isOurs, context, into: &outbox)
-    case .decided(let request, let outcome): outbox.emit(.answer(request, .agreed(outcome)))
+    case .decided(let request, let answer): outbox.emit(.answer(request, answer))
     case .timerExpired(let stamp): consensus?.submitEnd(of: stamp, context)
     case .timeLeftDue: consensus?.storeAgain(at: context.time)
     case .diskHangs: replica.storeHangs(into: &outbox)
@@ -303,7 +296,7 @@ package struct Node: Equatable, Sendable {
     if consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context) ?? .distantFuture <= now {
       consensus?.advance(
         shown: replica.register.stamp, timeLeft: replica.timeLeft(at: context.uptime),
-        isAuthoritative: lifecycle.gate.isAuthoritative, &context, using: &generator, into: &outbox)
+        isAuthoritative: lifecycle.gate.isAuthoritative, context, using: &generator, into: &outbox)
       catchUp()
     }
     if gossip.deadline(context.settings) <= now {
@@ -312,7 +305,7 @@ package struct Node: Equatable, Sendable {
         using: &generator, into: &outbox)
     }
     if replica.deadline <= now {
-      replica.advance(readiness: lifecycle.readiness, &context, using: &generator, into: &outbox)
+      replica.advance(readiness: lifecycle.readiness, context, using: &generator, into: &outbox)
       catchUp()
     }
     summaries.advance(replica.register.stamp, context, into: &outbox)
@@ -342,33 +335,32 @@ package struct Node: Equatable, Sendable {
 
   /// Adds what every datagram carries, and as many rumours as fit (see `MessageBuilder`).
   private mutating func send(_ datagram: Outgoing) {
-    let datagram = Admission.addingVerification(datagram, context)
-    let nonce = admission.nonce(for: datagram, at: context.time)
-    let envelope = envelope(for: datagram, nonce: nonce)
+    var datagram = datagram
+    admission.prepare(&datagram, context)
     guard
       var builder = MessageBuilder(
-        datagram, from: envelope, newsLimit: gossip.antiEntropy.pathSize.limit(at: context.time))
+        datagram, from: envelope(for: datagram), newsLimit: gossip.antiEntropy.pathSize.limit(at: context.time))
     else { return }
     // While nothing reaches us, what we think of others says nothing about them.
     let isIsolated = detector.probe.isIsolated
     let accusation =
       isIsolated ? nil : detector.suspicions.accusation(of: datagram.recipient ?? datagram.destination, context)
     builder.addRecords(of: datagram, accusation: accusation, own: context.ownRecord)
-    if !datagram.isUnverifiedPeer, !isIsolated, gossip.rumours.count > 0 {
+    if !datagram.isBrief, !isIsolated, gossip.rumours.count > 0 {
       let rumours = gossip.takeRumours(
         room: builder.room, except: accusation?.address, hasEvidence: { detector.suspicions[$0]?.hasEvidence ?? false },
         context)
       builder.addNews(rumours)
     }
     let bytes = Wire.encode(builder.message, cluster: admission.cluster)
-    if datagram.purpose == .join { admission.sentJoin(bytes, nonce: nonce) }
+    if datagram.purpose == .join { admission.sentJoin(bytes, nonce: datagram.nonce) }
     outbox.counters.count(datagram.body.kind, .sent, bytes: bytes.count)
     outbox.emit(.send(bytes, to: datagram.destination))
   }
 
   /// A message without records: the body, and what every datagram says about this node.
   @inline(__always)
-  private func envelope(for datagram: Outgoing, nonce: UInt64) -> Message {
+  private func envelope(for datagram: Outgoing) -> Message {
     var sender = Message.Sender(
       address: context.ourselves, incarnation: context.ownIncarnation,
       isAuthoritative: !lifecycle.isLeaving && lifecycle.gate.isAuthoritative,
@@ -377,9 +369,9 @@ package struct Node: Equatable, Sendable {
     sender.cookie = admission.cookies.cookie(for: datagram.destination)
     sender.isLossy = detector.probe.isLossy
     var message = Message(
-      sender: sender, stamp: .least, digest: context.members.digest, nonce: nonce, body: datagram.body)
+      sender: sender, stamp: .least, digest: context.members.digest, nonce: datagram.nonce, body: datagram.body)
     // An unverified peer gets no more bytes than it sent.
-    replica.describe(in: &message, isBrief: datagram.limit != nil || datagram.isUnverifiedPeer, at: context.uptime)
+    replica.describe(in: &message, isBrief: datagram.limit != nil || datagram.isBrief, at: context.uptime)
     message.challenge = datagram.challenge
     return message
   }

@@ -16,19 +16,6 @@ extension ConsensusOperation {
   package var inWords: String { (change?.inWords ?? "read") + (condition.map { " if it is \($0.text)" } ?? "") }
 }
 
-extension AgreedOutcome {
-  package var inWords: String {
-    switch self {
-    case .done(let stamp): "it is \(stamp.inWords)"
-    case .conditionFailed(let stamp): "the condition fails at \(stamp.inWords)"
-    case .overflow(let stamp): "the sum overflows at \(stamp.inWords)"
-    case .timerRunning(let stamp): "a timer runs at \(stamp.inWords)"
-    case .notApplied(let problem): "not applied (\(problem))"
-    case .unknown(let problem): "unknown (\(problem))"
-    }
-  }
-}
-
 extension Ballot {
   fileprivate var inWords: String { "ballot \(counter) of seat \(seat)" }
 }

@@ -143,7 +143,7 @@ package struct Forward: Equatable, Sendable {
   }
 }
 
-/// The result of a group of operations.
+/// What became of a batch, as a voter tells the node that forwarded it. Each client's `Answer` follows from it.
 package enum Verdict: Equatable, Sendable {
   /// They were carried out, beginning with this stamp.
   case applied(before: Stamp)

@@ -166,8 +166,9 @@ extension RouteRequest {
         "Nothing was done: a read takes timeout= only with linearizable. To wait for a change, give after= and wait=.")
     }
     guard !route.isWrite || hasVoters || self["wait"] != nil else {
-      throw .badRequest(
-        "Nothing was written: without voters, timeout= is only for copies; say how many too, as in wait=majority.")
+      let detail =
+        "Nothing was written: without voters, timeout= is only for copies; say how many too, as in wait=majority."
+      throw HTTPProblem(.badRequest, "bad_request", detail, about: [.voters])
     }
     return time
   }

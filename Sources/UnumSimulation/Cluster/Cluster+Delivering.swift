@@ -111,18 +111,13 @@ extension Cluster {
     let resends = httpGenerator.chance(network.conditions.loss) ? Cluster.resend : .zero
     guard let peer = httpPeer(at: http, of: host) else { return }
     switch hosts[peer].activity {
-    // The proxy says that it cannot reach the process. That is neither a refusal nor a delivery.
-    case _ where hosts[peer].isBehindProxy && (hosts[peer].refusesHTTP || hosts[peer].activity == .down): break
-    // This comes before `paused`: the kernel, which keeps running, answers for a port on which nothing listens.
-    case _ where hosts[peer].refusesHTTP, .down:
-      queue.add(.event(.connectionRefused(member), host: host, process: process), at: time + trip)
+    case _ where hosts[peer].refusesHTTP, .down, .paused: break
     case .running:
       if let forgotten = connections.takeForgotten(from: host, of: member, at: time) { return end([forgotten]) }
       connections.open(from: (host, process), to: (peer, hosts[peer].process), of: member, at: time)
       lastArrival = max(lastArrival, time + trip + resends)
       queue.add(.post(stamp, lineage, by: host, to: http.with(port: DefaultPort.gossip)), at: time + trip + resends)
       queue.add(.event(.notifyDelivered(member), host: host, process: process), at: time + trip + trip + resends)
-    case .paused: break
     }
   }
 

@@ -152,7 +152,7 @@ package struct Cluster {
       host: host, event: event, effects: effects, stamp: nodes[host].replica.register.stamp,
       latest: nodes[host].replica.register.latest.stamp, isOverdue: isOverdue,
       time: time, wall: now.wall,
-      heldBefore: heldBefore)
+      heldBefore: heldBefore, hasVoters: hosts[host].settings.voters != nil)
     violation = nodes.read(host) { [surroundings] in invariants.check(step, $0, slots: owners.count, surroundings) }
     if let before, case .dropped(let reason, _) = event { check(before, of: host, after: reason) }
     trace.note(step, seeds: hosts[host].settings.seeds)

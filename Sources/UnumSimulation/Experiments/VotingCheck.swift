@@ -29,7 +29,7 @@ package struct VotingTally: Equatable, Sendable {
       case .done: done += 1
       case .conditionFailed, .overflow, .timerRunning: refused += 1
       case .notApplied: notApplied += 1
-      case .unknown, nil: unknown += 1
+      default: unknown += 1
       }
     }
   }
@@ -136,7 +136,7 @@ enum VotingCheck {
   /// Waits for the answer, or until it is overdue.
   private static func ask(
     _ change: ConsensusOperation.Change, on host: Int, within timeout: Duration? = nil, _ cluster: inout Cluster
-  ) -> AgreedOutcome? {
+  ) -> Answer? {
     guard cluster.violation == nil, let entry = cluster.invariants.voting?.history.entries.count else { return nil }
     cluster.perform(.operate(host, change, if: nil, within: timeout))
     guard canDecide(cluster) else { return nil }

@@ -28,15 +28,16 @@ struct AnswerRules {
         continue
       }
       let asked = outstanding.remove(at: index)
-      if case .timerRunning(let stamp) = answer, stamp.timer == nil || asked.change?.isWhole != false {
+      if case .timerRunning(let stamp) = answer, stamp.timer == nil || asked.change?.isWhole ?? !step.hasVoters {
         findings.broken(.answersAreTrue, "a request was refused because of the timer of \(stamp)")
       }
-      guard case .accepted(let stamp) = answer else { continue }
+      guard case .done(let stamp) = answer else { continue }
       guard let change = asked.change else {
         // Somebody outside sent this stamp, and the node adopted it.
         if case .notified(let notified, _, _, request) = step.event { history.brought(notified) }
         continue
       }
+      guard !step.hasVoters else { continue }
       history.mayHold(stamp)
       // With a disk the answer comes later than the write, and others may have written more meanwhile.
       if !change.canMake(stamp) || stamp.generation <= held.generation && step.event != .stored {
@@ -56,8 +57,7 @@ struct AnswerRules {
       if let stamp = change.expectedStamp(onTopOf: held) { history.mayHold(stamp) }
     case .notified(_, _, _, let request): outstanding.append((request, nil))
     case .copiesWanted(_, _, _, let request), .operationRequested(_, let request, _): outstanding.append((request, nil))
-    case .drainRequested, .leaveRequested, .timePassed, .received, .dropped, .resolved, .connectionRefused,
-      .notifyDelivered,
+    case .drainRequested, .leaveRequested, .timePassed, .received, .dropped, .resolved, .notifyDelivered,
       .connectionEnded, .portAnswered, .copiesUnwanted, .stored, .storeFailed, .moved:
       break
     }

@@ -43,8 +43,7 @@ struct AuthorityRule {
       switch effect {
       case .send(let bytes, _) where Peek(bytes)?.isAuthoritative == true:
         findings.broken(.authorityIsEarned, "is authoritative for \(step.stamp), and heard nobody")
-      case .answer(_, .accepted(let stamp)):
-        if case .notified = step.event { continue }
+      case .answer(_, .done(let stamp)) where step.confirmsOwnWrites:
         findings.broken(.authorityIsEarned, "writes \(stamp), and heard nobody")
       default:
         continue

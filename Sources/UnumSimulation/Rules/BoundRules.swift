@@ -18,7 +18,7 @@ struct BoundRules {
     // Each of several seeds may have dozens of addresses to contact (see `TrafficRule`).
     let contacts = step.effects.count { if case .send(let bytes, _) = $0 { Peek(bytes)?.kind == .join } else { false } }
     // One commit answers a whole batch.
-    let answers = step.effects.count { if case .answer(_, .agreed) = $0 { true } else { false } }
+    let answers = step.effects.count { if case .answer = $0 { step.hasVoters } else { false } }
     guard step.effects.count - contacts - answers > bound else { return }
     findings.broken(.effectsAreBounded, "\(step.effects.count) effects of one event")
   }

@@ -21,9 +21,9 @@ package struct ClientHistory: Sendable {
     package var start: Int
     package var end: Int
     /// Nil without an answer, which is the same as an unknown outcome.
-    package var outcome: AgreedOutcome?
+    package var outcome: Answer?
 
-    package init(_ operation: ConsensusOperation, start: Int, end: Int = .max, outcome: AgreedOutcome? = nil) {
+    package init(_ operation: ConsensusOperation, start: Int, end: Int = .max, outcome: Answer? = nil) {
       self.operation = operation
       self.start = start
       self.end = end
@@ -34,7 +34,7 @@ package struct ClientHistory: Sendable {
     package var stamp: Stamp? {
       switch outcome {
       case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp), .timerRunning(let stamp): stamp
-      case .notApplied, .unknown, nil: nil
+      default: nil
       }
     }
 
@@ -42,7 +42,7 @@ package struct ClientHistory: Sendable {
     package var isOpen: Bool {
       switch outcome {
       case .unknown, nil: true
-      case .done, .conditionFailed, .overflow, .timerRunning, .notApplied: false
+      default: false
       }
     }
 

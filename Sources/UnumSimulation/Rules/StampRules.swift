@@ -53,7 +53,7 @@ struct StampRules {
         {
           findings.broken(.lossIsTrue, "\(write) is reported as overwritten by \(winner)")
         }
-      case .answer(let request, .accepted(let stamp)):
+      case .answer(let request, .done(let stamp)) where !step.hasVoters:
         if case .notified(_, _, _, request) = step.event { break }
         ownWrite = overwritten.contains(stamp) ? nil : stamp
         accepted.insert(stamp)
@@ -123,6 +123,6 @@ struct StampRules {
 
 extension Effect {
   fileprivate func isAcceptance(of write: Stamp) -> Bool {
-    if case .answer(_, .accepted(write)) = self { true } else { false }
+    if case .answer(_, .done(write)) = self { true } else { false }
   }
 }

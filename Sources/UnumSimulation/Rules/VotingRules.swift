@@ -144,10 +144,11 @@ struct VotingRules {
     let entry = asked.entry
     history.entries[entry].end = tick()
     switch answer {
-    case .agreed(let outcome): history.entries[entry].outcome = outcome
+    case .done, .conditionFailed, .overflow, .timerRunning, .notApplied, .unknown:
+      history.entries[entry].outcome = answer
     // These promise the same, whatever the reason.
     case .overloaded, .notReady: history.entries[entry].outcome = .notApplied(.timeout)
-    case .accepted, .aboveCeiling, .copied, .notStored, .notAgreed, .timerRunning:
+    case .aboveCeiling, .copied, .notStored, .notAgreed:
       findings.broken(.answersAreTrue, "an operation is answered with \(answer)")
     }
     guard let stamp = history.entries[entry].stamp else { return }

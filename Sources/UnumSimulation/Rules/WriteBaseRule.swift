@@ -89,14 +89,13 @@ struct WriteBaseRule {
     if case .writeRequested = step.event, step.latest > step.stamp, step.latest != reaches[step.host].latest {
       return step.latest.generation - 1
     }
-    if case .notified = step.event { return nil }
-    if step.event == .stored { return nil }
+    guard step.confirmsOwnWrites, step.event != .stored else { return nil }
     // The stamp published with the answer is the one that was written, whatever the answer says.
     var written: Stamp?
     for effect in step.effects {
       switch effect {
       case .publish(let stamp): written = stamp
-      case .answer(_, .accepted): return written.map { $0.generation - 1 }
+      case .answer(_, .done): return written.map { $0.generation - 1 }
       default: break
       }
     }

@@ -61,7 +61,7 @@ struct NodeRules {
       .copiesWanted(_, _, _, let request):
       unanswered.insert(request)
     case .leaveRequested: isAskedToLeave = true
-    case .timePassed, .received, .dropped, .resolved, .connectionRefused, .notifyDelivered, .connectionEnded,
+    case .timePassed, .received, .dropped, .resolved, .notifyDelivered, .connectionEnded,
       .portAnswered,
       .copiesUnwanted, .stored, .storeFailed, .moved, .drainRequested:
       break
@@ -82,7 +82,7 @@ struct NodeRules {
     case .answer(let request, let answer):
       try expect(unanswered.remove(request) != nil, "an answer to \(request) that nobody waits for")
       // A notify of generation 0 is answered like any other that brings nothing.
-      guard case .accepted(let stamp) = answer, stamp.generation > 0 else { break }
+      guard case .done(let stamp) = answer, stamp.generation > 0 else { break }
       try expect(stamp <= published, "\(stamp) accepted and not published")
     case .report(.ready):
       try expect(!isReady, "ready twice")
@@ -153,7 +153,7 @@ extension Event {
     switch self {
     case .received(let bytes, _): bytes.count / 19
     case .resolved(_, let addresses, _): addresses.count
-    case .timePassed, .dropped, .writeRequested, .notified, .connectionRefused, .notifyDelivered, .connectionEnded,
+    case .timePassed, .dropped, .writeRequested, .notified, .notifyDelivered, .connectionEnded,
       .portAnswered,
       .drainRequested, .leaveRequested, .copiesWanted, .copiesUnwanted, .stored, .storeFailed, .moved,
       .operationRequested:

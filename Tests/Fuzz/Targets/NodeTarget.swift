@@ -114,8 +114,7 @@ struct History {
 
   private mutating func unusualEvent() -> Event {
     switch input.below(8) {
-    case 0, 1: .connectionRefused(input.address())
-    case 2: .connectionEnded(input.address())
+    case 0...2: .connectionEnded(input.address())
     case 3, 4: .notifyDelivered(input.address())
     case 5: .portAnswered(input.address(), isOpen: input.flag())
     case 6: .leaveRequested

@@ -184,17 +184,7 @@ struct Transcript {
   }
 
   private func text(_ answer: Answer) -> String {
-    switch answer {
-    case .accepted(let stamp): text(stamp)
-    case .aboveCeiling: "above the ceiling"
-    case .overloaded: "overloaded"
-    case .timerRunning: "a timer runs"
-    case .agreed(let outcome): outcome.inWords
-    case .notAgreed(let current): "not agreed: it is \(text(current))"
-    case .notReady(let state): "not ready: \(state)"
-    case .copied(let receipt): "\(receipt.copies) of \(receipt.needed) hold \(text(receipt.stamp))"
-    case .notStored: "not stored"
-    }
+    if case .done(let stamp) = answer { text(stamp) } else { answer.inWords }
   }
 
   private func text(_ target: NotifyTarget) -> String {

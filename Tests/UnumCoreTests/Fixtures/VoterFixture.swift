@@ -211,7 +211,6 @@ extension [Effect] {
   var forwards: [Forward] { distinct { if case .forward(let forward) = $0 { forward } else { nil } } }
   var verdicts: [Verdict] { distinct { if case .verdict(_, let verdict, _) = $0 { verdict } else { nil } } }
 
-  var outcomes: [AgreedOutcome] { answers.compactMap { if case .agreed(let outcome) = $0 { outcome } else { nil } } }
   var consensusReports: [ConsensusReport] {
     reports.compactMap { if case .consensus(let news) = $0 { news } else { nil } }
   }

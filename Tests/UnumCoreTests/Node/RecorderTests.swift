@@ -42,7 +42,7 @@ import Testing
         recorder.replay(since: since) { entry, effects in
           #expect(entry.now.monotonic >= since)
           events += 1
-          writes += effects.count { if case .answer(_, .accepted) = $0 { true } else { false } }
+          writes += effects.count { if case .answer(_, .done) = $0 { true } else { false } }
         })
       #expect(String(describing: end) == String(describing: fixture.node))
       #expect(events > 0 && writes > 0)

@@ -90,42 +90,6 @@ import Testing
     #expect((4...18).contains(told), "\(told)")
   }
 
-  @Test func `a notify that was delivered over HTTP forgives a suspect its silence once`() {
-    func death(afterNotifies count: Int) -> Int {
-      var fixture = NodeFixture.settled(5)
-      fixture.answering.removeFirst()
-      _ = fixture.pass(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect }
-      for millisecond in 1...8_000 {
-        if fixture.pass(.milliseconds(1)).changes(of: Peer(1)) == [.dead] { return millisecond }
-        // The first comes just before the suspect's time is over, and then one after every ping.
-        let since = millisecond - 1_350
-        if since >= 0, since.isMultiple(of: 100), since / 100 < count {
-          _ = fixture.handle(.notifyDelivered(Peer(1).address))
-        }
-      }
-      return .max
-    }
-    // Four pings follow it, after the one in flight: half a second, however many notifies are delivered.
-    #expect((1_400...1_500).contains(death(afterNotifies: 0)))
-    #expect((1_750...1_900).contains(death(afterNotifies: 1)))
-    #expect(death(afterNotifies: 60) == death(afterNotifies: 1))
-  }
-
-  @Test func `a suspect that answers a datagram may be forgiven by a notify again`() {
-    var suspicion = Suspicion(
-      of: Peer(1).address, incarnation: 1, accuser: nil, isConfirmed: true, unanswered: 4, timeoutMultiplier: 1,
-      firstPing: .zero, at: Instant(microseconds: 0))
-    suspicion.answeredNotify()
-    #expect(suspicion.unanswered == 0)
-    for expected in [1, 0] {
-      suspicion.pinged(interval: .milliseconds(100), needed: 4, Settings(), at: Instant(microseconds: 0))
-      suspicion.pingWentUnanswered()
-      suspicion.answeredNotify()
-      #expect(suspicion.unanswered == expected)
-      suspicion.answered()
-    }
-  }
-
   @Test func `the next datagram to a suspect carries the accusation`() {
     var fixture = NodeFixture.settled(5)
     fixture.accuse(Peer(1), by: Peer(2))
@@ -165,9 +129,9 @@ import Testing
     for generation in generations {
       let stamp = Stamp(generation: generation, value: .max)
       let answer = fixture.handle(.notified(stamp, by: "liar", RequestID(1))).answers
-      #expect(answer == [generation <= top ? .accepted(stamp) : .aboveCeiling(top)], "\(generation)")
+      #expect(answer == [generation <= top ? .done(stamp) : .aboveCeiling(top)], "\(generation)")
       let written = fixture.handle(.setRequested(1, RequestID(2))).answers
-      #expect(written == [.accepted(fixture.node.stamp)])
+      #expect(written == [.done(fixture.node.stamp)])
       #expect(fixture.node.stamp.value == 1)
     }
     #expect(fixture.node.outbox.counters.dropped(.notify) > 10)
@@ -184,7 +148,7 @@ import Testing
     // Here our own sets end until the clock has moved on: with a clear answer, and no trap.
     #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.aboveCeiling(liar.stamp.generation)])
     fixture.pass(.seconds(1))
-    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.accepted(fixture.node.stamp)])
+    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.done(fixture.node.stamp)])
   }
 
   @Test func `hostile bytes cost a counter each, and at most an answer of 18 bytes`() {

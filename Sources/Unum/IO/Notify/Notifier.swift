@@ -92,7 +92,7 @@ package final class Notifier: Sendable {
   ///   - threads: look up the names of peers.
   ///   - times: how long each step may take.
   ///   - signatures: authenticate the posts; nil for a node without keys.
-  ///   - report: called when a member's port refuses, and when a member answers.
+  ///   - report: called when a member answers, and when a monitored connection ends.
   package init(
     peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton,
     times: NotifyTimeouts = NotifyTimeouts(),
@@ -273,9 +273,7 @@ extension Notifier {
     peer.hasMoved = false
     state.value.peers[key] = peer
     if let next { post(next, key, peer.destination) } else { keepIdle(key) }
-    guard case .member(let member) = key else { return }
-    if outcome == .delivered { report(.notifyDelivered(member)) }
-    if outcome == .refused { report(.connectionRefused(member)) }
+    if outcome == .delivered, case .member(let member) = key { report(.notifyDelivered(member)) }
   }
 
   /// Keeps the peer's connection for a while, if there is one and room for it; otherwise forgets the peer.

@@ -22,6 +22,9 @@ package struct LogLine: Equatable, Sendable {
     self.settings = settings
   }
 
+  /// The lines that share a rate limit: those of one event, and for members those of one status.
+  var kind: String { ["event", "status"].compactMap { metadata[$0]?.description }.joined() }
+
   /// The same line with an event name and fields. The fields are untrusted, so they are escaped.
   package func event(_ word: String, _ fields: [String: (any CustomStringConvertible)?] = [:]) -> LogLine {
     var line = self

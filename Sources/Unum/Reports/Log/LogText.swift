@@ -17,20 +17,11 @@ package struct LogText: Sendable {
   /// - Parameter seeds: the seeds as configured, to name them.
   package init(seeds: [String]) { self.seeds = seeds }
 
-  /// The lines for an entry. With `others`, its line also stands for that many entries of its kind before it.
-  package func lines(for entry: LogRateLimiter.Entry, others: UInt64 = 0) -> [LogLine] {
-    var lines: [LogLine]
-    switch entry {
-    case .report(let report, _): lines = self.lines(for: report)
-    case .written(let stamp, _):
-      lines = [LogText.newValueLine(stamp, notifier: LogText.ourselves).event("value_written", stamp)]
-    case .confirmed(let stamp, _):
-      lines = [
-        LogLine(.info, "Written here: \(stamp.inWords)").event("write_confirmed", stamp)
-      ]
-    }
-    if others > 0 { lines[lines.count - 1].message += " (and \(others) more before it)" }
-    return lines
+  /// The line for a write that this node accepted.
+  /// - Parameter isNew: false if the log has the value already, as it may with voters.
+  package static func written(_ stamp: Stamp, isNew: Bool = true) -> LogLine {
+    guard isNew else { return LogLine(.info, "Written here: \(stamp.inWords)").event("write_confirmed", stamp) }
+    return newValueLine(stamp, notifier: ourselves).event("value_written", stamp)
   }
 
   /// The lines for a report. There is one, except for the summary, which has one for the members and one for the state.

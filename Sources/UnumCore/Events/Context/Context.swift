@@ -1,8 +1,7 @@
 // What every part of a node may read: the node's identity, its settings, the time, and the member list.
 //
 // A part (a component of `Node`) gets this for one call, along with the generator and the outbox, and keeps none of it.
-// Only the failure detector adds, changes and removes records; `Admission` notes the members' cookies, and `Replica`
-// their stamps. Parts that ping presumed members note that here too (`allowPing`).
+// Only the failure detector gets it as `inout`, so no other part can change the member list.
 
 /// What a part may read during an event.
 struct Context: Equatable, Sendable {
@@ -14,9 +13,6 @@ struct Context: Equatable, Sendable {
   /// deadline that callers see, and so moves all deadlines of all parts at once.
   var stalled = Duration.zero
   var members: Membership
-  /// The presumed members that `allowPing` has allowed a ping to in this interval, and when the interval ends.
-  private(set) var pinged: [Address] = []
-  private(set) var pingedUntil = Instant(microseconds: 0)
 
   /// The monotonic time of the current event.
   var time: Instant { now.monotonic }
@@ -122,19 +118,6 @@ struct Context: Equatable, Sendable {
     members.index(of: address).map { members[$0].isActive && members[$0].isPresumed } ?? false
   }
 
-  /// Whether this member may get a ping now, from a part that would otherwise ask many times a second. One that we only
-  /// presume may be a third party that a liar has named, so all parts together get one ping to it in each interval.
-  mutating func allowPing(to address: Address) -> Bool {
-    guard isPresumed(address) else { return true }
-    if pingedUntil <= time {
-      pinged = []
-      pingedUntil = time + Context.presumedPingInterval
-    }
-    guard !pinged.contains(address) else { return false }
-    pinged.append(address)
-    return true
-  }
-
   /// Whether a datagram to this address can reach the right member. A loopback address leads to whatever process has it
   /// on this machine. It means the same thing to all nodes only if they all advertise one; otherwise only the member's
   /// own datagram shows that it is here.
@@ -184,8 +167,6 @@ struct Context: Equatable, Sendable {
     return max(settings.evidenceInterval, (member.answers >= Context.answersNeeded ? own : min(own, all)) * 5 / 4)
   }
 
-  /// Eight tries within a client's deadline, and 500 bytes a second at most.
-  private static let presumedPingInterval: Duration = .milliseconds(250)
   /// After this many answers, a member's own measurements count. Each answer halves the effect of a slow first one.
   /// Until then, a member that is the only one more than 0.35 s away is suspected now and then.
   private static let answersNeeded = 4

@@ -17,6 +17,8 @@ struct Incoming {
   /// The sender's position in the member list, if the datagram is authentic (`isOwnWord`). It holds until the list
   /// changes; see `locate`.
   private(set) var member: Int?
+  /// The stamp that we knew the sender to hold before this datagram.
+  var previousStamp: Stamp?
 
   /// The address that its sender advertises.
   var sender: Address { message.sender.address }
@@ -32,6 +34,9 @@ struct Incoming {
 
   /// We answer a member at its advertised address, and anybody else at the source.
   var replyAddress: Address { isOwnWord ? sender : source }
+
+  /// Whether we merge its stamp, which we do unless that is above the ceiling.
+  func isStampTaken(_ context: Context) -> Bool { message.stamp.lastGeneration <= context.ceiling.forMembers }
 
   /// Finds the sender in the member list as it is now.
   mutating func locate(in context: Context) { member = isOwnWord ? context.members.index(of: sender) : nil }

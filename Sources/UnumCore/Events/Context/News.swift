@@ -32,7 +32,7 @@ enum News: Equatable, Sendable {
   /// The voters have committed this stamp, in a round that we proposed or another did.
   case agreed(Stamp, isOurs: Bool)
   /// The outcome of a client's operation. It is news so that the client is answered after its stamp is shown.
-  case decided(RequestID, AgreedOutcome)
+  case decided(RequestID, Answer)
   /// The time of this stamp is up, and the voters have yet to agree on its end. It is told again until they have.
   case timerExpired(Stamp)
   /// The disk should get the time that is left of the stamp's timer.

@@ -10,7 +10,7 @@ struct Outgoing: Equatable, Sendable {
   /// The purpose of its answer, if it is a request, which then gets a nonce. Nil for answers and for datagrams that
   /// want no answer.
   var purpose: PendingRequests.Purpose?
-  /// The nonce that an answer repeats; 0 where there is none. Requests do not use it.
+  /// The nonce that an answer repeats; 0 where there is none. A request gets its own when it is sent.
   var nonce: UInt64 = 0
   /// See `Message.challenge`.
   var challenge: UInt64?
@@ -26,8 +26,9 @@ struct Outgoing: Equatable, Sendable {
   var introducesUs = false
   /// It asks for the receiver's record, which should be no larger than this, and is as long as that answer.
   var expectedRecord: Int?
-  /// The receiver is an unverified peer and gets no other news.
-  var isUnverifiedPeer = false
+  /// Whether it goes without piggybacked rumours and without a timed stamp: its size was fixed beforehand, or its
+  /// receiver may not have verified us.
+  var isBrief = false
 }
 
 extension Outgoing {
@@ -66,8 +67,14 @@ struct Outbox: Equatable, Sendable {
   var effects: [Effect] = []
   var datagrams: [Outgoing] = []
   var news: [News] = []
-  /// They are never emptied.
+  /// The node's counters, which last from event to event.
   var counters = Counters()
+  /// The presumed members that `allowPing` has allowed a ping to in this interval, and when the interval ends.
+  private var pinged: [Address] = []
+  private var pingedUntil = Instant(microseconds: 0)
+
+  /// The least time between two pings to a presumed member: eight tries within a client's deadline, and 500 bytes a second at most.
+  private static let presumedPingInterval: Duration = .milliseconds(250)
 
   mutating func send(_ datagram: Outgoing) { datagrams.append(datagram) }
 
@@ -77,8 +84,21 @@ struct Outbox: Equatable, Sendable {
   ) {
     var request = Outgoing(body: body, destination: target, purpose: purpose)
     request.introducesUs = introducesUs
-    request.isUnverifiedPeer = introducesUs || purpose == .verification
+    request.isBrief = introducesUs || purpose == .verification
     send(request)
+  }
+
+  /// Whether this member may get a ping now, from a part that would otherwise ask many times a second. One that we only
+  /// presume may be a third party that a liar has named, so all parts together get one ping to it in each interval.
+  mutating func allowPing(to address: Address, _ context: Context) -> Bool {
+    guard context.isPresumed(address) else { return true }
+    if pingedUntil <= context.time {
+      pinged = []
+      pingedUntil = context.time + Outbox.presumedPingInterval
+    }
+    guard !pinged.contains(address) else { return false }
+    pinged.append(address)
+    return true
   }
 
   /// Asks whatever node is at this address to answer, and introduces us.
@@ -89,7 +109,7 @@ struct Outbox: Equatable, Sendable {
 
   /// Tells a newcomer what is wrong with the address that it advertises.
   mutating func notice(_ refused: AdvertisedAddressProblem, to source: Address, nonce: UInt64) {
-    send(Outgoing(body: .notice(refused), destination: source, nonce: nonce, isUnverifiedPeer: true))
+    send(Outgoing(body: .notice(refused), destination: source, nonce: nonce, isBrief: true))
   }
 
   mutating func emit(_ effect: Effect) {

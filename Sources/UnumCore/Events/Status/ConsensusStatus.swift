@@ -26,7 +26,7 @@ public struct ConsensusStatus: Equatable, Sendable {
   }
 }
 
-/// How many operations had each `AgreedOutcome`.
+/// How many operations the voters have answered in each way.
 package struct OutcomeCounts: Equatable, Sendable {
   package private(set) var done: UInt64 = 0
   package private(set) var conditionFailed: UInt64 = 0
@@ -37,7 +37,7 @@ package struct OutcomeCounts: Equatable, Sendable {
 
   package init() {}
 
-  mutating func count(_ outcome: AgreedOutcome) {
+  mutating func count(_ outcome: Answer) {
     switch outcome {
     case .done: done += 1
     case .conditionFailed: conditionFailed += 1
@@ -45,6 +45,8 @@ package struct OutcomeCounts: Equatable, Sendable {
     case .timerRunning: timerRunning += 1
     case .notApplied: notApplied += 1
     case .unknown: unknown += 1
+    // Only refusals, which never reach the voters, have these.
+    case .copied, .notAgreed, .aboveCeiling, .overloaded, .notReady, .notStored: break
     }
   }
 }

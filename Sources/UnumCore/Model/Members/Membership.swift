@@ -100,18 +100,13 @@ package struct Membership: Equatable, Sendable {
   }
 
   /// Forgets that members hold stamps of a generation above this one.
-  /// - Returns: the greatest of the other stamps that active members hold; nil if we know none.
-  mutating func forgetStamps(above ceiling: UInt64) -> Stamp? {
-    var best: Stamp?
-    for index in list.indices {
-      guard let stamp = list[index].stamp else { continue }
-      if stamp.generation > ceiling {
-        list[index].forgetStamp()
-      } else if list[index].isActive {
-        best = max(best ?? stamp, stamp)
-      }
-    }
-    return best
+  mutating func forgetStamps(above ceiling: UInt64) {
+    for index in list.indices where list[index].stamp?.generation ?? 0 > ceiling { list[index].forgetStamp() }
+  }
+
+  /// The greatest stamp up to this generation that an active member holds; nil if we know none.
+  func greatestStamp(upTo ceiling: UInt64) -> Stamp? {
+    list.filter(\.isActive).compactMap(\.stamp).filter { $0.generation <= ceiling }.max()
   }
 
   /// The bucket of an address. It depends on the address alone, so that two nodes look for a member in the same one.

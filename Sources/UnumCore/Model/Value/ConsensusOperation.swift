@@ -1,7 +1,4 @@
-// What a client may ask of the voters, and its outcome.
-//
-// An operation is a pure function of the stamp before it. So outcomes are not sent: whoever knows that stamp computes
-// them.
+// What a client may ask of the voters, and why they may fail to decide it.
 
 /// A read or a write that the voters put into one order with all others.
 package struct ConsensusOperation: Equatable, Sendable {
@@ -24,40 +21,10 @@ package struct ConsensusOperation: Equatable, Sendable {
     }
     self.init(write.change, if: condition)
   }
-
-  /// Carries it out. Each write raises the generation by one.
-  package func apply(to stamp: inout Stamp) -> AgreedOutcome {
-    guard condition ?? stamp == stamp else { return .conditionFailed(stamp) }
-    guard let change else { return .done(stamp) }
-    guard stamp.generation < Stamp.maximumGeneration else { return .overflow(stamp) }
-    do {
-      let (value, timer) = try change.applied(to: stamp)
-      stamp = Stamp(generation: stamp.generation + 1, value: value, timer: timer)
-      return .done(stamp)
-    } catch {
-      return error == .overflow ? .overflow(stamp) : .timerRunning(stamp)
-    }
-  }
 }
 
 extension ConsensusOperation.Change {
   package static var read: Self { nil }
-}
-
-/// The outcome of an operation.
-package enum AgreedOutcome: Equatable, Sendable {
-  /// A write made this stamp, or a read found it.
-  case done(Stamp)
-  /// Nothing was written, because this is the present stamp.
-  case conditionFailed(Stamp)
-  /// Nothing was written, because the sum with this stamp's value does not fit into 64 bits.
-  case overflow(Stamp)
-  /// Nothing was written, because this stamp's timer runs, and the change is not a whole value.
-  case timerRunning(Stamp)
-  /// It has not taken effect, and never will. A read that fails always ends like this.
-  case notApplied(ConsensusProblem)
-  /// It may have taken effect, or may still do so, once at most.
-  case unknown(ConsensusProblem)
 }
 
 /// Why the voters did not decide. The raw value is the byte on the wire.

@@ -172,7 +172,7 @@ struct Admission: Equatable, Sendable {
     let sender = peer.message.sender
     let budget = peer.budget
     var answer = page ?? Outgoing(acknowledging: peer.message, at: peer.replyAddress, context)
-    answer?.isUnverifiedPeer = true
+    answer?.isBrief = true
     if peer.message.body == .join { answer?.first += Admission.contacts(for: sender.address, context) }
     if answer?.body == .ack, mayChallenge(peer, context) {
       // The answer goes to the source, and can prove no other address.
@@ -229,7 +229,7 @@ struct Admission: Equatable, Sendable {
       let nonce = rateLimiter.challenge(address, from: source, at: context.time)
     else { return drop(.flood, into: &outbox) }
     var ping = Outgoing(body: .ping(target: address), destination: address, nonce: nonce)
-    ping.isUnverifiedPeer = true
+    ping.isBrief = true
     // Do not trust the size in the `join`: a forger could use a short name and leave no room for the answer.
     ping.expectedRecord = Wire.largestRecord
     outbox.send(ping)
@@ -253,27 +253,9 @@ struct Admission: Equatable, Sendable {
 
   // MARK: Members
 
-  /// Learns the cookie of a member that answers, and verifies it again if its identity is in doubt. Its claims are
-  /// already merged.
-  mutating func receive(_ incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
+  /// Handles an answer to one of our requests, after its claims are merged.
+  mutating func receive(answer incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     let sender = incoming.message.sender
-    if let index = incoming.member {
-      let held = context.members[index].incarnation
-      // An answer from an earlier incarnation: the member restarted with its clock turned back. It has not verified us,
-      // so only a long ping gets its record.
-      var isInQuestion = sender.incarnation > held || sender.incarnation < held && incoming.request != nil
-      if incoming.request?.target == sender.address {
-        // A new cookie is from a process that we know only from others' reports, so its name and port may be wrong.
-        let port = context.members[index].httpPort
-        let isIntroduced = incoming.message.rumours.contains { $0.address == sender.address && $0.httpPort == port }
-        if context.members[index].cookie != sender.cookie, !isIntroduced { isInQuestion = true }
-        context.members.observe(at: index) { member in
-          member.learn(cookie: sender.cookie)
-          member.stopPresuming(hasOwnPort: isIntroduced)
-        }
-      }
-      if isInQuestion { verifications.verify(sender.address, because: .known, context) }
-    }
     if let request = incoming.answered { answered(request, by: incoming, context, into: &outbox) }
     guard incoming.request?.purpose == .verification, context.isActive(sender.address) else { return }
     for teller in verifications.settleHints(by: sender.address, context, into: &outbox) {
@@ -310,7 +292,7 @@ struct Admission: Equatable, Sendable {
       return outbox.ask(.ping(target: member), member, for: .verification, introducesUs: true)
     }
     outbox.send(
-      Outgoing(body: .ack, destination: member, nonce: challenge, first: [context.ownRecord], isUnverifiedPeer: true))
+      Outgoing(body: .ack, destination: member, nonce: challenge, first: [context.ownRecord], isBrief: true))
   }
 
   /// Verifies the addresses in a member's hints, or in a large cluster a sample of them.
@@ -344,19 +326,6 @@ struct Admission: Equatable, Sendable {
     return isNew
   }
 
-  /// Makes any ping to a presumed member also ask for its record.
-  @inline(__always)
-  static func addingVerification(_ datagram: Outgoing, _ context: Context) -> Outgoing {
-    guard case .ping(let target) = datagram.body, !datagram.isUnverifiedPeer,
-      let index = context.members.index(of: target),
-      context.members[index].isPresumed
-    else { return datagram }
-    var ping = datagram
-    ping.expectedRecord = room(for: context.members[index].record)
-    ping.isUnverifiedPeer = true
-    return ping
-  }
-
   /// The bytes that a member needs to answer with this record and a challenge.
   private static func room(for record: Record) -> Int {
     var record = record
@@ -388,9 +357,18 @@ struct Admission: Equatable, Sendable {
     }
   }
 
-  /// The nonce of a datagram. A request gets a new one, which will identify its answer.
-  mutating func nonce(for datagram: Outgoing, at now: Instant) -> UInt64 {
-    datagram.purpose.map { requests.ask(datagram.destination, for: $0, at: now) } ?? datagram.nonce
+  /// Prepares a datagram for sending. A request gets a new nonce, which will identify its answer, and any ping to a
+  /// presumed member also asks for that member's record.
+  @inline(__always)
+  mutating func prepare(_ datagram: inout Outgoing, _ context: Context) {
+    if let purpose = datagram.purpose {
+      datagram.nonce = requests.ask(datagram.destination, for: purpose, at: context.time)
+    }
+    guard case .ping(let target) = datagram.body, !datagram.isBrief, let index = context.members.index(of: target),
+      context.members[index].isPresumed
+    else { return }
+    datagram.expectedRecord = Admission.room(for: context.members[index].record)
+    datagram.isBrief = true
   }
 
   /// Notes the bytes of a `join`: a node that does not understand us repeats their hash.

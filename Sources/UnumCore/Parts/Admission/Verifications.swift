@@ -210,7 +210,7 @@ struct Verifications: Equatable, Sendable {
     list[index].tries += 1
     list[index].claim?.credit -= entry.pingSize
     var request = Outgoing(body: .ping(target: entry.address), destination: entry.address, purpose: .verification)
-    request.isUnverifiedPeer = true
+    request.isBrief = true
     switch entry.reason {
     case .known: request.introducesUs = true
     // The datagram that made us ask leaves no budget for a record.

@@ -58,14 +58,14 @@ struct ActiveVoters: Equatable, Sendable {
 
   /// An address that has never answered gets a ping in place of the message, which will be sent again. Otherwise a liar
   /// could give a third party a voter's name, and have every round sent there.
-  func send(_ message: ConsensusMessage, to address: Address, _ context: inout Context, into outbox: inout Outbox) {
+  func send(_ message: ConsensusMessage, to address: Address, _ context: Context, into outbox: inout Outbox) {
     guard let index = context.members.index(of: address) else { return }
     if context.members[index].isReached {
       return outbox.send(Outgoing(body: .consensus(message), destination: address))
     }
     // Suspects are pinged anyway.
     let member = context.members[index]
-    guard member.isPresumed, member.state == .alive, context.allowPing(to: address) else { return }
+    guard member.isPresumed, member.state == .alive, outbox.allowPing(to: address, context) else { return }
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 

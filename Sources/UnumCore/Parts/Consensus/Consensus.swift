@@ -110,7 +110,7 @@ struct Consensus: Equatable, Sendable {
 
   /// Takes a message from a listed member. Members without a voter's name may only forward.
   mutating func receive(
-    _ message: ConsensusMessage, _ incoming: Incoming, shown: Stamp, _ context: inout Context,
+    _ message: ConsensusMessage, _ incoming: Incoming, shown: Stamp, _ context: Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     // Another incarnation may have another name. We are asking it, and it will say this again.
@@ -131,7 +131,7 @@ struct Consensus: Equatable, Sendable {
       voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
       forwarder?.receive(message, from: incoming.sender, context, into: &output)
     }
-    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
+    deliver(&output, shown: shown, context, using: &generator, into: &outbox)
     dueAt = context.time
   }
 
@@ -177,12 +177,12 @@ struct Consensus: Equatable, Sendable {
   }
 
   mutating func stored(
-    shown: Stamp, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+    shown: Stamp, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     var output = ConsensusOutput()
     updateActiveVoters(context)
     voter?.acceptor.stored(at: context.time, into: &output)
-    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
+    deliver(&output, shown: shown, context, using: &generator, into: &outbox)
     dueAt = context.time
   }
 
@@ -219,7 +219,7 @@ struct Consensus: Equatable, Sendable {
   ///   - timeLeft: of the shown stamp's timer, for a voter's disk.
   ///   - isAuthoritative: whether the node has heard what the cluster holds, or has waited long enough for that.
   mutating func advance(
-    shown: Stamp, timeLeft: Duration?, isAuthoritative: Bool, _ context: inout Context,
+    shown: Stamp, timeLeft: Duration?, isAuthoritative: Bool, _ context: Context,
     using generator: inout Generator,
     into outbox: inout Outbox
   ) {
@@ -228,8 +228,8 @@ struct Consensus: Equatable, Sendable {
     updateActiveVoters(context)
     var output = ConsensusOutput()
     forwarder?.advance(activeVoters, mayRefuse: settledAt <= now, context, into: &output)
-    if voter != nil { advanceVoter(shown: shown, &context, using: &generator, &output, &outbox) }
-    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
+    if voter != nil { advanceVoter(shown: shown, context, using: &generator, &output, &outbox) }
+    deliver(&output, shown: shown, context, using: &generator, into: &outbox)
     voter?.acceptor.advance(shown: shown, timeLeft: timeLeft, at: now, into: &outbox)
     let problem = problem(shown: shown)
     if problem == nil { settledAt = min(settledAt, now) }
@@ -243,7 +243,7 @@ struct Consensus: Equatable, Sendable {
 
   /// Our own batch reaches our own proposer before that begins a round.
   private mutating func advanceVoter(
-    shown: Stamp, _ context: inout Context, using generator: inout Generator, _ output: inout ConsensusOutput,
+    shown: Stamp, _ context: Context, using generator: inout Generator, _ output: inout ConsensusOutput,
     _ outbox: inout Outbox
   ) {
     let now = context.time
@@ -252,10 +252,10 @@ struct Consensus: Equatable, Sendable {
       voter?.refuseWaiting(because: problem, into: &output)
     }
     voter?.poll(activeVoters, shown: shown, isAuthoritative: isAuthoritative, at: now, into: &output)
-    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
+    deliver(&output, shown: shown, context, using: &generator, into: &outbox)
     voter?.submit(
       activeVoters, shown: shown, isAuthoritative: isAuthoritative, at: now, using: &generator, into: &output)
-    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
+    deliver(&output, shown: shown, context, using: &generator, into: &outbox)
     voter?.propose(activeVoters, shown: shown, at: now, using: &generator, into: &output)
   }
 
@@ -263,7 +263,7 @@ struct Consensus: Equatable, Sendable {
 
   /// Sends the messages and the verdicts. A message to ourselves needs no datagram, and may cause more output.
   private mutating func deliver(
-    _ output: inout ConsensusOutput, shown: Stamp, _ context: inout Context, using generator: inout Generator,
+    _ output: inout ConsensusOutput, shown: Stamp, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     while !output.isEmpty {
@@ -273,7 +273,7 @@ struct Consensus: Equatable, Sendable {
       for (message, recipient) in due.messages {
         for address in addresses(of: recipient) {
           guard address == context.ourselves, let seat = voter?.seat else {
-            activeVoters.send(message, to: address, &context, into: &outbox)
+            activeVoters.send(message, to: address, context, into: &outbox)
             continue
           }
           voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
@@ -309,7 +309,7 @@ struct Consensus: Equatable, Sendable {
 }
 
 extension ConsensusOperation {
-  fileprivate func outcome(of verdict: Verdict) -> AgreedOutcome {
+  fileprivate func outcome(of verdict: Verdict) -> Answer {
     switch verdict {
     case .applied(var stamp): apply(to: &stamp)
     case .notApplied(let problem): .notApplied(problem)

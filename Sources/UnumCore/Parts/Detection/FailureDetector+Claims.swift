@@ -39,6 +39,39 @@ extension FailureDetector {
     return (owed, learnt)
   }
 
+  /// Notes the cookie of a member that has answered us, and has the member verified again if it may be another process.
+  func noteIdentity(of incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
+    guard let index = incoming.member else { return }
+    let sender = incoming.message.sender
+    let held = context.members[index].incarnation
+    // An answer from an earlier incarnation: the member restarted with its clock turned back. It has not verified us,
+    // so only a long ping gets its record.
+    var isInQuestion = sender.incarnation > held || sender.incarnation < held && incoming.request != nil
+    if incoming.request?.target == sender.address {
+      // A new cookie is from a process that we know only from others' reports, so its name and port may be wrong.
+      let port = context.members[index].httpPort
+      let isIntroduced = incoming.message.rumours.contains { $0.address == sender.address && $0.httpPort == port }
+      if context.members[index].cookie != sender.cookie, !isIntroduced { isInQuestion = true }
+      context.members.observe(at: index) { member in
+        member.learn(cookie: sender.cookie)
+        member.stopPresuming(hasOwnPort: isIntroduced)
+      }
+    }
+    if isInQuestion { outbox.tell(.doubt(sender.address, by: nil)) }
+  }
+
+  /// Notes when we heard from a member, and which stamp it holds.
+  func noteStamp(of incoming: inout Incoming, _ context: inout Context) {
+    guard let index = incoming.listedProcess(in: context) else { return }
+    let isShown = incoming.isStampTaken(context) && !incoming.message.withholdsStamp
+    let (now, sender, stamp) = (context.time, incoming.message.sender, incoming.message.stamp)
+    incoming.previousStamp = context.members[index].stamp
+    context.members.observe(at: index) { member in
+      member.spoke(at: now, durability: sender.durability, isLossy: sender.isLossy)
+      if isShown { member.showed(stamp) }
+    }
+  }
+
   /// A member's own word replaces what others have said about its version. That is no news, so `Merge` ignores it.
   private func learnVersion(from own: Record, _ context: inout Context) {
     guard let index = context.members.index(of: own.address), context.members[index].incarnation == own.incarnation

@@ -1,6 +1,6 @@
 // SWIM's failure detector with Lifeguard: it probes members, suspects those that do not answer, and declares them dead.
 //
-// It is the only part that changes records in the member list. This file handles our own observations, and
+// It is the only part that changes the member list. This file handles our own observations, and
 // `FailureDetector+Claims.swift` the claims of others.
 
 /// Decides who is alive.
@@ -94,12 +94,14 @@ struct FailureDetector: Equatable, Sendable {
 
   // MARK: Pings and their answers
 
-  /// Handles a member's answer to one of our pings, or answers its own.
-  /// - Parameter owed: the records that the sender lacks.
+  /// Handles a member's datagram: merges its claims, notes what it shows of its sender, and answers it if it is a ping.
+  /// - Returns: see `merge`.
   mutating func receive(
-    _ incoming: Incoming, owing owed: [Record], _ context: inout Context, using generator: inout Generator,
-    into outbox: inout Outbox
-  ) {
+    _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+  ) -> (owed: [Record], learnt: Bool) {
+    let (owed, learnt) = merge(&incoming, &context, using: &generator, into: &outbox)
+    noteIdentity(of: incoming, &context, into: &outbox)
+    noteStamp(of: &incoming, &context)
     let message = incoming.message
     if let request = incoming.answered {
       answered(request, by: message, &context, using: &generator, into: &outbox)
@@ -107,9 +109,10 @@ struct FailureDetector: Equatable, Sendable {
       outbox.send(answer)
     } else if case .pingRequest(let target, let deadline) = message.body {
       let refusal = relays.accept(
-        target, for: incoming.sender, deadline: deadline, nonce: message.nonce, &context, into: &outbox)
+        target, for: incoming.sender, deadline: deadline, nonce: message.nonce, context, into: &outbox)
       if let refusal { outbox.counters.drop(refusal) }
     }
+    return (owed, learnt)
   }
 
   private mutating func answered(
@@ -145,9 +148,8 @@ struct FailureDetector: Equatable, Sendable {
 
   // MARK: Evidence from connections
 
-  /// A member answered our notify, so its process is running.
-  mutating func notifyAnswered(by address: Address, _ context: inout Context) {
-    suspicions.answeredNotify(address)
+  /// A member answered our notify, so we keep its tombstone if it is listed as dead.
+  func notifyAnswered(by address: Address, _ context: inout Context) {
     guard let index = context.members.index(of: address) else { return }
     context.members.observe(at: index) { [now = context.time] in $0.keepTombstone(at: now) }
   }
@@ -171,6 +173,9 @@ struct FailureDetector: Equatable, Sendable {
     probe.worsenHealth(by: 1, settings)
     refutation.noteStall(of: stall)
   }
+
+  /// Forgets the members' stamps that are above the ceiling, because our clock has been set back.
+  func clockWasWrong(_ context: inout Context) { context.members.forgetStamps(above: context.ceiling.forMembers) }
 
   /// Stops probing, and lists this node as left.
   mutating func leave(_ context: inout Context, into outbox: inout Outbox) {

@@ -24,14 +24,14 @@ struct Relays: Equatable, Sendable {
   /// Pings a member on behalf of the asker, which waits for `deadline` milliseconds.
   /// - Returns: why we refuse, if we do.
   mutating func accept(
-    _ target: Address, for asker: Address, deadline: UInt16, nonce: UInt64, _ context: inout Context,
+    _ target: Address, for asker: Address, deadline: UInt16, nonce: UInt64, _ context: Context,
     into outbox: inout Outbox
   ) -> DropReason? {
     guard target != context.ourselves, target != asker, context.isActive(asker) else { return .notMember }
     // Pings are not relayed to members that we consider dead, nor to those that have never answered us: the address may
     // be that of an uninvolved third party. A presumed member gets only a few. We send a nack, because silence would
     // look like our own failure.
-    guard context.isActive(target), !context.isUnreached(target), context.allowPing(to: target) else {
+    guard context.isActive(target), !context.isUnreached(target), outbox.allowPing(to: target, context) else {
       outbox.send(Outgoing(body: .nack, destination: asker, nonce: nonce))
       return nil
     }

@@ -46,8 +46,6 @@ struct Suspicion: Equatable, Sendable {
   /// Whether it has answered us since it became suspect, in any incarnation. Then a verdict proves nothing: an attacker
   /// who keeps repeating one would only have to wait for a single lost ping.
   var hasAnswered = false
-  /// An answered notify over HTTP has excused it once, and it has answered no datagram since.
-  private var isExcused = false
   /// When the next ping is due, if we still need one. Deaths are declared only at these times, so that the last ping
   /// has had its time.
   private(set) var nextPing: Instant
@@ -169,19 +167,7 @@ struct Suspicion: Equatable, Sendable {
     unanswered = 0
     hasAnswered = true
     isAwaiting = false
-    isExcused = false
     if hasEvidence { evidence = .withdrawn }
-  }
-
-  /// It answered a notify over HTTP: its process runs, so its silence may be bad luck with datagrams. That excuses it
-  /// once, until it answers a datagram. A process that datagrams no longer reach is not a member, whatever HTTP says.
-  /// At round trips of 0.35 s, four pings (0.5 s each) take as long as the time between two notifies. If every notify
-  /// excused the suspect, it would never miss four in a row there, and would stay suspect for ever. Without any excuse,
-  /// a process that we know to be running would have one ping interval less to refute.
-  mutating func answeredNotify() {
-    guard !isExcused else { return }
-    answered()
-    isExcused = true
   }
 
   /// A witness has sent another ping. While we look for evidence, the next one follows at once, unless missing this one

@@ -183,11 +183,6 @@ struct Suspicions: Equatable, Sendable {
     if let index = index(of: address) { list[index].answered() }
   }
 
-  /// A member answered our notify.
-  mutating func answeredNotify(_ address: Address) {
-    if let index = index(of: address) { list[index].answeredNotify() }
-  }
-
   /// The time between two pings to a member that only others reach. An attacker may have said that it reaches this
   /// address, whose owner may not want our pings. So the death of such a member may take some seconds longer.
   private static let unreachedInterval: Duration = .seconds(1)

@@ -235,7 +235,7 @@ struct AntiEntropy: Equatable, Sendable {
     var request = Outgoing(
       body: .pull(after: after, buckets: buckets), destination: peer, purpose: .pull(number))
     request.limit = size
-    request.isUnverifiedPeer = true
+    request.isBrief = true
     outbox.send(request)
   }
 

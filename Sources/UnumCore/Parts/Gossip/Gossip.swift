@@ -85,8 +85,30 @@ struct Gossip: Equatable, Sendable {
 
   // MARK: Datagrams
 
+  /// Handles a member's datagram: pulls what we lack, and sends what the member lacks.
+  /// - Parameters:
+  ///   - owed: the records that the member lacks.
+  ///   - learnt: whether the datagram has changed our list.
+  ///   - prepare: gives a record the form in which it is sent.
+  mutating func receive(
+    _ incoming: Incoming, owing owed: [Record], learnt: Bool, stamp: Stamp, prepare: (Record) -> Record,
+    _ context: Context, into outbox: inout Outbox
+  ) {
+    compareLists(with: incoming, context, into: &outbox)
+    pull(after: incoming, learnt: learnt, context, into: &outbox)
+    switch incoming.message.body {
+    // The ack carries the stamp and the records.
+    case .ping, .join: break
+    case .pull:
+      let page = page(
+        answering: incoming.message, at: incoming.replyAddress, limit: incoming.size, prepare: prepare, context)
+      if let page { outbox.send(page) }
+    default: reply(to: incoming, owing: owed, stamp: stamp, context, into: &outbox)
+    }
+  }
+
   /// Compares a member's list with ours, and pulls it if need be.
-  mutating func compareLists(with incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
+  private mutating func compareLists(with incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     guard let index = incoming.listedProcess(in: context), context.members[index].state == .alive else { return }
     let isOnRequest = incoming.request?.purpose == .comparison
     antiEntropy.compare(
@@ -94,10 +116,7 @@ struct Gossip: Equatable, Sendable {
   }
 
   /// Pulls from a node that has answered our `join`, and goes on with a pull whose page has come.
-  /// - Parameter learnt: whether the datagram has changed our list.
-  mutating func receive(
-    _ incoming: Incoming, learnt: Bool, _ context: Context, into outbox: inout Outbox
-  ) {
+  private mutating func pull(after incoming: Incoming, learnt: Bool, _ context: Context, into outbox: inout Outbox) {
     switch (incoming.message.body, incoming.answered?.purpose) {
     case (.ack, .join?) where context.isActive(incoming.sender):
       antiEntropy.met(incoming.sender, context, into: &outbox)
@@ -111,13 +130,11 @@ struct Gossip: Equatable, Sendable {
     }
   }
 
-  /// If a member gets no other answer now, sends it what it lacks: our stamp, or these records.
-  mutating func reply(
+  /// Sends a member what it lacks: our stamp, or these records.
+  private mutating func reply(
     to incoming: Incoming, owing owed: [Record], stamp: Stamp, _ context: Context, into outbox: inout Outbox
   ) {
     let message = incoming.message
-    let kind = message.body.kind
-    guard kind != .ping, kind != .join, kind != .pull else { return }
     let records = message.sender.wantsIntroduction ? owed + [context.ownRecord] : owed
     // A newer write may overtake direct mail, which then says nothing about what its sender holds now. If each receiver
     // answered it, a stream of writes would cost half as many datagrams again. But a sender that is further behind must
@@ -147,14 +164,10 @@ struct Gossip: Equatable, Sendable {
       sampledAbove: context.settings.smallCluster, prepare: prepare)
     return Outgoing(
       body: .page(more: page.more), destination: destination, nonce: message.nonce, recipient: recipient,
-      first: page.records, limit: limit, isUnverifiedPeer: true)
+      first: page.records, limit: limit, isBrief: true)
   }
 
   // MARK: Notifies
-
-  /// A member's HTTP port refused our notify.
-  /// - Returns: whether this is news, and so a sign that the member may be gone.
-  mutating func notifyRefused(by address: Address, _ context: Context) -> Bool { ticker.refused(by: address, context) }
 
   /// Somebody answered our notify to a member.
   /// - Returns: whether that was the member. Anybody may have a dead one's address by now, and may demand a token

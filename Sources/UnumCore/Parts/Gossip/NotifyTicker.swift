@@ -10,7 +10,6 @@
 /// When to post the stamp, and to whom.
 struct NotifyTicker: Equatable, Sendable {
   private(set) var deadline: Instant
-  private var refusedPorts = RefusedPorts()
   private var isStopped = false
   private var rounds = 0
   /// How many notifies dead members have answered since a member last returned.
@@ -28,11 +27,7 @@ struct NotifyTicker: Equatable, Sendable {
     deadline = context.time + context.settings.notifyInterval
     guard !isStopped else { return }
     rounds += 1
-    let refused = refusedPorts
-    func canPost(to member: MemberEntry) -> Bool {
-      member.address != context.ourselves && member.mayBeDialled
-        && !refused.isBackingOff(member.address, incarnation: member.incarnation, at: context.time)
-    }
+    func canPost(to member: MemberEntry) -> Bool { member.address != context.ourselves && member.mayBeDialled }
     var peers: [Address] = []
     if let monitored, let index = context.members.index(of: monitored), context.members[index].isActive,
       canPost(to: context.members[index])
@@ -76,17 +71,9 @@ struct NotifyTicker: Equatable, Sendable {
     }
   }
 
-  /// A member's HTTP port refused our connection.
-  /// - Returns: whether this is news, and so a sign that the member may be gone.
-  mutating func refused(by address: Address, _ context: Context) -> Bool {
-    guard let index = context.members.index(of: address) else { return false }
-    return refusedPorts.refused(address, incarnation: context.members[index].incarnation, at: context.time)
-  }
-
   /// A member accepted a notify. If it is dead, we report that at the second answer, the fourth and so on. A single one
   /// may come from a process that has just restarted, or at the end of a partition.
   mutating func delivered(to address: Address, _ context: Context, into outbox: inout Outbox) {
-    refusedPorts.acceptedNotify(address)
     guard let index = context.members.index(of: address), context.members[index].state == .dead else { return }
     answersFromDeadMembers += 1
     guard answersFromDeadMembers > 1, answersFromDeadMembers.nonzeroBitCount == 1 else { return }

@@ -1,23 +1,42 @@
 // Keeps a node from being isolated for ever: the address book keeps addresses even when no active member has them, and
 // the node never stops contacting them.
 //
-// The book holds every seed, and members that are gone now. A node contacts one random entry in each interval, so that
+// The book holds every seed, and the members that were lost last. A node contacts one random entry in each interval, so that
 // a partition of any length heals in about a second for a small cluster and at a constant cost for a large one. Seeds
 // that are missing do not wait for their turn: a seed that restarts may know nobody else, and has to hear the value
 // before it stops waiting. Rejected: giving up after a time (a longer partition would never heal) and
 // gossiping the book (then nobody could ever forget an address).
+
+/// Where a member was when this node last ran.
+package struct LastSeen: Equatable, Sendable {
+  package var address: Address
+  /// When it was lost, in microseconds since 1970; nil if it was active.
+  package var lost: UInt64?
+
+  package init(address: Address, lost: UInt64?) {
+    self.address = address
+    self.lost = lost
+  }
+}
 
 /// Addresses to contact when everything else is lost.
 struct AddressBook: Equatable, Sendable {
   /// The next entry to contact.
   enum Entry: Sendable {
     case seed(Int)
-    case member(LostMembers.Entry)
+    case member(LostMember)
+  }
+
+  /// A member that is gone and may come back.
+  struct LostMember: Equatable, Sendable {
+    var address: Address
+    var since: Instant
   }
 
   /// The known addresses of each seed, in the order of the seeds.
   private var seeds: [SeedAddresses]
-  private var lost = LostMembers()
+  /// The lost members, in the order in which they were lost.
+  private(set) var gone: [LostMember] = []
   /// When we contact the next entry.
   private var entryAt: Instant
   /// When we try the next addresses of seeds that have many.
@@ -44,9 +63,6 @@ struct AddressBook: Equatable, Sendable {
 
   var deadline: Instant { min(entryAt, quickAt) }
 
-  /// The lost members.
-  var gone: [LostMembers.Entry] { lost.entries }
-
   var count: Int { seeds.count + gone.count }
 
   /// Whether we contact this address until somebody answers there.
@@ -54,7 +70,7 @@ struct AddressBook: Equatable, Sendable {
     gone.contains { $0.address == address } || isSeed(address)
   }
 
-  /// Whether a seed's name leads to this address, or did lately.
+  /// Whether a seed's name leads to this address.
   func isSeed(_ address: Address) -> Bool { seeds.contains { $0.contains(address) } }
 
   /// Whether each seed's first look-up has ended.
@@ -76,25 +92,24 @@ struct AddressBook: Equatable, Sendable {
 
   // MARK: Events
 
-  /// A member is gone: it gets an entry, in the room that the seeds leave.
-  mutating func add(_ address: Address, at now: Instant, _ settings: Settings, using generator: inout Generator) {
-    lost.add(address, room: settings.addressBookSize - seeds.count, at: now, using: &generator)
+  /// Adds a lost member, in the room that the seeds leave. If there is none, the member that was lost first makes way.
+  mutating func add(_ address: Address, at now: Instant, _ settings: Settings) {
+    remove(address)
+    gone.append(LostMember(address: address, since: now))
+    if count > settings.addressBookSize { gone.removeFirst() }
   }
 
   /// Restores the members from this node's last run. We lost them during that run, or when it ended, which is now as
   /// far as we know.
-  mutating func restore(
-    _ members: [LastSeen], except ourselves: Address, at now: Now, _ settings: Settings,
-    using generator: inout Generator
-  ) {
+  mutating func restore(_ members: [LastSeen], except ourselves: Address, at now: Now, _ settings: Settings) {
     let inOrder = members.sorted { ($0.lost ?? .max, $0.address) < ($1.lost ?? .max, $1.address) }
     for member in inOrder where member.address != ourselves {
       let age = now.wall - min(member.lost ?? now.wall, now.wall)
-      add(member.address, at: now.monotonic - .microseconds(Int64(clamping: age)), settings, using: &generator)
+      add(member.address, at: now.monotonic - .microseconds(Int64(clamping: age)), settings)
     }
   }
 
-  mutating func remove(_ address: Address) { lost.remove(address) }
+  mutating func remove(_ address: Address) { gone.removeAll { $0.address == address } }
 
   /// This node answered our `join` to this address. It may be ourselves.
   mutating func met(_ node: Address, at address: Address, _ context: Context) {
@@ -126,7 +141,7 @@ struct AddressBook: Equatable, Sendable {
   ) {
     guard seeds.indices.contains(seed) else { return }
     if let failure = seeds[seed].resolved(
-      addresses.filter(\.isReachable), failure: failure, at: context.time, using: &generator)
+      addresses.filter(\.isReachable), failure: failure, using: &generator)
     {
       outbox.report(.seedUnresolved(seed: seed, failure: failure))
     }
@@ -228,7 +243,6 @@ struct AddressBook: Equatable, Sendable {
   ) {
     attempts += 1
     for seed in seeds.indices { lookUp(seed, context, using: &generator, into: &outbox) }
-    let gone = self.gone
     if !gone.isEmpty { outbox.join(generator.pick(gone).address) }
     let backoff = min(attempts, AddressBook.joinBackoff.count) - 1
     entryAt = context.time + AddressBook.joinBackoff[backoff]

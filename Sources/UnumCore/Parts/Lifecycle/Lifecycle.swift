@@ -13,9 +13,9 @@ struct Lifecycle: Equatable, Sendable {
   private(set) var readiness = DetailedNodeState.starting
   private var hasBeenReady = false
 
-  init(restored: Stamp, lastSeen: [LastSeen], _ context: Context, using generator: inout Generator) {
+  init(restored: Stamp, lastSeen: [LastSeen], _ context: Context) {
     book = AddressBook(seeds: context.settings.seeds.count, at: context.time)
-    book.restore(lastSeen, except: context.ourselves, at: context.now, context.settings, using: &generator)
+    book.restore(lastSeen, except: context.ourselves, at: context.now, context.settings)
     gate = ReadinessGate(restored: restored, at: context.time, context.settings)
     reachability = Reachability(at: context.time)
   }
@@ -69,10 +69,9 @@ struct Lifecycle: Equatable, Sendable {
   // MARK: Members
 
   /// Learns from a member's datagram whether we know the value now, whom we have met, and whether it reaches us.
-  /// - Parameter isStampTaken: whether we have merged its stamp.
-  mutating func receive(_ incoming: Incoming, isStampTaken: Bool, _ context: Context, into outbox: inout Outbox) {
+  mutating func receive(_ incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     let sender = incoming.message.sender
-    if isStampTaken, sender.isAuthoritative, !gate.isAuthoritative { gate.endWait() }
+    if !gate.isAuthoritative, sender.isAuthoritative, incoming.isStampTaken(context) { gate.endWait() }
     if !gate.isAuthoritative, let member = incoming.member {
       gate.heard(from: context.members[member], withholdsStamp: incoming.message.withholdsStamp, context)
     }
@@ -134,8 +133,8 @@ struct Lifecycle: Equatable, Sendable {
   mutating func stopJoining() { book.stopJoining() }
 
   /// We keep contacting a dead member, but not one that left gracefully.
-  mutating func memberGone(_ address: Address, isDead: Bool, _ context: Context, using generator: inout Generator) {
-    if isDead { book.add(address, at: context.time, context.settings, using: &generator) } else { book.remove(address) }
+  mutating func memberGone(_ address: Address, isDead: Bool, _ context: Context) {
+    if isDead { book.add(address, at: context.time, context.settings) } else { book.remove(address) }
   }
 
   // MARK: Seeds
@@ -176,9 +175,9 @@ struct Lifecycle: Equatable, Sendable {
   // MARK: Starting over, and leaving
 
   /// Joins again as at the start. The members, which are about to be forgotten, are contacted like lost ones.
-  mutating func restart(_ context: Context, using generator: inout Generator) {
+  mutating func restart(_ context: Context) {
     for address in context.members.active(except: context.ourselves).reversed() {
-      book.add(address, at: context.time, context.settings, using: &generator)
+      book.add(address, at: context.time, context.settings)
     }
     book.restart(at: context.time)
   }

@@ -1,29 +1,22 @@
-// The addresses of one seed: those of the last look-up, and those of earlier ones.
+// The addresses of one seed, as the last successful look-up gave them.
 //
 // Each contact tries a few of them in random order until all have had their turn, so it does not matter how many
-// addresses a name server lists, which it lists first, or which it leaves out this time. Addresses that a name had
-// recently stay: a name server that lists wrong addresses or nodes that are gone, or does not answer costs us only its
-// new addresses. Rejected: using the first sixteen of each answer (two halves whose name servers list their own first
-// would never meet), and all of each answer at once (hundreds of datagrams for one look-up).
+// addresses a name server lists, or which it lists first. Rejected: using the first sixteen of each answer (two halves
+// whose name servers list their own first would never meet), and all of each answer at once (hundreds of datagrams for
+// one look-up).
 
 /// The known addresses of one seed.
 struct SeedAddresses: Equatable, Sendable {
   private struct Known: Equatable, Sendable {
     var address: Address
-    /// When it was first listed; we have kept it ever since.
-    var since: Instant
-    /// When it was last listed.
-    var listed: Instant
     /// The node that last answered there. It has another address if the seed has several, or is a load balancer.
     var answerer: Address?
   }
 
-  /// The known addresses, in address order.
+  /// The known addresses, in address order; empty until a look-up has given some.
   private var known: [Known] = []
   /// The addresses that are still to come in this round; the next one is last.
   private var order: [Address] = []
-  /// When a look-up last gave addresses; nil before the first.
-  private var answered: Instant?
   /// Whether a look-up is under way.
   private(set) var isAwaited = false
   /// How many look-ups in a row gave nothing.
@@ -34,34 +27,25 @@ struct SeedAddresses: Equatable, Sendable {
   /// Whether to try the next ones soon: there are more than we contact at a time, and we have just started.
   var isQuick: Bool { quickTries > 0 && !order.isEmpty }
 
-  var count: Int { known.count }
-
-  func contains(_ address: Address) -> Bool {
-    let index = insertionIndex(of: address)
-    return index < known.count && known[index].address == address
-  }
+  func contains(_ address: Address) -> Bool { index(of: address) != nil }
 
   /// Whether a look-up has ended, with or without addresses.
-  var hasBeenLookedUp: Bool { answered != nil || failures > 0 }
+  var hasBeenLookedUp: Bool { !known.isEmpty || failures > 0 }
 
-  /// The addresses that the name has now and that lead to no active member, as far as we know; nil before it was
-  /// resolved.
+  /// The addresses that lead to no active member, as far as we know; nil before the name was resolved.
   func missing(_ context: Context) -> [Address]? {
-    guard let answered else { return nil }
-    return known.filter { entry in
-      entry.listed == answered && !context.isActive(entry.address) && !(entry.answerer.map(context.isActive) ?? false)
-    }.map(\.address)
+    guard !known.isEmpty else { return nil }
+    return known.filter { !context.isActive($0.address) && $0.answerer.map(context.isActive) != true }.map(\.address)
   }
 
-  /// Whether all addresses that the name has now satisfy the condition; false before it was resolved.
+  /// Whether all addresses satisfy the condition; false before the name was resolved.
   func allListed(_ condition: (Address) -> Bool) -> Bool {
-    guard let answered else { return false }
-    return known.allSatisfy { $0.listed != answered || condition($0.address) }
+    !known.isEmpty && known.allSatisfy { condition($0.address) }
   }
 
   /// This node answered at this address, which may or may not be one of this seed's.
   mutating func met(_ node: Address, at address: Address) {
-    if contains(address) { known[insertionIndex(of: address)].answerer = node }
+    if let index = index(of: address) { known[index].answerer = node }
   }
 
   mutating func lookedUp() { isAwaited = true }
@@ -69,13 +53,11 @@ struct SeedAddresses: Equatable, Sendable {
   /// A look-up ended.
   /// - Returns: why it gave nothing, if that is to be reported: at the first failure, the second, the fourth and so on,
   ///   because a name that is wrong for ever must not fill the log.
-  mutating func resolved(
-    _ addresses: [Address], failure: String?, at now: Instant, using generator: inout Generator
-  ) -> String? {
+  mutating func resolved(_ addresses: [Address], failure: String?, using generator: inout Generator) -> String? {
     isAwaited = false
     guard addresses.isEmpty else {
       failures = 0
-      learnt(addresses, at: now, using: &generator)
+      learnt(addresses, using: &generator)
       return nil
     }
     failures += 1
@@ -84,34 +66,14 @@ struct SeedAddresses: Equatable, Sendable {
 
   /// A look-up gave these addresses. If there are more than we keep, we choose at random, and the next look-up draws
   /// again.
-  mutating func learnt(_ addresses: [Address], at now: Instant, using generator: inout Generator) {
-    guard !addresses.isEmpty else { return }
-    answered = now
+  mutating func learnt(_ addresses: [Address], using generator: inout Generator) {
     var addresses = addresses
-    if addresses.count > SeedAddresses.perLookUp {
-      generator.shuffle(&addresses)
-      addresses.removeLast(addresses.count - SeedAddresses.perLookUp)
-    }
-    for address in addresses {
-      let index = insertionIndex(of: address)
-      if index < known.count, known[index].address == address {
-        known[index].listed = now
-      } else {
-        known.insert(Known(address: address, since: now, listed: now), at: index)
-        if !order.isEmpty { order.insert(address, at: generator.below(order.count + 1)) }
-      }
-    }
-    forget(at: now)
-  }
-
-  /// Drops addresses that have not been listed for over an hour. If there is still no room, it drops the newest
-  /// ones: a name server that keeps listing wrong addresses displaces only those.
-  private mutating func forget(at now: Instant) {
-    known.removeAll { now - $0.listed > SeedAddresses.stay }
-    guard known.count > SeedAddresses.capacity, let answered else { return }
-    let surplus = known.count - SeedAddresses.capacity
-    let unlisted = known.filter { $0.listed != answered }.sorted { ($1.since, $0.address) < ($0.since, $1.address) }
-    for entry in unlisted.prefix(surplus) { known.remove(at: insertionIndex(of: entry.address)) }
+    generator.shuffle(&addresses)
+    let listed = addresses.prefix(SeedAddresses.capacity)
+    // New addresses have their turn in this round.
+    if !order.isEmpty { order = listed.filter { !contains($0) } + order }
+    known = listed.sorted().map { address in index(of: address).map { known[$0] } ?? Known(address: address) }
+    order = order.filter(contains)
   }
 
   /// The next addresses to try, at most this many of those that qualify. Each has its turn before any gets a second
@@ -126,24 +88,19 @@ struct SeedAddresses: Equatable, Sendable {
         generator.shuffle(&order)
       }
       let address = order.removeLast()
-      if contains(address), isWanted(address), !chosen.contains(address) { chosen.append(address) }
+      if isWanted(address), !chosen.contains(address) { chosen.append(address) }
     }
     quickTries -= min(quickTries, chosen.count)
     return chosen
   }
 
-  private func insertionIndex(of address: Address) -> Int {
-    BinarySearch.first(below: known.count) { known[$0].address >= address }
+  private func index(of address: Address) -> Int? {
+    let index = BinarySearch.first(below: known.count) { known[$0].address >= address }
+    return index < known.count && known[index].address == address ? index : nil
   }
 
-  /// How long we try an address that its name no longer lists. Less would drop members that a name server left out
-  /// during half an hour of trouble; this costs an occasional contact to an unused address.
-  static let stay: Duration = .seconds(3600)
-  /// The most addresses per seed, 64 bytes each: all pods of the largest clusters that we simulate.
+  /// The most addresses per seed, 48 bytes each: all pods of the largest clusters that we simulate.
   static let capacity = 1024
-  /// The most addresses that we take from one look-up. A name server that lists a different thousand each time needs
-  /// several look-ups to fill the capacity, and even then older addresses stay (see `forget`).
-  static let perLookUp = 256
   /// How many addresses we contact at a time: four datagrams of 500 bytes. If a name has two hundred addresses, all
   /// have had their turn after fifty contacts; more would heal sooner if most of them lead nowhere.
   static let perContact = 4

@@ -108,7 +108,7 @@ struct CopyWaits: Equatable, Sendable {
   /// the members that are behind.
   /// - Parameter onOwnDisk: what our own disk has; nil without one.
   mutating func advance(
-    _ ancestry: Ancestry, of latest: Stamp, onOwnDisk: Stamp?, _ context: inout Context,
+    _ ancestry: Ancestry, of latest: Stamp, onOwnDisk: Stamp?, _ context: Context,
     using generator: inout Generator,
     into outbox: inout Outbox
   ) {
@@ -132,12 +132,12 @@ struct CopyWaits: Equatable, Sendable {
     }
     firstEnd = list.map(\.until).min() ?? .distantFuture
     guard let wanted = list.map(\.stamp).max() else { return disks = Disks() }
-    if roundAt <= context.time { ask(copies, wanted, &context, using: &generator, into: &outbox) }
+    if roundAt <= context.time { ask(copies, wanted, context, using: &generator, into: &outbox) }
   }
 
   /// Pings members that are behind.
   private mutating func ask(
-    _ copies: Copies, _ wanted: Stamp, _ context: inout Context, using generator: inout Generator,
+    _ copies: Copies, _ wanted: Stamp, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     let ourselves = context.ourselves
@@ -145,7 +145,7 @@ struct CopyWaits: Equatable, Sendable {
       // Suspects are pinged anyway, and must not use up the pings that others need.
       $0.state == .alive && !$0.isUnreached && $0.address != ourselves && !copies.hasCopy($0, wanted)
     }
-    for target in targets where context.allowPing(to: target) && budget.take(at: context.time) {
+    for target in targets where outbox.allowPing(to: target, context) && budget.take(at: context.time) {
       outbox.ask(.ping(target: target), target, for: .copy)
     }
     // The wanted stamp may be smaller than the last one, if that one was given up (`Register.giveUp`).

@@ -85,7 +85,7 @@ package struct Replica: Equatable, Sendable {
     }
     register.accept(write, at: context.time)
     publishOwnWrite(context, into: &outbox)
-    outbox.emit(.answer(request, .accepted(write.stamp)))
+    outbox.emit(.answer(request, .done(write.stamp)))
   }
 
   private mutating func publishOwnWrite(_ context: Context, into outbox: inout Outbox) {
@@ -127,7 +127,7 @@ package struct Replica: Equatable, Sendable {
       report(register.judge(), into: &outbox)
     }
     if register.stamp != before { publishOwnWrite(context, into: &outbox) }
-    for (write, request) in stored { outbox.emit(.answer(request, .accepted(write.stamp))) }
+    for (write, request) in stored { outbox.emit(.answer(request, .done(write.stamp))) }
     store(context, into: &outbox)
   }
 
@@ -173,14 +173,14 @@ package struct Replica: Equatable, Sendable {
   ) {
     guard context.settings.voters == nil else {
       let isAhead = write.stamp > register.stamp
-      return outbox.emit(.answer(request, isAhead ? .notAgreed(current: register.stamp) : .accepted(write.stamp)))
+      return outbox.emit(.answer(request, isAhead ? .notAgreed(current: register.stamp) : .done(write.stamp)))
     }
     guard write.generation <= context.ceiling.forUnverifiedPeers || write.stamp <= register.stamp else {
       outbox.counters.drop(.notify)
       return outbox.emit(.answer(request, .aboveCeiling(context.ceiling.forUnverifiedPeers)))
     }
     merge(write, from: notifier, because: .stamp, context, into: &outbox)
-    outbox.emit(.answer(request, .accepted(write.stamp)))
+    outbox.emit(.answer(request, .done(write.stamp)))
   }
 
   /// Shows a stamp that the voters have committed. Its proposer sends it to all.
@@ -189,16 +189,15 @@ package struct Replica: Equatable, Sendable {
     merge(StampWithLineage(stamp), from: "the voters", because: isOurs ? .write : .directMail, context, into: &outbox)
   }
 
-  /// Merges the stamp of a datagram, and notes what its sender holds.
-  /// - Returns: false if the stamp is above the ceiling, and was ignored.
-  mutating func receive(_ incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) -> Bool {
+  /// Merges the stamp of a datagram, unless it is above the ceiling.
+  mutating func receive(_ incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     let message = incoming.message
     let now = context.time
-    let ceiling = context.ceiling
     let member = incoming.listedProcess(in: context)
-    let isTaken = message.stamp.lastGeneration <= ceiling.forMembers
-    if isTaken {
-      if let member, !message.withholdsStamp { note(message.stamp, heldBy: member, &context, into: &outbox) }
+    if incoming.isStampTaken(context) {
+      if let member, !message.withholdsStamp {
+        note(message.stamp, heldBy: member, before: incoming.previousStamp, context, into: &outbox)
+      }
       // Only from a member: otherwise an unverified peer could keep us from passing the stamp on.
       let isSentToAll = message.body.kind == .directMail || message.body.kind == .consensus
       let cause: PushCause = isSentToAll && member != nil ? .directMail : .stamp
@@ -210,25 +209,19 @@ package struct Replica: Equatable, Sendable {
       outbox.counters.drop(.stamp)
       if member != nil { skew.differs(from: incoming.sender, at: message.stamp.generation, context, into: &outbox) }
     }
-    if let member {
-      context.members.observe(at: member) {
-        $0.spoke(at: now, durability: message.sender.durability, isLossy: message.sender.isLossy)
-      }
-      copies.heard(message, at: now)
-    }
-    if message.sender.incarnation > ceiling.tolerated, incoming.member != nil {
+    if member != nil { copies.heard(message, at: now) }
+    if message.sender.incarnation > context.ceiling.tolerated, incoming.member != nil {
       skew.differs(from: incoming.sender, at: message.sender.incarnation, context, into: &outbox)
     }
     if incoming.acknowledged == .copy { copies.answered(at: now) }
-    return isTaken
   }
 
-  private mutating func note(_ stamp: Stamp, heldBy member: Int, _ context: inout Context, into outbox: inout Outbox) {
-    let before = context.members[member].stamp
+  private mutating func note(
+    _ stamp: Stamp, heldBy member: Int, before: Stamp?, _ context: Context, into outbox: inout Outbox
+  ) {
     if let time = propagationTimer.heard(stamp, before: before, of: context.members.activeCount, at: context.time) {
       outbox.counters.spread(in: time)
     }
-    context.members.observe(at: member) { $0.showed(stamp) }
     if before == nil, stamp.generation == 0, register.stamp.generation == 0, stamp != register.stamp {
       let name = context.members[member].name
       let address = context.members[member].address
@@ -314,25 +307,26 @@ package struct Replica: Equatable, Sendable {
 
   /// Gives up on writes that came too early and on a disk that hangs, and serves the clients that wait for copies.
   mutating func advance(
-    readiness: DetailedNodeState, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+    readiness: DetailedNodeState, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
     if writes.diskDeadline <= context.time { storeHangs(into: &outbox) }
     guard copies.deadline <= context.time else { return }
     copies.advance(
-      register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, &context,
+      register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, context,
       using: &generator, into: &outbox)
   }
 
   /// Gives up a stamp that we accepted while our clock was wrong. No other node accepts that stamp, and nothing can be
   /// written on top of it. The greatest stamp that members hold replaces it. If none is known, the value stays and its
   /// generation starts over, so that it survives if all clocks were wrong.
-  mutating func checkCeiling(_ context: inout Context, into outbox: inout Outbox) {
+  /// - Returns: whether it gave up a stamp.
+  mutating func checkCeiling(_ context: Context, into outbox: inout Outbox) -> Bool {
     let ceiling = context.ceiling.forMembers
     let givenUp = register.stamp
-    guard givenUp.generation > ceiling else { return }
+    guard givenUp.generation > ceiling else { return false }
     let startedOver = Stamp(generation: 1, value: givenUp.value, timer: givenUp.timer)
-    let stamp = context.members.forgetStamps(above: ceiling) ?? startedOver
+    let stamp = context.members.greatestStamp(upTo: ceiling) ?? startedOver
     report(register.giveUp(for: stamp, at: context.time), into: &outbox)
     for request in writes.abandon() { outbox.emit(.answer(request, .aboveCeiling(ceiling))) }
     beginCountdown(context)
@@ -340,5 +334,6 @@ package struct Replica: Equatable, Sendable {
     outbox.report(.stampGivenUp(givenUp, for: stamp))
     outbox.tell(.stampChanged(.stamp))
     store(context, into: &outbox)
+    return true
   }
 }

@@ -264,7 +264,7 @@ struct Adversary {
   }
 
   /// Whether only the adversary sends from this address or claims it.
-  static func isUnverifiedPeer(_ address: Address) -> Bool {
+  static func isBrief(_ address: Address) -> Bool {
     isSource(address) || UInt32(truncatingIfNeeded: address.low) & 0xFFC0_0000 == 0x6440_0000
   }
 }

@@ -22,7 +22,7 @@ extension Effect {
       .report(.seedUnresolved):
       return false
     case .publish(let stamp): return !step.effects.contains { $0.isChange(to: stamp) }
-    case .answer(let request, .accepted):
+    case .answer(let request, .done):
       // A notify is answered at once, with what the node holds by then; and members notify each other all the time.
       if case .notified(_, _, _, request) = step.event { return false }
       return true

@@ -19,4 +19,8 @@ struct Step {
   /// What the node thought of the sender before, if the datagram comes from a newer incarnation of it; nil if nothing
   /// is in question.
   var heldBefore: RecordSnapshot?
+  var hasVoters = false
+
+  /// Whether `Answer.done` confirms a write that this node made by itself. `VotingRules` checks the voters' answers.
+  var confirmsOwnWrites: Bool { if case .notified = event { false } else { !hasVoters } }
 }

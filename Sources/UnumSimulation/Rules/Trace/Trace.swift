@@ -90,13 +90,14 @@ package struct Trace: Sendable {
     case .answer(let request, let answer):
       hash = Hash.mix(hash ^ request.number)
       switch answer {
-      case .accepted(let stamp): add(stamp)
+      case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp): add(stamp)
       case .aboveCeiling(let ceiling): hash = Hash.mix(hash ^ ceiling)
       case .overloaded: hash = Hash.mix(hash ^ 2)
       case .notReady: hash = Hash.mix(hash ^ 3)
       case .notStored: hash = Hash.mix(hash ^ 4)
       case .notAgreed(let stamp), .timerRunning(let stamp): add(stamp)
-      case .agreed(let outcome): add(outcome)
+      case .notApplied(let problem): hash = Hash.mix(hash ^ UInt64(problem.rawValue))
+      case .unknown(let problem): hash = Hash.mix(hash ^ UInt64(problem.rawValue) << 8)
       case .copied(let receipt):
         add(receipt.stamp)
         hash = Hash.mix(hash ^ UInt64(receipt.copies))
@@ -114,14 +115,6 @@ package struct Trace: Sendable {
       hash = Hash.mix(hash ^ Trace.code(of: from) << 8 ^ Trace.code(of: to) ^ Trace.code(of: reason) << 16)
     // Other reports follow from the effects above. Their text stays out, so that a renaming keeps the hash.
     case .report: hash = Hash.mix(hash ^ 1)
-    }
-  }
-
-  private mutating func add(_ outcome: AgreedOutcome) {
-    switch outcome {
-    case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp), .timerRunning(let stamp): add(stamp)
-    case .notApplied(let problem): hash = Hash.mix(hash ^ UInt64(problem.rawValue))
-    case .unknown(let problem): hash = Hash.mix(hash ^ UInt64(problem.rawValue) << 8)
     }
   }
 

@@ -198,8 +198,9 @@ import Testing
       members.observe(at: index) { $0.showed(Stamp(generation: generation, value: 1)) }
     }
     members.update(at: 3, to: Peer(3).record(.dead), since: start)
-    #expect(members.forgetStamps(above: 100) == Stamp(generation: 7, value: 1))
+    #expect(members.greatestStamp(upTo: 100) == Stamp(generation: 7, value: 1))
+    members.forgetStamps(above: 100)
     #expect((0...4).map { members[$0].stamp?.generation } == [nil, 7, nil, 9, 5])
-    #expect(members.forgetStamps(above: 4) == nil)
+    #expect(members.greatestStamp(upTo: 4) == nil)
   }
 }

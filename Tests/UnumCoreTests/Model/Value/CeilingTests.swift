@@ -46,6 +46,6 @@ import Testing
     #expect(above.answers == [.aboveCeiling(ceiling)])
     #expect(above.published.isEmpty && fixture.status.stamp == .initial)
     let highest = Stamp(generation: ceiling, value: 5)
-    #expect(fixture.handle(.notified(highest, by: "liar", RequestID(2))).answers == [.accepted(highest)])
+    #expect(fixture.handle(.notified(highest, by: "liar", RequestID(2))).answers == [.done(highest)])
   }
 }

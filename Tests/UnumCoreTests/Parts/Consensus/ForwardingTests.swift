@@ -156,13 +156,13 @@ import Testing
     var (voting, forward) = try forwarding()
     #expect((voting.ask(.add(2)) + voting.ask(.read)).messages.isEmpty)
     let effects = voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
-    #expect(effects.outcomes == [.done(Stamp(generation: 4, value: 46))])
+    #expect(effects.answers == [.done(Stamp(generation: 4, value: 46))])
     let next = try #require(effects.forwards.first)
     #expect(
       next.id == ForwardID(process: forward.id.process, number: forward.id.number + 1)
         && next.forwardingToken == forwardingToken(2))
     let refused = voting.hear(.verdict(next.id, .notApplied(.noSeat), forwardingToken(3)), from: 1)
-    #expect(refused.outcomes == [.notApplied(.noSeat), .notApplied(.noSeat)])
+    #expect(refused.answers == [.notApplied(.noSeat), .notApplied(.noSeat)])
   }
 
   @Test func `a batch keeps its first forwarding token and its voter, and is unknown at the deadline`() throws {
@@ -174,7 +174,7 @@ import Testing
     }
     effects += voting.pass(49)
     #expect(effects.messages.count > 5 && effects.messages.allSatisfy { $0 == (.forward(forward), Peer(1).address) })
-    #expect(effects.answers.isEmpty && voting.pass(1).outcomes == [.unknown(.timeout)])
+    #expect(effects.answers.isEmpty && voting.pass(1).answers == [.unknown(.timeout)])
     #expect(voting.pass(1000).forwards.isEmpty)
   }
 
@@ -207,7 +207,7 @@ import Testing
     let effects =
       isSilent
       ? voting.pass(1) : voting.hear(.forwardingToken(forwardingToken(1, problem: .noMajority), .healthy), from: 1)
-    #expect(effects.outcomes == [.unknown(.timeout)])
+    #expect(effects.answers == [.unknown(.timeout)])
   }
 
   @Test func `an idle follower asks every two seconds, and shows what the best voter sees`() {
@@ -224,7 +224,7 @@ import Testing
     #expect(voting.pass(500).messages.count == 3)
     voting.pass(2500)
     #expect(voting.states == [.cutOff, .cutOff, .cutOff] && voting.status?.proposer == nil)
-    #expect(voting.ask(.add(1)).outcomes == [.notApplied(.noMajority)])
+    #expect(voting.ask(.add(1)).answers == [.notApplied(.noMajority)])
   }
 
   @Test func `a follower shows a voter as away as soon as it knows that it is gone`() {
@@ -237,7 +237,7 @@ import Testing
   @Test func `when its voter is gone a batch is unknown at once, and only later operations go to another`() throws {
     var (voting, _) = try forwarding()
     voting.ask(.add(2))
-    #expect(voting.bury(Peer(1)).outcomes == [.unknown(.timeout)])
+    #expect(voting.bury(Peer(1)).answers == [.unknown(.timeout)])
     #expect(
       voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
         [.init(.add(2))]
@@ -246,7 +246,7 @@ import Testing
 
   @Test func `reads go to another voter when theirs is gone`() throws {
     var (voting, _) = try forwarding(.read)
-    #expect(voting.bury(Peer(1)).outcomes.isEmpty)
+    #expect(voting.bury(Peer(1)).answers.isEmpty)
     #expect(
       voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
         [.init(.read)]
@@ -272,7 +272,7 @@ import Testing
     let effects =
       asked + voting.hear(.forwardingToken(forwardingToken(1, problem: .notBootstrapped), .healthy), from: 1)
       + voting.pass(2500)
-    #expect(effects.forwards.isEmpty && effects.outcomes == [.notApplied(.notBootstrapped)])
+    #expect(effects.forwards.isEmpty && effects.answers == [.notApplied(.notBootstrapped)])
   }
 
   @Test func `an old forwarding token is not used, because its voter may have died since`() throws {
@@ -291,7 +291,7 @@ import Testing
     voting.pass(2000)
     voting.ask(.add(1))
     #expect(
-      voting.hear(.forwardingToken(forwardingToken(1, problem: .disksLost), .healthy), from: 1).outcomes == [
+      voting.hear(.forwardingToken(forwardingToken(1, problem: .disksLost), .healthy), from: 1).answers == [
         .notApplied(.disksLost)
       ])
     #expect(

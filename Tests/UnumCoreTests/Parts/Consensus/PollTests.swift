@@ -23,7 +23,7 @@ import Testing
     let first = [1, 1].flatMap { voting.hear(.pollAnswer(VoterFixture.answer($0, nonce: nonce, state)), from: $0) }
     #expect(first.answers.isEmpty)
     let second = voting.hear(.pollAnswer(VoterFixture.answer(2, nonce: nonce, state)), from: 2)
-    #expect(second.outcomes == [.done(VoterFixture.stamp)])
+    #expect(second.answers == [.done(VoterFixture.stamp)])
     let all = first + second + voting.pass(3000)
     #expect(all.messages.isEmpty && all.storedVotes.isEmpty)
   }
@@ -57,7 +57,7 @@ import Testing
       }
       effects = voting.hear(.pollAnswer(answer), from: seat)
     }
-    #expect(effects.outcomes.isEmpty)
+    #expect(effects.answers.isEmpty)
     #expect(effects.batches.map(\.operations) == [[.init(.read)]])
   }
 
@@ -89,7 +89,7 @@ import Testing
     for seat in [1, 2] { voting.report(VoterFixture.answer(seat, state), from: Peer(seat)) }
     voting.gossip(Stamp(generation: 13, value: 55))
     var idle = voting
-    #expect((voting.ask(.read) + voting.pass(2000)).outcomes == [.notApplied(.belowKnown)])
+    #expect((voting.ask(.read) + voting.pass(2000)).answers == [.notApplied(.belowKnown)])
     idle.pass(1100)
     #expect(idle.status?.problem == .belowKnown)
   }
@@ -123,7 +123,7 @@ import Testing
     var voting = VoterFixture.seated()
     voting.fixture.pollAnswers = [:]
     voting.ask(.read, within: .seconds(60))
-    #expect(voting.pass(4500).outcomes == [.notApplied(.noMajority)])
+    #expect(voting.pass(4500).answers == [.notApplied(.noMajority)])
   }
 
   // MARK: Who can vote
@@ -142,7 +142,7 @@ import Testing
     voting.pass(251)
     #expect(voting.states == [.cutOff, .cutOff, .cutOff] && voting.status?.proposer == nil)
     let refused = voting.ask(.add(1)) + voting.ask(.read)
-    #expect(refused.outcomes == [.notApplied(.noMajority), .notApplied(.noMajority)])
+    #expect(refused.answers == [.notApplied(.noMajority), .notApplied(.noMajority)])
     voting.fixture.pollAnswers[Peer(2).address] = VoterFixture.answer(2)
     voting.pass(252)
     #expect(voting.states == [.voting, .cutOff, .voting] && voting.status?.problem == nil)
@@ -192,7 +192,7 @@ import Testing
       voting.report(answer, from: Peer(seat))
       #expect(voting.status?.problem == problem)
     }
-    #expect(voting.ask(.add(1)).outcomes == [.notApplied(.disksLost)])
+    #expect(voting.ask(.add(1)).answers == [.notApplied(.disksLost)])
     // A voter that is away may come back with its disk.
     voting.bury(Peer(2))
     #expect(voting.status?.problem == .noMajority)
@@ -217,7 +217,7 @@ import Testing
     voting.report(answers[1], from: Peer(2))
     #expect(voting.status?.problem == nil)
     voting.report(answers[0], from: Peer(1))
-    #expect(voting.ask(.add(1)).outcomes == [.notApplied(.belowKnown)])
+    #expect(voting.ask(.add(1)).answers == [.notApplied(.belowKnown)])
     voting.hear(.commit(VoterFixture.state(round: 6)), from: 1)
     #expect(voting.status?.problem == nil)
   }

@@ -26,7 +26,7 @@ import Testing
     #expect(promised.storedVotes.map(\.state) == [state] && promised.answers.isEmpty && promised.published.isEmpty)
     let stored = voting.store(state, in: ballot, from: 2)
     let shown = try #require(stored.firstIndex(of: .publish(state.stamp)))
-    #expect(stored[shown...].contains(.answer(RequestID(1), .agreed(.done(state.stamp)))))
+    #expect(stored[shown...].contains(.answer(RequestID(1), .done(state.stamp))))
     #expect(stored.commits == [state] && stored.consensusReports == [.proposing(ballot: 4)])
     #expect(voting.status?.proposer == "p0" && voting.status?.ballot == 4 && voting.status?.round == 6)
     // It keeps its ballot.
@@ -39,7 +39,7 @@ import Testing
     voting.fixture.syncsAtOnce = false
     let state = try #require(voting.ask(.add(1)).proposals.first)
     #expect(voting.store(state, in: ballot, from: 1).commits.isEmpty)
-    #expect(voting.fixture.handle(.stored).outcomes == [.done(state.stamp)])
+    #expect(voting.fixture.handle(.stored).answers == [.done(state.stamp)])
   }
 
   @Test func `the newest state is that of the highest ballot, even if another has a higher round`() throws {
@@ -88,7 +88,7 @@ import Testing
     let promised = voting.promise(ballot, from: 1, uncommitted)
     #expect(promised.answers.isEmpty && promised.published.isEmpty)
     #expect(
-      voting.store(try #require(promised.proposals.first), in: ballot, from: 1).outcomes == [.done(uncommitted.stamp)])
+      voting.store(try #require(promised.proposals.first), in: ballot, from: 1).answers == [.done(uncommitted.stamp)])
     let again = voting.ask(.read) + voting.ask(.set(1), if: .initial)
     #expect(again.answers.isEmpty && again.proposals.count == 1)
   }
@@ -135,7 +135,7 @@ import Testing
     let ballot = try voting.takeOver()
     let stuck = voting.promise(ballot, from: 1) + voting.pass(2000)
     #expect(stuck.proposals.isEmpty && stuck.prepares == [ballot] && voting.status?.problem == .belowKnown)
-    #expect(voting.ask(.add(1)).outcomes == [.notApplied(.belowKnown)])
+    #expect(voting.ask(.add(1)).answers == [.notApplied(.belowKnown)])
     let state = try #require(voting.promise(ballot, from: 2, later).proposals.first)
     voting.store(state, in: ballot, from: 2)
     #expect(state.stamp == later.stamp && voting.status?.problem == nil)
@@ -192,7 +192,7 @@ import Testing
     voting.gossip(VoterFixture.stamp)
     let ballot = try voting.takeOver()
     let effects = [1, 2].flatMap { voting.promise(ballot, from: $0, .blank) } + voting.pass(2000)
-    #expect(effects.proposals.isEmpty && voting.ask(.add(1)).outcomes == [.notApplied(.disksLost)])
+    #expect(effects.proposals.isEmpty && voting.ask(.add(1)).answers == [.notApplied(.disksLost)])
   }
 
   @Test func `one disk under two names bootstraps nothing, nor do two members with one name`() throws {

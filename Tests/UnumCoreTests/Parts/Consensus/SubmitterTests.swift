@@ -18,12 +18,12 @@ import Testing
     ]
     #expect(waiting.flatMap { $0 }.messages.isEmpty)
     let committed = voting.hear(.commit(first), from: 1)
-    #expect(committed.outcomes == [.done(first.stamp)] && committed.batches.map(\.after) == [first.round])
+    #expect(committed.answers == [.done(first.stamp)] && committed.batches.map(\.after) == [first.round])
     let (second, full) = (
       first.next(applying: try #require(committed.batches.first)), Stamp(generation: 5, value: .max)
     )
     #expect(
-      voting.hear(.commit(second), from: 1).outcomes == [
+      voting.hear(.commit(second), from: 1).answers == [
         .done(full), .overflow(full), .conditionFailed(full), .done(Stamp(generation: 6, value: 7)),
       ])
     let counts = try #require(voting.status?.outcomes)
@@ -63,7 +63,7 @@ import Testing
     let applied = state.next(applying: try #require(voting.ask(.add(1)).batches.first))
     let reconfigured = applied.next(holder: Seat.vacant, batch: 0).next(batch: 0)
     let effects = voting.hear(.commit(reconfigured), from: 1)
-    #expect(effects.outcomes == [.unknown(.noSeat)] && (effects + voting.pass(100)).batches.isEmpty)
+    #expect(effects.answers == [.unknown(.noSeat)] && (effects + voting.pass(100)).batches.isEmpty)
   }
 
   // MARK: Deadlines
@@ -74,7 +74,7 @@ import Testing
     voting.ask(.add(2))
     #expect(voting.pass(1999).answers.isEmpty)
     let effects = voting.pass(1) + voting.pass(1000)
-    #expect(effects.outcomes == [.unknown(.timeout), .notApplied(.timeout)])
+    #expect(effects.answers == [.unknown(.timeout), .notApplied(.timeout)])
     #expect(effects.batches.allSatisfy { !$0.operations.contains(ConsensusOperation(.add(2))) })
   }
 
@@ -84,22 +84,22 @@ import Testing
     voting.ask(.add(1), within: .seconds(30))
     voting.ask(.add(10), within: .milliseconds(15))
     voting.ask(.add(100), within: .milliseconds(5))
-    #expect(voting.pass(5).outcomes == [.notApplied(.timeout)])
+    #expect(voting.pass(5).answers == [.notApplied(.timeout)])
     let second = first.next(applying: try #require(voting.hear(.commit(first), from: 1).batches.first))
-    #expect(voting.pass(10).outcomes == [.unknown(.timeout)] && voting.pass(20_000).answers.isEmpty)
-    #expect(voting.hear(.commit(second), from: 1).outcomes == [.done(Stamp(generation: 4, value: 46))])
+    #expect(voting.pass(10).answers == [.unknown(.timeout)] && voting.pass(20_000).answers.isEmpty)
+    #expect(voting.hear(.commit(second), from: 1).answers == [.done(Stamp(generation: 4, value: 46))])
   }
 
   @Test func `no client waits longer than two minutes`() {
     var voting = VoterFixture.seated()
     voting.ask(.add(1), within: .seconds(1000))
-    #expect(voting.pass(119_999).answers.isEmpty && voting.pass(1).outcomes == [.unknown(.timeout)])
+    #expect(voting.pass(119_999).answers.isEmpty && voting.pass(1).answers == [.unknown(.timeout)])
   }
 
   @Test func `a read that fails is never unknown`() {
     var voting = VoterFixture.seated()
     voting.ask(.read)
-    #expect(voting.pass(2000).outcomes == [.notApplied(.timeout)])
+    #expect(voting.pass(2000).answers == [.notApplied(.timeout)])
   }
 
   @Test func `a write that is applied after its deadline is not answered twice, and later ones count it`() throws {
@@ -109,8 +109,8 @@ import Testing
     voting.pass(5)
     voting.ask(.add(10))
     let second = first.next(applying: try #require(voting.hear(.commit(first), from: 1).batches.first))
-    #expect(voting.pass(1996).outcomes == [.unknown(.timeout)])
-    #expect(voting.hear(.commit(second), from: 1).outcomes == [.done(Stamp(generation: 5, value: 56))])
+    #expect(voting.pass(1996).answers == [.unknown(.timeout)])
+    #expect(voting.hear(.commit(second), from: 1).answers == [.done(Stamp(generation: 5, value: 56))])
   }
 
   @Test func `a voter without a seat applies nothing, and says why`() {
@@ -118,7 +118,7 @@ import Testing
     let vacated = voting.hear(.commit(state.next(holder: Seat.vacant, batch: 0)), from: 1)
     #expect(vacated.batches.map(\.after) == [0])
     let effects = voting.ask(.add(1)) + voting.pass(2000)
-    #expect(effects.outcomes == [.notApplied(.noSeat)] && effects.batches.allSatisfy { $0.after == 0 })
+    #expect(effects.answers == [.notApplied(.noSeat)] && effects.batches.allSatisfy { $0.after == 0 })
   }
 
   @Test func `just after the start, an operation waits for voters that the node has yet to meet`() {
@@ -128,13 +128,13 @@ import Testing
       $0.voters = VoterSet(["p0", "p1", "p2"])
     }
     #expect(fixture.handle(.operationRequested(ConsensusOperation(.add(1)), RequestID(1))).answers.isEmpty)
-    #expect(fixture.pass(.seconds(2)).outcomes == [.notApplied(.noMajority)])
+    #expect(fixture.pass(.seconds(2)).answers == [.notApplied(.noMajority)])
   }
 
   @Test func `without a majority an operation is refused at once`() {
     var voting = VoterFixture.seated()
     voting.bury(Peer(1), Peer(2))
-    #expect(voting.ask(.add(1)).outcomes == [.notApplied(.noMajority)] && voting.states == [.voting, .away, .away])
+    #expect(voting.ask(.add(1)).answers == [.notApplied(.noMajority)] && voting.states == [.voting, .away, .away])
     guard case .ready = voting.fixture.node.readinessState else {
       Issue.record("local reads have gone with the majority")
       return
@@ -155,7 +155,7 @@ import Testing
       ahead.answers == [.notAgreed(current: VoterFixture.stamp)] && voting.fixture.node.stamp == VoterFixture.stamp)
     #expect(
       voting.fixture.handle(.notified(VoterFixture.stamp, by: "", RequestID(2))).answers == [
-        .accepted(VoterFixture.stamp)
+        .done(VoterFixture.stamp)
       ])
   }
 
@@ -243,7 +243,7 @@ import Testing
     effects += fixture.pass(.milliseconds(1400))
     #expect(effects.prepares.isEmpty && effects.answers.isEmpty)
     effects = fixture.pass(.milliseconds(110))
-    #expect(effects.prepares.count == 1 && effects.outcomes == [.done(VoterFixture.stamp)])
+    #expect(effects.prepares.count == 1 && effects.answers == [.done(VoterFixture.stamp)])
   }
 
   @Test func `an impasse does not count as the time of a round`() throws {

@@ -25,14 +25,14 @@ import Testing
     return effects(harness)
   }
 
-  private func done(_ generation: UInt64) -> AgreedOutcome {
+  private func done(_ generation: UInt64) -> Answer {
     .done(Stamp(generation: generation, value: 42 + Int64(generation)))
   }
 
   @Test(arguments: [["a"], ["a", "b", "c"], ["a", "b", "c", "d", "e"]])
   func `additions at the same moment each get a number of their own, and all nodes show the last`(voters: [String]) {
     var harness = cluster(voters)
-    let outcomes = add(at: "a", "f", voters[voters.count / 2], "f", voters[voters.count - 1], in: &harness).outcomes
+    let outcomes = add(at: "a", "f", voters[voters.count / 2], "f", voters[voters.count - 1], in: &harness).answers
     #expect((1...5).allSatisfy { outcomes.contains(done($0)) })
     harness.run(.milliseconds(50))
     #expect(harness.hosts.allSatisfy { $0.node.stamp.value == 47 && $0.node.consensusStatus?.problem == nil })
@@ -40,7 +40,7 @@ import Testing
 
   @Test func `the voters begin with the stamp that they were given`() {
     var harness = cluster(initial: Stamp(generation: 1000, value: -5))
-    #expect(add(at: "f", in: &harness).outcomes == [.done(Stamp(generation: 1001, value: -4))])
+    #expect(add(at: "f", in: &harness).answers == [.done(Stamp(generation: 1001, value: -4))])
   }
 
   @Test func `a write costs each voter one sync, and the last stamp reaches every disk`() {
@@ -59,12 +59,12 @@ import Testing
     let proposer = try #require(harness["a"].consensusStatus?.proposer)
     harness.crash(proposer)
     let start = harness.time
-    #expect(add(at: proposer == "a" ? "b" : "a", in: &harness).outcomes == [done(1)] && harness.time - start < 50_000)
+    #expect(add(at: proposer == "a" ? "b" : "a", in: &harness).answers == [done(1)] && harness.time - start < 50_000)
   }
 
   @Test func `a write survives a power cut of all nodes, and is shown without another`() {
     var harness = cluster()
-    #expect(add(at: "b", in: &harness).outcomes == [done(1)])
+    #expect(add(at: "b", in: &harness).answers == [done(1)])
     for host in harness.hosts { harness.crash(host.name) }
     #expect(harness.hosts.allSatisfy { $0.disk?.stamp ?? .initial == .initial })
     for host in harness.hosts { harness.start(host.name, seeds: host.seeds) }
@@ -78,7 +78,7 @@ import Testing
       harness.wipe(name)
       harness.start(name, seeds: ["f"])
       harness.run(.seconds(2))
-      #expect(add(at: name, in: &harness).outcomes == [done(UInt64(number) + 1)])
+      #expect(add(at: name, in: &harness).answers == [done(UInt64(number) + 1)])
     }
   }
 
@@ -91,11 +91,11 @@ import Testing
       harness.start(name, seeds: ["f"])
     }
     harness.run(.seconds(5))
-    #expect(add(at: "b", "c", in: &harness).outcomes == [.notApplied(.disksLost), .notApplied(.disksLost)])
+    #expect(add(at: "b", "c", in: &harness).answers == [.notApplied(.disksLost), .notApplied(.disksLost)])
     harness.mount(disk, on: "b")
     harness.start("b", seeds: ["f"])
     harness.run(.seconds(5))
-    #expect(add(at: "c", in: &harness).outcomes == [done(2)] && add(at: "f", in: &harness).outcomes == [done(3)])
+    #expect(add(at: "c", in: &harness).answers == [done(2)] && add(at: "f", in: &harness).answers == [done(3)])
   }
 
   @Test func `reads at any node cause no sync, nor does a voter's restart`() {
@@ -110,7 +110,7 @@ import Testing
     }
     harness.run(.seconds(5))
     let effects = harness.log[start...].map(\.effect)
-    #expect(effects.outcomes == Array(repeating: done(1), count: 4) && effects.storedVotes.isEmpty)
+    #expect(effects.answers == Array(repeating: done(1), count: 4) && effects.storedVotes.isEmpty)
   }
 
   @Test func `voters that are cut off from each other are known as such everywhere within ten idle seconds`() {
@@ -120,8 +120,8 @@ import Testing
     for name in ["b", "c", "f"] {
       #expect(harness[name].consensusStatus?.voters.map(\.state) == [.cutOff, .voting, .voting])
     }
-    #expect(add(at: "a", in: &harness).outcomes == [.notApplied(.noMajority)])
-    #expect(add(at: "f", in: &harness).outcomes == [done(1)])
+    #expect(add(at: "a", in: &harness).answers == [.notApplied(.noMajority)])
+    #expect(add(at: "f", in: &harness).answers == [done(1)])
     harness.link(["b"], ["c"], isCut: true)
     harness.run(.seconds(10))
     for host in harness.hosts {
@@ -143,7 +143,7 @@ import Testing
       harness.start("b", seeds: ["f"])
       harness.run(.seconds(5))
     }
-    #expect(add(at: "b", in: &harness).outcomes == [done(2)])
+    #expect(add(at: "b", in: &harness).answers == [done(2)])
   }
 
   @Test func `a restored disk stops the writes instead of issuing numbers again, until the newest state is back`() {
@@ -156,10 +156,10 @@ import Testing
     harness.mount(copy, on: "b")
     for name in ["b", "c"] { harness.start(name, seeds: ["f"]) }
     harness.run(.seconds(5))
-    #expect(add(at: "b", "c", "f", in: &harness).outcomes == Array(repeating: .notApplied(.belowKnown), count: 3))
+    #expect(add(at: "b", "c", "f", in: &harness).answers == Array(repeating: .notApplied(.belowKnown), count: 3))
     harness.start("a", seeds: ["f"])
     harness.run(.seconds(3))
-    #expect(add(at: "b", in: &harness).outcomes == [done(4)])
+    #expect(add(at: "b", in: &harness).answers == [done(4)])
   }
 
   @Test func `a new disk is ready only with its seat, and tells others the value meanwhile`() {

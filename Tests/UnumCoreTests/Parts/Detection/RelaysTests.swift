@@ -60,14 +60,14 @@ import Testing
   }
 
   @Test func `the relay that is due first sets the deadline, whichever was requested first`() {
-    var context = Context.withPeers(3)
+    let context = Context.withPeers(3)
     for deadlines in [[100, 300], [300, 100]] as [[UInt16]] {
       var relays = Relays()
       var outbox = Outbox()
       for (index, deadline) in deadlines.enumerated() {
         let asker = Peer(index + 1).address
         let dropReason = relays.accept(
-          Peer(3).address, for: asker, deadline: deadline, nonce: 1, &context, into: &outbox)
+          Peer(3).address, for: asker, deadline: deadline, nonce: 1, context, into: &outbox)
         #expect(dropReason == nil)
       }
       let share = Int64(100_000 * context.settings.nackShare)
@@ -76,12 +76,12 @@ import Testing
   }
 
   @Test func `a helper pings no member on its own behalf, and limits the relays of each member`() {
-    var context = NodeFixture().joined([Peer(1), Peer(2), Peer(3)]).node.context
+    let context = NodeFixture().joined([Peer(1), Peer(2), Peer(3)]).node.context
     var relays = Relays()
     var outbox = Outbox()
     func ask(_ asker: Int, for target: Int) -> DropReason? {
       relays.accept(
-        Peer(target).address, for: Peer(asker).address, deadline: 350, nonce: 1, &context, into: &outbox)
+        Peer(target).address, for: Peer(asker).address, deadline: 350, nonce: 1, context, into: &outbox)
     }
     #expect(ask(1, for: 1) == .notMember)
     let accepted = (1...100).count { _ in ask(1, for: 2) == nil }

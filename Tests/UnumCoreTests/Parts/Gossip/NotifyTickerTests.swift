@@ -20,22 +20,6 @@ import Testing
     for case .member(let address, let http) in line.map(\.target) { #expect(http == address.with(port: 8080)) }
   }
 
-  @Test func `a member whose port refused is not posted to when its turn to be monitored comes`() {
-    let context = NodeFixture.settled(4).node.context
-    for (hasRefused, seed) in [false, true].flatMap({ hasRefused in (1...9).map { (hasRefused, UInt64($0)) } }) {
-      var ticker = NotifyTicker(at: context.time)
-      var outbox = Outbox()
-      var generator = Generator(seed: seed)
-      if hasRefused { _ = ticker.refused(by: Peer(1).address, context) }
-      ticker.advance(.initial, .unknown, monitored: Peer(1).address, context, using: &generator, into: &outbox)
-      let posted = outbox.effects.compactMap { effect -> Address? in
-        guard case .notify(.member(let member, _), _, _) = effect else { return nil }
-        return member
-      }
-      #expect(posted.count == 2 && posted.contains(Peer(1).address) != hasRefused, "\(posted)")
-    }
-  }
-
   private static func notifies(_ effects: [Effect]) -> Int {
     effects.count { if case .notify = $0 { true } else { false } }
   }
@@ -47,7 +31,7 @@ import Testing
     func answers(to stamp: Stamp) -> [Answer] { fixture.handle(.notified(stamp, by: "it", RequestID(1))).answers }
     #expect(answers(to: peer.stamp) == [.aboveCeiling(fixture.node.context.ceiling.forUnverifiedPeers)])
     #expect(fixture.receive(from: peer).published == [peer.stamp])
-    #expect(answers(to: peer.stamp) == [.accepted(peer.stamp)])
+    #expect(answers(to: peer.stamp) == [.done(peer.stamp)])
     let greater = Stamp(generation: peer.stamp.generation, value: 2)
     #expect(answers(to: greater) == [.aboveCeiling(fixture.node.context.ceiling.forUnverifiedPeers)])
     #expect(Self.notifies(fixture.pass(.seconds(2))) == 2)
@@ -69,13 +53,6 @@ import Testing
   func `a dead member is posted to in every fourth round, or in each if active ones are few`(peers: Int, posts: Int) {
     var fixture = Self.bereaved(peers: peers)
     #expect(Self.posts(to: Peer(1), fixture.pass(.seconds(16))) == posts)
-  }
-
-  @Test func `a dead member whose port refused is left alone for ten seconds`() {
-    var fixture = Self.bereaved(peers: 2)
-    _ = fixture.handle(.connectionRefused(Peer(1).address))
-    #expect(Self.posts(to: Peer(1), fixture.pass(.milliseconds(9_999))) == 0)
-    #expect(Self.posts(to: Peer(1), fixture.pass(.seconds(2))) == 1)
   }
 
   @Test func `a member that left is not posted to, nor a dead one whose port an active one has`() {

@@ -6,20 +6,19 @@ import Testing
   private static let settings = Settings()
   private func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
 
-  @Test func `the book holds 64 entries, seeds first, and evicts the single loss that is oldest`() {
-    var generator = Generator(seed: 1)
+  @Test func `the book holds 64 entries, seeds first, and evicts the member that was lost first`() {
     var book = AddressBook(seeds: 4, at: at(0))
     for number in 1...100 {
-      book.add(Peer(number).address, at: at(Int64(number) * 100), Self.settings, using: &generator)
+      book.add(Peer(number).address, at: at(Int64(number) * 100), Self.settings)
     }
     #expect(book.count == 64)
     #expect(book.gone.map(\.address) == (41...100).map { Peer($0).address })
-    book.add(Peer(50).address, at: at(20_000), Self.settings, using: &generator)
+    book.add(Peer(50).address, at: at(20_000), Self.settings)
     #expect(book.gone.last?.address == Peer(50).address && book.count == 64)
     book.remove(Peer(50).address)
     #expect(book.count == 63)
     var full = AddressBook(seeds: 64, at: at(0))
-    full.add(Peer(1).address, at: at(0), Self.settings, using: &generator)
+    full.add(Peer(1).address, at: at(0), Self.settings)
     #expect(full.gone.isEmpty)
   }
 
@@ -28,8 +27,8 @@ import Testing
     var drawn = [Address: Int]()
     var seeds = 0
     var book = AddressBook(seeds: 1, at: at(0))
-    book.add(Peer(1).address, at: at(0), Self.settings, using: &generator)
-    book.add(Peer(2).address, at: at(7_200), Self.settings, using: &generator)
+    book.add(Peer(1).address, at: at(0), Self.settings)
+    book.add(Peer(2).address, at: at(7_200), Self.settings)
     for _ in 0..<3_000 {
       switch book.draw(at: at(7_201), Self.settings, using: &generator) {
       case .seed: seeds += 1
@@ -207,10 +206,9 @@ import Testing
     let now = Now(monotonic: at(0), wall: 1_000)
     for first in members.indices {
       var book = AddressBook(seeds: 0, at: at(0))
-      var generator = Generator(seed: 1)
       let turned = Array(members[first...] + members[..<first])
       for list in [turned, turned.reversed()] {
-        book.restore(list, except: Peer(0).address, at: now, Self.settings, using: &generator)
+        book.restore(list, except: Peer(0).address, at: now, Self.settings)
         #expect(book.gone.map(\.address) == [7, 1, 9, 2].map { Peer($0).address })
       }
     }

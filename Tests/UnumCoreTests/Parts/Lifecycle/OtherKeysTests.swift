@@ -41,7 +41,7 @@ import Testing
     fixture.pass(.seconds(11))
     for _ in 0..<100 { _ = fixture.handle(.dropped(reason, from: Self.seed.address)) }
     #expect(fixture.node.readinessState == .ready(.alone))
-    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.accepted(Stamp(generation: 1, value: 1))])
+    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.done(Stamp(generation: 1, value: 1))])
   }
 
   /// As when one of many has a wrong key, or somebody forges the address of a seed that is down.

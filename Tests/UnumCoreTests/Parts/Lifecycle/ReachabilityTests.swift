@@ -73,7 +73,7 @@ import Testing
     #expect(refused.answers == [.notReady(.unreachable(.unreachable, by: Peer(1).address))])
     #expect(fixture.node.stamp == .initial)
     fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
-    #expect(fixture.handle(.setRequested(6, RequestID(2))).answers == [.accepted(Stamp(generation: 1, value: 6))])
+    #expect(fixture.handle(.setRequested(6, RequestID(2))).answers == [.done(Stamp(generation: 1, value: 6))])
   }
 
   @Test func `a member's ping clears the address problem at once, and the node reports that`() {
@@ -108,7 +108,7 @@ import Testing
     #expect(fixture.status.addressProblem == .unreachable)
     _ = fixture.handle(.moved(to: Identity(address: Peer(99).address, name: "self", httpPort: 8080)))
     #expect(fixture.status.addressProblem == nil)
-    #expect(fixture.handle(.setRequested(6, RequestID(1))).answers == [.accepted(Stamp(generation: 1, value: 6))])
+    #expect(fixture.handle(.setRequested(6, RequestID(1))).answers == [.done(Stamp(generation: 1, value: 6))])
   }
 
   @Test func `an address problem ends half a minute after the last notice`() {

@@ -86,7 +86,7 @@ import Testing
     harness.set("c", 77)
     let log = harness.run(.seconds(5))
     let answers = log.filter { $0.name == "c" }.map(\.effect).answers
-    #expect(answers == [.accepted(Stamp(generation: 6, value: 77))])
+    #expect(answers == [.done(Stamp(generation: 6, value: 77))])
     for name in ["a", "b", "c"] { #expect(harness[name].stamp == Stamp(generation: 6, value: 77)) }
   }
 
@@ -240,7 +240,7 @@ import Testing
     peer.stamp = Stamp(generation: 1_000, value: 1)
     let effects = fixture.join([peer])
     let stamps = [Stamp(generation: 1_001, value: 7), Stamp(generation: 1_002, value: 8)]
-    #expect(effects.answers == stamps.map { .accepted($0) })
+    #expect(effects.answers == stamps.map { .done($0) })
     #expect(effects.published == [peer.stamp] + stamps)
   }
 
@@ -248,8 +248,8 @@ import Testing
     var fixture = Self.lookedUp()
     #expect(fixture.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
     #expect(fixture.pass(.milliseconds(2_999)).answers.isEmpty)
-    #expect(fixture.pass(.milliseconds(1)).answers == [.accepted(Stamp(generation: 1, value: 7))])
-    #expect(fixture.handle(.setRequested(8, RequestID(2))).answers == [.accepted(Stamp(generation: 2, value: 8))])
+    #expect(fixture.pass(.milliseconds(1)).answers == [.done(Stamp(generation: 1, value: 7))])
+    #expect(fixture.handle(.setRequested(8, RequestID(2))).answers == [.done(Stamp(generation: 2, value: 8))])
   }
 
   @Test func `a write that has waited for 4 s is refused, and never takes effect`() {
@@ -269,7 +269,7 @@ import Testing
     peer.isAuthoritative = false
     #expect(fixture.join([peer]).answers.isEmpty)
     peer.isAuthoritative = true
-    #expect(fixture.receive(from: peer).answers == [.accepted(Stamp(generation: 1, value: 7))])
+    #expect(fixture.receive(from: peer).answers == [.done(Stamp(generation: 1, value: 7))])
   }
 
   @Test func `writes beyond the waiting limit are told to retry`() {
@@ -284,8 +284,8 @@ import Testing
     var fixture = Self.fixture(seeds: 0)
     _ = fixture.handle(.setRequested(7, RequestID(1)))
     let stamp = Stamp(generation: 5, value: 5)
-    #expect(fixture.handle(.notified(stamp, by: "go", RequestID(2))).answers == [.accepted(stamp)])
-    #expect(fixture.pass(.seconds(2)).answers == [.accepted(Stamp(generation: 6, value: 7))])
+    #expect(fixture.handle(.notified(stamp, by: "go", RequestID(2))).answers == [.done(stamp)])
+    #expect(fixture.pass(.seconds(2)).answers == [.done(Stamp(generation: 6, value: 7))])
   }
 
   @Test func `a stamp above the ceiling does not make a node ready`() throws {

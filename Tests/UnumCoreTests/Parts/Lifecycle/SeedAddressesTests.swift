@@ -1,17 +1,16 @@
-// Names with many addresses: over time all are tried, few at once, and one bad answer gives none up.
+// Names with many addresses: over time all are tried, few at once, and a failed look-up gives none up.
 
 import Testing
 
 @testable import UnumCore
 
 @Suite struct SeedAddressesTests {
-  private func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
   private func addresses(_ numbers: ClosedRange<Int>) -> [Address] { numbers.map { Peer($0).address } }
 
   @Test func `every address is tried once before any is tried again, in shuffled order`() {
     var generator = Generator(seed: 1)
     var seed = SeedAddresses()
-    seed.learnt(addresses(1...40), at: at(0), using: &generator)
+    seed.learnt(addresses(1...40), using: &generator)
     let rounds = (0..<3).map { _ in (0..<10).flatMap { _ in seed.next(4, using: &generator) { _ in true } } }
     for round in rounds { #expect(round.sorted() == addresses(1...40)) }
     #expect(rounds[0] != rounds[1] && rounds[0] != addresses(1...40))
@@ -23,39 +22,11 @@ import Testing
   @Test func `an address that is learnt during a round is tried in that round`() {
     var generator = Generator(seed: 1)
     var seed = SeedAddresses()
-    seed.learnt(addresses(1...20), at: at(0), using: &generator)
+    seed.learnt(addresses(1...20), using: &generator)
     let before = seed.next(10, using: &generator) { _ in true }
-    seed.learnt(addresses(15...30), at: at(1), using: &generator)
-    let after = seed.next(20, using: &generator) { _ in true }
-    #expect((before + after).sorted() == addresses(1...30))
-  }
-
-  @Test func `an address that a name no longer resolves to is tried for another hour`() {
-    var generator = Generator(seed: 1)
-    var seed = SeedAddresses()
-    seed.learnt(addresses(1...3), at: at(0), using: &generator)
-    seed.learnt(addresses(4...5), at: at(100), using: &generator)
-    #expect(seed.allListed { $0 > Peer(3).address } && !seed.allListed { $0 > Peer(4).address })
-    seed.learnt(addresses(4...5), at: at(3600), using: &generator)
-    #expect(seed.count == 5 && seed.contains(Peer(1).address))
-    seed.learnt(addresses(4...5), at: at(3601), using: &generator)
-    #expect(seed.count == 2 && !seed.contains(Peer(1).address))
-    // Nor does an empty answer count.
-    seed.learnt([], at: at(9_000), using: &generator)
-    #expect(seed.count == 2 && seed.allListed { $0 > Peer(3).address })
-    #expect(!SeedAddresses().allListed { _ in true })
-  }
-
-  @Test func `ever-changing answers from a name server displace only each other, and the list is bounded`() {
-    var generator = Generator(seed: 1)
-    var seed = SeedAddresses()
-    seed.learnt(addresses(1...40), at: at(0), using: &generator)
-    for round in 1...30 {
-      seed.learnt(addresses(round * 1000...round * 1000 + 500), at: at(Int64(round)), using: &generator)
-      #expect(seed.count <= SeedAddresses.capacity)
-    }
-    #expect(seed.count == SeedAddresses.capacity)
-    #expect(addresses(1...40).allSatisfy { seed.contains($0) })
+    seed.learnt(addresses(15...30), using: &generator)
+    let waiting = addresses(15...30).filter { !before.contains($0) }
+    #expect(seed.next(waiting.count, using: &generator) { _ in true }.sorted() == waiting)
   }
 
   @Test func `all of a name's thousands of addresses are tried in the end`() {
@@ -63,8 +34,8 @@ import Testing
     var seed = SeedAddresses()
     let all = addresses(1...1500)
     var tried: Set<Address> = []
-    for second in 0..<1200 {
-      seed.learnt(all, at: at(Int64(second)), using: &generator)
+    for _ in 0..<1200 {
+      seed.learnt(all, using: &generator)
       tried.formUnion(seed.next(16, using: &generator) { _ in true })
     }
     #expect(tried.count == all.count)
@@ -125,11 +96,11 @@ import Testing
     #expect(contacts(fixture.handle(.resolved(seed: 0, impossible, failure: nil))).sorted() == addresses(1...3))
   }
 
-  @Test func `a name that resolves to new addresses is tried at both the old and the new`() {
+  @Test func `a name that resolves to new addresses is tried only at those`() {
     var fixture = NodeFixture { $0.seeds = ["service"] }
     _ = fixture.handle(.resolved(seed: 0, addresses(1...3), failure: nil))
-    let both = contacts(fixture.handle(.resolved(seed: 0, addresses(4...6), failure: nil)))
-    #expect(both.sorted() == addresses(1...6))
+    let new = contacts(fixture.handle(.resolved(seed: 0, addresses(4...6), failure: nil)))
+    #expect(new.sorted() == addresses(4...6))
   }
 
   @Test func `while a look-up hangs the last known addresses are contacted`() {
@@ -156,18 +127,6 @@ import Testing
       fixture.pass(.seconds(3))
       #expect(fixture.status.readiness == (others == 0 ? .first : .alone))
     }
-  }
-
-  @Test func `a name with very many addresses yields some now, and others at the next look-up`() {
-    var generator = Generator(seed: 1)
-    var seed = SeedAddresses()
-    let addresses = (1...2_000).map { Peer($0).address }
-    seed.learnt(addresses, at: start, using: &generator)
-    #expect(seed.count == SeedAddresses.perLookUp)
-    let first = seed.next(2_000, using: &generator) { _ in true }
-    seed.learnt(addresses, at: start + .seconds(1), using: &generator)
-    let second = seed.next(2_000, using: &generator) { _ in true }
-    #expect(Set(second) != Set(first))
   }
 
   @Test func `all addresses of a seed are asked`() {

@@ -34,7 +34,7 @@ import Testing
     // Alone, it keeps the value and counts from the start again.
     #expect(effects.contains(.retract(Stamp(generation: 1, value: 666))))
     #expect(effects.reports.contains(.stampGivenUp(lie, for: Stamp(generation: 1, value: 666))))
-    #expect(effects.answers == [.accepted(Stamp(generation: 2, value: 5))])
+    #expect(effects.answers == [.done(Stamp(generation: 2, value: 5))])
     #expect(fixture.status.stamp == Stamp(generation: 2, value: 5) && fixture.status.retractions == 1)
     #expect(!fixture.pass(.seconds(10)).reports.contains(where: isGivenUp))
   }
@@ -128,7 +128,7 @@ import Testing
     fixture.wallAtStart = NodeFixture.wall
     #expect(
       fixture.handle(.setRequested(5, RequestID(2))).answers == [
-        .accepted(Stamp(generation: lie.generation + 1, value: 5))
+        .done(Stamp(generation: lie.generation + 1, value: 5))
       ])
     #expect(fixture.status.retractions == 0)
   }

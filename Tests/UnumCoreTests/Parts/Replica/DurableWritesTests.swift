@@ -21,7 +21,7 @@ import Testing
     #expect(meanwhile.published.isEmpty && meanwhile.sent.allSatisfy { $0.message.stamp == .initial })
     #expect(fixture.node.stamp == .initial)
     let done = fixture.handle(.stored)
-    #expect(done.published == [stamp(1, 5)] && done.answers == [.accepted(stamp(1, 5))])
+    #expect(done.published == [stamp(1, 5)] && done.answers == [.done(stamp(1, 5))])
     #expect(done.sent.contains { $0.message.stamp == stamp(1, 5) && $0.message.sender.durability == .stored })
   }
 
@@ -32,9 +32,9 @@ import Testing
       #expect(stored(fixture.handle(.setRequested(value, RequestID(UInt64(value))))).isEmpty)
     }
     let first = fixture.handle(.stored)
-    #expect(first.answers == [.accepted(stamp(1, 1))] && stored(first) == [stamp(5, 5)])
+    #expect(first.answers == [.done(stamp(1, 1))] && stored(first) == [stamp(5, 5)])
     let second = fixture.handle(.stored)
-    #expect(second.answers == (2...5).map { .accepted(stamp($0, Int64($0))) })
+    #expect(second.answers == (2...5).map { .done(stamp($0, Int64($0))) })
     #expect(second.published == [stamp(5, 5)] && stored(second).isEmpty)
     #expect(fixture.status.sets == 5)
   }
@@ -56,7 +56,7 @@ import Testing
     #expect(fixture.status.overwrittenWrites == 0, "the disk may still refuse it")
     let done = fixture.handle(.stored)
     #expect(done.reports == [.writeOverwritten(stamp(1, 5), by: stamp(1, 8))] && fixture.status.overwrittenWrites == 1)
-    #expect(done.answers == [.accepted(stamp(1, 5))] && done.published.isEmpty && stored(done) == [stamp(1, 8)])
+    #expect(done.answers == [.done(stamp(1, 5))] && done.published.isEmpty && stored(done) == [stamp(1, 8)])
     #expect(fixture.node.stamp == stamp(1, 8))
   }
 
@@ -65,9 +65,9 @@ import Testing
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     _ = fixture.handle(.notified(stamp(100, 9), by: "it", RequestID(2)))
     _ = fixture.handle(.setRequested(7, RequestID(3)))
-    #expect(fixture.handle(.stored).answers == [.accepted(stamp(1, 5))])
+    #expect(fixture.handle(.stored).answers == [.done(stamp(1, 5))])
     let done = fixture.handle(.stored)
-    #expect(done.answers == [.accepted(stamp(101, 7))] && done.published == [stamp(101, 7)])
+    #expect(done.answers == [.done(stamp(101, 7))] && done.published == [stamp(101, 7)])
   }
 
   @Test func `a write wins over a smaller one that came meanwhile`() {
@@ -123,7 +123,7 @@ import Testing
     for request in 2...100 as ClosedRange<UInt64> {
       fixture.pass(.milliseconds(500))
       _ = fixture.handle(.setRequested(5, RequestID(request)))
-      #expect(fixture.handle(.stored).answers == [.accepted(stamp(request - 1, 5))])
+      #expect(fixture.handle(.stored).answers == [.done(stamp(request - 1, 5))])
     }
   }
 
@@ -139,7 +139,7 @@ import Testing
       fixture.handle(.setRequested(4, RequestID(2))).contains {
         if case .store(stamp(1, 4), _, _) = $0 { true } else { false }
       })
-    #expect(fixture.handle(.stored).answers == [.accepted(stamp(1, 4))])
+    #expect(fixture.handle(.stored).answers == [.done(stamp(1, 4))])
   }
 
   @Test func `an error after a long silence is final`() {
@@ -154,7 +154,7 @@ import Testing
     var fixture = NodeFixture.settled(2) { ($0.hasDisk, $0.maximumWaitingWrites) = (true, 2) }
     for request in 1...2 as ClosedRange<UInt64> { _ = fixture.handle(.setRequested(5, RequestID(request))) }
     #expect(fixture.handle(.setRequested(5, RequestID(3))).answers == [.overloaded])
-    #expect(fixture.handle(.stored).answers == [.accepted(stamp(1, 5))])
+    #expect(fixture.handle(.stored).answers == [.done(stamp(1, 5))])
   }
 
   @Test(arguments: [Durability.inMemory, .storing, .stored])

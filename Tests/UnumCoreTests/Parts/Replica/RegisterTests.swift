@@ -64,7 +64,7 @@ extension Register {
     #expect(older.published.isEmpty && fixture.node.stamp == kept)
     // A write waits as on any new node: others may hold a newer stamp.
     #expect((fixture.handle(.setRequested(5, RequestID(2))) + fixture.pass(.milliseconds(1499))).answers.isEmpty)
-    #expect(fixture.pass(.milliseconds(1)).answers == [.accepted(Stamp(generation: 8, value: 5))])
+    #expect(fixture.pass(.milliseconds(1)).answers == [.done(Stamp(generation: 8, value: 5))])
     #expect(fixture.status.overwrittenWrites == 0 && fixture.status.unknownWrites == 0)
   }
 }

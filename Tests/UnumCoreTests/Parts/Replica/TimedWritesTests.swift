@@ -35,7 +35,7 @@ extension [Effect] {
 
   @Test func `a timed write ends on the microsecond`() {
     var fixture = NodeFixture.settled(1)
-    #expect(fixture.write(.setTimed(5, for: .seconds(10), then: 9)).answers == [.accepted(tenSeconds)])
+    #expect(fixture.write(.setTimed(5, for: .seconds(10), then: 9)).answers == [.done(tenSeconds)])
     #expect(fixture.pass(.seconds(10) - .microseconds(1)).published.isEmpty)
     #expect(fixture.status.timeLeft == .microseconds(1))
     let effects = fixture.pass(.microseconds(1))

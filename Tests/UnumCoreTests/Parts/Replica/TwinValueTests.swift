@@ -44,7 +44,7 @@ private struct Difference: Error {}
     case .set(let value):
       isAccepted = twin.set(value, clock: Self.clock)
       effects = fixture.handle(.setRequested(Int64(value), RequestID(1)))
-      expected = [.accepted(Stamp(generation: UInt64(twin.generation), value: Int64(value)))]
+      expected = [.done(Stamp(generation: UInt64(twin.generation), value: Int64(value)))]
     case .heard(let generation, let value):
       isAccepted = twin.heard(generation, value, clock: Self.clock)
       var peer = Peer(1)
@@ -54,7 +54,7 @@ private struct Difference: Error {}
       isAccepted = twin.notified(generation, value, clock: Self.clock)
       let stamp = Stamp(generation: UInt64(generation), value: Int64(value))
       effects = fixture.handle(.notified(stamp, by: "client", RequestID(1)))
-      expected = [.accepted(stamp)]
+      expected = [.done(stamp)]
     }
     let held = Stamp(generation: UInt64(twin.generation), value: Int64(twin.value))
     let isChanged = (before.generation, before.value) != (twin.generation, twin.value)
@@ -160,11 +160,11 @@ private struct Difference: Error {}
     var twins = [twin, twin, twin]
     let stamp = Stamp(generation: UInt64(generation), value: 2)
     let answer = notified.handle(.notified(stamp, by: "client", RequestID(1)), at: now).answers
-    #expect((answer == [.accepted(stamp)]) == twins[0].notified(generation, 2, clock: clock))
-    #expect((notified.outbox.counters.dropped(.notify) == 1) == (answer != [.accepted(stamp)]))
+    #expect((answer == [.done(stamp)]) == twins[0].notified(generation, 2, clock: clock))
+    #expect((notified.outbox.counters.dropped(.notify) == 1) == (answer != [.done(stamp)]))
     #expect(notified.stamp.generation == twins[0].generation)
     let accepted = written.handle(.setRequested(3, RequestID(1)), at: now).answers
-    #expect((accepted == [.accepted(written.stamp)]) == twins[1].set(3, clock: clock))
+    #expect((accepted == [.done(written.stamp)]) == twins[1].set(3, clock: clock))
     #expect(written.stamp.generation == twins[1].generation)
     receive(generation, &told)
     #expect((told.outbox.counters.dropped(.stamp) == 0) == twins[2].heard(generation, 1, clock: clock))
@@ -179,12 +179,12 @@ private struct Difference: Error {}
     #expect(fixture.node.stamp == peer.stamp)
     #expect(
       fixture.handle(.setRequested(3, RequestID(1))).answers != [
-        .accepted(Stamp(generation: peer.stamp.generation + 1, value: 3))
+        .done(Stamp(generation: peer.stamp.generation + 1, value: 3))
       ])
     fixture.pass(.microseconds(1))
     #expect(
       fixture.handle(.setRequested(3, RequestID(1))).answers == [
-        .accepted(Stamp(generation: peer.stamp.generation + 1, value: 3))
+        .done(Stamp(generation: peer.stamp.generation + 1, value: 3))
       ])
   }
 }

@@ -1,0 +1,48 @@
+// The result of a client's request, with or without voters. The agent turns it into a `WriteResult` or a `StoreError`.
+//
+// An operation is a pure function of the stamp before it. So voters send no answers to each other, only that stamp, and
+// the node that has the client computes the answer.
+
+/// The result of a client's request. Nothing was written unless a case says so.
+package enum Answer: Equatable, Sendable {
+  /// A write made this stamp, a linearizable read found it, or a notify's stamp was merged (even if we held a greater).
+  case done(Stamp)
+  /// The wait for copies of a write is over: enough members hold it, it was overwritten, or it took too long.
+  case copied(Receipt)
+  /// The write's condition is not this stamp, which is the present one.
+  case conditionFailed(Stamp)
+  /// The sum with this stamp's value does not fit into 64 bits.
+  case overflow(Stamp)
+  /// This stamp's timer runs, and the change is not a whole value.
+  case timerRunning(Stamp)
+  /// With voters, a notify is never merged, and this one is ahead of the stamp that we hold.
+  case notAgreed(current: Stamp)
+  /// The generation would be above this ceiling (see `Ceiling`).
+  case aboveCeiling(UInt64)
+  /// Too many writes or clients are already waiting.
+  case overloaded
+  /// This node does not know the value, or its writes would not get out.
+  case notReady(DetailedNodeState)
+  /// The voters have not applied the operation, and never will. A linearizable read that fails always ends like this.
+  case notApplied(ConsensusProblem)
+  /// The voters may have applied the write, or may still do so, once at most.
+  case unknown(ConsensusProblem)
+  /// The disk failed, for this reason: nobody sees the write now, but after a restart the disk may turn out to have it.
+  case notStored(String)
+}
+
+extension ConsensusOperation {
+  /// Applies the operation to the stamp. Each write raises the generation by one.
+  package func apply(to stamp: inout Stamp) -> Answer {
+    guard condition ?? stamp == stamp else { return .conditionFailed(stamp) }
+    guard let change else { return .done(stamp) }
+    guard stamp.generation < Stamp.maximumGeneration else { return .overflow(stamp) }
+    do {
+      let (value, timer) = try change.applied(to: stamp)
+      stamp = Stamp(generation: stamp.generation + 1, value: value, timer: timer)
+      return .done(stamp)
+    } catch {
+      return error == .overflow ? .overflow(stamp) : .timerRunning(stamp)
+    }
+  }
+}
