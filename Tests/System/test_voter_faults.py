@@ -15,7 +15,7 @@ import subprocess
 import pytest
 
 from loopback import JSON, meanwhile, tool, until
-from test_voters import UNKNOWN, Cluster, add, consensus, await_problem, is_ready, read, unable, unum
+from test_voters import UNKNOWN, Cluster, add, await_problem, consensus, is_ready, read, unable, unum
 
 BLOCK = 4096
 # Seconds that no test waits for.

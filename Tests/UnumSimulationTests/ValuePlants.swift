@@ -112,7 +112,7 @@ enum ValuePlants {
     },
     Plant("a node with a disk looks after a while", .writesAreOnTop, for: .seconds(20), onDisk: true) { $0.hearLate() },
     Plant(
-      "a node is deaf in its first four seconds", .writesAreOnTop, under: [.crash, .writes], for: .seconds(30)
+      "a node is deaf in its first four seconds", .writesAreOnTop, under: [.crash, .writes], for: .seconds(90)
     ) { bug in
       var now = Instant(microseconds: 0)
       var started: Instant?

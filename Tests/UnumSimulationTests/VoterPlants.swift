@@ -103,14 +103,14 @@ enum VoterPlants {
       }
     },
     plant("a round is sent only while a client waits", .timersEndWithQuorum, under: [.timedWrites]) { bug in
-      var waiting = 0
-      bug.effects = { _, event, effects in
-        if case .operationRequested = event { waiting += 1 }
-        for case .answer in effects { waiting -= 1 }
+      var waiting: Set<[UInt64]> = []
+      bug.effects = { host, event, effects in
+        if case .operationRequested(_, let request, _) = event { waiting.insert([UInt64(host), request.number]) }
+        for case .answer(let request, _) in effects { waiting.remove([UInt64(host), request.number]) }
         return effects
       }
       bug.event = { _, event in
-        guard waiting == 0, case .received(let bytes, _) = event,
+        guard waiting.isEmpty, case .received(let bytes, _) = event,
           let message = try? Wire.decode(bytes, cluster: cluster),
           case .consensus(.accept(_, let state)) = message.body, state.stamp == message.stamp.end
         else { return event }
