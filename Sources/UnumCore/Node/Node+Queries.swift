@@ -1,30 +1,28 @@
-// What others may ask a node. `status` copies every member, which is fine for an occasional request. The queries that a
-// checker makes after each step cost only a search.
+// Read-only queries of a node. `status` copies every member, which is fine for an occasional request. The queries that
+// a checker makes after each step cost only a search.
 
 extension Node {
   package var identity: Identity { context.identity }
   package var settings: Settings { context.settings }
-  /// The stamp that this node holds.
   package var stamp: Stamp { replica.register.stamp }
-  /// What is left of its timer; nil without one.
+  /// The time left of the stamp's timer; nil if the stamp is not timed.
   package func timeLeft(at real: Now) -> Duration? { replica.timeLeft(at: real.monotonic) }
   /// The answer to `/readyz`.
   package var readinessState: DetailedNodeState { lifecycle.readiness }
 
   package var counters: Counters { outbox.counters }
 
-  /// The time between two probes, which grows while the node doubts itself or all answers are late.
+  /// The time between two probes. It grows with poor local health, and while all answers are late.
   package var probeInterval: Duration { settings.period * (1 + detector.probe.localHealth) * context.slowdown }
 
   /// The voters as this node sees them; nil if the cluster has none.
   package var consensusStatus: ConsensusStatus? { consensus?.status(shown: stamp) }
-  /// What this voter's disk is known to have; nil if it does not vote.
+  /// The record that this voter's disk has synced; nil if the node does not vote.
   package var votes: VoterRecord? { consensus?.voter?.acceptor.synced }
 
-  /// How often we look for tombstones to forget.
   package static let forgetInterval = FailureDetector.forgetInterval
 
-  /// A copy of everything that people may ask about. It takes time in proportion to the number of members.
+  /// A snapshot of the node's state for users. It takes time in proportion to the number of members.
   package func status(at real: Now) -> StatusSnapshot {
     let register = replica.register
     var views = Member.all(
@@ -44,7 +42,7 @@ extension Node {
       counters: outbox.counters, consensus: consensus)
   }
 
-  /// Where members are, and where lost ones were. The first few include some of both.
+  /// The addresses of active and lost members, ordered so that a short prefix includes some of both.
   package var lastSeen: [LastSeen] {
     let active = context.members.active(except: context.ourselves).map { LastSeen(address: $0, lost: nil) }
     let lost = lifecycle.book.gone.map { entry in
@@ -96,13 +94,12 @@ extension Node {
   /// The cookie that marks this node's datagrams to that address.
   package func cookie(for address: Address) -> UInt64 { admission.cookies.cookie(for: address) }
 
-  /// Whether a datagram with this cookie is authentic: the member gave us the cookie from its address.
+  /// Whether this cookie is the one that the member gave us from its address.
   package func recognizes(_ cookie: UInt64, of address: Address) -> Bool {
     Admission.recognizes(cookie, of: address, context)
   }
 
-  /// Takes over a member list, which must hold this node's own record. Only for a node that has met nobody yet.
-  ///
+  /// Installs a member list, which must hold this node's own record. Only for a node that has met nobody yet.
   /// - Parameter cookies: the cookies that mark the members' datagrams to this node, in the order of the list.
   package mutating func preload(_ list: Membership, cookies: [UInt64]) {
     precondition(context.members.count == 1, "it has met somebody")
@@ -112,8 +109,8 @@ extension Node {
     }
     context.members = list
     for (index, cookie) in cookies.enumerated() { context.members.observe(at: index) { $0.learn(cookie: cookie) } }
-    // The list is shared now and changes soon. If each node copied it without spare room at that point, the first
-    // newcomer would make all of them copy it again, and the freed copies would be too small to be reused.
+    // The nodes share the list now, and it changes soon. Without spare room, each would copy it again for the first
+    // newcomer, and the freed copies would be too small to be reused.
     context.members.makeRoom()
     detector.monitor.listChanged(context)
     lifecycle.stopJoining()

@@ -6,22 +6,16 @@
 //
 // Its components, called parts, own their state and never call each other. `Node` decides nothing: it hands each event
 // to the parts that it concerns, passes their news on, runs those whose deadline has come, and empties the outbox. This
-// file has these steps in that order. Rejected: parts that call each other through protocols, which hides that they
-// share one member list.
+// file has these steps in that order.
 
-/// One node of a cluster.
 package struct Node: Equatable, Sendable {
-  /// Which datagrams are accepted, and which addresses are verified.
   private(set) var admission: Admission
-  /// Who is alive.
   var detector: FailureDetector
-  /// The value. The simulation reads it after each step, and a call would copy the whole node.
+  /// The node's copy of the value. It is exposed because the simulation reads it often, and a call would copy the node.
   package private(set) var replica: Replica
-  /// Agreed writes, if the cluster has voters.
+  /// Nil if the cluster has no voters.
   private(set) var consensus: Consensus?
-  /// Joining, readiness and leaving.
   var lifecycle: Lifecycle
-  /// Dissemination of stamps and rumours.
   var gossip: Gossip
   private var summaries: Summaries
 
@@ -31,16 +25,15 @@ package struct Node: Equatable, Sendable {
   /// The latest time to call `handle` again, with `.timePassed` if nothing else happens. It moves with every event.
   package private(set) var nextDeadline: Instant
 
+  /// Creates a node that has met nobody yet.
   /// - Parameters:
-  ///   - seed: seeds the node's random choices. An observer who sees enough of them may find it out.
-  ///   - key: generates the numbers that must be unguessable. A real node gets it from the system, a simulated one from
-  ///     the seed.
+  ///   - seed: seeds the node's random choices. An observer who sees enough of them may work it out.
+  ///   - key: generates the numbers that must be unguessable. A real node gets it from the system.
   ///   - now: the time of the start; its wall clock is the first incarnation.
-  ///   - restored: the write that the node held when it last ran. Read it from `stamp` before the first event: no
-  ///     effect announces it.
+  ///   - restored: the write held in the last run. No effect announces it, so read `stamp` before the first event.
   ///   - timeLeft: what was left of that write's timer; nil for all of it.
-  ///   - lastSeen: where members were when the node last ran. It contacts them there, as it does lost members.
-  ///   - votes: what its disk has, if its name is a voter's.
+  ///   - lastSeen: where members were in the last run. The node contacts them there, as it does lost members.
+  ///   - votes: the record on the node's disk, if it is a voter.
   package init(
     identity: Identity, settings: Settings, seed: UInt64, key: SecretKey, now: Now,
     restored: StampWithLineage = .initial, timeLeft: Duration? = nil,
@@ -57,7 +50,7 @@ package struct Node: Equatable, Sendable {
     if let voters = settings.voters {
       consensus = Consensus(voters, votes: votes, shown: restored.stamp, context, using: &generator)
     }
-    // A voter's disk is its acceptor's.
+    // At a voter, the acceptor writes to the disk, not the replica.
     replica = Replica(
       restored, timeLeft: timeLeft, hasDisk: settings.hasDisk && consensus?.voter == nil, at: start, settings)
     gossip = Gossip(at: start, settings, using: &generator)
@@ -84,10 +77,8 @@ package struct Node: Equatable, Sendable {
 
   // MARK: The event
 
-  /// Sets the time, and detects whether this process was stopped meanwhile. Nobody is accused because of that.
-  ///
-  /// This comes first in every event: after a stop, waiting datagrams arrive before timers, and would be judged by
-  /// deadlines that passed while this process could not act.
+  /// Sets the time, and subtracts any stall of this process, so that nobody is accused because of it. This comes first
+  /// in every event: after a stall, waiting datagrams arrive before timers, and would meet deadlines that have passed.
   private mutating func setTime(to real: Now) {
     // The process was running at the last event, even if a timer was still due afterwards.
     let stall = real.monotonic - max(nextDeadline, context.uptime)
@@ -165,10 +156,8 @@ package struct Node: Equatable, Sendable {
   }
 
   /// Handles a member's datagram. Each part sees it once, the detector first: the datagram's claims may make its sender
-  /// a member, and the other parts treat members differently.
-  ///
-  /// Only `Admission` may see it a second time, if it answers a request of ours. Screening has to come before the claims
-  /// are merged, and what an answer has verified depends on who is a member afterwards.
+  /// a member, and the other parts treat members differently. Only `Admission`, which has screened it before the claims
+  /// were merged, sees an answer again, because what the answer verifies depends on who is a member afterwards.
   private mutating func receive(_ incoming: inout Incoming) {
     let (owed, learnt) = detector.receive(&incoming, &context, using: &generator, into: &outbox)
     passOnNews()
@@ -191,7 +180,7 @@ package struct Node: Equatable, Sendable {
     summaries.changed()
   }
 
-  /// Starts over as a new member at another address. The others declare the old one dead.
+  /// Starts over as a new member at another address. The others will declare the old address dead.
   private mutating func move(to identity: Identity) {
     rejoin()
     detector.move(to: identity, &context)
@@ -232,7 +221,6 @@ package struct Node: Equatable, Sendable {
     outbox.news.removeAll(keepingCapacity: true)
   }
 
-  /// Routes news to the parts that need it.
   private mutating func passOn(_ news: News) {
     switch news {
     case .arrived(let member):
@@ -273,9 +261,8 @@ package struct Node: Equatable, Sendable {
 
   /// Lets each part act once if its deadline has come, and returns the earliest deadline after that.
   ///
-  /// There are no timer objects: a deadline is a number that its part keeps. The detector comes before the parts that
-  /// choose among active members. Pings for copies follow pushes: a member that got a write by ping would push it on,
-  /// although it is already on its way to everybody. Summaries come last, so that they include everything.
+  /// The detector comes before the parts that choose among active members. Pings for copies follow pushes, or a member
+  /// that got a write by ping would push it on needlessly. Summaries come last, so that they include everything.
   private mutating func runTimers() -> Instant {
     let now = context.time
     let earliest = earliestDeadline()
@@ -312,7 +299,7 @@ package struct Node: Equatable, Sendable {
     return earliestDeadline()
   }
 
-  /// Inlined; otherwise the compiler copies the whole node, 1.8 kB, to call it after each event.
+  /// The earliest deadline of any part. Inlined, or the compiler copies the whole node, 1.8 kB, after each event.
   @inline(__always)
   private func earliestDeadline() -> Instant {
     let members = min(lifecycle.deadline(context), admission.deadline, detector.deadline(context.settings))
@@ -324,7 +311,7 @@ package struct Node: Equatable, Sendable {
 
   // MARK: The outbox
 
-  /// The effects of this event, and then its datagrams.
+  /// Returns the effects of this event, followed by its datagrams.
   private mutating func emptyOutbox() -> [Effect] {
     assert(outbox.news.isEmpty, "a part has not heard what another one found out")
     for index in outbox.datagrams.indices { send(outbox.datagrams[index]) }
@@ -333,7 +320,7 @@ package struct Node: Equatable, Sendable {
     return outbox.effects
   }
 
-  /// Adds what every datagram carries, and as many rumours as fit (see `MessageBuilder`).
+  /// Encodes and sends a datagram, with the envelope and as many rumours as fit (see `MessageBuilder`).
   private mutating func send(_ datagram: Outgoing) {
     var datagram = datagram
     admission.prepare(&datagram, context)
@@ -341,7 +328,7 @@ package struct Node: Equatable, Sendable {
       var builder = MessageBuilder(
         datagram, from: envelope(for: datagram), newsLimit: gossip.antiEntropy.pathSize.limit(at: context.time))
     else { return }
-    // While nothing reaches us, what we think of others says nothing about them.
+    // While we are isolated, our accusations prove nothing, so we send none.
     let isIsolated = detector.probe.isIsolated
     let accusation =
       isIsolated ? nil : detector.suspicions.accusation(of: datagram.recipient ?? datagram.destination, context)

@@ -1,13 +1,10 @@
-// A node's recent events, so that an operator can ask later why the node did what it did.
+// Records a node's recent events, so that an operator can ask later why the node did what it did.
 //
-// A node is a value, and the same events give the same effects. So a copy of it from a while ago, and the events since
-// then, are all that is needed to see each datagram and each decision again. The copy costs nothing until the node
-// changes, and an event costs only the memory for its bytes, which exist anyway. A detailed log would instead cost time
-// for formatting all day.
+// A node is a value, and the same events give the same effects. So an earlier copy of it and the events since then are
+// enough to replay each datagram and each decision. The copy costs nothing until the node changes, and an event only
+// keeps its bytes in memory. A detailed log would instead spend time on formatting all day.
 
-/// The recent past of one node.
 package struct Recorder: Sendable {
-  /// An event, with the clocks as they were.
   package struct Entry: Sendable {
     package var event: Event
     package var now: Now
@@ -15,15 +12,14 @@ package struct Recorder: Sendable {
     package var moreFollow = false
   }
 
-  /// The node at the start of a segment. It is a class because a node has hundreds of fields, and segments move around
-  /// in their array.
+  /// The node at the start of a segment. A class, because a node is large and segments move around in their array.
   private final class Start: Sendable {
     let node: Node
 
     init(_ node: Node) { self.node = node }
   }
 
-  /// A copy of the node, and what happened to it from then on.
+  /// A copy of the node, and the events that followed.
   private struct Segment: Sendable {
     let start: Start
     let began: Instant
@@ -37,8 +33,7 @@ package struct Recorder: Sendable {
 
   /// How far back the recording reaches at most. For earlier events, read the log.
   private static let longest: Duration = .seconds(600)
-  /// A new segment begins this often, so that old ones can be dropped. More often would cost more copies of the member
-  /// list.
+  /// How often a new segment begins, so that old ones can be dropped. Each costs a copy of the member list.
   private static let segmentTime: Duration = .seconds(60)
 
   package init(limit: Int) { self.limit = limit }
@@ -79,13 +74,12 @@ package struct Recorder: Sendable {
     return replay.node
   }
 
-  /// The same replay, for a reader who takes it at their own pace; nil if nothing is recorded.
+  /// Starts a replay that the caller steps through; nil if nothing is recorded.
   package func replay(since time: Instant) -> Replay? {
     guard let first = segments.lastIndex(where: { $0.began <= time }) ?? segments.indices.first else { return nil }
     return Replay(node: segments[first].start.node, rest: segments[first...].map { $0.entries[...] }, since: time)
   }
 
-  /// A replay that is under way.
   package struct Replay: Sendable {
     /// The node after the events so far.
     package fileprivate(set) var node: Node

@@ -1,7 +1,6 @@
 // Reports members and state every five seconds and after a change, but at most once a second. With only a line for each
 // change, a value that does not change would never appear in the log.
 
-/// When the next summary is due, and what changed since the last one.
 struct Summaries: Equatable, Sendable {
   private var changedMembers: [Address] = []
   private var isChanged = true
@@ -22,19 +21,18 @@ struct Summaries: Equatable, Sendable {
     return last + (isChanged ? min(spacing, interval) : interval)
   }
 
-  /// The stamp changed. A timed write that is only repeated, as by the holder of a lock, is no reason to report sooner.
+  /// Notes a new stamp. A timed write that is only renewed, as by the holder of a lock, brings no summary forward.
   mutating func changed(to stamp: Stamp) {
     if !stamp.repeats(reported) { isChanged = true }
   }
 
-  /// A member changed, or all of them.
+  /// Notes that a member changed; nil for all of them.
   mutating func changed(_ member: Address? = nil) {
     isChanged = true
     guard interval > .zero, let member, !changedMembers.contains(member) else { return }
     if changedMembers.count < Summaries.maximumChanges { changedMembers.append(member) }
   }
 
-  /// Reports members and state if it is time.
   mutating func advance(_ stamp: Stamp, _ context: Context, into outbox: inout Outbox) {
     guard deadline <= context.time else { return }
     last = context.time
@@ -52,6 +50,6 @@ struct Summaries: Equatable, Sendable {
     outbox.report(.summary(members: listed, active: members.activeCount, stamp: stamp))
   }
 
-  /// Nobody reads a line that lists more members than this; the log also has a line for each change.
+  /// The most changed members in one summary. Nobody reads a longer line, and each change has its own line too.
   private static let maximumChanges = 64
 }

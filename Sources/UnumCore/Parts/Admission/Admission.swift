@@ -5,17 +5,14 @@
 // `SourceRateLimiter` decides whether we process its datagram, and `AmplificationLimit` how many bytes we send in
 // return: never more than it sent, so nobody can use us to amplify an attack.
 //
-// Some legitimate races look like mistakes, and are ignored: an answer that comes twice (networks duplicate); an answer
-// after five seconds (its request is forgotten); a page of a pull that was given up; our own datagram coming back (we
-// are one of our own seeds); a nack for a probe that has ended; a `misdirected` from an address whose owner has just
-// changed.
+// These legitimate races are ignored: an answer that comes twice (networks duplicate); an answer after five seconds
+// (its request is forgotten); a page of an abandoned pull; our own datagram coming back (we are one of our seeds); a
+// nack for a probe that has ended; a `misdirected` from an address whose owner has just changed.
 
-/// Decides who has sent a datagram, and verifies addresses.
 struct Admission: Equatable, Sendable {
-  /// What a datagram turned out to be.
   enum Classification {
     case member(Incoming)
-    /// It may get an answer, and its address a ping; see `serve`.
+    /// The peer may get an answer, and its address a ping; see `serve`.
     case unverifiedPeer(UnverifiedPeer)
     /// Our own `join` to this address came back.
     case ownJoin(to: Address)
@@ -23,9 +20,8 @@ struct Admission: Equatable, Sendable {
     case notice(AdvertisedAddressProblem, by: Address)
     /// Our `join` was answered by a node of another version or cluster.
     case foreignAnswer(IncompatiblePeer)
-    /// It cannot be decoded.
     case unreadable(DropReason)
-    /// It has been dropped or answered, and concerns no other part.
+    /// The datagram has been dropped or answered, and concerns no other part.
     case nothing
   }
 
@@ -34,7 +30,7 @@ struct Admission: Equatable, Sendable {
     let message: Message
     let source: Address
     let budget: AmplificationLimit
-    /// Where answers go. If the peer asks in the name of an active member, that is the member's address: it may have
+    /// Where answers go: the source, or the active member that the peer claims to be, since that member may have
     /// restarted behind a port mapping.
     let replyAddress: Address
   }
@@ -55,7 +51,7 @@ struct Admission: Equatable, Sendable {
 
   // MARK: Classification
 
-  /// - Parameter isContacted: whether we keep contacting an address, and so expect datagrams from there.
+  /// Decodes and classifies a datagram. `isContacted` tells whether an address is in the address book.
   mutating func screen(
     _ bytes: [UInt8], from source: Address, isContacted: (Address) -> Bool, _ context: Context,
     into outbox: inout Outbox
@@ -76,7 +72,7 @@ struct Admission: Equatable, Sendable {
     if request == nil, message.body.isAnswer, !rateLimiter.isChallenge(message.nonce, to: sender, at: context.time) {
       outbox.counters.drop(.unsolicited)
     }
-    // If we list the sender as dead, its address may lead elsewhere by now. It returns only when it answers there.
+    // A dead member's address may lead elsewhere by now, so the member returns only when it answers there.
     let isLost = source != sender && !context.isActive(sender)
     let hasCookie = !isLost && Admission.recognizes(message.sender.cookie, of: sender, context)
     guard hasCookie || request != nil else {
@@ -100,9 +96,9 @@ struct Admission: Equatable, Sendable {
     return context.members[index].isReached && context.members[index].cookie == cookie
   }
 
-  /// A node that we cannot understand gets our header, so that it learns of the mismatch too. This applies even to a
-  /// member's address: the member may just have been upgraded, and a node that understands us ignores the header. We
-  /// never answer such an answer, or two nodes would exchange them for ever.
+  /// Answers a node of another version or cluster with our header, so that it learns of the mismatch too. This applies
+  /// even to a member's address: the member may just have been upgraded, and a node that understands us ignores the
+  /// header. We never answer such an answer, or two nodes would exchange them for ever.
   private mutating func screenForeign(
     _ bytes: [UInt8], from source: Address, at now: Instant, into outbox: inout Outbox
   ) -> Classification {
@@ -117,7 +113,7 @@ struct Admission: Equatable, Sendable {
     return .foreignAnswer(peer)
   }
 
-  /// A datagram claims our own address: either ours came back, or another process uses the address.
+  /// Classifies a datagram that claims our own address: either ours came back, or another process uses the address.
   private mutating func screenOwn(
     _ message: Message, _ source: Address, size: Int, _ context: Context, into outbox: inout Outbox
   ) -> Classification {
@@ -143,7 +139,7 @@ struct Admission: Equatable, Sendable {
 
   // MARK: Unverified peers
 
-  /// - Parameter isKnown: whether it comes from a seed, a lost member or a listed one. Those heal partitions.
+  /// Rate-limits an unverified peer. Seeds and lost or listed members (`isKnown`) have a share of their own.
   private mutating func screenUnverifiedPeer(
     _ message: Message, _ source: Address, size: Int, isKnown: Bool, _ context: Context, into outbox: inout Outbox
   ) -> Classification {
@@ -163,8 +159,8 @@ struct Admission: Equatable, Sendable {
 
   /// Answers an unverified peer, and spends what is left of its budget on verifying the address that it claims.
   /// - Parameters:
-  ///   - page: the answer, if it has pulled.
-  ///   - accusation: our record of the member that it claims to be, unless that is alive. It goes into any answer.
+  ///   - page: the answer, if the peer has sent a pull.
+  ///   - accusation: our record of the member that the peer claims to be, unless that is alive. Any answer carries it.
   mutating func serve(
     _ peer: UnverifiedPeer, page: Outgoing?, accusation: Record?, _ context: Context,
     into outbox: inout Outbox
@@ -196,8 +192,7 @@ struct Admission: Equatable, Sendable {
     }
   }
 
-  /// Two more members for a newcomer to a large cluster to contact. Its seed may be too busy to answer it a second
-  /// time.
+  /// Two more members for a newcomer to a large cluster to contact, in case its seed is too busy to answer again.
   private static func contacts(for newcomer: Address, _ context: Context) -> [Record] {
     guard context.isLarge, !context.isActive(newcomer) else { return [] }
     return (0..<2).compactMap { number in
@@ -206,7 +201,7 @@ struct Admission: Equatable, Sendable {
     }
   }
 
-  /// Whether an unverified peer is verifying us, and we would not verify it in turn.
+  /// Whether to put a challenge into our ack: the peer is verifying us, and its ping is too short to pay for ours.
   private func mayChallenge(_ peer: UnverifiedPeer, _ context: Context) -> Bool {
     let sender = peer.message.sender
     return sender.wantsIntroduction && peer.budget.expectedRecord == nil
@@ -214,12 +209,12 @@ struct Admission: Equatable, Sendable {
       && context.canVerify(sender.address, seenAt: peer.source)
   }
 
-  /// Whether a node at this address has yet to prove it.
+  /// Whether this address has yet to be verified.
   private static func isNew(_ address: Address, _ context: Context) -> Bool {
     !context.isActive(address) || context.isPresumed(address)
   }
 
-  /// Challenges a newcomer that we have no room for to prove its address. Its `join` is longer than the challenge.
+  /// Challenges a rate-limited newcomer to prove its address. Its `join` is longer than the challenge.
   private mutating func challenge(
     _ message: Message, from source: Address, size: Int, _ context: Context, into outbox: inout Outbox
   ) -> Classification {
@@ -285,8 +280,8 @@ struct Admission: Equatable, Sendable {
     }
   }
 
-  /// A member that has answered us has not verified us. If it cannot challenge us, a long ping gives it the budget to
-  /// verify us.
+  /// Answers the challenge in a member's ack, so that the member can list us. A challenge of zero means that it could
+  /// not make one; then we send a long ping, which gives it the budget to verify us.
   private func answer(_ challenge: UInt64, of member: Address, _ context: Context, into outbox: inout Outbox) {
     guard challenge != 0 else {
       return outbox.ask(.ping(target: member), member, for: .verification, introducesUs: true)
@@ -296,8 +291,7 @@ struct Admission: Equatable, Sendable {
   }
 
   /// Verifies the addresses in a member's hints, or in a large cluster a sample of them.
-  /// - Parameter isPulled: whether we asked for the hints. Otherwise all members hear them now, and we wait for our
-  ///   turn.
+  /// - Parameter isPulled: whether we asked for the hints. If not, all members hear them now, so we wait for our turn.
   mutating func verify(
     _ hints: [Record], toldBy teller: Address, isPulled: Bool, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
@@ -309,7 +303,7 @@ struct Admission: Equatable, Sendable {
     verifications.sample(new, context, using: &generator)
   }
 
-  /// - Returns: whether this began a verification.
+  /// Begins to verify one hint if the teller's share allows it. Returns whether that began a new verification.
   private mutating func verify(
     _ hint: Record, toldBy teller: Address, after delay: Duration, _ context: Context, into outbox: inout Outbox
   ) -> Bool {
@@ -333,7 +327,7 @@ struct Admission: Equatable, Sendable {
     return Wire.size(of: record) + Wire.challengeSize
   }
 
-  /// Verifies a listed member again, in our turn. If another member is the reason, this counts against its share.
+  /// Verifies a listed member again. If a teller is the reason, this waits for our turn and uses the teller's share.
   mutating func reverify(
     _ member: Address, becauseOf teller: Address?, _ context: Context, using generator: inout Generator
   ) {
@@ -350,7 +344,7 @@ struct Admission: Equatable, Sendable {
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
     for address in verifications.advance(context, into: &outbox) {
       let deadline = UInt16(clamping: context.settings.probeTimeout.microseconds / 1000)
-      // All members may be asking, and each helper pings the address.
+      // One helper is enough in a large cluster: all members may be asking, and each helper pings the address.
       for helper in context.randomPeers(context.isLarge ? 1 : context.settings.helpers, using: &generator) {
         outbox.ask(.pingRequest(target: address, deadline: deadline), helper, for: .indirect(address))
       }

@@ -1,13 +1,12 @@
-// Divides the bytes of an unverified peer's datagram among the datagrams that it causes.
+// The anti-amplification limit: divides the bytes of an unverified peer's datagram among the datagrams that it causes.
 //
 // Anybody can forge a source, so a node that sent more than it received would amplify an attack on a third party (RFC
 // 9000, section 8, has the same rule). Such a datagram can cause an answer, pings that verify the address that it
 // claims, and a notice if that address is wrong. We reserve the first ping and the notice, give the answer the rest,
 // and spend what the answer leaves on more pings.
 
-/// The bytes that we may send in return for one datagram from an unverified peer.
 struct AmplificationLimit: Equatable {
-  /// The size limit of the answer. It may be too small for any.
+  /// The size limit of the answer. It may be too small for any answer.
   let answer: Int
   /// The nonce that a notice repeats; nil unless the datagram is a `join` that is long enough to pay for one.
   let join: UInt64?
@@ -18,9 +17,7 @@ struct AmplificationLimit: Equatable {
   /// The size of a ping without records to a listed member; nil if the claimed address is not listed.
   private let barePing: Int?
 
-  /// - Parameters:
-  ///   - size: the size of the datagram.
-  ///   - isListed: whether the address that it claims is in the member list.
+  /// Divides a datagram of `size` bytes. `isListed` tells whether the address that it claims is in the member list.
   init(_ message: Message, size: Int, isListed: Bool, ourselves: Address) {
     let address = message.sender.address
     let isIntroduction = size >= Wire.introductionSize

@@ -8,20 +8,17 @@
 //   proven      addresses that answered a challenge
 //   foreign     nodes of another version or another cluster, which get a header of ours
 //
-// Answers to our nonces need no share. A source can be forged, so the share for unknown senders is not safe from a
-// flood that seems to come from everywhere. But a forger can't answer datagrams that we send to the address that it
-// forges. So we challenge a newcomer that arrives when its share is used up: for its `join` of 500 bytes we send a ping
-// of 190 bytes to the address that it claims, with a keyed hash of that address and the time as its nonce. That costs
-// us no memory, so we can send many challenges. A newcomer that answers it, with its record, is a member; forged
-// addresses do not get that far, so each machine has its share. SYN cookies do the same for TCP (Bernstein 1996).
+// Answers to our nonces need no share. Sources can be forged, so a flood that seems to come from everywhere can exhaust
+// the share for unknown senders. But a forger cannot answer at the address that it forges. So we challenge a newcomer
+// whose share is used up: for its `join` of 500 bytes we send a ping of 190 bytes to the address that it claims, with a
+// keyed hash of that address and the time as its nonce. That takes no memory, so we can send many. A newcomer that
+// answers with its record becomes a member. SYN cookies do the same for TCP (Bernstein 1996).
 //
 // A member that mentions others uses up its share only for those that do not answer. So an honest member can introduce
 // a thousand others in a moment, and a malicious one is cut off after about a hundred.
 //
-// Rejected: one share for all (3,000 small datagrams a second kept newcomers out for minutes), admitting only sources
-// that come twice (a forger comes twice), and a proof of work (it slows down small devices more than attackers).
+// Rejected: one share for all, with which 3,000 small datagrams a second keep newcomers out for minutes.
 
-/// The rate limits for datagrams from unverified peers.
 struct SourceRateLimiter: Equatable, Sendable {
   private var known: FairShare
   private var unknown: FairShare
@@ -33,7 +30,7 @@ struct SourceRateLimiter: Equatable, Sendable {
   private var challenged = ChallengeCounts()
   private let key: SecretKey
 
-  /// - Parameter key: makes the challenges, and decides which sources share a slot.
+  /// Takes the key that makes the challenges and decides which sources share a slot.
   init(key: SecretKey, at now: Instant, _ settings: Settings) {
     let rate = settings.unverifiedPeerRate
     self.key = key
@@ -48,9 +45,8 @@ struct SourceRateLimiter: Equatable, Sendable {
     pings = FairShare(perSecond: settings.newcomerRate, key: key.derived(for: 7), at: now)
   }
 
-  /// Whether to process a datagram from this address.
-  ///
-  /// Each known address has its share, and so has each unknown machine: a forged known address crowds out no other one.
+  /// Whether to process a datagram from this address. Each known address has its own share, and so has each unknown
+  /// machine: forging one known address crowds out no other.
   mutating func admits(_ source: Address, isKnown: Bool, isPing: Bool = false, at now: Instant) -> Bool {
     if isKnown, known.take(for: FairShare.Source(exactly: source), at: now) { return true }
     let machine = FairShare.Source(machineAt: source)
@@ -62,7 +58,7 @@ struct SourceRateLimiter: Equatable, Sendable {
     hearsay.take(for: FairShare.Source(exactly: member), at: now)
   }
 
-  /// The address that this member mentioned has answered, or needs no ping.
+  /// Refunds a member's share, because the address that it mentioned has answered or needs no ping.
   mutating func returnHearsay(to member: Address, at now: Instant) {
     hearsay.giveBack(to: FairShare.Source(exactly: member), at: now)
   }
@@ -103,24 +99,21 @@ struct SourceRateLimiter: Equatable, Sendable {
     max(1, SipHash.hash(of: SipHash.hash(of: address, key: key) ^ slot, key: key))
   }
 
-  /// The number of the current four-second slot: a challenge is valid for at least this long, and for at most twice as
-  /// long.
+  /// The number of the current four-second slot. A challenge is valid in its own slot and the next.
   private static func slot(of now: Instant) -> UInt64 { UInt64(bitPattern: now.microseconds / 4_000_000) }
 
-  /// Hearsay has nearly twice the burst of the other shares, so that one member may mention two pages of others, but
-  /// refills this many times more slowly. Honest members are hardly affected, because each answer refunds their share.
-  /// But the kernel holds datagrams to an unused address in our own subnet for three seconds, and they take up room
-  /// that datagrams to members need.
+  /// How many times more slowly the hearsay share refills. Its burst is nearly twice that of the others, so that one
+  /// member may mention two pages of addresses, and each answer is refunded. The rate is low because the kernel holds
+  /// datagrams to an unused address in our subnet for three seconds, in buffer space that members need.
   private static let hearsayRateDivisor = 8
 }
 
 /// How many times each address was challenged in the present slot.
 ///
-/// Otherwise an attacker that claims a third party's address could have it pinged thousands of times a second. Within a
-/// slot, all challenges to one address are the same, so a few are enough, and nobody is kept out by somebody else who
-/// claims its address. An address's place in the table depends on its nonce, which nobody can guess. So a flood that
-/// fills the table hits one newcomer in four at most, and a different one four seconds later. Ports count separately,
-/// because members may share a machine.
+/// Without a limit, an attacker that claims a third party's address could have it pinged thousands of times a second.
+/// All challenges to one address in a slot are the same, so a few are enough, and a forged claim keeps nobody out. An
+/// address's place in the table depends on its unguessable nonce, so a flood that fills the table hits one newcomer in
+/// four at most, and a different one four seconds later. Ports count separately, because members may share a machine.
 private struct ChallengeCounts: Equatable, Sendable {
   private var slot: UInt64 = 0
   /// Empty until the first challenge.
@@ -140,7 +133,6 @@ private struct ChallengeCounts: Equatable, Sendable {
     return counts[place(of: nonce)] < ChallengeCounts.perSlot
   }
 
-  /// A challenge was sent.
   mutating func count(_ nonce: UInt64) { counts[place(of: nonce)] += 1 }
 
   private func place(of nonce: UInt64) -> Int { Int(truncatingIfNeeded: nonce) & (ChallengeCounts.places - 1) }

@@ -4,38 +4,32 @@
 // attacker could fill every list with fake members and have the whole cluster send to a third party. So we ping the
 // address first, and the answer, which carries the member's own record, makes it a member here.
 //
-// Addresses that have never answered get as little as possible: a ping that is just as long as the answer that we want.
-// Pings to an address that an unverified peer claims are limited by the size of its claim, so nobody can use us for
-// amplification. An address that a member mentions gets two pings, followed by a pause. Each kind of address has its
-// own capacity, so that no kind crowds out another.
+// An address that has never answered gets as little as possible: a ping just as long as the answer that we want. Pings
+// to an address that an unverified peer claims are limited by the size of its claim, to prevent amplification. An
+// address that a member mentions gets two pings, followed by a pause. Each kind of address has its own capacity, so
+// that no kind crowds out another.
 //
 // Two nodes verify each other in three datagrams: the answer to a ping carries a challenge, which the asker answers in
-// turn. In a large cluster even that is too much for all pairs. There we ping one *sample*, at random, of the new
-// members that a datagram mentions. If it answers, we *presume* the others: we list them, and the first ping that we
-// send to each anyway verifies it. If it does not, we ping them all. So fake members are listed only together with real
-// newcomers, which an attacker would have to run, and they fail their first probe. Until then, newcomers may pull them
-// too.
-//
-// Rejected: trusting whatever a member reports, because anybody can become a member.
+// turn. In a large cluster even that is too much for all pairs. There we ping one random *sample* of the new members
+// that a datagram mentions. If it answers, we *presume* the others: we list them, and our first ordinary ping to each
+// verifies it. If it does not, we ping them all. So fake members are listed only together with real newcomers, which an
+// attacker would have to run, and they fail their first probe. Until then, newcomers may pull them too.
 
-/// The addresses that we are verifying.
 struct Verifications: Equatable, Sendable {
   /// Why we verify an address.
   enum Reason: Equatable, Sendable {
-    /// It is listed, or has just answered, and something about the member is in question.
+    /// The member is listed, or has just answered, and something about it is in doubt.
     case known
-    /// Somebody whose cookie we do not know uses a member's address: the member may have restarted.
+    /// A datagram with an unknown cookie uses a member's address: the member may have restarted.
     case unrecognised
-    /// A newcomer claims it.
+    /// A newcomer claims the address.
     case claimed
-    /// This member told us of it.
     case told(by: Address)
   }
 
-  /// A node that claims an address.
+  /// An unverified peer's claim to an address.
   struct Claim: Equatable, Sendable {
     var incarnation: UInt64
-    /// Where the claim came from.
     var source: Address
     /// The nonce of the newcomer's `join`, which a notice must repeat; nil when it sent something else, or a short one.
     var join: UInt64?
@@ -63,9 +57,9 @@ struct Verifications: Equatable, Sendable {
     var recordSize: Int
     var tries = 0
     var next: Instant
-    /// Whether all members verify this address now. Then each ping waits for a turn.
+    /// Whether all members are verifying this address now, so that each ping waits for our turn.
     var takesTurns = false
-    /// The hint, if a sample may answer for it.
+    /// The hint and its sample, if a sample stands for this address.
     var waiting: Waiting?
 
     /// The length of a ping that asks for the record.
@@ -89,19 +83,17 @@ struct Verifications: Equatable, Sendable {
   /// When the next ping is due, or when we give up on the next address.
   private(set) var deadline = Instant.distantFuture
 
-  /// Whether a member mentioned this address, and it did not answer us.
+  /// Whether a member mentioned this address, and it has missed our pings.
   func isUnreached(_ address: Address) -> Bool {
     list.contains { entry in
       if case .told = entry.reason { entry.address == address && entry.tries > 2 } else { false }
     }
   }
 
-  /// Verifies an address, unless that is under way already.
-  ///
+  /// Verifies an address, unless that is under way already. Returns whether this began a verification.
   /// - Parameters:
   ///   - recordSize: the size of the record that the member should send, as far as somebody told us.
   ///   - delay: the time until the first ping.
-  /// - Returns: whether this began a verification.
   @discardableResult
   mutating func verify(
     _ address: Address, because reason: Reason, claim: Claim? = nil, expecting recordSize: Int = Wire.largestRecord,
@@ -122,8 +114,8 @@ struct Verifications: Equatable, Sendable {
     return true
   }
 
-  /// Lets one of these hints, whose verifications have just begun, stand for the others, if they make the cluster
-  /// large. The cluster must already have half that size, or an attacker could add fake members to any cluster.
+  /// In a large cluster, pings one of these newly reported members first. If it answers, the others are listed
+  /// unverified. The cluster must already have half the size of a large one, or an attacker could add fakes to any.
   mutating func sample(_ hints: [Record], _ context: Context, using generator: inout Generator) {
     let listed = context.members.activeCount
     let small = context.settings.smallCluster
@@ -136,14 +128,14 @@ struct Verifications: Equatable, Sendable {
     for hint in hints where hint.address != sample {
       guard let index = list.lastIndex(where: { $0.address == hint.address }) else { continue }
       list[index].waiting = Waiting(hint: hint, sample: sample)
-      // A sample that we have pulled has time for both of its pings.
+      // Leave the sample time for both of its pings.
       list[index].next = max(list[index].next, asked) + Verifications.interval(context) * 2
     }
     schedule()
   }
 
-  /// The same address comes up again. Only the first node that claimed it learns the result, and a better reason
-  /// replaces a worse one.
+  /// Updates a verification whose address comes up again. Only the first claimant learns the result, and a stronger
+  /// reason replaces a weaker one.
   private mutating func renew(
     _ index: Int, because reason: Reason, _ claim: Claim?, _ recordSize: Int, at now: Instant
   ) {
@@ -172,9 +164,9 @@ struct Verifications: Equatable, Sendable {
     deadline = min(deadline, list[index].next)
   }
 
-  /// Pings again, or gives up. It handles only some addresses at a time, because after a flood and a stall all are due
-  /// at once. The rest stay due.
-  /// - Returns: the addresses that a member told us of and that do not answer: somebody else may reach them.
+  /// Pings the addresses that are due, or gives up on them. It handles a limited number per event, because after a
+  /// flood and a stall all are due at once.
+  /// - Returns: the reported addresses that do not answer us. Other members may reach them.
   mutating func advance(_ context: Context, into outbox: inout Outbox) -> [Address] {
     let now = context.time
     guard deadline <= now else { return [] }
@@ -213,7 +205,7 @@ struct Verifications: Equatable, Sendable {
     request.isBrief = true
     switch entry.reason {
     case .known: request.introducesUs = true
-    // The datagram that made us ask leaves no budget for a record.
+    // The datagram that caused this ping leaves no budget for a record.
     case .unrecognised: request.expectedRecord = 0
     // The claim's budget covers this size, but not a tombstone of the address. Our ack carries that.
     case .claimed:
@@ -224,8 +216,8 @@ struct Verifications: Equatable, Sendable {
     outbox.send(request)
   }
 
-  /// The address answered. If the member sent its record, it is listed now; if the record did not fit, we ask again
-  /// with a longer ping, now that the address is proven. If another node claimed the address, that one gets a notice.
+  /// Handles the answer to a verifying ping. If it had the member's record, the member is listed by now; otherwise we
+  /// send a longer ping, now that the address is proven. If another node claimed the address, that node gets a notice.
   /// - Returns: the member that told us of the address, if one did.
   mutating func answered(by sender: Message.Sender, _ context: Context, into outbox: inout Outbox) -> Address? {
     guard let index = list.firstIndex(where: { $0.address == sender.address }) else { return nil }
@@ -245,9 +237,8 @@ struct Verifications: Equatable, Sendable {
     return nil
   }
 
-  /// This address has proved itself, perhaps by a challenge before we pinged it. That ends the verification of a hint
-  /// about it, and of those that it is the sample of.
-  /// - Returns: for each of these, the member that told us of it.
+  /// Ends the verification of a hint about an address that has proved itself, perhaps by a challenge before our ping,
+  /// and of the hints that it is the sample for. Returns the member that told us of each.
   mutating func settleHints(by address: Address, _ context: Context, into outbox: inout Outbox) -> [Address] {
     var tellers: [Address] = []
     list.removeAll { entry in
@@ -263,7 +254,7 @@ struct Verifications: Equatable, Sendable {
     return tellers
   }
 
-  /// Another process answered at that address.
+  /// Ends a verification because another process answered at the address.
   mutating func misdirected(_ address: Address, into outbox: inout Outbox) {
     guard let entry = list.first(where: { $0.address == address }) else { return }
     conclude(entry, with: .taken, into: &outbox)
@@ -301,8 +292,8 @@ struct Verifications: Equatable, Sendable {
 
   private static let interval: Duration = .milliseconds(200)
 
-  /// When to ping again. While many nodes start on one machine, answers take longer than usual, and second pings and
-  /// requests to helpers would only keep it busy: they were two thirds of all verification traffic.
+  /// The time between two pings, which grows with the round trips. While many nodes start on one machine, answers are
+  /// late, and early retries and requests to helpers would make up two thirds of all verification traffic.
   private static func interval(_ context: Context) -> Duration {
     max(interval, min(.microseconds(context.members.roundTrip.bound), pause))
   }

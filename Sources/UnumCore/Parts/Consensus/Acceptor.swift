@@ -1,14 +1,13 @@
-// The acceptor of Paxos: a voter's durable state. Whatever it is asked, it answers with the record that its disk has
-// synced, so no answer can be true now and false after a power cut.
+// The acceptor of Paxos: a voter's durable state. It always answers with the record that its disk has synced, so no
+// answer can be true now and false after a power cut.
 //
-// One record is on its way to the disk at a time, always the newest. The stamp that the node shows is stored with it.
-// Rejected: storing that stamp by itself, which would sync twice in each round.
+// One record is on its way to the disk at a time, always the newest. The stamp that the node shows is stored with it,
+// because storing that separately would sync twice in each round.
 
-/// Promises, accepts, and keeps both on the disk.
 struct Acceptor: Equatable, Sendable {
-  /// What the disk has.
+  /// The record that the disk has.
   private(set) var synced: VoterRecord
-  /// What it will have.
+  /// The latest record, which the disk may not have yet.
   private(set) var record: VoterRecord
   private var inFlight: VoterRecord?
   /// The seats that have asked, and not been answered with the latest record.
@@ -16,10 +15,10 @@ struct Acceptor: Equatable, Sendable {
   /// The last shown stamp that went to the disk, and when to store a later one although nothing else has changed.
   private var stamp: Stamp
   private var storeAt = Instant.distantFuture
-  /// When the record on its way went to the disk.
+  /// When the record in flight went to the disk.
   private var storingSince = Instant.distantFuture
   private var lastSyncTime = Duration.zero
-  /// When the node gives up on a disk that has not answered, until it does.
+  /// When a disk that has not answered counts as hung.
   private var diskDeadline = Instant.distantFuture
   private var hasFailed = false
 
@@ -48,14 +47,12 @@ struct Acceptor: Equatable, Sendable {
     if !owed.contains(seat) { owed.append(seat) }
   }
 
-  // MARK: The disk
-
   func health(at now: Instant) -> DiskHealth {
     if hasFailed { return .failed }
     return inFlight != nil && now - storingSince >= Acceptor.longestSync ? .hung : .working
   }
 
-  /// Until when the speed of our own disk explains that a wait for a round has not ended. A batch may have to wait for
+  /// Until when our own disk's speed explains the wait for a round that began at `start`. A batch may have to wait for
   /// the round before it and for a stored stamp, and the other disks may be a little slower.
   func explainsWait(since start: Instant) -> Instant {
     inFlight == nil ? start + lastSyncTime * 4 : storingSince + Acceptor.longestSync
@@ -63,7 +60,7 @@ struct Acceptor: Equatable, Sendable {
 
   var deadline: Instant { inFlight == nil ? storeAt : diskDeadline }
 
-  /// Hands the record to the disk if it lacks it, and has nothing else to do.
+  /// Hands the record to the disk, if the disk lacks it and is idle.
   mutating func advance(shown: Stamp, timeLeft: Duration? = nil, at now: Instant, into outbox: inout Outbox) {
     if diskDeadline <= now {
       diskDeadline = .distantFuture
@@ -80,7 +77,7 @@ struct Acceptor: Equatable, Sendable {
     outbox.emit(.storeVotes(record, shown, timeLeft: timeLeft))
   }
 
-  /// Stores the shown stamp although the disk has it, for the sake of the time that is left.
+  /// Stores the shown stamp again, to update its time left.
   mutating func storeAgain(at now: Instant) { if !hasFailed { storeAt = now } }
 
   mutating func stored(at now: Instant, into output: inout ConsensusOutput) {
@@ -93,7 +90,7 @@ struct Acceptor: Equatable, Sendable {
     if record == synced { owed.removeAll(keepingCapacity: true) }
   }
 
-  /// The disk has reported an error. This is final: it votes for nothing new.
+  /// Notes a disk error. This is final: the acceptor votes for nothing new.
   mutating func storeFailed() {
     hasFailed = true
     inFlight = nil
@@ -101,11 +98,10 @@ struct Acceptor: Equatable, Sendable {
     diskDeadline = .distantFuture
   }
 
-  /// A disk whose sync takes longer does not count towards a quorum until that has ended. With less, clients that would
-  /// wait for slow disks would be refused; with more, the other voters would not know within ten seconds.
+  /// How long a sync may take before the disk stops counting towards a quorum. With less, clients that would wait for
+  /// slow disks would be refused; with more, the other voters would not know within ten seconds.
   private static let longestSync: Duration = .seconds(8)
-  /// How long a shown stamp waits to be stored with the next round. A voter that restarts shows what it had stored
-  /// until it hears from another, so this is short; but a client that writes one value after another never reaches this
-  /// timeout.
+  /// How long a shown stamp waits to be stored with the next round. It is short, because a voter that restarts shows
+  /// what it had stored until it hears from another; but a client that writes in a loop never reaches it.
   private static let stampDelay: Duration = .milliseconds(100)
 }

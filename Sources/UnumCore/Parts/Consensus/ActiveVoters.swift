@@ -3,10 +3,10 @@
 /// The active members that have the voters' names.
 struct ActiveVoters: Equatable, Sendable {
   let voters: VoterSet
-  /// For each seat. Our own address is among them if we vote, also while we leave.
+  /// The addresses for each seat. Our own is among them if we vote, even while we leave.
   private(set) var addresses: [[Address]]
   private var changes: Int?
-  /// When to ask members who they are, and how many have had their turn.
+  /// When to recheck names, and how many members have had their turn.
   private(set) var askAt = Instant.distantFuture
   private var asked: UInt64 = 0
 
@@ -22,7 +22,7 @@ struct ActiveVoters: Equatable, Sendable {
 
   func isStale(_ context: Context) -> Bool { changes != context.members.changes }
 
-  /// - Returns: whether a voter's address has changed.
+  /// Rereads the member list if it has changed, and returns whether a voter's address has.
   mutating func update(_ context: Context) -> Bool {
     guard isStale(context) else { return false }
     let before = addresses
@@ -39,9 +39,9 @@ struct ActiveVoters: Equatable, Sendable {
     return addresses != before
   }
 
-  /// A member may stay listed under an earlier process's name, or under none, if we heard of it from others and our
-  /// questions were lost. That would keep a voter from its seat, or us from a voter, for ever. So while the list makes
-  /// us refuse, we ask again: the members that share a name, and without a majority all members in turn.
+  /// Rechecks the members that share a voter's name, and without a majority all members in turn. A member may stay
+  /// listed under an earlier process's name, or under none, if we heard of it from others and our pings were lost. That
+  /// would keep a voter from its seat, or us from a voter, for ever.
   mutating func verifyNames(_ context: Context, into outbox: inout Outbox) {
     guard !hasMajority || addresses.contains(where: { $0.count > 1 }) else { return askAt = .distantFuture }
     askAt = min(askAt, context.time + ActiveVoters.askInterval)
@@ -56,8 +56,8 @@ struct ActiveVoters: Equatable, Sendable {
     }
   }
 
-  /// An address that has never answered gets a ping in place of the message, which will be sent again. Otherwise a liar
-  /// could give a third party a voter's name, and have every round sent there.
+  /// Sends a message to a member. An address that has never answered gets a ping instead, and the message is resent
+  /// later. Otherwise a liar could give a third party a voter's name, and have every round sent there.
   func send(_ message: ConsensusMessage, to address: Address, _ context: Context, into outbox: inout Outbox) {
     guard let index = context.members.index(of: address) else { return }
     if context.members[index].isReached {
@@ -69,17 +69,17 @@ struct ActiveVoters: Equatable, Sendable {
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 
-  /// Sooner than a duplicate is reported. If it is real, all nodes keep asking, so this is no shorter.
+  /// How often to recheck voters' names: below the 3 s after which duplicates are logged. It is no shorter, because all
+  /// nodes keep asking about a real duplicate.
   private static let askInterval: Duration = .seconds(2)
-  /// Most clusters in one turn or two, for 2 kB a second.
+  /// How many members are rechecked at a time: most clusters take one turn or two, for 2 kB a second.
   private static let askedAtOnce = 8
-  /// A voter, its predecessor that is not yet known to be dead, and two mistakes. If a whole fleet has been given one
-  /// name, a round must not go to all of it.
+  /// The most addresses for one seat: a voter, its predecessor that is not yet known to be dead, and two mistakes. If a
+  /// whole fleet has been given one name, a round must not go to all of it.
   private static let maximumDuplicates = 4
 }
 
-/// The messages and results that the roles of consensus produce. The roles never call each other, even within one
-/// voter.
+/// The messages and verdicts that the roles of consensus produce. Roles never call each other, even within one voter.
 struct ConsensusOutput {
   enum Recipient {
     case seat(Int)

@@ -1,6 +1,5 @@
-// Consensus. With voters, every operation takes effect once at most, in one order, and is answered once a majority of
-// them has it on disk. This file is the entry point: it validates messages, routes them between the roles, and answers
-// clients.
+// Consensus: with voters, every operation takes effect at most once, in one order, and is answered once a majority of
+// them has it on disk. This file validates messages, routes them between the roles, and answers clients.
 //
 //   a client's operation waits with others              PendingOperations
 //   at a node that does not vote, they go to a voter    Forwarder, ForwardDeduplicator
@@ -10,20 +9,19 @@
 //   they answer once their disks have it                Acceptor
 //   a commit tells the voter, and gossip all the others Submitter, Replica
 //
-// Whether any of that can work now is measured: by `QuorumMonitor` at a voter, and by `VoterSurvey` at other nodes.
+// `QuorumMonitor` at a voter, and `VoterSurvey` at other nodes, measure whether any of that can work now.
 //
-// Events only record their input. Work begins in `advance`, after the last queued event, so that all of them share a
-// round.
+// Events only record their input. Work begins in `advance`, after the last queued event, so that they share a round.
 
 /// A node's part in consensus, as a voter or as a forwarder.
 struct Consensus: Equatable, Sendable {
   private(set) var activeVoters: ActiveVoters
-  /// A node has one of these two.
+  /// Exactly one of `voter` and `forwarder` is set.
   private(set) var voter: Voter?
   private var forwarder: Forwarder?
   private var reports = ConsensusReports()
   private var outcomes = OutcomeCounts()
-  /// Until then, voters that we have not met are no reason to fail early: we have only just started.
+  /// Until when we count as just started, so that voters that we have not met are no reason to fail early.
   private var settledAt: Instant
   private var dueAt: Instant
   /// Whether the node had heard what the cluster holds, or had waited long enough for that, at the last `advance`.
@@ -47,9 +45,8 @@ struct Consensus: Equatable, Sendable {
     voter?.problem(activeVoters, shown: shown) ?? forwarder?.survey.problem
   }
 
-  /// Whether this is a voter whose disk has yet to get its seat in a cluster that exists, or that may exist: in its
-  /// first moments it cannot know. An orchestrator must not take it for a working voter, and go on to replace the next
-  /// one.
+  /// Whether this is a voter whose disk has yet to get its seat in a cluster that exists or, in its first moments, may
+  /// exist. An orchestrator must not take it for a working voter, and go on to replace the next one.
   func awaitsSeat(shown: Stamp, at now: Instant) -> Bool {
     voter?.hasHeldSeat == false && (now < settledAt || voter?.isBootstrapped(activeVoters, shown: shown) == true)
   }
@@ -87,8 +84,8 @@ struct Consensus: Equatable, Sendable {
     add(OperationGroup(owner: .client(request), operations: [operation], deadline: context.time + time), context)
   }
 
-  /// Submits the end of a timed write whose time is up. Each voter does, and the condition lets only the first through,
-  /// and none after another write.
+  /// Submits the end of a timed write. Each voter does, and the condition lets at most one through: the first, unless
+  /// another write came before.
   mutating func submitEnd(of stamp: Stamp, _ context: Context) {
     guard voter != nil, !isEndingTimer, let timer = stamp.timer else { return }
     isEndingTimer = true
@@ -113,7 +110,7 @@ struct Consensus: Equatable, Sendable {
     _ message: ConsensusMessage, _ incoming: Incoming, shown: Stamp, _ context: Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
-    // Another incarnation may have another name. We are asking it, and it will say this again.
+    // Another incarnation may have another name. We are verifying it, and it will resend the message.
     guard let member = incoming.listedProcess(in: context) else { return }
     updateActiveVoters(context)
     var output = ConsensusOutput()
@@ -135,7 +132,7 @@ struct Consensus: Equatable, Sendable {
     dueAt = context.time
   }
 
-  /// We may list the sender under the name of an earlier process at its address.
+  /// Drops a message, and verifies its sender again: we may list it under the name of an earlier process.
   private func refuse(_ incoming: Incoming, as reason: DropReason, into outbox: inout Outbox) {
     outbox.counters.drop(reason)
     outbox.tell(.doubt(incoming.sender, by: incoming.sender))
@@ -155,8 +152,8 @@ struct Consensus: Equatable, Sendable {
     }
   }
 
-  /// Whether it fits our list of voters. Ballots and rounds have the ceiling of generations, so that none can be the
-  /// last.
+  /// Whether a message fits our list of voters. Ballots and rounds must be within the ceiling of generations, so that a
+  /// higher one is always possible.
   private func isPlausible(_ message: ConsensusMessage, from seat: Int, _ context: Context) -> Bool {
     let seats = activeVoters.voters.names.count
     let ceiling = context.ceiling.forMembers
@@ -200,7 +197,7 @@ struct Consensus: Equatable, Sendable {
     dueAt = now
   }
 
-  /// A voter's disk should get the time that is left of the shown stamp's timer.
+  /// Has a voter's disk store the time left of the shown stamp's timer.
   mutating func storeAgain(at now: Instant) {
     voter?.acceptor.storeAgain(at: now)
     dueAt = now
@@ -215,9 +212,7 @@ struct Consensus: Equatable, Sendable {
     activeVoters.isStale(context) || isAuthoritative != self.isAuthoritative ? context.time : dueAt
   }
 
-  /// - Parameters:
-  ///   - timeLeft: of the shown stamp's timer, for a voter's disk.
-  ///   - isAuthoritative: whether the node has heard what the cluster holds, or has waited long enough for that.
+  /// Runs all roles, and delivers their output. `timeLeft` is that of the shown stamp's timer, for a voter's disk.
   mutating func advance(
     shown: Stamp, timeLeft: Duration?, isAuthoritative: Bool, _ context: Context,
     using generator: inout Generator,
@@ -241,7 +236,7 @@ struct Consensus: Equatable, Sendable {
     dueAt = min(reports.deadline, activeVoters.askAt, role, now < settledAt ? settledAt : .distantFuture)
   }
 
-  /// Our own batch reaches our own proposer before that begins a round.
+  /// Runs the poller, the submitter and the proposer, in that order, so that our own batch makes our own next round.
   private mutating func advanceVoter(
     shown: Stamp, _ context: Context, using generator: inout Generator, _ output: inout ConsensusOutput,
     _ outbox: inout Outbox

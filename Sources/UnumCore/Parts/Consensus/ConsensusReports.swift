@@ -1,7 +1,6 @@
 // Reports what keeps the voters from working, but only once it has lasted a few seconds. Each start, restart and
 // replaced container looks like a missing or a duplicate voter for a moment.
 
-/// Decides when to report problems of consensus.
 struct ConsensusReports: Equatable, Sendable {
   /// Holds back a condition until it has been stable for `delay`.
   private struct Debouncer: Equatable, Sendable {
@@ -9,7 +8,7 @@ struct ConsensusReports: Equatable, Sendable {
     private var said: [ConsensusReport] = []
     private(set) var deadline = Instant.distantFuture
 
-    /// - Returns: what to report now, which is empty if the problem is over; nil if nothing has changed.
+    /// Takes the present facts, and returns those to report: none if the problem is over, nil if nothing has changed.
     mutating func news(_ facts: [ConsensusReport], at now: Instant) -> [ConsensusReport]? {
       if facts != present {
         present = facts
@@ -29,7 +28,7 @@ struct ConsensusReports: Equatable, Sendable {
 
   var deadline: Instant { min(problems.deadline, duplicates.deadline) }
 
-  /// - Parameter failure: an `ConsensusReport.failing`, if operations fail now.
+  /// Reports lasting problems and duplicate names. `failure` is a `ConsensusReport.failing` if operations fail now.
   mutating func advance(
     _ failure: ConsensusReport?, _ activeVoters: ActiveVoters, at now: Instant, into outbox: inout Outbox
   ) {
@@ -41,6 +40,6 @@ struct ConsensusReports: Equatable, Sendable {
     for report in duplicates.news(names, at: now) ?? [] { outbox.report(.consensus(report)) }
   }
 
-  /// Longer than it takes to detect a failure, and than the first node of a new cluster waits for others.
+  /// How long a problem must last: longer than failure detection takes, and than a new cluster's first node waits.
   private static let delay: Duration = .seconds(3)
 }

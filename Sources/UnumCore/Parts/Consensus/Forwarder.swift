@@ -1,4 +1,4 @@
-// How a node that does not vote gets its clients' operations to the voters, each once at most.
+// Forwards the operations of a node that does not vote to the voters, each at most once.
 //
 // A datagram may come twice and however late, and a voter cannot remember every batch for ever. So a batch needs a
 // forwarding token, which names one process of one voter and expires by that voter's own clock; the voter remembers the
@@ -8,7 +8,7 @@
 // Rejected: a seat for every node (the state would not fit into a datagram), and deadlines by the wall clock (a clock
 // that is set back would let a batch in twice).
 
-/// The side of the node that does not vote.
+/// The forwarding side, at a node that does not vote.
 struct Forwarder: Equatable, Sendable {
   private struct Offer: Equatable, Sendable {
     let forwardingToken: ForwardingToken
@@ -64,7 +64,7 @@ struct Forwarder: Equatable, Sendable {
     sendAt = .distantFuture
   }
 
-  /// - Parameter mayRefuse: false while the node may not have met the voters yet.
+  /// Expires operations, sends the batch and asks for tokens. `mayRefuse` is false while the node has just started.
   mutating func advance(
     _ activeVoters: ActiveVoters, mayRefuse: Bool, _ context: Context, into output: inout ConsensusOutput
   ) {
@@ -92,8 +92,7 @@ struct Forwarder: Equatable, Sendable {
     if batch == nil, !pending.isWaiting { sendAt = .distantFuture }
   }
 
-  /// Begins a batch if there is a forwarding token for it, and sends it when that is due.
-  /// - Returns: whether it is time to ask for a forwarding token.
+  /// Begins a batch if there is a token for it, and sends it when due. Returns whether to ask for a token now.
   private mutating func send(_ context: Context, into output: inout ConsensusOutput) -> Bool {
     let now = context.time
     guard batch != nil || pending.isWaiting else { return false }
@@ -121,18 +120,17 @@ struct Forwarder: Equatable, Sendable {
     sendAt = .distantFuture
   }
 
-  /// A round trip around the world.
+  /// How much sooner the voter gives up on a batch at most: a round trip around the world.
   private static let longestMargin: Duration = .milliseconds(300)
-  /// How long a forwarding token shows that its voter runs. If it has died since, the batch's outcome is unknown, so
-  /// this is short.
+  /// How long we use a forwarding token. It is short, because a batch for a voter that has died has an unknown outcome.
   private static let freshness: Duration = .milliseconds(20)
-  /// A voter answers within milliseconds; a dozen tries fit into a client's deadline.
+  /// The waits between resends. A voter answers within milliseconds; a dozen tries fit into a client's deadline.
   private static let usualResends = Backoff(from: .milliseconds(20), to: .milliseconds(250))
 }
 
 /// The voter's side: it hands out forwarding tokens, and admits each batch once.
 struct ForwardDeduplicator: Equatable, Sendable {
-  /// A forwarder's last batch. It has given up on all before.
+  /// A forwarder's last batch. The forwarder has given up on all earlier ones.
   private struct Entry: Equatable, Sendable {
     var id: ForwardID
     /// When the forwarding tokens of all its batches so far have expired, and it has stopped waiting.
@@ -142,7 +140,7 @@ struct ForwardDeduplicator: Equatable, Sendable {
 
   enum Decision {
     case new
-    /// It is being dealt with, or nobody waits for it.
+    /// The batch is in progress, or nobody waits for it.
     case ignored
     case decided(Verdict)
   }
@@ -168,7 +166,7 @@ struct ForwardDeduplicator: Equatable, Sendable {
     if let index, forward.id.number <= entries[index].id.number {
       return forward.id == entries[index].id ? entries[index].verdict.map { .decided($0) } ?? .ignored : .ignored
     }
-    // We may have admitted it before a restart, or so long ago that we have forgotten it.
+    // We may have admitted this batch before a restart, or so long ago that we have forgotten it.
     guard forward.forwardingToken.process == process, now < expires,
       expires <= now + ForwardDeduplicator.lifetime(context.settings)
     else {
@@ -189,8 +187,8 @@ struct ForwardDeduplicator: Equatable, Sendable {
     if let index = entries.firstIndex(where: { $0.id == id }) { entries[index].verdict = verdict }
   }
 
-  /// Ample for a batch to arrive. Once we have it, we answer for it as long as its forwarder waits.
+  /// How long a token is valid: ample for a batch to arrive. An admitted batch is kept as long as its forwarder waits.
   private static func lifetime(_ settings: Settings) -> Duration { settings.consensusTimeout * 2 }
-  /// More nodes than any cluster has had.
+  /// The most forwarders that we remember: more nodes than any cluster has had.
   private static let capacity = 4096
 }

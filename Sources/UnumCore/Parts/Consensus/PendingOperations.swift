@@ -1,9 +1,9 @@
-// Operations that wait for the voters, at a voter and at a node that forwards them alike.
+// The queue of operations that wait for the voters, at a voter or at a forwarder.
 //
 // One batch is in flight at a time, and whatever comes meanwhile shares the next. An operation that never left the
 // queue has certainly not been applied; of one in flight, only a verdict can say that.
 
-/// Operations that somebody waits for. They stay together.
+/// Operations of one owner, which stay together in a batch.
 struct OperationGroup: Equatable, Sendable {
   enum Owner: Equatable, Sendable {
     case client(RequestID)
@@ -15,7 +15,7 @@ struct OperationGroup: Equatable, Sendable {
   let owner: Owner
   let operations: [ConsensusOperation]
   let deadline: Instant
-  /// Whether it ran out of time in flight, and has had its verdict. Later groups of its batch still count its effect.
+  /// Whether the group timed out in flight, and has had its verdict. Later groups of its batch still count its effect.
   var isExpired = false
 }
 
@@ -23,7 +23,7 @@ struct OperationGroup: Equatable, Sendable {
 struct PendingOperations: Equatable, Sendable {
   private var waiting: [OperationGroup] = []
   private var inFlight: [OperationGroup] = []
-  /// No group's deadline is earlier. Each client chooses its own, so we search for the next only when this has come.
+  /// A lower bound of the groups' deadlines. Each client chooses its own, so we search for the next only at this time.
   private var earliest = Instant.distantFuture
 
   var count: Int { waiting.count + inFlight.count }
@@ -39,7 +39,7 @@ struct PendingOperations: Equatable, Sendable {
     waiting.append(group)
   }
 
-  /// Puts as many into flight as fit into a datagram.
+  /// Puts as many groups into flight as fit into a datagram, and returns their operations.
   mutating func beginBatch() -> [ConsensusOperation] {
     assert(!isInFlight, "one batch at a time")
     var room = Wire.batchRoom
@@ -70,14 +70,13 @@ struct PendingOperations: Equatable, Sendable {
     return inFlight.filter { !$0.isExpired }
   }
 
-  /// The batch has not been applied, and never can be, so its groups may go into another.
+  /// Puts the batch's groups back into the queue. Only for a batch that has had no effect, and never can have.
   mutating func retryBatch() {
     let pending = takeBatch()
     waiting.insert(contentsOf: pending, at: 0)
   }
 
-  /// Gives up on the groups whose deadline has passed.
-  /// - Parameter mayBeApplied: whether the batch in flight can take effect.
+  /// Gives up on the groups whose deadline has passed. `mayBeApplied` tells whether the batch can still take effect.
   mutating func expire(
     at now: Instant, because problem: ConsensusProblem, mayBeApplied: Bool, into output: inout ConsensusOutput
   ) {

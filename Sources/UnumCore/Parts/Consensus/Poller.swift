@@ -7,9 +7,7 @@
 //
 // A voter that has no reads polls each second, so that `QuorumMonitor` knows who can vote.
 
-/// Runs one poll at a time, and keeps the reads that wait for one.
 struct Poller: Equatable, Sendable {
-  /// What a poll has found out.
   enum Finding: Equatable {
     case committed(ConsensusState)
     /// A majority holds a state whose stamp is below the one that we showed before we asked.
@@ -18,7 +16,7 @@ struct Poller: Equatable, Sendable {
 
   private struct Poll: Equatable, Sendable {
     let nonce: UInt64
-    /// Our synced record, and the stamp that we showed, when it began.
+    /// Our synced record, and the stamp that we showed, when the poll began.
     let record: VoterRecord
     let shown: Stamp
     let start: Instant
@@ -41,25 +39,24 @@ struct Poller: Equatable, Sendable {
   /// When to resend an urgent poll for the first time.
   private var firstResend = Poller.shortestResend
 
-  /// - Parameter nonce: random, so that an answer to an earlier process cannot match.
+  /// Takes a random first nonce, so that an answer to an earlier process cannot match.
   init(nonce: UInt64, at now: Instant) {
     self.nonce = nonce
     nextAt = now
   }
 
-  /// - Parameter mayRead: whether reads may begin a poll.
   func deadline(mayRead: Bool, now: Instant) -> Instant {
     guard !reads.isInFlight else { return min(reads.deadline, resendAt) }
     return mayRead && reads.isWaiting ? now : min(reads.deadline, resendAt, nextAt)
   }
 
-  /// The voters' addresses have changed, so we ask at once.
+  /// Polls at once, because the voters' addresses have changed.
   mutating func pollSoon(at now: Instant) {
     nextAt = now
     isUrgent = true
   }
 
-  /// Begins a poll if one is due, or asks again those that have not answered.
+  /// Begins a poll if one is due, or asks the silent seats again. `mayRead` tells whether reads may begin a poll.
   mutating func advance(
     _ record: VoterRecord, shown: Stamp, mayRead: Bool, seats: Int, at now: Instant, into output: inout ConsensusOutput
   ) {
@@ -117,9 +114,9 @@ struct Poller: Equatable, Sendable {
 
   /// How often an idle voter polls. Each poll is two small datagrams for each other voter.
   static let interval: Duration = .seconds(1)
-  /// A lost datagram should cost a read no more than it costs a write.
+  /// The shortest wait before a resend: a lost datagram should cost a read no more than it costs a write.
   private static let shortestResend: Duration = .milliseconds(10)
-  /// A voter that comes back is asked within this time, and a dozen tries must fail before one counts as cut off.
+  /// The longest wait before a resend: a dozen tries must fail before a voter counts as cut off.
   private static let longestResend: Duration = .milliseconds(250)
   private static let idleResends = Backoff(from: longestResend, to: longestResend)
 }

@@ -7,14 +7,14 @@
 // two such changes, after a round which shows that the others can do without it. `Tests/Models` shows what goes wrong
 // with each shortcut.
 //
-// Paxos assumes that a disk never forgets. One that was restored from a backup has, and a majority may then offer a
-// state that is older than what clients have seen. So we build on no state whose stamp is below the one that the node
-// shows: stopping is better than issuing a generation twice.
+// Paxos assumes that a disk never forgets. A disk that was restored from a backup has forgotten, and a majority may
+// then offer a state that is older than what clients have seen. So we build on no state whose stamp is below the one
+// that the node shows: we stop rather than issue a generation twice.
 
 /// Turns batches into rounds, until somebody begins a higher ballot.
 struct Proposer: Equatable, Sendable {
   private struct Promise: Equatable, Sendable {
-    /// The seat of the sender's name. Its disk may not hold that seat.
+    /// The seat of the sender's name. The sender's disk may not hold that seat.
     let seat: Int
     let record: VoterRecord
   }
@@ -27,9 +27,9 @@ struct Proposer: Equatable, Sendable {
 
   /// What keeps a ballot from going on.
   enum Blocker: Equatable {
-    /// The node has come to show a later stamp than this ballot knows, so we must prepare anew.
+    /// The node shows a later stamp than this ballot knows, so we must prepare again.
     case overtaken
-    /// More promises may end it, and otherwise only an operator can.
+    /// A problem that only more promises or an operator can end.
     case impasse(ConsensusProblem)
   }
 
@@ -42,7 +42,7 @@ struct Proposer: Equatable, Sendable {
   private var votes = SeatSet()
   /// The seats that another disk had claimed when that proposal was made.
   private var claimed = SeatSet()
-  /// Those of them that a quorum has just done without. Only the very next round may vacate them: a state that the
+  /// The claimed seats that a quorum has just done without. Only the very next round may vacate them: a state that the
   /// remaining disks cannot commit would stop all writes, even when the old disk comes back.
   private var vacatable = SeatSet()
   /// The last state that this ballot has decided.
@@ -51,7 +51,7 @@ struct Proposer: Equatable, Sendable {
   private var inbox: [Submission] = []
   private var askedAt: Instant
   private var resends = Backoff(from: Proposer.shortestResend, to: Proposer.longestResend)
-  /// When to ask again.
+  /// When to resend the prepare or the proposal.
   private(set) var deadline: Instant
 
   init(_ ballot: Ballot, shown: Stamp, at now: Instant, into output: inout ConsensusOutput) {
@@ -95,10 +95,8 @@ struct Proposer: Equatable, Sendable {
 
   // MARK: Rounds
 
-  /// Begins a round if there is a reason, and asks again if an answer is late.
-  /// - Parameters:
-  ///   - shown: the stamp that the node shows.
-  ///   - hasQuorum: whether a quorum answers now. A round may have taken so long that its first voters are gone.
+  /// Begins a round if there is a reason, and resends if an answer is late. `shown` is the stamp that the node shows.
+  /// - Parameter hasQuorum: whether a quorum answers now. The first voters of a slow round may be gone.
   mutating func advance(
     _ activeVoters: ActiveVoters, shown: Stamp, hasQuorum: Bool, at now: Instant, into output: inout ConsensusOutput
   )
@@ -137,7 +135,6 @@ struct Proposer: Equatable, Sendable {
     return newest.stamp < shown ? .overtaken : nil
   }
 
-  /// The newest state among the promises.
   private var newest: ConsensusState { promises.max { $1.record.isNewer(than: $0.record) }?.record.state ?? .blank }
 
   private func hasPromised(_ holder: UInt64) -> Bool { promises.contains { $0.record.identity == holder } }
@@ -146,7 +143,7 @@ struct Proposer: Equatable, Sendable {
     state.seats.count { hasPromised($0.holder) } >= state.quorum
   }
 
-  /// False if too many names have answered from other disks than they had.
+  /// Whether a quorum of this state can still promise: false if too many names have answered from other disks.
   private func mayGetPromises(for state: ConsensusState, _ activeVoters: ActiveVoters) -> Bool {
     let possible = state.seats.enumerated().count { index, seat in
       let isReplaced = !activeVoters.isDuplicated(index) && promises.contains { $0.seat == index }
@@ -181,7 +178,7 @@ struct Proposer: Equatable, Sendable {
     let state = change(committed, activeVoters, mayReconfigure: committed.round > 1)
     // An empty second round lets later ballots begin with a majority.
     if state.seats != committed.seats || committed.round == 1 || claimed.count > 0 { return state }
-    // They have missed a commit.
+    // The senders have missed a commit.
     for sender in senders { output.send(.commit(committed), to: sender.seat) }
     return nil
   }
@@ -231,10 +228,10 @@ struct Proposer: Equatable, Sendable {
     vacatable = SeatSet()
   }
 
-  /// Of promises and of batches: five voters, and room for some that have their names by mistake.
+  /// The most promises, and the most batches, that we keep: five voters, and some that have their names by mistake.
   private static let capacity = 16
-  /// A lost datagram should be made up for before the other voters take over, which takes twice as long.
+  /// The shortest wait before a resend: half the time after which other voters take over.
   private static let shortestResend: Duration = .milliseconds(10)
-  /// A voter that comes back is asked within this time.
+  /// The longest wait before a resend, and so before a voter that comes back is asked.
   private static let longestResend: Duration = .milliseconds(250)
 }

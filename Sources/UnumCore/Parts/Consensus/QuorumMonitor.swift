@@ -1,9 +1,8 @@
-// Who can vote now, as one voter measures it: by the last answer of each seat to its polls.
+// Measures at a voter who can vote now, by the last answer of each seat to its polls.
 //
 // The member list cannot tell. A voter may be a live member because others reach it, while a firewall keeps it from the
 // voters; or it runs, but its disk hangs or is not the one that holds the seat.
 
-/// The last answers of the voters, and what follows from them.
 struct QuorumMonitor: Equatable, Sendable {
   private struct Entry: Equatable, Sendable {
     var answer: PollAnswer
@@ -12,7 +11,7 @@ struct QuorumMonitor: Equatable, Sendable {
 
   private let ownSeat: Int
   private let majority: Int
-  /// By seat; nil if it has not answered lately.
+  /// The last answer of each seat; nil if the seat has not answered lately.
   private var entries: [Entry?]
 
   init(ownSeat: Int, _ voters: VoterSet) {
@@ -21,7 +20,7 @@ struct QuorumMonitor: Equatable, Sendable {
     entries = voters.names.map { _ in nil }
   }
 
-  /// Notes an answer. Of two members with one name, the one that holds the seat speaks for it.
+  /// Notes an answer. Of two members with one name, the one that holds the seat counts.
   mutating func note(_ answer: PollAnswer, from seat: Int, _ activeVoters: ActiveVoters, at now: Instant) {
     if activeVoters.isDuplicated(seat), let other = entries[seat]?.answer, other.identity != answer.identity,
       other.holdsSeat, !answer.holdsSeat
@@ -31,7 +30,7 @@ struct QuorumMonitor: Equatable, Sendable {
     entries[seat] = Entry(answer: answer, until: now + QuorumMonitor.window)
   }
 
-  /// A vote is an answer too.
+  /// Notes a vote, which keeps the seat's last answer from expiring.
   mutating func note(_ vote: VoterRecord, from seat: Int, at now: Instant) {
     if entries[seat]?.answer.identity == vote.identity { entries[seat]?.until = now + QuorumMonitor.window }
   }
@@ -66,7 +65,7 @@ struct QuorumMonitor: Equatable, Sendable {
     }
   }
 
-  /// - Parameter known: the latest state that we know.
+  /// Whether a majority can vote, judged by `known`, the latest state that we know.
   func hasQuorum(of known: ConsensusState, _ activeVoters: ActiveVoters) -> Bool {
     entries.indices.count { state(of: $0, in: known, activeVoters) == .voting } >= majority
   }
@@ -78,7 +77,7 @@ struct QuorumMonitor: Equatable, Sendable {
       < majority
   }
 
-  /// - Parameter known: the latest state that we know. A voter that knows a later one judges its seat itself.
+  /// The state of a seat, judged by the latest state that we know. A voter that knows a later one judges its own seat.
   func state(of seat: Int, in known: ConsensusState, _ activeVoters: ActiveVoters) -> VoterState {
     guard let answer = entries[seat]?.answer else { return activeVoters.addresses[seat].isEmpty ? .away : .cutOff }
     switch answer.disk {
@@ -91,7 +90,7 @@ struct QuorumMonitor: Equatable, Sendable {
     return activeVoters.hasMajority && max(heard.count, answer.heard.count) < majority ? .cutOff : .voting
   }
 
-  /// False if we know that nobody proposes in this ballot: its voter says so, or nobody hears that voter.
+  /// Whether anybody may propose in this ballot: false if its voter says that it does not, or nobody hears that voter.
   func mayHaveProposer(in ballot: Ballot, _ activeVoters: ActiveVoters) -> Bool {
     guard ballot != .zero, !activeVoters.addresses[ballot.seat].isEmpty else { return false }
     // An answer from before the ballot began says nothing about it.
@@ -99,8 +98,7 @@ struct QuorumMonitor: Equatable, Sendable {
     return entries.contains { $0?.answer.heard.contains(ballot.seat) == true }
   }
 
-  /// What keeps the proposer of this ballot from committing, if it has said so. We may wait minutes for a ballot of our
-  /// own.
+  /// The impasse that this ballot's proposer has reported, if any. A ballot of our own might take minutes to show it.
   func impasse(in ballot: Ballot) -> ConsensusProblem? {
     guard ballot.seat != ownSeat, let answer = entries[ballot.seat]?.answer, answer.highest == ballot else {
       return nil
@@ -108,7 +106,7 @@ struct QuorumMonitor: Equatable, Sendable {
     return answer.isProposing ? answer.impasse : nil
   }
 
-  /// A commit shows that what the voters said about an impasse is out of date.
+  /// Forgets the impasses that voters have reported, because a commit shows that they are over.
   mutating func forgetImpasses() { for seat in entries.indices { entries[seat]?.answer.impasse = nil } }
 
   /// How long an answer counts: several polls, so that loss or a busy machine makes no client fail. With more, an

@@ -1,14 +1,11 @@
-// Submits the operations of a voter's clients: it keeps one batch in flight, and reads the outcome from its seat in
-// each commit.
+// Submits a voter's operations, each at most once: one batch is in flight, and the voter's seat in a commit decides it.
 //
 // There is no election. A voter sends its batch to whoever has begun the highest ballot, and after the takeover timeout
 // it begins a higher one. That timeout doubles with each new ballot until the batch is decided, so however slow the
-// disks are, some ballot lasts long enough. If the voter's own disk is slow too, it waits accordingly: when all disks
-// turn slow at once, voters that take over from each other would need many syncs for one write. Rejected: letting the
-// failure detector choose the proposer (a machine that vanishes is dead only after a second, and one whose disk hangs
-// never is).
+// disks are, some ballot lasts long enough. A voter whose own disk is slow waits longer, or voters whose disks all turn
+// slow would keep taking over from each other. Rejected: letting the failure detector choose the proposer (a machine
+// that vanishes is dead only after a second, and one whose disk hangs never is).
 
-/// Gets a voter's operations into rounds, each once at most.
 struct Submitter: Equatable, Sendable {
   var pending = PendingOperations()
   private let seat: Int
@@ -19,9 +16,8 @@ struct Submitter: Equatable, Sendable {
   private var takeoverTimeout = Submitter.shortestTimeout
   /// Stretches the timeout by up to a half, so that two voters seldom take over together.
   private var jitter = 1.0
-  /// Since when we have been waiting for a round from the present proposer. It outlasts a batch whose clients have
-  /// given up: under load, operations have little time left when their turn comes, and if each batch began the wait
-  /// anew, we would never take over.
+  /// When we began to wait for a round from the present proposer. It outlasts a batch whose clients have given up:
+  /// under load, batches expire quickly, and if each began the wait anew, we would never take over.
   private var waitingSince: Instant?
   private var sentFirstAt = Instant.distantFuture
   private var sendAt = Instant.distantFuture
@@ -100,7 +96,6 @@ struct Submitter: Equatable, Sendable {
     }
   }
 
-  /// Gives up on operations whose deadline has passed.
   mutating func expire(at now: Instant, because problem: ConsensusProblem, into output: inout ConsensusOutput) {
     pending.expire(at: now, because: problem, mayBeApplied: batch?.after != 0, into: &output)
   }
@@ -117,12 +112,12 @@ struct Submitter: Equatable, Sendable {
     sendAt = .distantFuture
   }
 
-  /// Longer than a busy machine makes a process wait, and short enough that no client notices a proposer's death.
+  /// The shortest takeover timeout: above a busy machine's delays, and too short for clients to notice.
   private static let shortestTimeout: Duration = .milliseconds(20)
-  /// A new ballot may take four syncs to decide a batch, and a node gives up on a disk that is slower than this.
+  /// The longest takeover timeout: a new ballot may take four syncs, each of which may take `Settings.diskTimeout`.
   private static let longestTimeout = Settings.diskTimeout * 4
-  /// Time for two round trips around the world, in which we would hear of another voter's takeover.
+  /// The longest timeout if nobody proposes: two round trips around the world, to hear of another voter's takeover.
   private static let timeoutWithoutProposer: Duration = .seconds(1)
-  /// Several tries fit into a client's deadline.
+  /// The longest wait before a resend, so that several tries fit into a client's deadline.
   private static let longestResend: Duration = .milliseconds(500)
 }

@@ -1,5 +1,4 @@
-// A node whose name is in `--voters`: an acceptor, a submitter and a poller for its clients, and now and then the
-// proposer.
+// A node whose name is in `--voters`: an acceptor, a submitter and a poller, and at times the proposer.
 
 /// Combines the roles of one voter, and keeps track of the highest ballot.
 struct Voter: Equatable, Sendable {
@@ -56,12 +55,12 @@ struct Voter: Equatable, Sendable {
     return holdsSeat ? nil : .noSeat
   }
 
-  /// Whether operations would wait in vain.
+  /// Whether to refuse operations at once, because with this problem they would wait in vain.
   func refusesAtOnce(_ problem: ConsensusProblem) -> Bool {
     problem.isLasting || problem == .notBootstrapped && !monitor.canBeginRound
   }
 
-  /// A voter whose own disk does not work could serve a forwarder, but would need a round for each read.
+  /// A token for a forwarder. It names a problem if our own disk does not work, as each read would then need a round.
   func forwardingToken(_ activeVoters: ActiveVoters, shown: Stamp, _ context: Context) -> ForwardingToken {
     let hasDisk = acceptor.health(at: context.time) == .working
     return deduplicator.forwardingToken(problem(activeVoters, shown: shown) ?? (hasDisk ? nil : .timeout), context)
@@ -102,7 +101,7 @@ struct Voter: Equatable, Sendable {
 
   // MARK: Messages
 
-  /// A message from the voter in this seat, which may be our own.
+  /// Hands a message to the role that it is for. The sender's seat may be our own.
   mutating func receive(
     _ message: ConsensusMessage, from sender: Int, _ activeVoters: ActiveVoters, at now: Instant,
     using generator: inout Generator,
@@ -164,7 +163,7 @@ struct Voter: Equatable, Sendable {
 
   /// Whether we want a round without any client: to get our seat, to see whether an impasse has ended, to catch up, or
   /// because we have stored a stamp that nobody shows. Its proposer may have answered a client and died, and then it
-  /// would stay hidden until the next write. A proposer that works and that only others hear is left alone.
+  /// would stay hidden until the next write. We do not take over from a proposer that other voters still reach.
   private func wantsRound(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
     if !submitter.isSeated || !hasHeldSeat || impasse != nil { return true }
     if isBehind(shown: shown) { return monitor.heard.contains(highest.seat) || !mayHaveProposer(activeVoters) }
@@ -179,7 +178,7 @@ struct Voter: Equatable, Sendable {
     submitter.isIdle && monitor.canBeginRound && (submitter.pending.isWaiting || wantsRound(activeVoters, shown: shown))
   }
 
-  /// When to begin a ballot. A node that has yet to hear what the cluster holds does not know what it must stay above.
+  /// When to begin a ballot. Never before the node is authoritative: it does not know yet which stamp to stay above.
   private func takeoverTime(_ activeVoters: ActiveVoters, isAuthoritative: Bool) -> Instant {
     guard proposer == nil, isAuthoritative, monitor.canBeginRound else { return .distantFuture }
     return submitter.takeoverTime(mayHaveProposer: mayHaveProposer(activeVoters), slowDiskTime: acceptor.explainsWait)
@@ -199,7 +198,6 @@ struct Voter: Equatable, Sendable {
     monitor.note(answer(to: 0, at: now), from: seat, activeVoters, at: now)
   }
 
-  /// Runs the poller.
   mutating func poll(
     _ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, at now: Instant,
     into output: inout ConsensusOutput
@@ -214,7 +212,6 @@ struct Voter: Equatable, Sendable {
     for group in poller.takeUnanswerable(expected: monitor.heard) { submitter.pending.add(group) }
   }
 
-  /// Runs the submitter.
   mutating func submit(
     _ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, at now: Instant,
     using generator: inout Generator,
@@ -231,7 +228,6 @@ struct Voter: Equatable, Sendable {
     submitter.send(to: highest.seat, at: now, into: &output)
   }
 
-  /// Runs the proposer.
   mutating func propose(
     _ activeVoters: ActiveVoters, shown: Stamp, at now: Instant, using generator: inout Generator,
     into output: inout ConsensusOutput

@@ -1,7 +1,6 @@
-// Who can vote now, as a node that does not vote learns it: it asks the voters every few seconds, and each answers with
-// a forwarding token and with what it has measured itself (`QuorumMonitor`).
+// Learns at a node that does not vote who can vote now. It asks the voters every few seconds, and each answers with a
+// forwarding token and with what it has measured itself (`QuorumMonitor`).
 
-/// The last reports of the voters that this node reaches.
 struct VoterSurvey: Equatable, Sendable {
   private struct Report: Equatable, Sendable {
     let voter: Address
@@ -9,11 +8,11 @@ struct VoterSurvey: Equatable, Sendable {
     var problem: ConsensusProblem?
     var until: Instant
 
-    /// The greater the better: a voter that can take operations, and then the one that hears most of the others.
+    /// Ranks reports, the best highest: first a voter that can take operations, then the one that hears most others.
     var rank: Int { (problem == nil ? 10 : 0) + view.states.count { $0 == .voting } }
   }
 
-  /// The latest last.
+  /// The last report of each voter that we reach, the latest last.
   private var reports: [Report] = []
   private var askAt: Instant
   /// When the last answer expires, even if its voter is gone by then.
@@ -36,7 +35,7 @@ struct VoterSurvey: Equatable, Sendable {
   /// Why operations would fail now, at the best voter that we reach.
   var problem: ConsensusProblem? { best.map(\.problem) ?? .noMajority }
 
-  /// What the best voter sees. But a voter that we know to be gone is away, whatever it said before.
+  /// The best voter's view, except that a voter that we know to be gone is away.
   func view(_ activeVoters: ActiveVoters) -> VoterView {
     let view = best?.view
     let states = activeVoters.addresses.indices.map {
@@ -45,13 +44,11 @@ struct VoterSurvey: Equatable, Sendable {
     return VoterView(states: states, proposer: view?.proposer.flatMap { states[$0] == .away ? nil : $0 })
   }
 
-  /// False if this voter has stopped answering, or has lost its quorum while another has one.
+  /// Whether to keep waiting for this voter: false if it is silent, or has lost its quorum while another has one.
   func isWorthWaiting(for voter: Address) -> Bool {
     guard let report = reports.first(where: { $0.voter == voter }) else { return false }
     return report.problem?.isLasting != true || problem != nil
   }
-
-  // MARK: Answers
 
   mutating func note(_ view: VoterView, problem: ConsensusProblem?, from voter: Address, _ context: Context) {
     reports.removeAll { $0.voter == voter }
@@ -61,7 +58,7 @@ struct VoterSurvey: Equatable, Sendable {
     askAt = context.time + VoterSurvey.interval(context)
   }
 
-  /// A verdict says less than a report, but shows that its voter answers.
+  /// Refreshes a voter's report after a verdict, which has no view but shows that the voter answers.
   mutating func note(problem: ConsensusProblem?, from voter: Address, _ context: Context) {
     guard let index = reports.firstIndex(where: { $0.voter == voter }) else { return }
     reports[index].problem = problem
@@ -73,24 +70,22 @@ struct VoterSurvey: Equatable, Sendable {
     reports.removeAll { $0.until <= context.time || !context.isActive($0.voter) }
   }
 
-  // MARK: Asking
-
   func isDue(at now: Instant) -> Bool { askAt <= now }
 
-  /// We have asked. If nobody answers, we ask again sooner than usual.
+  /// Schedules an early retry, in case nobody answers.
   mutating func asked(_ context: Context) { askAt = context.time + VoterSurvey.interval(context) / 4 }
 
-  /// A voter has come or gone. In a large cluster, all would ask at the same moment, so they keep their pace.
+  /// Asks at once, because a voter has come or gone; but not in a large cluster, where all would ask together.
   mutating func askSoon(_ context: Context) { if !context.isLarge { askAt = context.time } }
 
-  /// Two seconds, and more above a hundred members, so that no voter is asked more than 50 times a second.
+  /// The time between surveys: two seconds, and more above a hundred members, so that a voter gets 50 a second at most.
   static func interval(_ context: Context) -> Duration {
     max(.seconds(2), .milliseconds(20) * context.members.activeCount)
   }
 
-  /// A report counts until two more should have come.
+  /// When a new report expires: after two more should have come.
   private static func expiry(_ context: Context) -> Instant { context.time + interval(context) * 5 / 2 }
 
-  /// Five voters, and room for some that have their names by mistake.
+  /// The most reports that we keep: five voters, and some that have their names by mistake.
   private static let capacity = 16
 }

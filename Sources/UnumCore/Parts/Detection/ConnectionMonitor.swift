@@ -1,19 +1,17 @@
 // Fast crash detection by idle TCP connections.
 //
-// When a process ends, its machine closes the process's TCP connections and refuses new ones. So a node that has a
-// connection to a member learns within a round trip what a probe finds out after a second. Each node keeps a connection
-// to a few members: the next ones after it in a ring, in the order of a hash of their addresses. So every member has
-// the same number of monitors, they are seldom on one machine, and a change affects only the neighbours. Rejected:
-// choosing the members with the greatest hash of both addresses, which leaves one in twenty unmonitored.
+// When a process ends, its machine closes its TCP connections and refuses new ones. So a node that has a connection to
+// a member learns within a round trip what a probe finds out after a second. Each node keeps a connection to the next
+// few members in a ring, ordered by a hash of their addresses. So every member has the same number of monitors (with
+// rendezvous hashing, one in twenty has none), they are seldom on one machine, and a change affects only neighbours.
 //
-// The end of a connection is only a hint, because servers, proxies and firewalls end connections too. We ping the
-// member and try its port. If it answers, nothing happened. If it does not, and its port refuses connections, we accuse
-// it with evidence: then others check for themselves (see `Suspicions`), and it still takes their own pings to
-// declare a death.
+// The end of a connection is only a hint, because servers, proxies and firewalls end connections too. So we ping the
+// member and try its port. If it does not answer and its port refuses connections, we accuse it with evidence. Others
+// then check for themselves (see `Suspicions`), and it still takes their own pings to declare a death.
 
 /// The members that this node monitors, and those whose connection ended.
 struct ConnectionMonitor: Equatable, Sendable {
-  /// What the other parts have to do.
+  /// What the failure detector has to act on.
   struct Decisions: Equatable, Sendable {
     /// Members that we monitor from now on.
     var added: [Address] = []
@@ -23,7 +21,7 @@ struct ConnectionMonitor: Equatable, Sendable {
     var silent: [Address] = []
   }
 
-  /// A member whose connection ended.
+  /// The check of a member whose connection ended.
   private struct Inquiry: Equatable, Sendable {
     let address: Address
     let incarnation: UInt64
@@ -41,7 +39,7 @@ struct ConnectionMonitor: Equatable, Sendable {
   private(set) var monitored: [Address] = []
   private var lost = LostConnections()
   private var inquiries: [Inquiry] = []
-  /// When to choose again.
+  /// When to choose the monitored members again.
   private var choiceAt = Instant.distantFuture
   /// The latest time to which that choice may be put off.
   private var latestChoice = Instant.distantFuture
@@ -53,12 +51,12 @@ struct ConnectionMonitor: Equatable, Sendable {
   /// member that has lost a monitor has one fewer, and a newcomer may have none.
   private static let choiceDelay: Duration = .milliseconds(100)
   private static let longestChoiceDelay: Duration = .seconds(1)
-  /// The most inquiries at a time. We monitor three members, and all of their processes may have ended.
+  /// The most inquiries at a time: ample, even if all three monitored members end at once.
   private static let capacity = 16
 
   var deadline: Instant { inquiries.reduce(choiceAt) { min($0, $1.due) } }
 
-  /// The member list changed.
+  /// Schedules a new choice of members, because the member list changed.
   mutating func listChanged(_ context: Context) {
     guard context.settings.sentinels > 0, !isStopped else { return }
     if choiceAt == .distantFuture { latestChoice = context.time + ConnectionMonitor.longestChoiceDelay }
@@ -87,7 +85,7 @@ struct ConnectionMonitor: Equatable, Sendable {
 
   // MARK: Events
 
-  /// The connection to a monitored member ended, and we did not close it.
+  /// Starts an inquiry, because the connection to a monitored member ended and we did not close it.
   mutating func lostConnection(to address: Address, _ context: Context) {
     guard monitored.contains(address) else { return }
     lost.add(address, at: context.time)
@@ -100,7 +98,7 @@ struct ConnectionMonitor: Equatable, Sendable {
         timeout: context.evidenceTimeout(for: context.members[index]), due: context.time))
   }
 
-  /// A member's port accepted our connection, or refused it. An open port does not mean that the process runs: when the
+  /// Notes whether a member's port accepted our connection. An open port does not prove that the process runs: when the
   /// kernel ends a process, it may close the connection a moment before the port.
   mutating func portAnswered(_ address: Address, isOpen: Bool) {
     guard let index = inquiries.firstIndex(where: { $0.address == address }) else { return }
@@ -108,7 +106,7 @@ struct ConnectionMonitor: Equatable, Sendable {
     inquiries[index].mustDial = isOpen
   }
 
-  /// A member answered a request of ours.
+  /// Ends the inquiry into a member that has answered us.
   mutating func answered(_ address: Address) {
     if !inquiries.isEmpty { inquiries.removeAll { $0.address == address } }
   }
@@ -131,8 +129,7 @@ struct ConnectionMonitor: Equatable, Sendable {
     inquiries.removeAll { inquiry in
       context.members.index(of: inquiry.address).map { context.members[$0].incarnation } != inquiry.incarnation
     }
-    // One ping fewer than a death takes: a wrong accusation costs a little traffic, and a late one costs everybody
-    // time.
+    // A quarter fewer pings than a death takes: a wrong accusation costs a little traffic, a late one delays everybody.
     let needed = pingsNeeded - pingsNeeded / 4
     for index in inquiries.indices where inquiries[index].due <= context.time {
       if inquiries[index].isRefused, inquiries[index].pings >= needed {
@@ -166,7 +163,7 @@ struct ConnectionMonitor: Equatable, Sendable {
 
   // MARK: Choosing members
 
-  /// Those of the chosen members that we may connect to. We ping those that are only presumed, and likewise our ring
+  /// Returns the chosen members that we may connect to. Pings those that are only presumed, and likewise our ring
   /// neighbours for pushes, because we need them verified before their probes come round. Then we choose again.
   private mutating func verified(_ chosen: [Address], _ context: Context, into outbox: inout Outbox) -> [Address] {
     let neighbours = (0..<context.settings.ringNeighbours).compactMap(context.ringNeighbour)
@@ -179,7 +176,7 @@ struct ConnectionMonitor: Equatable, Sendable {
     return chosen.filter { !presumed.contains($0) }
   }
 
-  /// The next members after us in the ring.
+  /// The members to monitor: the next ones after us in the ring.
   static func choose(_ context: Context) -> [Address] {
     let ourPlace = place(of: context.ourselves)
     /// The nearest first.

@@ -2,8 +2,8 @@
 
 extension FailureDetector {
   /// Merges the records in a member's datagram.
-  /// - Returns: the records that its sender lacks: ours, if it accused us, and those for which its claims are older;
-  ///   and whether the list has changed, other than by our refutation, which teaches us nothing.
+  /// - Returns: the records that its sender lacks (ours if it accused us, and those for which its claims are older),
+  ///   and whether the list has changed other than by our own refutation.
   mutating func merge(
     _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> (owed: [Record], learnt: Bool) {
@@ -72,7 +72,7 @@ extension FailureDetector {
     }
   }
 
-  /// A member's own word replaces what others have said about its version. That is no news, so `Merge` ignores it.
+  /// Takes a member's version from its own record, in place of what others have said. `Merge` ignores versions.
   private func learnVersion(from own: Record, _ context: inout Context) {
     guard let index = context.members.index(of: own.address), context.members[index].incarnation == own.incarnation
     else { return }
@@ -84,8 +84,7 @@ extension FailureDetector {
     let purpose = incoming.request?.purpose
     guard incoming.message.body != .join, purpose != .join, purpose != .reach else { return }
     probe.heardMember()
-    // The member is behind a port mapping, or has several addresses. That does no harm, but explains what an operator
-    // sees in a packet capture.
+    // The member is behind a port mapping, or has several addresses. That is harmless, but explains packet captures.
     guard incoming.hasCookie, incoming.source != incoming.sender, let index = incoming.member,
       !context.members[index].isElsewhere
     else { return }
@@ -93,11 +92,11 @@ extension FailureDetector {
     outbox.report(.memberElsewhere(name: context.members[index].name, incoming.sender, source: incoming.source))
   }
 
-  /// Merges a record. A record of the sender itself must be known to come from that member.
+  /// Merges one record. Returns the record that we hold, if the sender's claim is older and needs an answer.
   /// - Parameters:
+  ///   - claim: the record. If it is about the sender itself, it must be known to come from that member.
   ///   - hints: gets the record, if its address has to be verified.
   ///   - learnt: is set if a record of another member changes the list.
-  /// - Returns: the record to send back: ours, if the sender's claim is older.
   private mutating func merge(
     _ claim: Record, from sender: Address, hints: inout [Record], learnt: inout Bool, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
@@ -159,14 +158,14 @@ extension FailureDetector {
       if !isOwnWord, generator.chance(16 / Double(context.members.activeCount)) {
         outbox.tell(.doubt(record.address, by: nil))
       }
-    // It was dead or had left already, and died in a later incarnation.
+    // `.stillDead`: the member was dead or had left already, and died in a later incarnation.
     default: change(to: record, because: .told(by: sender), &context, using: &generator, into: &outbox)
     }
   }
 
-  /// We take a member's name and HTTP port only from the member itself, or an attacker could make others post to any
-  /// port. If others report different ones, the member may have restarted, so we ask it. We also ask if they do not
-  /// know the version of its new incarnation.
+  /// Returns the claim with the name and HTTP port that we know. We take those only from the member itself, or an
+  /// attacker could make others post to any port. If the claim has different ones, the member may have restarted, so we
+  /// ask it. We also ask if the claim lacks the version of a new incarnation.
   private func keepingKnownName(_ claim: Record, from sender: Address, _ context: Context, into outbox: inout Outbox)
     -> Record
   {
@@ -182,7 +181,7 @@ extension FailureDetector {
     return record
   }
 
-  /// Lists a node that answers other members but not us, based on their reports. We never send it anything but pings.
+  /// Lists a node that answers a helper but not us, on that helper's report. We never send it anything but pings.
   mutating func admitUnreached(
     _ address: Address, incarnation: UInt64, by helper: Address, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
@@ -220,7 +219,7 @@ extension FailureDetector {
     if !isPresumed { outbox.tell(.newcomer(Rumour(record, accuser: nil))) }
   }
 
-  /// Replaces the record of a member.
+  /// Replaces the record of a member, and announces the change.
   mutating func change(
     to record: Record, because reason: Reason, _ context: inout Context, using generator: inout Generator,
     into outbox: inout Outbox
@@ -271,7 +270,7 @@ extension FailureDetector {
     spread(Rumour(record, accuser: accusation.accuser, hasEvidence: accusation.hasEvidence), context, into: &outbox)
   }
 
-  /// One more member accuses a suspect.
+  /// Adds an accuser to a suspicion, and gossips that if it is news.
   mutating func confirm(_ address: Address, by accuser: Address, _ context: Context, into outbox: inout Outbox) {
     if let rumour = suspicions.confirm(address, by: accuser, context) { spread(rumour, context, into: &outbox) }
   }

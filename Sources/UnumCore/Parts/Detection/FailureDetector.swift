@@ -3,7 +3,6 @@
 // It is the only part that changes the member list. This file handles our own observations, and
 // `FailureDetector+Claims.swift` the claims of others.
 
-/// Decides who is alive.
 struct FailureDetector: Equatable, Sendable {
   var probe: Probe
   var suspicions: Suspicions
@@ -12,7 +11,7 @@ struct FailureDetector: Equatable, Sendable {
   private var relays = Relays()
   private var forgetAt: Instant
 
-  /// How often we look for tombstones to forget; six seconds more or less do not matter here.
+  /// How often we look for tombstones to forget. They last an hour, so a few seconds do not matter.
   static let forgetInterval: Duration = .seconds(6)
 
   init(at now: Instant, _ settings: Settings, using generator: inout Generator) {
@@ -67,8 +66,8 @@ struct FailureDetector: Equatable, Sendable {
     _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     let results = suspicions.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
-    // A suspect that misses enough of our pings to be declared dead counts as having failed our probe, only sooner.
-    // Without this, most suspicions run for twice the minimum because confirmations are missing.
+    // Missing enough of our pings for a death counts as failing our probe. Without this confirmation, most suspicions
+    // would run for twice the minimum.
     for address in results.unresponsive { confirm(address, by: context.ourselves, context, into: &outbox) }
     for address in results.expired {
       guard var record = context.record(of: address), let suspicion = suspicions[address] else { continue }
@@ -81,7 +80,7 @@ struct FailureDetector: Equatable, Sendable {
     }
   }
 
-  /// Our own probe of a member failed.
+  /// Suspects a member that has failed our probe, or confirms the suspicion if there is one.
   private mutating func accuse(
     after failure: Probe.Failure, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
@@ -94,8 +93,8 @@ struct FailureDetector: Equatable, Sendable {
 
   // MARK: Pings and their answers
 
-  /// Handles a member's datagram: merges its claims, notes what it shows of its sender, and answers it if it is a ping.
-  /// - Returns: see `merge`.
+  /// Handles a member's datagram: merges its claims, notes what it shows of its sender, and answers a ping or `join`.
+  /// - Returns: the result of `merge`.
   mutating func receive(
     _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> (owed: [Record], learnt: Bool) {
@@ -131,7 +130,7 @@ struct FailureDetector: Equatable, Sendable {
       probe.answered(by: sender, asked: request.asked, context.settings)
       if case .relay(let number) = request.purpose { relays.answered(number, by: message.sender, into: &outbox) }
     case .indirectAck(let target, _):
-      // Our own pings had their time, so others reach it and we do not.
+      // A presumed member has missed our own pings by now, so only others reach it.
       if let index = context.members.index(of: target), context.members[index].isPresumed {
         context.members.observe(at: index) { $0.stopPresuming(hasOwnPort: false) }
       }
@@ -148,19 +147,17 @@ struct FailureDetector: Equatable, Sendable {
 
   // MARK: Evidence from connections
 
-  /// A member answered our notify, so we keep its tombstone if it is listed as dead.
+  /// Keeps the tombstone of a dead member that has answered our notify.
   func notifyAnswered(by address: Address, _ context: inout Context) {
     guard let index = context.members.index(of: address) else { return }
     context.members.observe(at: index) { [now = context.time] in $0.keepTombstone(at: now) }
   }
 
-  /// The connection that we kept to a member has ended.
   mutating func connectionEnded(to address: Address, _ context: Context) {
     monitor.lostConnection(to: address, context)
     suspicions.heardOfEvidence(against: address, context)
   }
 
-  /// A member's port accepted or refused the connection that we dialled.
   mutating func portAnswered(at address: Address, isOpen: Bool, _ context: Context) {
     monitor.portAnswered(address, isOpen: isOpen)
     suspicions.portAnswered(address, isOpen: isOpen, at: context.time)
@@ -168,7 +165,7 @@ struct FailureDetector: Equatable, Sendable {
 
   // MARK: Ourselves
 
-  /// This process was paused for `stall`, which worsens its local health (Lifeguard).
+  /// Worsens the local health, because this process was paused for `stall` (Lifeguard).
   mutating func stalled(for stall: Duration, _ settings: Settings) {
     probe.worsenHealth(by: 1, settings)
     refutation.noteStall(of: stall)

@@ -5,20 +5,19 @@
 // costs us a ping and an attempt to connect, so for these the wait doubles each time. Meanwhile the other monitored
 // members get the notifies.
 
-/// The connections that ended.
 struct LostConnections: Equatable, Sendable {
   private struct Lost: Equatable, Sendable {
     let address: Address
     var retryAt: Instant
-    /// Whether we have connected again since.
+    /// Whether we have reconnected.
     var isBack = false
     var backoff = LostConnections.usualWait
   }
 
   private var list: [Lost] = []
 
-  /// The wait starts at the time between two notifies and grows to about a minute. With a longer wait, a member whose
-  /// proxy was fixed would go unmonitored for longer; with a shorter one, we would ping and connect more often in vain.
+  /// The wait before reconnecting: from the time between two notifies up to about a minute. With more, a member whose
+  /// proxy was fixed would go unmonitored for longer; with less, we would ping and connect more often in vain.
   private static let usualWait = Backoff(from: .seconds(2), to: .seconds(64))
   /// A connection that lasts this long counts as stable, so we reconnect at once when it ends.
   private static let steady: Duration = .seconds(60)
@@ -26,7 +25,7 @@ struct LostConnections: Equatable, Sendable {
   /// Whether this member has no connection now.
   func contains(_ address: Address) -> Bool { list.contains { $0.address == address && !$0.isBack } }
 
-  /// A connection ended.
+  /// Notes that a connection ended, and schedules the next attempt.
   mutating func add(_ address: Address, at now: Instant) {
     guard let index = list.firstIndex(where: { $0.address == address }) else {
       return list.append(Lost(address: address, retryAt: now))
@@ -48,7 +47,6 @@ struct LostConnections: Equatable, Sendable {
     return list[index].address
   }
 
-  /// We connect to this member now.
   mutating func reconnect(to address: Address, at now: Instant) {
     guard let index = list.firstIndex(where: { $0.address == address }) else { return }
     list[index].isBack = true

@@ -5,7 +5,6 @@
 // Lifeguard, section IV.A) and with the target's measured round-trip time. With a fixed timeout, a slow network would
 // cause constant false alarms.
 
-/// The probing of members, one at a time.
 struct Probe: Equatable, Sendable {
   /// A probe that has not ended.
   struct Attempt: Equatable, Sendable {
@@ -13,14 +12,14 @@ struct Probe: Equatable, Sendable {
     let started: Instant
     /// The factor that stretches the times of this probe.
     let stretch: Double
-    /// The part of it that is the whole cluster's (see `Context.slowdown`).
+    /// The part of `stretch` that applies to the whole cluster (see `Context.slowdown`).
     let slowdown: Double
     /// The most pings that we send to the target ourselves.
     let mostPings: Int
     fileprivate(set) var pingsSent = 0
     fileprivate(set) var requestsSent = 0
     fileprivate(set) var helpers: [Helper] = []
-    /// Whether any member has reached us since it began.
+    /// Whether any member has reached us since the probe began.
     fileprivate var hasHeard = false
 
     /// When this point of the probe's schedule is reached.
@@ -37,19 +36,18 @@ struct Probe: Equatable, Sendable {
     fileprivate(set) var hasSpoken = false
   }
 
-  /// A probe that its target did not answer: we suspect it.
+  /// A probe that its target did not answer.
   struct Failure: Equatable, Sendable {
     let target: Address
-    /// How many pings we sent to it without an answer.
+    /// How many pings the target missed.
     let pings: Int
   }
 
   private(set) var attempt: Attempt?
-  /// 0 is healthy; at most `Settings.maximumLocalHealth` (Lifeguard's LHM: times stretch by LHM + 1).
+  /// Lifeguard's local health multiplier: 0 is healthy, and times stretch by this plus one.
   private(set) var localHealth = 0
-  /// Whether a probe failed without a datagram from any member, not even a helper's nack, and none has reached us
-  /// since. Then our address may lead nowhere. We still suspect members, because they may all be gone, but do not
-  /// gossip that.
+  /// Whether a probe failed without a datagram from any member, not even a nack, and none has come since. Then our
+  /// address may lead nowhere. We still suspect members, because they may all be gone, but do not gossip that.
   private(set) var isIsolated = false
   /// When the next probe begins.
   private var next: Instant
@@ -97,8 +95,7 @@ struct Probe: Equatable, Sendable {
 
   // MARK: Events
 
-  /// Takes the next step: pings, requests to helpers, the end of the probe, and the start of the next one.
-  /// - Returns: the failed probe, if one failed now.
+  /// Takes the next step: pings, asks helpers, ends the probe or starts the next one. Returns a probe that has failed.
   mutating func advance(
     _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> Failure? {
@@ -122,7 +119,7 @@ struct Probe: Equatable, Sendable {
     return nil
   }
 
-  /// A member answered, directly or through a helper: its probe ends, and our local health improves by one point.
+  /// Ends the probe of a member that has answered, and improves our local health by one point.
   /// - Parameter asked: when we sent the ping that it answered; nil if the answer came through a helper.
   mutating func answered(by address: Address, asked: Instant?, _ settings: Settings) {
     guard let attempt, attempt.target == address else { return }
@@ -138,29 +135,29 @@ struct Probe: Equatable, Sendable {
     localHealth = max(localHealth - 1, 0)
   }
 
-  /// A member's datagram arrived.
+  /// Notes that a member's datagram has reached us.
   mutating func heardMember() {
     attempt?.hasHeard = true
     isIsolated = false
   }
 
-  /// A helper sent an answer of any kind, so our packets reach it and its packets reach us.
+  /// Notes a helper's answer of any kind, which shows that datagrams get through both ways.
   mutating func helperAnswered(_ address: Address) {
     if let index = attempt?.helpers.firstIndex(where: { $0.address == address }) {
       attempt?.helpers[index].hasSpoken = true
     }
   }
 
-  /// Another process answered at the member's address, so the member is not there. That counts like a timeout, and does
-  /// not affect our local health; if the answer came after the probe, the member is probed again.
+  /// Fails the probe of a member because another process answered at its address. This does not affect our local
+  /// health. If the probe is over already, the member is probed again.
   mutating func anotherAnswered(for address: Address, _ context: Context) -> Failure? {
     if attempt?.target == address { return fail(context) }
     prioritize(address, context)
     return nil
   }
 
-  /// There is a sign that this member may be gone: we probe it next, at once if no probe is under way, unless it is
-  /// already suspect, dead or left. A probe of it that is under way continues with its full timeout.
+  /// Probes an alive member next, because it may be gone: at once if no probe is under way. A probe of it that is under
+  /// way continues with its full timeout.
   mutating func prioritize(_ address: Address, _ context: Context) {
     guard address != context.ourselves, let index = context.members.index(of: address),
       context.members[index].state == .alive
@@ -169,7 +166,7 @@ struct Probe: Equatable, Sendable {
     if attempt == nil { next = context.time }
   }
 
-  /// A member joined or returned.
+  /// Adds a member that joined or returned to the probe order.
   mutating func added(_ address: Address, using generator: inout Generator) {
     order.added(address, using: &generator)
   }
@@ -185,7 +182,6 @@ struct Probe: Equatable, Sendable {
     isStopped = true
   }
 
-  /// There is a sign that we are slow ourselves.
   mutating func worsenHealth(by points: Int, _ settings: Settings) {
     localHealth = min(localHealth + points, settings.maximumLocalHealth)
   }
@@ -227,7 +223,7 @@ struct Probe: Equatable, Sendable {
     }
   }
 
-  /// The target did not answer in time, and that may be our own fault.
+  /// Fails the probe at its timeout, and worsens our local health if the fault may be ours.
   private mutating func timedOut(_ context: Context) -> Failure? {
     if let attempt, let index = context.members.index(of: attempt.target), context.members[index].state == .alive {
       let silent = attempt.helpers.filter { $0.wasHeard && !$0.hasSpoken }.count

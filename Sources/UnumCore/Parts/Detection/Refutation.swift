@@ -3,10 +3,9 @@
 // Only we raise our incarnation, so our record with a higher one outranks any accusation (SWIM, section 4.2), and any
 // record left over from an earlier process at our address, whatever either clock showed.
 //
-// An accusation repeats the incarnation that we gave ourselves, and we answer it within a period. A record with a
-// higher one was made by another process. If that happens once, it was an earlier process. If it keeps happening, it is
-// a conflict over the address, with another process or with an attacker. Each refutation in a conflict doubles
-// the wait for the next.
+// An accusation repeats our own incarnation, and we answer it within a period. A record with a higher incarnation was
+// made by another process. If that happens once, it was an earlier process. If it keeps happening, another process or
+// an attacker is in conflict with us over the address, and each refutation doubles the wait for the next.
 
 /// The records that we still have to refute, and when we may.
 struct Refutation: Equatable, Sendable {
@@ -16,19 +15,16 @@ struct Refutation: Equatable, Sendable {
   /// The highest record of us with an incarnation that is not ours, and when we may answer it.
   private var claim: Record?
   private var claimAt: Instant
-  /// When the next record has to be refuted. Stored, because it is read after each event and both records are nearly
-  /// always nil.
+  /// When the next record has to be refuted. Stored, because it is read after each event.
   private(set) var deadline = Instant.distantFuture
-  /// Zero until we have answered the first claim.
+  /// The wait between two refutations of claims; zero until we have answered the first.
   private var claimWait = Duration.zero
 
-  /// The wait in a conflict doubles up to this, so a conflict costs at most one rumour a minute in the end. A minute
-  /// without a claim to answer, counted from the end of the wait, ends the conflict.
+  /// The longest wait in a conflict: one rumour a minute. The conflict ends if no claim comes this long after a wait.
   private static let longestWait: Duration = .seconds(60)
 
-  /// A claim this high is forged, because no process starts at such an incarnation, and exceeding it would use up the
-  /// range that refuting needs. Nobody else accepts such a claim unless we make it ourselves. The other half of the
-  /// range lasts for 2^61 refutations.
+  /// The incarnation from which a claim is ignored as forged: no process starts so high, and exceeding it would use up
+  /// the range that refuting needs. Others accept such a claim only from us. The rest lasts for 2^61 refutations.
   private static let highestClaim = Wire.maximumIncarnation / 2
 
   init(at now: Instant) {
@@ -40,25 +36,24 @@ struct Refutation: Equatable, Sendable {
     deadline = min(accusation == nil ? .distantFuture : accusationAt, claim == nil ? .distantFuture : claimAt)
   }
 
-  /// The waits limit the load on other members, whose clocks ran on while this process was paused. So a stall counts
-  /// towards the waits, and a node that was declared dead meanwhile refutes at once.
+  /// Counts a stall of this process towards the waits, so that a node that was declared dead meanwhile refutes at once.
+  /// The waits limit the load on other members, whose clocks ran on.
   mutating func noteStall(of stall: Duration) {
     accusationAt = accusationAt - stall
     claimAt = claimAt - stall
     schedule()
   }
 
-  /// How we respond to a record of ourselves.
   enum Reaction: Equatable, Sendable {
-    /// It agrees with our own record.
+    /// The record agrees with our own.
     case agrees
-    /// Our own record outranks it, and its sender should be told.
+    /// Our own record outranks the record, and its sender should be told.
     case outdated
-    /// We did not make it, and will refute it after the wait, unless it is implausibly high.
+    /// We did not make the record, and will refute it after the wait, unless it is implausibly high.
     case disputed
   }
 
-  /// Another node sent us a record of ourselves.
+  /// Compares a record of ourselves with our own, and notes it if it has to be refuted.
   mutating func merge(_ record: Record, own: Record) -> Reaction {
     if record.incarnation < own.incarnation { return .outdated }
     // Once we leave, no state is worse than the one that we announce.

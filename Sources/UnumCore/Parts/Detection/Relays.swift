@@ -6,7 +6,6 @@ struct Relays: Equatable, Sendable {
   private struct Relay: Equatable, Sendable {
     let number: UInt64
     let target: Address
-    /// The member that asked; its nonce follows.
     let asker: Address
     let askersNonce: UInt64
     /// When to send the nack; `distantFuture` once it was sent.
@@ -21,16 +20,14 @@ struct Relays: Equatable, Sendable {
 
   var deadline: Instant { list.reduce(.distantFuture) { min($0, $1.nackAt) } }
 
-  /// Pings a member on behalf of the asker, which waits for `deadline` milliseconds.
-  /// - Returns: why we refuse, if we do.
+  /// Pings a member for the asker, which waits for `deadline` milliseconds. Returns the reason if we refuse.
   mutating func accept(
     _ target: Address, for asker: Address, deadline: UInt16, nonce: UInt64, _ context: Context,
     into outbox: inout Outbox
   ) -> DropReason? {
     guard target != context.ourselves, target != asker, context.isActive(asker) else { return .notMember }
-    // Pings are not relayed to members that we consider dead, nor to those that have never answered us: the address may
-    // be that of an uninvolved third party. A presumed member gets only a few. We send a nack, because silence would
-    // look like our own failure.
+    // We relay no pings to dead members, nor to addresses that have never answered us and may be a third party's. A
+    // presumed member gets only a few. We send a nack, because silence would look like our own failure.
     guard context.isActive(target), !context.isUnreached(target), outbox.allowPing(to: target, context) else {
       outbox.send(Outgoing(body: .nack, destination: asker, nonce: nonce))
       return nil
@@ -49,7 +46,7 @@ struct Relays: Equatable, Sendable {
     return nil
   }
 
-  /// The member that this relay pinged has answered.
+  /// Passes the target's answer on to the asker.
   mutating func answered(_ number: UInt64, by member: Message.Sender, into outbox: inout Outbox) {
     guard let index = list.firstIndex(where: { $0.number == number }) else { return }
     let relay = list.remove(at: index)
@@ -77,10 +74,9 @@ struct Relays: Equatable, Sendable {
 
   /// How long we remember a relay: as long as a pending request.
   private static let memory: Duration = .seconds(5)
-  /// The most relays at a time. A member sends two requests a period, and only when its own pings go unanswered: more
-  /// is a flood.
+  /// The most relays at a time. A member asks twice a period, and only when its pings go unanswered: more is a flood.
   static let capacity = 256
-  /// The limit for one member, so that a member that asks too often leaves room for the others. Members ask
-  /// twice a period, so we remember some twenty requests of a member that never gets an answer.
+  /// The most relays for one member, to leave room for the others. A member whose pings are never answered asks twice a
+  /// period, so we remember some twenty of its requests.
   static let perMember = 32
 }

@@ -1,10 +1,9 @@
-// The time between a failed probe and declaring the member dead. The suspect may refute meanwhile, for a shorter time
-// if several members accuse it (Lifeguard, section IV.B), and we ping it ourselves.
+// A suspicion lasts from a failed probe until the member is declared dead. Meanwhile we ping the suspect, and it may
+// refute, for a shorter time if several members accuse it (Lifeguard, section IV.B).
 //
-// Nobody is declared dead on others' reports alone. A node that hears that an active member is dead suspects it, as if
-// everyone had confirmed; only our own timer declares a death here, after our own pings stayed unanswered. Otherwise a
-// healing partition would remove live members (each side brings its list of the dead, and dozens of running members
-// must refute at once), and so would one forged datagram.
+// Nobody is declared dead on others' reports alone. A report that an active member is dead becomes a fully confirmed
+// suspicion, and only our own timer and unanswered pings declare the death. Otherwise one forged datagram would remove
+// live members, and so would a healing partition, where each side brings its list of the dead.
 //
 // Evidence shortens the suspicion (see `ConnectionMonitor`). If an accuser says that the suspect's port refuses, we try
 // the port ourselves, and ping quickly. If it refuses us too, and the suspect misses more pings than chance can
@@ -17,13 +16,11 @@
 // that goes unanswered and a member has declared the death, they declare it too. Without such a verdict, or after an
 // answer, they check once in each window, and need as many misses as a witness.
 
-/// One member that is suspect here.
 struct Suspicion: Equatable, Sendable {
-  /// What we know of evidence that its process has ended.
+  /// What we know of evidence that the suspect's process has ended: a port that refuses connections.
   enum Evidence: Equatable, Sendable {
-    /// Nobody claims to have any.
     case none
-    /// A member has some, and we have not tried the port ourselves.
+    /// A member has evidence, and we have not tried the port ourselves.
     case told
     /// We are trying the port.
     case sought
@@ -38,23 +35,22 @@ struct Suspicion: Equatable, Sendable {
   private let began: Instant
   /// The accusers, in order; at most one more than the confirmations that count.
   private(set) var accusers: [Address]
-  /// Another member declared it dead, which counts as all confirmations.
+  /// Whether another member declared the suspect dead, which counts as all confirmations.
   private(set) var isConfirmed: Bool
-  /// How many of our pings it has missed since it last answered, not counting one whose answer may still arrive.
+  /// How many of our pings the suspect has missed since it last answered, not counting one that is still awaited.
   private(set) var unanswered: Int
   private var isAwaiting = false
-  /// Whether it has answered us since it became suspect, in any incarnation. Then a verdict proves nothing: an attacker
-  /// who keeps repeating one would only have to wait for a single lost ping.
+  /// Whether the suspect has answered us since the suspicion began, in any incarnation. Then a verdict proves nothing:
+  /// an attacker who keeps repeating one would only have to wait for a single lost ping.
   var hasAnswered = false
-  /// When the next ping is due, if we still need one. Deaths are declared only at these times, so that the last ping
-  /// has had its time.
+  /// When the next ping is due. Deaths are declared only at these times, so that the last ping has had its time.
   private(set) var nextPing: Instant
   /// Multiplies all times, for a member with long round trips.
   private let timeoutMultiplier: Double
   private(set) var evidence: Evidence
   /// How long we wait for an answer while we look for evidence.
   private let evidenceTimeout: Duration
-  /// Nil if we are a witness.
+  /// Our turn as a bystander; nil if we are a witness.
   private var turn: Turn?
 
   /// When a bystander may ping.
@@ -92,23 +88,22 @@ struct Suspicion: Equatable, Sendable {
     if isConfirmed || hasEvidence { corroborate(at: began) }
   }
 
-  /// Witnesses have failed to reach it, or have evidence: a bystander's turn comes soon, or it evaluates its earlier
-  /// pings.
+  /// Brings a bystander's turn forward, or has it evaluate its pings, because witnesses have confirmed the suspicion.
   private mutating func corroborate(at now: Instant) {
     guard let turn, !isAwaiting else { return }
     if let delay = turn.delay { self.turn = Turn(delay: nil, next: min(turn.next, now + delay)) }
     nextPing = now
   }
 
-  /// Whether a bystander has no need to ping now. Then it checks again in its turn, or when the time to refute ends.
-  /// - Parameter hasChecked: whether only that time keeps it from declaring the death.
+  /// Whether a bystander skips the ping now. If so, it checks again in its turn, or when the time to refute ends.
+  /// - Parameter hasChecked: whether the suspect has missed enough pings, so that only `expiry` delays the death.
   mutating func waits(hasChecked: Bool, expiry: Instant, at now: Instant) -> Bool {
     guard let turn, hasChecked || now < turn.next else { return false }
     nextPing = hasChecked ? expiry : now < expiry ? min(expiry, turn.next) : turn.next
     return true
   }
 
-  /// A bystander has pinged, and does not do so again within this window.
+  /// Notes a bystander's ping, and puts off the next one for this window.
   mutating func checked(window: Duration, _ context: Context) {
     isAwaiting = true
     turn = Turn(delay: nil, next: context.time + window)
@@ -117,18 +112,17 @@ struct Suspicion: Equatable, Sendable {
 
   // MARK: Evidence
 
-  /// Whether its accuser has evidence. Members that hear of the suspicion from us then look for evidence themselves.
+  /// Whether an accuser has evidence. Members that hear of the suspicion from us then look for evidence themselves.
   var hasEvidence: Bool { evidence != .none && evidence != .withdrawn }
 
-  /// The reason to give when we declare it dead.
   var reasonForDeath: Reason {
     evidence == .seen ? .portRefused(unansweredPings: unanswered) : .suspicionExpired(unansweredPings: unanswered)
   }
 
-  /// Whether the port refuses us and it missed this many pings.
+  /// Whether the port refuses us and the suspect has missed this many pings.
   func isProven(by pings: Int) -> Bool { evidence == .seen && unanswered >= pings }
 
-  /// A member has evidence, and we had not heard of any.
+  /// Notes the first report of evidence, and brings the next ping forward.
   mutating func heardOfEvidence(at now: Instant) {
     guard evidence == .none else { return }
     evidence = .told
@@ -138,10 +132,8 @@ struct Suspicion: Equatable, Sendable {
     nextPing = now
   }
 
-  /// Notes that we are trying the port.
   mutating func seek() { evidence = .sought }
 
-  /// The port answered our attempt to connect.
   mutating func portAnswered(isOpen: Bool, at now: Instant) {
     guard hasEvidence else { return }
     evidence = isOpen ? .withdrawn : .seen
@@ -149,7 +141,7 @@ struct Suspicion: Equatable, Sendable {
     if !isOpen { nextPing = min(nextPing, now + evidenceTimeout) }
   }
 
-  /// Adds an accuser. True when it is news: a new accuser, and one of the first few, which count.
+  /// Adds an accuser. Returns whether that is news: a new accuser, and one of the first few, which count.
   mutating func confirm(by accuser: Address, wanted: Int, at now: Instant) -> Bool {
     guard !accusers.contains(accuser), accusers.count <= wanted else { return false }
     accusers.append(accuser)
@@ -162,7 +154,7 @@ struct Suspicion: Equatable, Sendable {
     isConfirmed = true
   }
 
-  /// It answered: whatever others say, it was alive a round trip ago.
+  /// Notes that the suspect answered: whatever others say, it was alive a round trip ago.
   mutating func answered() {
     unanswered = 0
     hasAnswered = true
@@ -170,8 +162,7 @@ struct Suspicion: Equatable, Sendable {
     if hasEvidence { evidence = .withdrawn }
   }
 
-  /// A witness has sent another ping. While we look for evidence, the next one follows at once, unless missing this one
-  /// may prove the death.
+  /// Schedules a witness's next ping. With evidence it follows quickly, unless missing this one may prove the death.
   /// - Parameter needed: how many missed pings prove a death, together with a port that refuses.
   mutating func pinged(interval: Duration, needed: Int, _ settings: Settings, at now: Instant) {
     isAwaiting = true
@@ -203,7 +194,7 @@ struct Suspicion: Equatable, Sendable {
     return began + .microseconds(Int64((maximum - (maximum - minimum) * share) * timeoutMultiplier))
   }
 
-  /// The logarithms that we need: nobody waits for more than eight confirmations.
+  /// The binary logarithm, from a table: nobody waits for more than eight confirmations.
   private static func log2(_ number: Int) -> Double {
     let table = [0, 0, 1, 1.584_963, 2, 2.321_928, 2.584_963, 2.807_355, 3, 3.169_925]
     return table[min(max(number, 1), table.count - 1)]

@@ -3,9 +3,7 @@
 // Members that hear of a suspicion ping the suspect themselves, some at once and the others later, so that the accused
 // learns of it within a round trip, and each node declares a death only after its own pings.
 
-/// All suspicions of this node.
 struct Suspicions: Equatable, Sendable {
-  /// The result of a round of pings.
   struct PingResults: Equatable, Sendable {
     /// Members that have just missed as many of our pings as a death takes: we now accuse them ourselves.
     var unresponsive: [Address] = []
@@ -16,13 +14,13 @@ struct Suspicions: Equatable, Sendable {
   /// The cause of a suspicion.
   struct Accusation: Equatable, Sendable {
     var accuser: Address?
-    /// Another member declared it dead, which counts as all confirmations.
+    /// Whether another member declared the suspect dead, which counts as all confirmations.
     var isConfirmed = false
     /// How many pings of our failed probe stayed unanswered; 0 when others accuse.
     var unanswered = 0
-    /// Our own probe failed.
+    /// Whether we are the accuser: our own probe failed, or our own connection ended.
     var isOurs = false
-    /// The accuser's connection to it ended, and its port refuses another one.
+    /// Whether the accuser's connection to the suspect ended, and its port refuses another one.
     var hasEvidence = false
 
     /// What we know of the evidence when the suspicion begins. We do not look for it at an address that never answered
@@ -43,7 +41,6 @@ struct Suspicions: Equatable, Sendable {
   var count: Int { list.count }
   var isEmpty: Bool { list.isEmpty }
 
-  /// When the next ping is due.
   var deadline: Instant { list.reduce(.distantFuture) { min($0, $1.nextPing) } }
 
   subscript(address: Address) -> Suspicion? { list.first { $0.address == address } }
@@ -70,8 +67,7 @@ struct Suspicions: Equatable, Sendable {
     of member: MemberEntry, incarnation: UInt64, _ accusation: Accusation, _ context: Context,
     using generator: inout Generator
   ) {
-    // Our own probe has just pinged it; of the witnesses that hear of the suspicion, a few ping at once, or all if
-    // there is evidence.
+    // Our own probe has just pinged the member. Of the other witnesses a few ping at once, or all if there is evidence.
     let share = context.isLarge ? 1 : Double(context.settings.suspectPingers) / Double(context.members.activeCount)
     let waits = !accusation.hasEvidence && (accusation.isOurs || !generator.chance(share))
     var suspicion = Suspicion(
@@ -96,14 +92,12 @@ struct Suspicions: Equatable, Sendable {
     return lot % UInt64(context.members.activeCount) < context.settings.witnesses
   }
 
-  /// The member is no longer suspect.
   mutating func remove(_ address: Address) { list.removeAll { $0.address == address } }
 
   mutating func removeAll() { list = [] }
 
-  /// One more member accuses a suspect.
-  /// - Returns: the claim to pass on, for the first few accusers. It is explicit, because the order of claims would
-  ///   drop it as known.
+  /// Adds an accuser to a suspicion. For the first few, returns a rumour to pass on: the order of claims ignores
+  /// accusers, so merging would drop it as known.
   mutating func confirm(_ address: Address, by accuser: Address, _ context: Context) -> Rumour? {
     guard let index = index(of: address),
       list[index].confirm(by: accuser, wanted: Suspicions.wanted(context), at: context.time)
@@ -112,7 +106,7 @@ struct Suspicions: Equatable, Sendable {
       address: address, incarnation: list[index].incarnation, state: .suspect, accuser: accuser)
   }
 
-  /// Another member declared a suspect dead.
+  /// Notes that another member declared a suspect dead.
   mutating func confirmFully(_ address: Address, at now: Instant) {
     if let index = index(of: address) { list[index].confirmFully(at: now) }
   }
@@ -123,7 +117,7 @@ struct Suspicions: Equatable, Sendable {
     heardOfEvidence(against: record.address, context)
   }
 
-  /// There is evidence against a suspect.
+  /// Notes evidence against a suspect, if we may connect to its port.
   mutating func heardOfEvidence(against address: Address, _ context: Context) {
     guard let index = index(of: address),
       let member = context.members.index(of: address), context.members[member].maySoonBeDialled
@@ -131,7 +125,6 @@ struct Suspicions: Equatable, Sendable {
     list[index].heardOfEvidence(at: context.time)
   }
 
-  /// A suspect's port accepted our connection, or refused it.
   mutating func portAnswered(_ address: Address, isOpen: Bool, at now: Instant) {
     if let index = index(of: address) { list[index].portAnswered(isOpen: isOpen, at: now) }
   }
@@ -178,7 +171,6 @@ struct Suspicions: Equatable, Sendable {
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 
-  /// A suspect answered a request of ours.
   mutating func answered(_ address: Address) {
     if let index = index(of: address) { list[index].answered() }
   }

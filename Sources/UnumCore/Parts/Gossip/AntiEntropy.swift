@@ -4,21 +4,19 @@
 // A pull is as large as its answer, so a node may answer anyone's pull: that is also how a newcomer gets the list.
 // Rejected: pushing whole lists over TCP every 30 s (a megabyte at ten thousand members, whether or not they differ).
 //
-// A node that joins does all this twenty times as often at first. It learns of members one after the other, and only
-// those that it has reached tell it more, so it misses some rumours. In a large cluster, a pull takes more pages and
-// news takes longer to settle, so no wait is shorter than the window in which members take turns.
+// A node that has just joined does all this up to twenty times as often, because it misses rumours while it is still
+// learning of members. In a large cluster, a pull takes more pages and news takes longer to settle, so no wait is
+// shorter than the window in which members take turns.
 
-/// The state of comparing and pulling.
 struct AntiEntropy: Equatable, Sendable {
   /// A member whose digest differs from ours.
   private struct Difference: Equatable, Sendable {
     var peer: Address
     var since: Instant
-    /// When we asked it whether it still differs.
+    /// When we asked the peer whether its digest still differs.
     var asked: Instant?
   }
 
-  /// The pull under way.
   struct Pull: Equatable, Sendable {
     let peer: Address
     let after: Address?
@@ -38,10 +36,10 @@ struct AntiEntropy: Equatable, Sendable {
   private var wait: Duration
   private(set) var pull: Pull?
   private var number: UInt64 = 0
-  /// Whether our list is unreliable: until we have pulled a list ourselves, we do not answer pulls with ours.
+  /// Whether our list is out of date after a rejoin. Until we have pulled a new one, we answer no pulls.
   private(set) var isRestarting = false
   private(set) var pathSize: PathSize
-  /// Until this time we count as a new node.
+  /// Until when we count as a new node.
   private var joinsUntil: Instant
   /// `Context.window` with its slowdown, when the list last changed.
   private var window = Duration.zero
@@ -72,7 +70,7 @@ struct AntiEntropy: Equatable, Sendable {
 
   // MARK: Events
 
-  /// Compares the digest that a member's datagram carried with ours.
+  /// Compares a member's digest with ours, and pulls from the member if the difference has lasted.
   mutating func compare(
     _ digest: UInt64, with peer: Address, isOnRequest: Bool, _ context: Context, into outbox: inout Outbox
   ) {
@@ -83,7 +81,7 @@ struct AntiEntropy: Equatable, Sendable {
     pull(from: peer, after: nil, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
   }
 
-  /// We met another node, and pull from it unless we pulled a moment ago.
+  /// Pulls from a node that we have just met, unless we pulled a moment ago.
   mutating func met(_ peer: Address, _ context: Context, into outbox: inout Outbox) {
     guard pull == nil, notBefore <= context.time else { return }
     pull(from: peer, after: nil, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
@@ -106,10 +104,9 @@ struct AntiEntropy: Equatable, Sendable {
     }
   }
 
-  /// A page arrived; its records are merged already.
-  ///
+  /// Continues or ends a pull after a page, whose records are merged already.
   /// - Parameters:
-  ///   - last: the greatest address of its records.
+  ///   - last: the greatest address of the page's records.
   ///   - learnt: whether they changed our list.
   mutating func receivedPage(
     ofPull number: UInt64, more: Bool, last: Address?, learnt: Bool, _ context: Context, into outbox: inout Outbox
@@ -123,29 +120,29 @@ struct AntiEntropy: Equatable, Sendable {
     // The cursor must advance with each page, or an attacker could keep us pulling for ever.
     let isFurther = last.map { last in current.after.map { $0 < last } ?? true } ?? false
     if more, isFurther, current.pages < settings.maximumMembers / AntiEntropy.recordsOfAPage, let last {
-      // The same peer, because it has more. While many join, most others know little, and would end the pull early.
+      // Stay with this peer: while many nodes join, most others know little, and would end the pull early.
       pull(from: current.peer, after: last, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
     } else {
       ended(learnt: current.learnt, at: context.time, settings)
     }
   }
 
-  /// Our list changed, so the backoff after fruitless pulls no longer applies.
+  /// Resets the backoff after fruitless pulls, because our list changed.
   mutating func listChanged(window: Duration = .zero, at now: Instant, _ settings: Settings) {
     self.window = window
     wait = interval(at: now, settings)
     notBefore = min(notBefore, now + wait)
   }
 
-  /// A new node stays new for as long as it keeps meeting members.
+  /// Extends the time in which we count as new, for as long as we keep meeting members.
   mutating func memberArrived(at now: Instant) {
     if now < joinsUntil { joinsUntil = max(joinsUntil, now + AntiEntropy.joining / 2) }
   }
 
-  /// A large page has come, perhaps too late for its pull.
+  /// Returns to large datagrams, because a large page has come, even if too late for its pull.
   mutating func receivedLargePage(at now: Instant) { pathSize = PathSize(at: now) }
 
-  /// Our list is out of date, so we need a new one; if there is nobody to join, it is still the best there is.
+  /// Starts over, because our list is out of date. If there is nobody to join, we still answer pulls with it.
   mutating func restart(at now: Instant, _ settings: Settings, canJoin: Bool) {
     let number = number
     self = AntiEntropy(at: now, settings)
@@ -155,15 +152,13 @@ struct AntiEntropy: Equatable, Sendable {
 
   // MARK: Pages for others
 
-  /// The records of the buckets whose digests differ from these, in address order, as many as fit.
+  /// The records of the buckets whose digests differ from these, in address order, as many as fit into `room` bytes.
   ///
-  /// Of a long list, a newcomer that knows only us gets a single page, starting at a position that depends on its
-  /// address, and pulls the rest from those members. Otherwise a seed would send the whole list to each, and all would
-  /// contact the same few members first.
-  ///
+  /// Of a long list, a newcomer that knows only us gets a single page, from a position that depends on its address, and
+  /// pulls the rest from those members. Otherwise a seed would send the whole list to each, and all would contact the
+  /// same few members first.
   /// - Parameters:
   ///   - after: where the previous page ended.
-  ///   - room: bytes for records.
   ///   - prepare: turns a record into the form that we send.
   static func makePage(
     for recipient: Address, after: Address?, _ theirs: [UInt64], room: Int, of members: Membership,
@@ -239,7 +234,7 @@ struct AntiEntropy: Equatable, Sendable {
     outbox.send(request)
   }
 
-  /// A pull ended. The next one may start in a second, or much later if this one taught us nothing.
+  /// Ends a pull. The next one may start after the usual interval, or much later if this one taught us nothing.
   mutating func ended(learnt: Bool, at now: Instant, _ settings: Settings) {
     let interval = interval(at: now, settings)
     wait = learnt ? interval : min(max(wait, interval) * 2, settings.pullBackoff)
@@ -249,12 +244,11 @@ struct AntiEntropy: Equatable, Sendable {
     isRestarting = false
   }
 
-  /// How long a node is new, and how soon it pulls again meanwhile. Fifty nodes that start together know each other
-  /// after a quarter of a second; with the usual waits it takes two seconds. A tenth of a second is longer than rumours
-  /// travel.
+  /// How long a node is new, and how soon it pulls again meanwhile, which is longer than rumours travel. Fifty nodes
+  /// that start together know each other after a quarter of a second; with the usual waits it would take two seconds.
   private static let joining: Duration = .seconds(10)
   private static let quickInterval: Duration = .milliseconds(100)
-  /// How long we wait for a comparison. It is a ping, and half a second is several round trips.
+  /// How long we wait for the answer to a comparing ping: several round trips.
   private static let comparisonTimeout: Duration = .milliseconds(500)
   /// How many peers we ask for one page before we give up the pull.
   private static let peersPerPage = 3

@@ -1,7 +1,6 @@
-// The ways in which the stamp and the news of members travel, from the quickest to the surest: pushes, rumours on every
-// datagram, answers to senders that are behind, anti-entropy, and the Go tutorial's notifies.
+// Spreads the stamp and news of members. The ways, from the quickest to the surest: pushes, rumours on every datagram,
+// replies to senders that are behind, anti-entropy, and the Go tutorial's notifies.
 
-/// Tells other nodes what this one knows.
 struct Gossip: Equatable, Sendable {
   private(set) var push: Push
   var rumours = Rumours()
@@ -26,8 +25,8 @@ struct Gossip: Equatable, Sendable {
     if Gossip.isUrgent(rumour, context) { newsRounds.added(context) }
   }
 
-  /// Suspicions and refutations of a flapping member are only piggybacked. If each were pushed, one slow member would
-  /// keep all others busy, and where they share its processor it would never recover. Its death is pushed.
+  /// Whether to push a rumour. Suspicions and refutations of a flapping member are only piggybacked: otherwise one slow
+  /// member would keep all others busy, and would never recover where they share its processor. Its death is pushed.
   private static func isUrgent(_ rumour: Rumour, _ context: Context) -> Bool {
     guard rumour.state < .dead, !rumour.hasEvidence, let index = context.members.index(of: rumour.address) else {
       return true
@@ -50,7 +49,6 @@ struct Gossip: Equatable, Sendable {
 
   mutating func stampRepeated() { push.receivedDuplicate() }
 
-  /// A member became active, or is gone.
   mutating func membersChanged(byArrival: Bool, _ context: Context) {
     let window = Duration.microseconds(Int64(Double(context.window.microseconds) * context.slowdown))
     antiEntropy.listChanged(window: window, at: context.time, context.settings)
@@ -59,10 +57,8 @@ struct Gossip: Equatable, Sendable {
     ticker.memberReturned()
   }
 
-  /// Takes the rumours for one datagram.
-  /// - Parameters:
-  ///   - address: the receiver, if it is accused: the datagram carries that accusation already.
-  ///   - hasEvidence: whether there is evidence against this suspect now.
+  /// Takes the rumours for one datagram, except those about `address`, an accused receiver whose accusation it has.
+  /// - Parameter hasEvidence: whether there is evidence against this suspect now.
   mutating func takeRumours(room: Int, except address: Address?, hasEvidence: (Address) -> Bool, _ context: Context)
     -> [Record]
   {
@@ -107,7 +103,6 @@ struct Gossip: Equatable, Sendable {
     }
   }
 
-  /// Compares a member's list with ours, and pulls it if need be.
   private mutating func compareLists(with incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     guard let index = incoming.listedProcess(in: context), context.members[index].state == .alive else { return }
     let isOnRequest = incoming.request?.purpose == .comparison
@@ -136,9 +131,8 @@ struct Gossip: Equatable, Sendable {
   ) {
     let message = incoming.message
     let records = message.sender.wantsIntroduction ? owed + [context.ownRecord] : owed
-    // A newer write may overtake direct mail, which then says nothing about what its sender holds now. If each receiver
-    // answered it, a stream of writes would cost half as many datagrams again. But a sender that is further behind must
-    // get our stamp at once.
+    // Direct mail that a newer write has overtaken says nothing about what its sender holds now, and replying would
+    // cost a stream of writes half as many datagrams again. But a sender that is further behind gets our stamp at once.
     let isOvertaken = message.body == .directMail && message.stamp.generation + 2 >= stamp.generation
     guard message.stamp < stamp && !isOvertaken || !records.isEmpty, push.allowsReply(at: context.time) else { return }
     // A sender that may be somebody else gets no more than it sent.
@@ -148,8 +142,7 @@ struct Gossip: Equatable, Sendable {
         body: .gossip, destination: incoming.replyAddress, recipient: incoming.sender, first: records, limit: limit))
   }
 
-  /// The records of the buckets that differ, in address order; nil unless the message is a pull and our list is
-  /// reliable.
+  /// The page that answers a pull; nil if the message is no pull, or our list is out of date.
   /// - Parameter prepare: gives a record the form in which it is sent.
   func page(
     answering message: Message, at destination: Address, limit: Int, prepare: (Record) -> Record, _ context: Context
@@ -169,9 +162,8 @@ struct Gossip: Equatable, Sendable {
 
   // MARK: Notifies
 
-  /// Somebody answered our notify to a member.
-  /// - Returns: whether that was the member. Anybody may have a dead one's address by now, and may demand a token
-  ///   there.
+  /// Notes an answer to our notify, and returns whether it came from the member. A dead member's address may belong to
+  /// anybody by now, so there only an accepted notify counts, and not, for example, a demand for a token.
   mutating func notifyAnswered(by address: Address, isTaken: Bool, _ context: Context, into outbox: inout Outbox)
     -> Bool
   {
@@ -187,7 +179,7 @@ struct Gossip: Equatable, Sendable {
     min(min(antiEntropy.deadline(settings), ticker.deadline), min(push.deadline, newsRounds.deadline))
   }
 
-  /// Does what is due.
+  /// Runs anti-entropy, notifies and pushes, if they are due.
   /// - Parameters:
   ///   - loss: the share of pings that got lost lately.
   ///   - nextMonitored: the member whose connection the next notify should keep open.
@@ -211,8 +203,7 @@ struct Gossip: Equatable, Sendable {
 
   // MARK: Starting over, and leaving
 
-  /// Our list is out of date.
-  /// - Parameter canJoin: whether there is anybody to get a new one from.
+  /// Marks our list as out of date. `canJoin` tells whether there is anybody to get a new one from.
   mutating func restart(canJoin: Bool, _ context: Context) {
     antiEntropy.restart(at: context.time, context.settings, canJoin: canJoin)
   }

@@ -1,11 +1,9 @@
 // Pushes of news about members, under a budget.
 //
 // A single change is pushed like a stamp: at once, and twice more to make up for loss (see `Push`). But members often
-// change in bursts, and if each change started its own rounds, a mass failure would have every node push for as long as
-// it lasts, and the load would cause more suspicions. So rounds share a small budget. News that has to wait shares a
-// datagram with later news, and a thousand changes take only as many rounds as they fill.
-//
-// Rejected: one budget with the stamp's pushes, which must be sixteen times as large for streams of writes.
+// change in bursts. If each change had its own rounds, a mass failure would keep every node pushing, and the load would
+// cause more suspicions. So rounds share a budget, much smaller than that of the stamp's pushes. News that has to wait
+// shares a datagram with later news, and a thousand changes take only as many rounds as they fill.
 
 /// When the next push of rumours goes out. `Rumours` decides what it carries.
 struct NewsRounds: Equatable, Sendable {
@@ -25,21 +23,20 @@ struct NewsRounds: Equatable, Sendable {
     tokens = TokenBucket(perSecond: settings.newsRate, burst: settings.newsBurst, at: now)
   }
 
-  /// There is one more rumour.
+  /// Schedules a first round for a new rumour.
   mutating func added(_ context: Context) {
     waiting += 1
     schedule(context)
   }
 
-  /// A newcomer is listed.
-  /// - Returns: whether it came alone, and not soon after another.
+  /// Notes a newcomer, and returns whether it came alone, and not soon after another.
   mutating func noteNewcomer(at now: Instant) -> Bool {
     defer { lastNewcomer = now }
     return now - lastNewcomer >= NewsRounds.burstGap
   }
 
   /// The receivers of the round that is due, if one is.
-  /// - Parameter rumours: how many there are. Other datagrams may have carried them meanwhile.
+  /// - Parameter rumours: how many rumours are left. Other datagrams may have carried some meanwhile.
   mutating func advance(rumours: Int, _ context: Context, using generator: inout Generator) -> [Address] {
     guard deadline <= context.time else { return [] }
     let peers = context.pushTargets(context.settings.fanout, using: &generator) { _ in true }
@@ -54,8 +51,8 @@ struct NewsRounds: Equatable, Sendable {
     return peers
   }
 
-  /// Repeats leave half of the budget to first rounds. A large cluster has none: there the same news comes to a member
-  /// again and again, with each confirmation and each verdict.
+  /// Sets the deadline. Repeats leave half of the budget to first rounds. A large cluster has no repeats, because there
+  /// the same news reaches a member again with each confirmation and each verdict.
   private mutating func schedule(_ context: Context) {
     let now = context.time
     let settings = context.settings

@@ -1,13 +1,11 @@
-// The Go tutorial's ticker: every two seconds a node posts its stamp over HTTP to two active members and to the
-// extra peers. It is the fallback if datagrams get lost, and the only protocol that the Go tutorial understands. One of
-// the two is the monitored member whose turn it is, because these posts keep its connection open (see
-// `ConnectionMonitor`); the other is random.
+// The Go tutorial's ticker: every two seconds a node posts its stamp over HTTP to two active members and to the extra
+// peers. It is the only protocol that the tutorial understands, and the fallback if datagrams get lost, which no node
+// can rule out. One of the two is the monitored member whose turn it is, because these posts keep its connection open
+// (see `ConnectionMonitor`); the other is random.
 //
 // If a firewall blocks datagrams, all members behind it are soon dead, and then the fallback matters most. So now and
-// then we also post to a dead member, and report it if it answers. Rejected: skipping notifies while datagrams get
-// through (no node can know that they do).
+// then we also post to a dead member, and report it if it answers.
 
-/// When to post the stamp, and to whom.
 struct NotifyTicker: Equatable, Sendable {
   private(set) var deadline: Instant
   private var isStopped = false
@@ -17,8 +15,7 @@ struct NotifyTicker: Equatable, Sendable {
 
   init(at first: Instant) { deadline = first }
 
-  /// Posts the stamp if it is time.
-  /// - Parameter monitored: the member whose turn it is, if we monitor any.
+  /// Posts the stamp if it is time. `monitored` is the monitored member whose turn it is, if there is one.
   mutating func advance(
     _ stamp: Stamp, _ lineage: Lineage, monitored: Address?, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
@@ -46,8 +43,7 @@ struct NotifyTicker: Equatable, Sendable {
     for peer in context.settings.notifyPeers.indices { outbox.emit(.notify(.peer(peer), stamp, lineage)) }
   }
 
-  /// One dead member that qualifies; none if it has restarted with another UDP port, and so is active under another
-  /// address.
+  /// A random dead member that qualifies; none if that one has restarted with another UDP port and is active there.
   private static func randomDead(
     in members: Membership, using generator: inout Generator, where qualifies: (MemberEntry) -> Bool
   ) -> [Address] {
@@ -63,7 +59,6 @@ struct NotifyTicker: Equatable, Sendable {
   /// costs a connection that times out.
   private static let deadEvery = 4
 
-  /// Posts the stamp to these members now.
   func post(_ stamp: Stamp, _ lineage: Lineage, to members: [Address], _ context: Context, into outbox: inout Outbox) {
     for member in members {
       guard let index = context.members.index(of: member) else { continue }
@@ -71,8 +66,8 @@ struct NotifyTicker: Equatable, Sendable {
     }
   }
 
-  /// A member accepted a notify. If it is dead, we report that at the second answer, the fourth and so on. A single one
-  /// may come from a process that has just restarted, or at the end of a partition.
+  /// Notes an answered notify. If the member is dead, we report that at the second answer, the fourth and so on. A
+  /// single answer may come from a process that has just restarted, or at the end of a partition.
   mutating func delivered(to address: Address, _ context: Context, into outbox: inout Outbox) {
     guard let index = context.members.index(of: address), context.members[index].state == .dead else { return }
     answersFromDeadMembers += 1
@@ -80,7 +75,7 @@ struct NotifyTicker: Equatable, Sendable {
     outbox.report(.answersOnlyHTTP(name: context.members[index].name, address))
   }
 
-  /// A member became active, so datagrams get through.
+  /// Resets the count of answers: a member became active, so datagrams get through.
   mutating func memberReturned() { answersFromDeadMembers = 0 }
 
   /// Stops posting, because we are leaving.

@@ -2,11 +2,10 @@
 // reaches everybody in a few one-way delays (a push epidemic; Demers and others 1987, section 1.4). Probes and
 // anti-entropy reach the members that pushes missed.
 //
-// In a small cluster that loses hardly any datagrams, a node sends its clients' writes to all others itself (section
-// 1.2 of the same paper calls that direct mail). A write then takes one delay instead of three, and in a stream only a
-// quarter of the datagrams, because nobody gets it four times. The datagram says so, and its receivers push only later,
-// to members that it may have missed. Where datagrams get lost, a member may need several copies, and it gets them
-// soonest if many nodes push.
+// In a small cluster that loses hardly any datagrams, a node sends its clients' writes to all others itself (direct
+// mail, section 1.2 of the same paper). A write then takes one delay instead of three, and in a stream a quarter of the
+// datagrams. The datagram says so, and its receivers push only later, to members that it may have missed. Where
+// datagrams get lost, a member may need several copies, and gets them soonest if many nodes push.
 //
 // If a single member has a bad link, the others seldom notice. But the member itself notices and says so in each of its
 // datagrams. It then gets several copies of direct mail, while the rate limit allows. With one copy, each lost datagram
@@ -16,25 +15,22 @@
 // acknowledging pushes (twice the packets, no gain).
 //
 // Some receivers of a push are our neighbours in address order, and the rest are random. Random ones alone miss a node
-// with probability e^-4, one in 55 for each write. But a node that they miss has a neighbour that they reach, so
-// without loss the first round reaches every node (Voulgaris, van Steen 2007, RingCast). Neighbours alone would take
-// n/2 hops.
+// with probability e^-4, one in 55, and neighbours alone would take n/2 hops. But a missed node has a neighbour that
+// was reached, so without loss the first round reaches every node (Voulgaris, van Steen 2007, RingCast).
 //
-// In a stream of writes, the first round of the newest stamp matters most: until it has arrived,
-// the next write may start on a node that does not know it, and then one of the two is lost. So first rounds wait for
-// nothing but the rate limit, and repeats leave them enough of it. Each write also repeats the news of the one before.
-// So with fan-out, a stamp that follows another within a tenth of a second is repeated only once, after 30 ms: usually
-// a newer one comes first. After direct mail, each receiver also pushes it to one member after 10 ms.
+// In a stream of writes, the first round of the newest stamp matters most: until it has arrived, the next write may
+// start on a node that does not know it, and then one of the two is lost. So first rounds wait only for the rate limit,
+// and repeats leave them enough of it. Each write also repeats the news of the one before. So with fan-out, a stamp
+// that follows another within a tenth of a second is repeated only once, after 30 ms: usually a newer one comes first.
+// After direct mail, each receiver also pushes the stamp to one member after 10 ms.
 //
-// Where many nodes share a processor, each runs late and finds several datagrams waiting. It handles all of them before
-// it pushes. For each further member that sent it the same stamp, it pushes to one random member fewer, as in Trickle
-// (RFC 6206); neighbours that lack the stamp always get it. So nodes on one machine send a quarter fewer datagrams, and
-// those that are overloaded no longer fall seconds behind. Rejected: saving pushes only when writes arrive faster than
-// a node can push them. That took effect too late, and nodes fell behind again.
+// Where many nodes share a processor, each runs late, and handles several waiting datagrams before it pushes. For each
+// further member that sent it the same stamp, it pushes to one random member fewer, as in Trickle (RFC 6206);
+// neighbours that lack the stamp always get it. So nodes on one machine send a quarter fewer datagrams, which keeps
+// overloaded ones from falling seconds behind.
 
 /// When the next push of the stamp goes out. Each newer stamp restarts it.
 struct Push: Equatable, Sendable {
-  /// The receivers of one round.
   struct Round: Equatable, Sendable {
     var receivers: [Address] = []
     /// Whether the receivers are all the members that lack the stamp.
@@ -48,9 +44,9 @@ struct Push: Equatable, Sendable {
   private var round = 0
   /// How many more members have sent us the newest stamp before its first round.
   private var duplicates = 0
-  /// The newest change. Once we have sent our own write to all members, we treat it as direct mail too.
+  /// The cause of the newest change. Once we have sent our own write to all members, it becomes `.directMail` too.
   private var cause = PushCause.stamp
-  /// The newest change is a stamp of a stream (see above).
+  /// Whether the newest stamp is part of a stream (see `streamGap`).
   private var isStreaming = false
   private var last: Instant
   private var tokens: TokenBucket
@@ -63,7 +59,7 @@ struct Push: Equatable, Sendable {
     replies = TokenBucket(perSecond: settings.replyRate, burst: settings.replyBurst, at: now)
   }
 
-  /// The stamp changed: all rounds start over.
+  /// Starts all rounds over, because the stamp changed.
   mutating func changed(_ cause: PushCause, at now: Instant, _ settings: Settings) {
     isStreaming = now - began < Push.streamGap
     self.cause = cause
@@ -74,16 +70,14 @@ struct Push: Equatable, Sendable {
     schedule(settings)
   }
 
-  /// A member has sent us, for the first time, the stamp that we hold already.
+  /// Counts a member that has sent us, for the first time, the stamp that we hold already.
   mutating func receivedDuplicate() { duplicates += 1 }
 
   /// Whether we may send a single datagram to a member that reported an older stamp or an older claim. These have a
   /// limit of their own: otherwise a stream of stale datagrams would starve the pushes.
   mutating func allowsReply(at now: Instant) -> Bool { replies.take(at: now) }
 
-  /// Starts a round of pushes if one is due.
-  ///
-  /// The receivers are members that do not hold this stamp.
+  /// Starts a round of pushes, if one is due, to members that may lack this stamp.
   /// - Parameter loss: the share of pings that got lost lately.
   mutating func advance(
     _ stamp: Stamp, loss: Double, _ context: Context, using generator: inout Generator
@@ -109,7 +103,7 @@ struct Push: Equatable, Sendable {
       if let voters = settings.voters {
         receivers.removeAll { context.record(of: $0).flatMap { voters.seat(of: $0.name) } != nil }
       }
-      // The next writes may follow at once, and have to go out in any case.
+      // Leave the reserve for the next writes, which may follow at once.
       guard tokens.take(receivers.count, leaving: settings.pushReserve, at: context.time) else { continue }
       cause = .directMail
       round = 1
@@ -139,20 +133,17 @@ struct Push: Equatable, Sendable {
     deadline = max(began + settings.pushes[round], last + spacing)
   }
 
-  /// Below this share of lost pings, a node sends its writes to all members itself: the first ping of each of its last
-  /// dozen probes was answered. At 200 writes a second, the next write comes before the repeat. So a node that misses a
-  /// write never gets it, and its own client's next write may replace it. A new node assumes loss, and uses fan-out in
-  /// its first seconds.
+  /// The share of lost pings below which a node uses direct mail: the first ping of each of its last dozen probes was
+  /// answered. It is strict because at 200 writes a second the next write comes before the repeat, so a node that
+  /// misses a write never gets it, and may overwrite it. A new node assumes loss, and starts with fan-out.
   private static let lossForDirectMail = 0.02
 
-  /// How many copies of direct mail go to a member that loses datagrams. Of 200 writes a second, a member that loses a
-  /// fifth of them misses a fifth with one copy and one in 125 with three. That costs two more datagrams per write for
-  /// each such member.
+  /// How many copies of direct mail go to a lossy member. In a fast stream, a member that loses a fifth of its
+  /// datagrams misses a fifth of the writes with one copy, and one in 125 with three.
   private static let copiesForLossy = 3
 
-  /// Stamps that follow each other faster than this are a stream. With fan-out, from 34 writes a second on, the late
-  /// repeat never goes out, and a write costs a node four datagrams instead of eight. That is half of what 50 nodes on
-  /// two cores can carry at 50 writes a second. In the simulation no write is lost either way, even at 20 % packet
-  /// loss. With a longer gap, more writes that have no successor would go without their first repeat.
+  /// The gap below which stamps count as a stream. With fan-out, from 34 writes a second on, the late repeat never goes
+  /// out, and a write costs a node four datagrams instead of eight. In the simulation no write is lost either way, even
+  /// at 20 % packet loss. With a longer gap, more writes that have no successor would go without their first repeat.
   private static let streamGap: Duration = .milliseconds(100)
 }

@@ -6,13 +6,12 @@
 // often they were sent: the cost of taking the least-sent ones and putting them back depends on how many are taken, not
 // on how many wait. Rejected: one sorted queue, which needs a tree (as in memberlist) or a full scan for each change.
 
-/// The claims that this node still passes on.
 struct Rumours: Equatable, Sendable {
   /// The claims in `rows[i]` were sent `i` times; the oldest is first.
   private var rows: [[Rumour]] = []
   private(set) var count = 0
 
-  /// Adds news. It goes out before everything that was sent already.
+  /// Adds a rumour, which goes out before all that were sent already. Above `limit`, the most-sent ones are dropped.
   mutating func add(_ claim: Rumour, limit: Int) {
     if rows.isEmpty { rows.append([]) }
     rows[0].append(claim)
@@ -24,7 +23,6 @@ struct Rumours: Equatable, Sendable {
   }
 
   /// Takes rumours for one datagram.
-  ///
   /// - Parameters:
   ///   - transmissions: how many times each rumour is sent before it is dropped.
   ///   - record: the record to send for a claim; nil when the claim is outdated, which drops it.

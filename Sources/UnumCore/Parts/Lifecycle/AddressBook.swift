@@ -1,11 +1,9 @@
-// Keeps a node from being isolated for ever: the address book keeps addresses even when no active member has them, and
-// the node never stops contacting them.
+// The addresses that a node never stops contacting, so that it cannot stay isolated: seeds and the last lost members.
 //
-// The book holds every seed, and the members that were lost last. A node contacts one random entry in each interval, so that
-// a partition of any length heals in about a second for a small cluster and at a constant cost for a large one. Seeds
-// that are missing do not wait for their turn: a seed that restarts may know nobody else, and has to hear the value
-// before it stops waiting. Rejected: giving up after a time (a longer partition would never heal) and
-// gossiping the book (then nobody could ever forget an address).
+// A node contacts one random entry in each interval, so that a partition of any length heals in about a second in a
+// small cluster, and at a constant cost in a large one. Missing seeds do not wait for their turn: a seed that restarts
+// may know nobody else, and has to hear the value before it stops waiting. Rejected: giving up after a time (a longer
+// partition would never heal) and gossiping the book (nobody could ever forget an address).
 
 /// Where a member was when this node last ran.
 package struct LastSeen: Equatable, Sendable {
@@ -19,9 +17,7 @@ package struct LastSeen: Equatable, Sendable {
   }
 }
 
-/// Addresses to contact when everything else is lost.
 struct AddressBook: Equatable, Sendable {
-  /// The next entry to contact.
   enum Entry: Sendable {
     case seed(Int)
     case member(LostMember)
@@ -33,7 +29,6 @@ struct AddressBook: Equatable, Sendable {
     var since: Instant
   }
 
-  /// The known addresses of each seed, in the order of the seeds.
   private var seeds: [SeedAddresses]
   /// The lost members, in the order in which they were lost.
   private(set) var gone: [LostMember] = []
@@ -76,8 +71,8 @@ struct AddressBook: Equatable, Sendable {
   /// Whether each seed's first look-up has ended.
   var hasLookedUpAll: Bool { seeds.allSatisfy(\.hasBeenLookedUp) }
 
-  /// Whether to contact a seed that we cannot read. Somebody may pretend to be one, and our `join` is longer than the
-  /// datagram that came. So we do it only once a second, for all seeds together.
+  /// Whether we may contact a seed that we cannot read now: once a second, for all seeds together. Somebody may pretend
+  /// to be one, and our `join` is longer than the datagram that came.
   mutating func contactsUnreadable(at now: Instant) -> Bool {
     guard unreadableAt <= now else { return false }
     unreadableAt = now + .seconds(1)
@@ -92,15 +87,14 @@ struct AddressBook: Equatable, Sendable {
 
   // MARK: Events
 
-  /// Adds a lost member, in the room that the seeds leave. If there is none, the member that was lost first makes way.
+  /// Adds a lost member. If the book is full, it drops the member that was lost first.
   mutating func add(_ address: Address, at now: Instant, _ settings: Settings) {
     remove(address)
     gone.append(LostMember(address: address, since: now))
     if count > settings.addressBookSize { gone.removeFirst() }
   }
 
-  /// Restores the members from this node's last run. We lost them during that run, or when it ended, which is now as
-  /// far as we know.
+  /// Restores the members from this node's last run. Those that were active when it ended count as lost now.
   mutating func restore(_ members: [LastSeen], except ourselves: Address, at now: Now, _ settings: Settings) {
     let inOrder = members.sorted { ($0.lost ?? .max, $0.address) < ($1.lost ?? .max, $1.address) }
     for member in inOrder where member.address != ourselves {
@@ -111,16 +105,15 @@ struct AddressBook: Equatable, Sendable {
 
   mutating func remove(_ address: Address) { gone.removeAll { $0.address == address } }
 
-  /// This node answered our `join` to this address. It may be ourselves.
+  /// Notes which node answered our `join` to this address. The node may be this one.
   mutating func met(_ node: Address, at address: Address, _ context: Context) {
     for seed in seeds.indices { seeds[seed].met(node, at: address) }
     if node != context.ourselves || !missesSeeds(context) { isJoining = false }
   }
 
-  /// Stops joining: we are not alone.
   mutating func stopJoining() { isJoining = false }
 
-  /// Our list is out of date: we contact everybody, as at the start.
+  /// Starts joining again, as at the start, because our list is out of date.
   mutating func restart(at now: Instant) {
     entryAt = now
     reportAt = now + AddressBook.firstReport
@@ -128,13 +121,13 @@ struct AddressBook: Equatable, Sendable {
     isJoining = !seeds.isEmpty
   }
 
-  /// A seed has answered, though not in a way that we understand, so we must not report that none has.
+  /// Puts off the report that no seed answers, because one has, though not in a way that we understand.
   mutating func answeredByForeignSeed(at now: Instant) { reportAt = max(reportAt, now + AddressBook.firstReport) }
 
   /// Stops contacting, because we are leaving.
   mutating func stop() { isStopped = true }
 
-  /// A look-up of a seed ended. If its name does not resolve, we keep contacting the last known addresses.
+  /// Contacts a seed whose look-up has ended. If its name does not resolve, we use the last known addresses.
   mutating func resolved(
     _ seed: Int, _ addresses: [Address], failure: String?, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
@@ -163,8 +156,7 @@ struct AddressBook: Equatable, Sendable {
     guard generator.chance(AddressBook.entryContacts * Double(count) / others) else { return }
     switch draw(at: context.time, context.settings, using: &generator) {
     case .seed(let seed):
-      // A seed whose addresses all belong to active members has nothing to tell us, but its name may later resolve to
-      // others.
+      // A seed whose addresses are all active has nothing to tell us, but its name may later resolve to others.
       let isAllActive = seeds[seed].allListed { context.isActive($0) }
       if !isAllActive || generator.chance(0.1) { lookUp(seed, context, using: &generator, into: &outbox) }
     case .member(let gone): if !context.isActive(gone.address) { outbox.join(gone.address) }
@@ -208,9 +200,8 @@ struct AddressBook: Equatable, Sendable {
     let isQuick = isJoining || seeds[seed].isQuick
     let most = isQuick ? SeedAddresses.perQuickContact : SeedAddresses.perContact
     let addresses = seeds[seed].next(most, using: &generator) { address in
-      // We contact our own address too, until we meet ourselves there: another process might have had it first. Any
-      // other address where we met ourselves stays in turn for ever: a load balancer may lead to us today and to others
-      // tomorrow.
+      // We contact our own address too while joining: another process might have had it first. Any other address where
+      // we met ourselves stays in turn, because a load balancer may lead to others next time.
       address == context.ourselves ? isJoining : !context.isActive(address)
     }
     for address in addresses { outbox.join(address) }
@@ -252,8 +243,7 @@ struct AddressBook: Equatable, Sendable {
     reportAt = context.time + min(context.time - started, .seconds(600))
   }
 
-  /// The wait before the first report: long enough for all seeds to start together, or to be asked again if answers got
-  /// lost.
+  /// The wait before the first report: time for all seeds to start together, or to be asked again after a loss.
   private static let firstReport: Duration = .seconds(3)
 
   /// The waits while joining: short at first, for lost packets, nodes that start together and load balancers that

@@ -1,12 +1,10 @@
-// Leaving gracefully: announce it, wait for confirmations, stop. A node that is stopped without this is declared dead
-// after about a second. If a node leaves, the others know within a round trip, and nobody raises an alarm. Without the
-// confirmations, one lost datagram would make it look like a crash.
+// Leaving gracefully: announce it, wait for confirmations, stop. The others then know within a round trip, and nobody
+// declares the node dead. Without the confirmations, one lost datagram would make it look like a crash.
 
-/// The announcement that this node leaves.
 struct Leaving: Equatable, Sendable {
   private(set) var isUnderWay = false
   private(set) var isOver = false
-  /// The members that acknowledged it, each listed once however often we told it.
+  /// The members that have acknowledged the announcement, each listed once.
   private(set) var confirmed: [Address] = []
   private var giveUpAt = Instant.distantFuture
   private var announceAt = Instant.distantFuture
@@ -23,7 +21,6 @@ struct Leaving: Equatable, Sendable {
     giveUpAt = now + settings.leaveTimeout
   }
 
-  /// A member acknowledged that we are leaving.
   mutating func acknowledged(by member: Address) {
     if !confirmed.contains(member) { confirmed.append(member) }
   }
@@ -48,7 +45,7 @@ struct Leaving: Equatable, Sendable {
     }
   }
 
-  /// We are no longer active in our own list, so the active members are the others.
+  /// Whether enough members know. We are no longer active in our own list, so `activeCount` counts the others.
   private func isConfirmed(_ context: Context) -> Bool {
     confirmed.count >= min(context.settings.leaveConfirmations, context.members.activeCount)
   }

@@ -2,14 +2,13 @@
 //
 // These belong together because each of them can take readiness away, and `state` is the one place that ranks them.
 
-/// Joining, readiness and leaving.
 struct Lifecycle: Equatable, Sendable {
   private(set) var book: AddressBook
   private(set) var gate: ReadinessGate
   private(set) var reachability: Reachability
   private var leaving = Leaving()
   private var mergeWarning = MergeWarning()
-  /// The readiness that an effect announced last.
+  /// The readiness that was announced last.
   private(set) var readiness = DetailedNodeState.starting
   private var hasBeenReady = false
 
@@ -30,7 +29,6 @@ struct Lifecycle: Equatable, Sendable {
     return context.others > 0 ? .synchronised : book.knowsOthers(context) ? .alone : .first
   }
 
-  /// Announces the readiness if it has changed.
   mutating func announce(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
     let state = state(diskFailure: diskFailure, awaitsSeat: awaitsSeat, context)
     guard state != readiness else { return }
@@ -92,7 +90,7 @@ struct Lifecycle: Equatable, Sendable {
     if request.purpose == .join, book.contains(request.target), !book.isSeed(request.target) {
       mergeWarning.answered(at: request.target, at: context.time)
     }
-    // Only now: a member that is active by hearsay may be gone before we ever reach it.
+    // Remove it only now: a member that is active by hearsay may be gone before we ever reach it.
     if context.isActive(sender.address) { book.remove(sender.address) }
     switch request.purpose {
     case .join:
@@ -114,7 +112,7 @@ struct Lifecycle: Equatable, Sendable {
     gate.understood(address, at: context.time, context.settings)
   }
 
-  /// A node that we contacted could not reach us at the address that we advertise. Its ack may still have arrived,
+  /// Handles a notice that a node could not reach us at the address that we advertise. Its ack may still have arrived,
   /// because acks go to the source of our `join`.
   mutating func noticed(
     _ refused: AdvertisedAddressProblem, by sender: Address, _ context: Context, into outbox: inout Outbox
@@ -132,14 +130,13 @@ struct Lifecycle: Equatable, Sendable {
 
   mutating func stopJoining() { book.stopJoining() }
 
-  /// We keep contacting a dead member, but not one that left gracefully.
+  /// Adds a dead member to the address book, or removes one that left gracefully.
   mutating func memberGone(_ address: Address, isDead: Bool, _ context: Context) {
     if isDead { book.add(address, at: context.time, context.settings) } else { book.remove(address) }
   }
 
   // MARK: Seeds
 
-  /// A look-up of a seed has ended.
   mutating func resolved(
     _ seed: Int, _ addresses: [Address], failure: String?, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
@@ -148,21 +145,19 @@ struct Lifecycle: Equatable, Sendable {
     if book.hasLookedUpAll { gate.lookedUp(at: context.time, context.settings) }
   }
 
-  /// Our `join` to this address has led to ourselves.
   mutating func metOurselves(at address: Address, _ context: Context) {
     book.met(context.ourselves, at: address, context)
   }
 
-  /// Our `join` was answered by a node that we cannot understand.
+  /// Notes that a node that we cannot understand has answered our `join`.
   mutating func answered(by peer: IncompatiblePeer, _ context: Context, into outbox: inout Outbox) {
     guard book.isSeed(peer.node), !context.isActive(peer.node) else { return }
     gate.met(peer, context, into: &outbox)
     book.answeredByForeignSeed(at: context.time)
   }
 
-  /// A datagram was dropped unread. A seed with a different key never answers, so a starting node would begin with the
-  /// first value, as if it were alone. A node that cannot read a seed therefore contacts it, and each learns that the
-  /// other is there.
+  /// Counts a datagram that was dropped unread, and contacts its source if that is in the address book and its keys
+  /// differ. A seed with another key never answers, so a starting node would otherwise begin as if it were alone.
   mutating func dropped(_ reason: DropReason, from source: Address, _ context: Context, into outbox: inout Outbox) {
     outbox.counters.drop(reason)
     guard reason == .encrypted || reason == .unencrypted, !context.isActive(source) else { return }
@@ -187,7 +182,7 @@ struct Lifecycle: Equatable, Sendable {
     !isLeaving && address != context.ourselves && address.isReachable
   }
 
-  /// We advertise another address now, which may have been a member's.
+  /// Starts over at our new address, which may have been a lost member's.
   mutating func moved(_ context: Context) {
     book.remove(context.ourselves)
     reachability = Reachability(at: context.time)

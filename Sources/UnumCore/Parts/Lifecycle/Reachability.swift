@@ -12,7 +12,6 @@
 // most do not. Rejected: pinging our own advertised address (whether a machine or a port mapping leads it back to us
 // says nothing about what others reach).
 
-/// What members report about our advertised address.
 struct Reachability: Equatable, Sendable {
   /// What is wrong with the address, and which member says so; nil if nothing is wrong.
   private(set) var complaint: Complaint?
@@ -23,8 +22,7 @@ struct Reachability: Equatable, Sendable {
   private var asked = 0
   /// The member that sent the first notice, if there was no sign to the contrary since.
   private var firstReporter: Address?
-  /// The last member that we contacted, if it answered and has sent no notice: it lists us, unless a notice still comes
-  /// in time.
+  /// The last member that we contacted, if it answered without a notice. It lists us, unless a notice still comes.
   private var listedBy: Address?
   /// How many members in a row listed us.
   private var listings = 0
@@ -42,8 +40,7 @@ struct Reachability: Equatable, Sendable {
     reportAt = now
   }
 
-  /// A member pinged us, or showed in another way that it lists us. Reports this if our address was considered wrong
-  /// until now.
+  /// Notes that a member pinged us, or showed otherwise that it lists us, and withdraws any complaint.
   mutating func reached(by member: Address, at now: Instant, into outbox: inout Outbox) {
     reachedAt = now
     listedBy = nil
@@ -53,10 +50,10 @@ struct Reachability: Equatable, Sendable {
     if withdraw(at: now) { outbox.report(.advertisedAddressReached(by: member)) }
   }
 
-  /// The member that we contacted answered. A notice may still come.
+  /// Notes that the member that we contacted has answered. A notice may still come.
   mutating func answered(by member: Address) { listedBy = member }
 
-  /// A member could not reach us, or found another process at our address. We ignore that while other members ping us.
+  /// Notes that a member could not reach us, or found another process at our address; ignored while others ping us.
   /// - Parameter others: how many other members are active.
   /// - Returns: whether to report it: at first, and then more and more rarely.
   mutating func noticed(_ why: AdvertisedAddressProblem, by member: Address, among others: Int, at now: Instant) -> Bool
@@ -76,8 +73,7 @@ struct Reachability: Equatable, Sendable {
     return true
   }
 
-  /// It is time to check: withdraws the complaint if the member that we contacted last lists us, or if notices have
-  /// stopped.
+  /// At the deadline, withdraws the complaint if the member that we contacted last lists us, or notices have stopped.
   mutating func judge(at now: Instant, into outbox: inout Outbox) {
     guard deadline <= now else { return }
     if let member = listing() { return reached(by: member, at: now, into: &outbox) }
@@ -99,16 +95,15 @@ struct Reachability: Equatable, Sendable {
     if let member { outbox.join(member, for: .reach) }
   }
 
-  /// The member that we contacted last, if it lists us and that is proof enough: one lost notice must not outweigh two
-  /// that arrived.
+  /// The member that we contacted last, if it lists us. Against a complaint that takes several listings in a row,
+  /// because one lost notice must not outweigh two that arrived.
   mutating func listing() -> Address? {
     guard let listedBy else { return nil }
     listings += 1
     return complaint == nil || listings >= Reachability.listingsToWithdraw ? listedBy : nil
   }
 
-  /// No notice has come for so long that its senders are gone, or the address was fixed.
-  /// - Returns: whether our address was considered wrong until now.
+  /// Withdraws the complaint if no notice has come for `memory`, and returns whether there was one.
   private mutating func expire(at now: Instant) -> Bool {
     guard let noticedAt, now - noticedAt > Reachability.memory else { return false }
     return withdraw(at: now)
@@ -125,7 +120,7 @@ struct Reachability: Equatable, Sendable {
     return complaint != nil
   }
 
-  /// We checked, and contacted a member if there is one.
+  /// Schedules the next check. `asking` tells whether this one has contacted a member.
   mutating func checked(asking: Bool, at now: Instant) {
     listedBy = nil
     if asking { asked += 1 }
@@ -133,9 +128,8 @@ struct Reachability: Equatable, Sendable {
       now + (asked <= Reachability.quickChecks ? Reachability.firstRecheckInterval : Reachability.recheckInterval)
   }
 
-  /// After this time without a member's ping we contact one, and for this long a ping outweighs members that cannot
-  /// reach us. A member is pinged 12 times in this time, in a cluster of any size. If it were shorter, healthy nodes
-  /// would ask now and then, which costs two datagrams.
+  /// How long without a member's ping before we contact one, and how long a ping outweighs notices. A member is pinged
+  /// 12 times in this time, in a cluster of any size. With less, healthy nodes would ask now and then.
   private static let recheckInterval: Duration = .seconds(5)
   /// How often we ask at first: two notices take 0.6 s each, so people learn of a wrong address within three seconds.
   private static let firstRecheckInterval: Duration = .seconds(1)
@@ -145,6 +139,5 @@ struct Reachability: Equatable, Sendable {
   /// How many members in a row must list us before we withdraw the complaint. At 20 % loss, one complaint in 125 is
   /// withdrawn wrongly. Members that really list us ping us long before that.
   private static let listingsToWithdraw = 3
-  /// The time until the report is repeated; it doubles each time.
   private static let initialReportBackoff = Backoff(from: .seconds(5), to: .seconds(600))
 }

@@ -1,5 +1,5 @@
-// When a starting node may serve the value. A node that did so right after a restart would answer 42, accept writes at
-// generation 1 and lose every one of them. So it waits, by one rule:
+// Decides when a starting node may serve the value. A node that did so right after a restart would answer 42, accept
+// writes at generation 1 and lose every one of them. So it waits, by one rule:
 //
 //   The wait ends when an *authoritative* member, one that has finished its own wait, tells us the value. Otherwise it
 //   ends three seconds after the seeds' first look-up, or after 1.5 s if there are no seeds. But a node that started
@@ -8,15 +8,13 @@
 //   with a value, in a cluster with a size, waits for a majority too, because the others may hold a later one: for a
 //   minute, and beyond that while a seed answers in a way that we cannot understand.
 //
-// Otherwise an upgrade to another version of the protocol, a mistyped name or a dead name server would make the new
-// nodes ready with 42, one after the other, until the value is gone; and nodes that all restart would each go on from
-// their own disk, and use the same generations again. A node without seeds has nobody to ask, so it
-// answers reads while it waits.
+// Otherwise an upgrade to another protocol version, a mistyped name or a dead name server would make the new nodes
+// ready with 42, one after the other, until the value is gone; and nodes that all restart would each go on from their
+// own disk, and reuse generations. A node without seeds has nobody to ask, so it answers reads while it waits.
 //
 // Rejected: ending the wait early if all seeds have answered (a balanced address may lead to ourselves now and to the
 // cluster next time), and taking readiness back (one newcomer with a wrong setting would stop a cluster).
 
-/// Decides when the node is ready, and when its stamp is authoritative.
 struct ReadinessGate: Equatable, Sendable {
   /// An incompatible peer, and until when it counts unless we hear of it again.
   private struct Sighting: Equatable, Sendable {
@@ -26,12 +24,12 @@ struct ReadinessGate: Equatable, Sendable {
 
   /// What else the node waits for, once the usual time is up.
   private enum Condition: Equatable, Sendable {
-    /// It has a value and no size, or the operator has said `--alone`.
+    /// The node has a value and no size, or the operator has said `--alone`.
     case none
-    /// It started without a value. A notify does not change that: members post to the address of a dead one, also if
+    /// The node started without a value. A notify does not change that: members also post to a dead member's address if
     /// the new process there cannot understand them, and its writes would never get out.
     case noValueElsewhere
-    /// It started with a value, in a cluster with a size.
+    /// The node started with a value, in a cluster with a size.
     case majority(until: Instant)
   }
 
@@ -40,15 +38,14 @@ struct ReadinessGate: Equatable, Sendable {
   private let condition: Condition
   /// When the wait ends if nothing holds us back; nil once that time has come.
   private var until: Instant?
-  /// One for each incompatible peer, the latest last: an upgrade replaces one seed after the other, and the value is
-  /// gone only with the last of them.
+  /// The incompatible peers, the latest last. We keep each, because an upgrade replaces one seed after the other, and
+  /// the value is gone only with the last of them.
   private var sightings: [Sighting] = []
-  /// The members that have withheld their stamps from us so far. We have not met them yet.
+  /// The members that have withheld their stamps from us so far. They do not count as met.
   private var withholding: [Address] = []
   private var reportAt: Instant
   private var reportBackoff = ReadinessGate.initialReportBackoff
 
-  /// - Parameter restored: the stamp that the node starts with.
   init(restored: Stamp, at now: Instant, _ settings: Settings) {
     let hasValue = restored.generation > settings.voters?.initial.generation ?? 0
     condition =
@@ -63,8 +60,8 @@ struct ReadinessGate: Equatable, Sendable {
     reportAt = now
   }
 
-  /// Whether to tell others that we cannot understand a seed. A member that only has that from another one does not say
-  /// so, or two would wait for each other for ever.
+  /// Whether to tell others that we cannot understand a seed. A node that is held back only by another held-back member
+  /// does not say so, or two would wait for each other for ever.
   func isHeldBack(at now: Instant) -> Bool {
     !isAuthoritative && sightings.contains { $0.peer.why != .heldBack && now < $0.until }
   }
@@ -107,7 +104,7 @@ struct ReadinessGate: Equatable, Sendable {
     }
   }
 
-  /// The deadline has come.
+  /// Ends the wait at the deadline, or reports that a majority is missing.
   mutating func advance(_ context: Context, into outbox: inout Outbox) {
     until = nil
     if deadline(context) <= context.time { return endWait() }
@@ -134,18 +131,18 @@ struct ReadinessGate: Equatable, Sendable {
     withholding = []
   }
 
-  /// A listed member's own datagram has come.
+  /// Notes whether a listed member withholds its stamp.
   mutating func heard(from member: MemberEntry, withholdsStamp: Bool, _ context: Context) {
     withholding.removeAll { $0 == member.address || !context.isActive($0) }
     if withholdsStamp, member.stamp == nil { withholding.append(member.address) }
   }
 
-  /// Each seed has been looked up at least once.
+  /// Shortens the wait to `Settings.joinTimeout`, because each seed has been looked up once.
   mutating func lookedUp(at now: Instant, _ settings: Settings) {
     until = until.map { min($0, now + settings.joinTimeout) }
   }
 
-  /// We cannot learn the value from this node, which may know it.
+  /// Notes and reports an incompatible peer, which may know the value but cannot tell us.
   mutating func met(_ peer: IncompatiblePeer, _ context: Context, into outbox: inout Outbox) {
     let waits = !isAuthoritative && waitsForIncompatiblePeers(context) && !context.settings.seeds.isEmpty
     if waits {
@@ -160,21 +157,21 @@ struct ReadinessGate: Equatable, Sendable {
     outbox.report(waits ? .heldBack(peer) : .goesOn(without: peer))
   }
 
-  /// We understand this node. If it was incompatible, it has just restarted, and needs time to ask its own seeds.
+  /// Notes that we understand this node. If it was incompatible, it has just restarted and needs time to ask its seeds.
   mutating func understood(_ node: Address, at now: Instant, _ settings: Settings) {
     guard let index = sightings.firstIndex(where: { $0.peer.node == node }) else { return }
     sightings.remove(at: index)
     until = max(until ?? now, now + settings.joinTimeout)
   }
 
-  /// Longer than name servers keep the addresses of nodes that are gone, which is usually 30 s. With more, the
-  /// survivors of a disaster would serve nobody for longer.
+  /// How long a node with a value waits for a majority: longer than name servers keep the addresses of nodes that are
+  /// gone, usually 30 s. With more, the survivors of a disaster would serve nobody for longer.
   private static let longestWaitForMajority: Duration = .seconds(60)
   /// How long we remember an incompatible peer. We ask each seed every second meanwhile: at 20 % loss, one of 30,000
   /// such spans passes without an answer. With more, one forged datagram would delay a new cluster for longer.
   private static let memory: Duration = .seconds(10)
-  /// If there are more incompatible peers, we forget the oldest, which comes again with its next answer.
+  /// The most incompatible peers that we remember. The oldest is dropped, and comes again with its next answer.
   private static let capacity = 8
-  /// The wait until the next report doubles each time: the line must neither get lost among others nor fill the log.
+  /// The wait between reports, which doubles so that the line neither gets lost among others nor fills the log.
   private static let initialReportBackoff = Backoff(from: .seconds(10), to: .seconds(600))
 }

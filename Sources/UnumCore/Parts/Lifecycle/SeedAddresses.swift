@@ -1,11 +1,9 @@
 // The addresses of one seed, as the last successful look-up gave them.
 //
-// Each contact tries a few of them in random order until all have had their turn, so it does not matter how many
-// addresses a name server lists, or which it lists first. Rejected: using the first sixteen of each answer (two halves
-// whose name servers list their own first would never meet), and all of each answer at once (hundreds of datagrams for
-// one look-up).
+// Each contact tries a few of them, in random order until all have had their turn, so it does not matter how many
+// addresses a name server lists, or in which order. With only the first few, two halves whose name servers list their
+// own first would never meet; with all at once, one look-up would cause hundreds of datagrams.
 
-/// The known addresses of one seed.
 struct SeedAddresses: Equatable, Sendable {
   private struct Known: Equatable, Sendable {
     var address: Address
@@ -24,7 +22,7 @@ struct SeedAddresses: Equatable, Sendable {
   /// How many addresses may still be tried in quick succession.
   private var quickTries = SeedAddresses.capacity
 
-  /// Whether to try the next ones soon: there are more than we contact at a time, and we have just started.
+  /// Whether to try the next addresses soon: there are more than we contact at a time, and we have just started.
   var isQuick: Bool { quickTries > 0 && !order.isEmpty }
 
   func contains(_ address: Address) -> Bool { index(of: address) != nil }
@@ -43,16 +41,15 @@ struct SeedAddresses: Equatable, Sendable {
     !known.isEmpty && known.allSatisfy { condition($0.address) }
   }
 
-  /// This node answered at this address, which may or may not be one of this seed's.
+  /// Notes which node answered at this address, if the address is one of this seed's.
   mutating func met(_ node: Address, at address: Address) {
     if let index = index(of: address) { known[index].answerer = node }
   }
 
   mutating func lookedUp() { isAwaited = true }
 
-  /// A look-up ended.
-  /// - Returns: why it gave nothing, if that is to be reported: at the first failure, the second, the fourth and so on,
-  ///   because a name that is wrong for ever must not fill the log.
+  /// Takes the result of a look-up. Returns why it gave nothing, if that is to be reported: at the first failure, the
+  /// second, the fourth and so on, because a name that stays wrong must not fill the log.
   mutating func resolved(_ addresses: [Address], failure: String?, using generator: inout Generator) -> String? {
     isAwaited = false
     guard addresses.isEmpty else {
@@ -64,8 +61,7 @@ struct SeedAddresses: Equatable, Sendable {
     return failures & (failures - 1) == 0 ? failure ?? "it has no address" : nil
   }
 
-  /// A look-up gave these addresses. If there are more than we keep, we choose at random, and the next look-up draws
-  /// again.
+  /// Replaces the known addresses. If there are more than `capacity`, each look-up keeps another random sample.
   mutating func learnt(_ addresses: [Address], using generator: inout Generator) {
     var addresses = addresses
     generator.shuffle(&addresses)
@@ -76,8 +72,7 @@ struct SeedAddresses: Equatable, Sendable {
     order = order.filter(contains)
   }
 
-  /// The next addresses to try, at most this many of those that qualify. Each has its turn before any gets a second
-  /// one.
+  /// Up to `count` wanted addresses to try next. Each has its turn before any gets a second one.
   mutating func next(
     _ count: Int, using generator: inout Generator, where isWanted: (Address) -> Bool
   ) -> [Address] {
@@ -104,11 +99,9 @@ struct SeedAddresses: Equatable, Sendable {
   /// How many addresses we contact at a time: four datagrams of 500 bytes. If a name has two hundred addresses, all
   /// have had their turn after fifty contacts; more would heal sooner if most of them lead nowhere.
   static let perContact = 4
-  /// The same number while joining, and until each address has had its turn after the start: a burst of 8 KB.
+  /// How many addresses we contact at a time while joining, and until each has had its first turn: a burst of 8 KB.
   static let perQuickContact = 16
-  /// The time between two such contacts. This tries all 500 addresses of a name in three seconds, at 80 KB/s. Twelve
-  /// nodes behind a name that also has 500 unused addresses form one cluster after 0.2 s; when each contact waited for
-  /// the next look-up, it took 10 s. It ends after as many tries as there is room for addresses, even if a name server
-  /// lists others each time.
+  /// The time between two quick contacts: 500 addresses take three seconds, at 80 KB/s, and twelve nodes among as many
+  /// unused addresses find each other in 0.2 s. Quick contacts end after `capacity` tries, even if look-ups differ.
   static let quickInterval: Duration = .milliseconds(100)
 }

@@ -1,9 +1,8 @@
 // The stamps that led to this node's latest one, much further back than a lineage reaches.
 //
-// A member that shows a greater stamp than a client's write need not hold that write: it may hold a concurrent one. It
-// counts as a copy only if both stamps are in our ancestry. A lineage alone would not do, because in a stream of writes
-// a member is hundreds of generations further on by the time it answers. Rejected: longer lineages, which every
-// datagram would pay for.
+// A member that shows a greater stamp than a client's write may hold a concurrent write instead. So it counts as a copy
+// only if both stamps are in our ancestry. A lineage is too short for that, because in a stream of writes a member is
+// hundreds of generations further on by the time it answers, and a longer one would enlarge every datagram.
 
 /// The hashes of a write and of its ancestors, one for each generation and without a gap.
 struct Ancestry: Equatable, Sendable {
@@ -13,7 +12,7 @@ struct Ancestry: Equatable, Sendable {
   /// The generation since which there has been no gap. Hashes between it and `first` were dropped for their age.
   private var origin: UInt64 = 0
 
-  /// With voters there are no concurrent stamps.
+  /// Whether voters order all writes, so that there are no concurrent stamps.
   private let isAgreed: Bool
 
   init(of write: StampWithLineage, isAgreed: Bool = false) {
@@ -25,15 +24,15 @@ struct Ancestry: Equatable, Sendable {
   /// one concurrent stamp in 65,535 is mistaken for an ancestor.
   func contains(_ stamp: Stamp) -> Bool? { contains(Lineage.hash(of: stamp), in: stamp.generation) }
 
-  /// The same for a stamp of which we know only the hash.
+  /// Like `contains(_:)`, for a stamp of which we know only the hash.
   func contains(_ other: UInt16, in generation: UInt64) -> Bool? {
     isAgreed ? true : hash(of: generation).map { $0 == other }
   }
 
-  /// The same for a stamp that was among the ancestors before the last change. Age alone does not change that.
+  /// Like `contains(_:)`, for a stamp that was an ancestor before the last change: true if only its age dropped it.
   func stillContains(_ stamp: Stamp) -> Bool? { (origin..<first).contains(stamp.generation) ? true : contains(stamp) }
 
-  /// This write is the latest now. We keep what we knew up to the last ancestor that its lineage shares with us.
+  /// Makes this write the latest. Keeps the known hashes up to the last ancestor that its lineage shares with us.
   mutating func follow(_ write: StampWithLineage) {
     // After a stamp without a lineage, the next one's may reach further back than we do.
     if first > 0, first <= write.generation, write.lineage.entry(write.generation - first + 1) != 0 {
@@ -65,7 +64,7 @@ struct Ancestry: Equatable, Sendable {
     generation >= first && generation - first < UInt64(hashes.count) ? hashes[Int(generation - first)] : nil
   }
 
-  /// How many generations we keep at least, in 128 kB at most: what one node writes at full speed while a datagram goes
-  /// around the world and back. With fewer, distant members of a busy cluster would never count as copies.
+  /// How many generations we keep at least, in 128 kB at most: what one node writes at full speed during a round trip
+  /// around the world. With fewer, distant members of a busy cluster would never count as copies.
   static let reach = 32_000
 }

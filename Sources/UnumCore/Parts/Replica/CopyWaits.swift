@@ -1,20 +1,17 @@
 // Clients that wait until other members hold their writes.
 //
 // Stamps only grow: a member that sent one holds it or a greater one for as long as its process lives. So one check of
-// what members sent last answers all waiting clients. Members that are behind get a ping. It carries our stamp, as
-// every datagram does, and its answer carries theirs: one round for all clients that wait at the same time. A new write
-// starts a round as soon as the rate limit allows, without waiting for answers to the last one. So a client that writes
-// one value after another hardly waits.
+// what members sent last answers all waiting clients. Members that are behind get a ping, which carries our stamp and
+// whose answer carries theirs: one round serves all waiting clients. A new write starts a round as soon as the rate
+// limit allows, without waiting for answers to the last round, so a client that writes in a loop hardly waits.
 //
 // A member counts as a copy if it holds the write, or one written on top of it (see `Ancestry`). A majority is counted
 // from the size that the operator states. This is not consensus: a greater stamp may still win later. And it trusts
 // members: one that lies about itself counts as a copy.
 //
-// Rejected: a majority of the members that we know (a restarted node knows too few, and one that remembers old
-// addresses too many), and acknowledged pushes, which would double the packets of every write for the few writes that
-// somebody waits for.
+// Rejected: a majority of the members that we know (a restarted node knows too few, or remembers too many), and
+// acknowledged pushes (twice the packets for every write, although clients wait for few).
 
-/// The clients that wait.
 struct CopyWaits: Equatable, Sendable {
   struct Wait: Equatable, Sendable {
     var request: RequestID
@@ -33,15 +30,14 @@ struct CopyWaits: Equatable, Sendable {
   }
 
   private var list: [Wait] = []
-  /// What members have on their disks; only while somebody waits.
+  /// What members have on their disks; kept only while a client waits.
   private var disks = Disks()
-  /// When a member last became active. Only what members have said since then counts, so all that count were running
-  /// at the same time. Otherwise a node that restarts at a new address would count twice, until we notice that the old
-  /// one is dead.
+  /// When a member last became active. Only what members have said since then counts, so all copies existed at the same
+  /// time. Otherwise a node that restarts at a new address would count twice until its old address is declared dead.
   private var joined = Instant(microseconds: 0)
   /// When the first wait times out.
   private var firstEnd = Instant.distantFuture
-  /// When to check whether somebody has waited long enough: at once after news of a copy.
+  /// When to check whether a wait is over: at once after news of a copy.
   private var checkAt = Instant.distantFuture
   /// When the next round of pings is due.
   private var roundAt = Instant(microseconds: 0)
@@ -58,8 +54,7 @@ struct CopyWaits: Equatable, Sendable {
   var isEmpty: Bool { list.isEmpty }
   var deadline: Instant { list.isEmpty ? .distantFuture : min(firstEnd, checkAt, roundAt) }
 
-  /// A client wants to know when enough members hold this stamp.
-  /// - Returns: whether there was room.
+  /// Adds a client that waits until enough members hold this stamp. Returns false if there is no room.
   mutating func add(
     _ request: RequestID, for stamp: Stamp, _ goal: CopyGoal, within time: Duration, at now: Instant, limit: Int
   ) -> Bool {
@@ -71,20 +66,19 @@ struct CopyWaits: Equatable, Sendable {
     return true
   }
 
-  /// Ends this client's wait: it gets its answer now, if it is still there.
+  /// Ends this client's wait early, so that it gets its answer now.
   mutating func end(_ request: RequestID, at now: Instant) {
     guard let index = list.firstIndex(where: { $0.request == request }) else { return }
     list[index].until = now
     firstEnd = now
   }
 
-  /// A member became active.
   mutating func memberJoined(at now: Instant) { joined = now }
 
-  /// A member answered a ping of ours.
+  /// Refunds the rate limit for a ping that was answered.
   mutating func answered(at now: Instant) { budget.giveBack(at: now) }
 
-  /// A member's own datagram says what it holds.
+  /// Notes what a member's own datagram says about its copy.
   mutating func heard(_ message: Message, at now: Instant) {
     guard !list.isEmpty else { return }
     checkAt = now
@@ -104,9 +98,8 @@ struct CopyWaits: Equatable, Sendable {
     }
   }
 
-  /// Answers the clients whose writes are copied or overwritten, or who have waited long enough; for the others, pings
-  /// the members that are behind.
-  /// - Parameter onOwnDisk: what our own disk has; nil without one.
+  /// Answers the clients whose writes are copied or overwritten, or whose time is up, and pings members for the rest.
+  /// - Parameter onOwnDisk: the stamp on our own disk; nil if we have no disk.
   mutating func advance(
     _ ancestry: Ancestry, of latest: Stamp, onOwnDisk: Stamp?, _ context: Context,
     using generator: inout Generator,
@@ -163,20 +156,18 @@ struct CopyWaits: Equatable, Sendable {
     roundAt = max(answered, allowedAt)
   }
 
-  /// The time between two rounds of pings for the same stamp. With less, busy members would get a second ping before
-  /// they could answer the first.
+  /// The time between two rounds for the same stamp. With less, busy members would be pinged again before they answer.
   private static let interval: Duration = .milliseconds(8)
-  /// A member that has no copy after this many rounds has a slow disk, or a broken one. At 20 % packet loss, one member
-  /// in twenty thousand misses that many rounds. In a large cluster, a round asks only some members.
+  /// After this many rounds we use `longInterval`: a member without a copy by then has a slow or broken disk. At 20 %
+  /// loss, one member in twenty thousand misses that many. Large clusters get more, as a round asks only some members.
   private static let quickRounds = 10
   private static let longInterval: Duration = .milliseconds(100)
-  /// For each ping of a round, the next round waits this long: 1 ms in a cluster of five, 12 ms in one of fifty. So a
-  /// node sends at most four thousand pings a second, which, with their answers, cost it a tenth of a core.
+  /// The delay of the next round for each ping of the last. That makes 1 ms in a cluster of five, and 12 ms with fifty.
+  /// So a node sends at most four thousand pings a second, which, with their answers, cost it a tenth of a core.
   private static let spacing: Duration = .microseconds(250)
-  /// Smaller rounds count as this many pings, because the write's own push may have to wait for a millisecond, and goes
-  /// first.
+  /// The fewest pings that a round counts as, so that the write's own push, which may wait a millisecond, goes first.
   private static let leastPings = 4
-  /// Most disks sync in less than this. For each stamp, one round may be brought forward to this time.
+  /// The time within which most disks sync. For each stamp, one round may be brought forward to this time.
   private static let usualSync: Duration = .milliseconds(2)
   /// The most members that a round asks: all members of a usual cluster.
   private static let perRound = 64
@@ -190,14 +181,14 @@ struct CopyWaits: Equatable, Sendable {
 private struct Disks: Equatable, Sendable {
   struct Copy: Equatable, Sendable {
     fileprivate var address: Address
-    /// Another process may have another disk.
+    /// The member's incarnation, because another process may have another disk.
     fileprivate var incarnation: UInt64
     var stored: Stamp
     /// The hash of the stamp on its disk, which tells an ancestor of ours from a concurrent stamp.
     var hash: UInt16
   }
 
-  /// In address order: each datagram from one of a thousand members needs a search among all of them.
+  /// Sorted by address, because each datagram from a member needs a search.
   private var list: [Copy] = []
 
   mutating func keep(_ stored: Stamp, hash: UInt16, of sender: Message.Sender) {
@@ -231,7 +222,7 @@ private struct Copies {
   private let disks: Disks
   /// What members said before this time does not count (see `CopyWaits.joined`).
   private let joined: Instant
-  /// The stamps that members hold safely, greatest first, ours among them.
+  /// The stamps that members, including us, hold safely, greatest first.
   private var held: [Stamp] = []
   private var stored: [Stamp] = []
 
@@ -241,7 +232,7 @@ private struct Copies {
     self.joined = joined
     active = context.members.activeCount
     majority = context.majority ?? context.settings.voters?.majority ?? .max
-    // Without a disk we hold what we answered. With one, our copy counts like any other, once it is on the disk.
+    // Without a disk, we count as holding every write. With one, our copy counts once it is on the disk.
     if let onOwnDisk {
       if ancestry.contains(onOwnDisk) == true {
         held = [onOwnDisk]
@@ -260,8 +251,7 @@ private struct Copies {
     stored.sort(by: >)
   }
 
-  /// What a member would still have after a power cut, if it has a disk; and what it holds, if not. Nil if that is
-  /// concurrent with our stamp, or unknown.
+  /// The stamp on a member's disk, or in its memory if it has no disk; nil if that is unknown or concurrent with ours.
   private func safe(_ member: MemberEntry) -> Stamp? {
     guard let heard = member.heard, heard >= joined else { return nil }
     guard member.durability != .inMemory else {
@@ -280,11 +270,11 @@ private struct Copies {
     }
   }
 
-  /// How many hold this ancestor of our stamp, or a later one.
+  /// How many members hold this ancestor of our stamp, or a later one.
   func holding(_ stamp: Stamp) -> Int { held.firstIndex { $0 < stamp } ?? held.count }
   func hasCopy(_ member: MemberEntry, _ stamp: Stamp) -> Bool { safe(member).map { $0 >= stamp } ?? false }
 
-  /// What we tell a client. We know of copies only if its write is among our ancestors.
+  /// The answer to a waiting client. Copies are counted only if its write is among our ancestors.
   func receipt(for wait: CopyWaits.Wait, isSuperseded: Bool?, _ context: Context) -> Receipt {
     let isKept = isSuperseded == false
     let copies = isKept ? holding(wait.stamp) : 0
@@ -296,8 +286,7 @@ private struct Copies {
       waited: context.time - wait.since, isSuperseded: isSuperseded)
   }
 
-  /// The names of some active members that are not known to hold this write. More names would only make the answer
-  /// long.
+  /// The names of a few active members that are not known to hold this write; more would make the answer long.
   private func behind(_ stamp: Stamp, _ context: Context) -> [String] {
     var names: [String] = []
     for index in 0..<context.members.count where names.count < 8 {

@@ -1,19 +1,16 @@
-// What a node saw of the writes that it accepted: each leads to the present stamp, or was overwritten, or we cannot
-// tell.
+// Tracks the writes that this node accepted: each leads to the present stamp, was overwritten, or is unknown.
 //
-// A write that loses to a concurrent one vanishes without a trace from the value itself. That cannot be helped where
-// the greatest stamp wins, but it can be detected: the write is no longer among the ancestors of our stamp
-// (`Ancestry`). If the new stamp's lineage does not reach back to the write, we cannot tell.
+// Where the greatest stamp wins, a write that loses to a concurrent one leaves no trace in the value. But we can detect
+// it: the write is no longer among the ancestors of our stamp (`Ancestry`). If the new stamp's lineage does not reach
+// back to the write, its outcome is unknown.
 //
-// We report that at once, and never revise it, although somebody may have written on top of an overwritten write, and
-// that branch may win in the end. The exact number of lost writes is all accepted writes minus the rise of the
-// generation. Rejected: asking all members before calling a write lost, which took up to a minute, and no longer
-// following a write once all members hold it. A node that started within a partition does not know all members, and
-// would lose its writes unnoticed.
+// We report an outcome at once and never revise it, although a branch on top of an overwritten write may win in the
+// end. The exact number of lost writes is all accepted writes minus the rise of the generation. We keep tracking a
+// write that all members hold, because a node that started within a partition does not know all members.
 
 /// Counts a node's own writes by outcome. Its counts only grow, and no write is in both.
 package struct OwnWrites: Equatable, Sendable {
-  /// What a new stamp did to our writes.
+  /// The writes of ours that a new stamp has overwritten, or left unknown.
   struct Losses: Equatable, Sendable {
     var overwritten: [Stamp] = []
     var unknown: UInt64 = 0
@@ -25,10 +22,9 @@ package struct OwnWrites: Equatable, Sendable {
 
   /// Our latest writes that led to the present stamp, oldest first.
   private var recent: [Stamp] = []
-  /// How many writes led to the oldest of those. No lineage names them, so they all have the same outcome.
+  /// How many of our writes came before `recent`. No lineage names them, so they all have the same outcome.
   private var older: UInt64 = 0
 
-  /// A client's write is accepted.
   mutating func accept(_ write: Stamp) {
     assert(recent.last.map { $0 < write } ?? true, "writes are accepted in the order of their stamps")
     accepted += 1
@@ -40,8 +36,8 @@ package struct OwnWrites: Equatable, Sendable {
     recent.append(write)
   }
 
-  /// Classifies the writes that are no longer known to lead to the present stamp, and forgets them.
-  /// - Parameter isAncestor: whether a write led to it; nil if we cannot tell.
+  /// Classifies and forgets the writes that are no longer known to lead to the present stamp.
+  /// - Parameter isAncestor: whether a write led to that stamp; nil if we cannot tell.
   mutating func judge(_ isAncestor: (Stamp) -> Bool?) -> Losses {
     var losses = Losses()
     if let oldest = recent.first, isAncestor(oldest) != true {

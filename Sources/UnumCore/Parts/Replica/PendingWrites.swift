@@ -8,13 +8,11 @@
 // (group commit). We do not try again after a disk has reported an error: nobody knows what is left of a page whose
 // sync failed, even if the next sync succeeds. A disk that hangs counts as failed until it answers.
 
-/// The waiting writes, in the order in which they came, and what the disk has.
 struct PendingWrites: Equatable, Sendable {
   /// What a write waits for.
   private enum State: Equatable, Sendable {
-    /// For the cluster's stamp, because the write goes on top of it.
+    /// The write waits for the cluster's stamp, because it goes on top of that.
     case firstStamp(Write.Change)
-    /// For the disk.
     case disk(StampWithLineage)
   }
 
@@ -24,16 +22,15 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   private var list: [Waiting] = []
-  /// Whether there is a disk.
   let hasDisk: Bool
-  /// The error that the disk has reported.
+  /// The error that the disk has reported, if any.
   private(set) var error: String?
   /// Whether we have given up waiting for a sync that may still end.
   private(set) var isHung = false
   /// The last stamp that the disk is known to have.
   private(set) var stored: Stamp
   private var inFlight: Stamp?
-  /// Whether to store the stamp although the disk has it, for the sake of the time that is left.
+  /// Whether to store the stamp again, to update its time left.
   private var isStale = false
   /// When a disk that has not answered counts as failed.
   private(set) var diskDeadline = Instant.distantFuture
@@ -47,7 +44,7 @@ struct PendingWrites: Equatable, Sendable {
 
   var count: Int { list.count }
 
-  /// Why nothing can be stored now.
+  /// Why nothing can be stored now; nil if the disk works.
   var failure: String? { error ?? (isHung ? PendingWrites.silence : nil) }
 
   /// Whether any write waits for the cluster's stamp. Those that do came before all others.
@@ -74,14 +71,11 @@ struct PendingWrites: Equatable, Sendable {
     return early
   }
 
-  // MARK: The disk
-
-  /// How we keep this stamp.
   func durability(of stamp: Stamp) -> Durability {
     hasDisk ? failure == nil && stamp <= stored ? .stored : .storing : .inMemory
   }
 
-  /// Whether to store the latest stamp now: if the disk does not have it, and has nothing else to do.
+  /// Begins to store the latest stamp if the disk lacks it and is idle. Returns whether it began.
   mutating func beginStoring(_ latest: Stamp, at now: Instant) -> Bool {
     guard hasDisk, failure == nil, inFlight == nil, latest != stored || isStale else { return false }
     isStale = false
@@ -92,8 +86,7 @@ struct PendingWrites: Equatable, Sendable {
 
   mutating func storeAgain() { isStale = true }
 
-  /// The disk has stored the stamp that was on its way.
-  /// - Returns: the writes that need not wait any longer, oldest first.
+  /// Notes that the disk has the stamp that was in flight, and returns the writes that this covers, oldest first.
   mutating func finishedStoring() -> [(write: StampWithLineage, request: RequestID)] {
     isHung = false
     guard let stamp = inFlight else { return [] }
@@ -105,8 +98,7 @@ struct PendingWrites: Equatable, Sendable {
     return stamped(covered)
   }
 
-  /// The disk failed, which is final. Nothing waits any longer.
-  /// - Returns: the requests to refuse.
+  /// Notes a disk error, which is final. Removes all waiting writes, and returns their requests to be refused.
   mutating func failedStoring(_ reason: String) -> [RequestID] {
     error = reason
     isHung = false
@@ -114,8 +106,8 @@ struct PendingWrites: Equatable, Sendable {
     return refuseAll()
   }
 
-  /// The disk has timed out. Nothing waits any longer, and the stamp on its way covers no write that comes later.
-  /// - Returns: the requests to refuse.
+  /// Notes that the disk has timed out. Removes all waiting writes, and returns their requests to be refused. The stamp
+  /// in flight covers no later write.
   mutating func gaveUpWaiting() -> [RequestID] {
     isHung = true
     if inFlight != nil { inFlight = .initial }
@@ -129,8 +121,7 @@ struct PendingWrites: Equatable, Sendable {
     return list.map(\.request)
   }
 
-  /// Abandons the writes that wait for the disk, because nobody may hold their stamps.
-  /// - Returns: their requests.
+  /// Removes the writes that wait for the disk, because their stamps are above the ceiling, and returns their requests.
   mutating func abandon() -> [RequestID] {
     // The stamp on its way covers no write that comes from now on.
     if inFlight != nil { inFlight = .initial }
@@ -148,6 +139,6 @@ struct PendingWrites: Equatable, Sendable {
   /// How long a write waits for the cluster's stamp: longer than a start takes, unless look-ups hang. With more, writes
   /// would take effect after their clients have given up.
   private static let earlyTimeout: Duration = .seconds(4)
-  /// The failure reason after that timeout.
+  /// The failure reason after `Settings.diskTimeout`.
   static var silence: String { "no answer for \(Settings.diskTimeout.microseconds / 1_000_000) s" }
 }

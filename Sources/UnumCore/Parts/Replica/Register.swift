@@ -6,23 +6,18 @@
 // Generation 0 is the exception. Nobody wrote it: it is each node's own setting, and is never adopted. Otherwise one
 // node that starts without the setting would turn a whole cluster's 0 into 42.
 
-/// This node's stamp and the outcomes of its own writes.
 package struct Register: Equatable, Sendable {
-  /// The stamp, with what it was written on top of.
   private(set) var held: StampWithLineage
-  /// When this stamp became ours: a member that we have heard from since then and holds an older one is behind.
+  /// When we adopted this stamp. A member that has shown an older one since then is behind.
   private(set) var changed: Instant
   package private(set) var ownWrites = OwnWrites()
-  /// What led to `latest`.
   private(set) var ancestry: Ancestry
   /// How often this node retracted a stamp that was above the ceiling.
   package private(set) var retractions: UInt64 = 0
   /// Our latest write, until it is accepted: nobody may see it yet, and the next write is made on top of it.
   private var unaccepted: StampWithLineage?
 
-  /// - Parameters:
-  ///   - restored: what this node held when it last ran, or its initial value.
-  ///   - isAgreed: whether voters put all writes into one order.
+  /// Starts with the write from the node's last run, or its initial value. `isAgreed` is true if there are voters.
   init(_ restored: StampWithLineage = .initial, isAgreed: Bool = false, at now: Instant) {
     held = restored
     ancestry = Ancestry(of: restored, isAgreed: isAgreed)
@@ -30,9 +25,8 @@ package struct Register: Equatable, Sendable {
   }
 
   package var stamp: Stamp { held.stamp }
-  /// What the stamp was written on top of.
   var lineage: Lineage { held.lineage }
-  /// What the next write is made on top of.
+  /// The write that the next one is made on top of.
   package var latest: StampWithLineage { unaccepted ?? held }
 
   /// Writes a value on top of the latest one; nil when that would pass the ceiling. Nobody sees it before `accept`.
@@ -44,7 +38,7 @@ package struct Register: Equatable, Sendable {
     return new
   }
 
-  /// Accepts a write of ours, which the disk has if there is one. A greater stamp may have come meanwhile.
+  /// Accepts a write of ours, once the disk, if any, has it. A greater stamp may have come meanwhile.
   mutating func accept(_ write: StampWithLineage, at now: Instant) {
     ownWrites.accept(write.stamp)
     if unaccepted?.stamp == write.stamp { unaccepted = nil }
@@ -57,8 +51,7 @@ package struct Register: Equatable, Sendable {
     unaccepted = nil
   }
 
-  /// Keeps the greater of our stamp and another's, if somebody wrote that.
-  /// - Returns: whether that is the other one.
+  /// Adopts another node's stamp if it is greater than ours and not of generation 0. Returns whether it did.
   mutating func merge(_ other: StampWithLineage, at now: Instant) -> Bool {
     guard other.generation > 0 else { return false }
     if other.stamp > latest.stamp {
@@ -77,10 +70,10 @@ package struct Register: Equatable, Sendable {
     return true
   }
 
-  /// What the changes since the last call did to our own writes.
+  /// Returns the writes of ours that were lost since the last call.
   mutating func judge() -> OwnWrites.Losses { ownWrites.judge { ancestry.stillContains($0) } }
 
-  /// Holds this stamp in place of a greater one. Nobody can say what led to either.
+  /// Replaces our stamp with a lesser one. The ancestry is lost, so the outcomes of our writes become unknown.
   mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWrites.Losses {
     hold(StampWithLineage(other), at: now)
     ancestry = Ancestry(of: held)

@@ -1,5 +1,4 @@
-// This node's copy of the value: writes from clients, stamps from members and unverified peers, the disk, and clients
-// that wait.
+// The node's copy of the value: it takes clients' writes and other nodes' stamps, stores them, and answers clients.
 //
 // The stages of a write, and the type that handles each:
 //
@@ -11,7 +10,6 @@
 //   ends by itself, if it is timed                           Countdown
 //   may be overwritten by a concurrent write                 OwnWrites
 
-/// The value, and everything that waits for it.
 package struct Replica: Equatable, Sendable {
   package private(set) var register: Register
   var copies = CopyWaits()
@@ -30,12 +28,11 @@ package struct Replica: Equatable, Sendable {
     countdown = restored.stamp.timer.map { Countdown(timeLeft ?? $0.duration, at: now, processStart: now) }
   }
 
-  /// Why nothing can be stored now.
   var diskFailure: String? { writes.failure }
 
   // MARK: Clients
 
-  /// Takes a client's write: at once if the node is authoritative for its stamp, and otherwise once it is.
+  /// Takes a client's write: at once if the node is authoritative, and otherwise when it becomes so.
   mutating func set(
     _ change: Write.Change, _ request: RequestID, readiness: DetailedNodeState, isAuthoritative: Bool,
     _ context: Context, into outbox: inout Outbox
@@ -52,8 +49,7 @@ package struct Replica: Equatable, Sendable {
     }
   }
 
-  /// Takes the writes that waited for the cluster's stamp once the wait is over, and refuses them if it will not end
-  /// soon.
+  /// Takes the writes that waited for the cluster's stamp once that wait is over, or refuses them if no end is near.
   @inline(__always)
   mutating func releaseWrites(
     readiness: DetailedNodeState, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
@@ -95,7 +91,7 @@ package struct Replica: Equatable, Sendable {
     propagationTimer.wrote(register.stamp, at: context.time)
   }
 
-  /// A client wants to know when enough members hold its write.
+  /// Lets a client wait until enough members hold its write.
   mutating func waitForCopies(
     of stamp: Stamp, _ goal: CopyGoal, within time: Duration, _ request: RequestID, _ context: Context,
     into outbox: inout Outbox
@@ -108,16 +104,16 @@ package struct Replica: Equatable, Sendable {
 
   // MARK: The disk
 
-  /// Hands the newest stamp to the disk, if there is one, it lacks that stamp, and it is not busy.
+  /// Hands the newest stamp to the disk, if there is a disk that lacks it and is idle.
   private mutating func store(_ context: Context, into outbox: inout Outbox) {
     let latest = register.latest
     guard writes.beginStoring(latest.stamp, at: context.time) else { return }
-    // The count of our own write begins when the disk has it.
+    // The countdown of our own write begins when the disk has it.
     let left = latest.stamp == register.stamp ? timeLeft(at: context.uptime) : latest.stamp.timer?.duration
     outbox.emit(.store(latest.stamp, latest.lineage, timeLeft: left))
   }
 
-  /// The disk has stored the stamp, so our writes up to that one are accepted.
+  /// Accepts our writes up to the stamp that the disk has just stored.
   mutating func stored(_ context: Context, into outbox: inout Outbox) {
     if writes.isHung { outbox.report(.storeRecovered) }
     let stored = writes.finishedStoring()
@@ -131,12 +127,12 @@ package struct Replica: Equatable, Sendable {
     store(context, into: &outbox)
   }
 
-  /// The disk has reported an error. Reading, gossip and everything else go on.
+  /// Refuses writes from now on, because the disk has reported an error. Reads and gossip go on.
   mutating func storeFailed(_ reason: String, into outbox: inout Outbox) {
     if writes.error == nil { refuse(writes.failedStoring(reason), because: reason, into: &outbox) }
   }
 
-  /// The disk has not answered for `Settings.diskTimeout`. It counts as failed until it does.
+  /// Refuses writes until the disk answers, because it has been silent for `Settings.diskTimeout`.
   mutating func storeHangs(into outbox: inout Outbox) {
     if writes.failure == nil { refuse(writes.gaveUpWaiting(), because: PendingWrites.silence, into: &outbox) }
   }
@@ -148,9 +144,8 @@ package struct Replica: Equatable, Sendable {
     outbox.report(.storeFailed(reason))
   }
 
-  /// Puts our stamp into a message, with the time that is left and how we keep it.
-  /// - Parameter isBrief: whether there is no room for more than every datagram has: for a timer, or for what only
-  ///   members that wait for copies need.
+  /// Puts our stamp into a message, with its time left and its durability.
+  /// - Parameter isBrief: whether the message has no room for optional fields: a timer, or the stamp on our disk.
   @inline(__always)
   func describe(in message: inout Message, isBrief: Bool, at uptime: Instant) {
     message.sender.durability = writes.durability(of: register.stamp)
@@ -166,8 +161,8 @@ package struct Replica: Equatable, Sendable {
 
   // MARK: Other nodes
 
-  /// Merges a stamp that came through `/notify`, from anyone. If ours is above the ceiling for unverified peers,
-  /// members still post it, and that changes nothing.
+  /// Merges a stamp that came through `/notify`, from anyone. A stamp above the ceiling for unverified peers is refused
+  /// only if it is greater than ours, because members post the stamp that we hold too.
   mutating func notified(
     of write: StampWithLineage, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
   ) {
@@ -230,7 +225,7 @@ package struct Replica: Equatable, Sendable {
     if stamp == register.stamp, before.map({ $0 < stamp }) ?? true { outbox.tell(.stampRepeated) }
   }
 
-  /// - Parameter timeLeft: what its sender says is left of its timer.
+  /// Merges a stamp, and publishes and stores it if it is new. `timeLeft` is what its sender says of its timer.
   private mutating func merge(
     _ write: StampWithLineage, from notifier: @autoclosure () -> String, because cause: PushCause,
     timeLeft: Duration? = nil, _ context: Context, into outbox: inout Outbox
@@ -256,7 +251,7 @@ package struct Replica: Equatable, Sendable {
 
   // MARK: Timed writes
 
-  /// What is left of our stamp's timer, by the clock of `Context.uptime`; nil without one.
+  /// The time left of our stamp's timer, by the clock of `Context.uptime`; nil if the stamp is not timed.
   func timeLeft(at uptime: Instant) -> Duration? { countdown?.timeLeft(at: uptime) }
 
   @inline(__always)
@@ -264,7 +259,7 @@ package struct Replica: Equatable, Sendable {
     countdown.map { $0.deadline - context.stalled } ?? .distantFuture
   }
 
-  /// We hold another stamp, so the last one's timer is cancelled.
+  /// Starts the countdown of a new stamp, if it is timed, and cancels that of the last one.
   private mutating func beginCountdown(_ context: Context) {
     countdown = register.stamp.timer.map { [processStart] in
       Countdown($0.duration, at: context.uptime, processStart: processStart)
@@ -272,10 +267,8 @@ package struct Replica: Equatable, Sendable {
   }
 
   /// Ends a timed write whose time is up, or asks the voters to. This comes before each event, so that after a stall
-  /// nothing is built on a value that has ended.
-  ///
-  /// Without voters we merge the end as if a member had sent it: it waits for no disk and is nobody's own write, and
-  /// all nodes make the same one, on every side of a partition.
+  /// nothing is built on a value that has ended. Without voters we merge the end as if a member had sent it: it waits
+  /// for no disk and is nobody's own write, and all nodes make the same one, on every side of a partition.
   @inline(__always)
   mutating func checkTimer(_ context: Context, into outbox: inout Outbox) {
     if countdown?.takeExpiry(at: context.uptime) == true, let end = register.held.end {
@@ -293,8 +286,8 @@ package struct Replica: Equatable, Sendable {
 
   mutating func leave(_ context: Context) { countdown?.storeSoon(at: context.uptime) }
 
-  /// Whether this stamp is the end of the one that we hold. With voters a client may write the very same stamp, so we
-  /// also look at the time: the counts of two nodes differ by much less than the shortest timer.
+  /// Whether this stamp is the end of the timed one that we hold. With voters a client may write the very same stamp,
+  /// so we also look at the time: the countdowns of two nodes differ by much less than the shortest timer.
   private func isEnd(_ stamp: Stamp, _ context: Context) -> Bool {
     guard let left = timeLeft(at: context.uptime), stamp == register.stamp.end else { return false }
     return context.settings.voters == nil || left < Stamp.Timer.durations.lowerBound / 2
@@ -317,10 +310,9 @@ package struct Replica: Equatable, Sendable {
       using: &generator, into: &outbox)
   }
 
-  /// Gives up a stamp that we accepted while our clock was wrong. No other node accepts that stamp, and nothing can be
-  /// written on top of it. The greatest stamp that members hold replaces it. If none is known, the value stays and its
-  /// generation starts over, so that it survives if all clocks were wrong.
-  /// - Returns: whether it gave up a stamp.
+  /// Gives up a stamp that we accepted while our clock was wrong, and returns whether it did. No other node accepts
+  /// that stamp, and nothing can be written on top of it. The greatest stamp that members hold replaces it. If none is
+  /// known, the value stays and its generation starts over, so that it survives if all clocks were wrong.
   mutating func checkCeiling(_ context: Context, into outbox: inout Outbox) -> Bool {
     let ceiling = context.ceiling.forMembers
     let givenUp = register.stamp

@@ -1,14 +1,13 @@
 // Reports that clocks differ by more than we tolerate (see `Ceiling`), with backoff.
 
-/// When we may next report that clocks differ by too much.
 struct SkewReports: Equatable, Sendable {
   private var reportAt: Instant
   private var backoff = SkewReports.initialBackoff
 
   init(at now: Instant) { reportAt = now }
 
-  /// A member's incarnation or generation shows that its clock is far ahead, or ours far behind. Reports it at once,
-  /// and then more and more rarely. After an hour of quiet it starts over.
+  /// Reports that a member's incarnation or generation shows its clock far ahead, or ours far behind: at once, and then
+  /// more and more rarely. The backoff starts over after a quiet hour.
   mutating func differs(from member: Address, at claimed: UInt64, _ context: Context, into outbox: inout Outbox) {
     let now = context.time
     guard reportAt <= now else { return }
@@ -20,7 +19,6 @@ struct SkewReports: Equatable, Sendable {
     outbox.report(.clocksDiffer(name: name, member, by: .seconds(ahead / 1_000_000)))
   }
 
-  /// The time until the report is repeated; it doubles each time.
   private static let initialBackoff = Backoff(from: .seconds(10), to: longestInterval)
   private static let longestInterval: Duration = .seconds(3600)
 }
