@@ -1,7 +1,5 @@
-// The result of a client's request, with or without voters. The agent turns it into a `WriteResult` or a `StoreError`.
-//
-// An operation is a pure function of the stamp before it. So voters send no answers to each other, only that stamp, and
-// the node that has the client computes the answer.
+// The results of clients' requests, which the agent turns into a `WriteResult` or a `StoreError`. An operation is a
+// pure function of the stamp before it, so voters send only that stamp, and the client's node computes the answer.
 
 /// The result of a client's request. Nothing was written unless a case says so.
 package enum Answer: Equatable, Sendable {
@@ -9,19 +7,19 @@ package enum Answer: Equatable, Sendable {
   case done(Stamp)
   /// The wait for copies of a write is over: enough members hold it, it was overwritten, or it took too long.
   case copied(Receipt)
-  /// The write's condition is not this stamp, which is the present one.
+  /// The write's condition differs from this stamp, which is the present one.
   case conditionFailed(Stamp)
   /// The sum with this stamp's value does not fit into 64 bits.
   case overflow(Stamp)
-  /// This stamp's timer runs, and the change is not a whole value.
+  /// This stamp's timer is running, and the change is an addition or a single bit.
   case timerRunning(Stamp)
-  /// With voters, a notify is never merged, and this one is ahead of the stamp that we hold.
+  /// A notify is ahead of the stamp that we hold, and a cluster with voters never merges notifies.
   case notAgreed(current: Stamp)
   /// The generation would be above this ceiling (see `Ceiling`).
   case aboveCeiling(UInt64)
   /// Too many writes or clients are already waiting.
   case overloaded
-  /// This node does not know the value, or its writes would not get out.
+  /// This node does not know the value, or its writes would not reach the cluster.
   case notReady(DetailedNodeState)
   /// The voters have not applied the operation, and never will. A linearizable read that fails always ends like this.
   case notApplied(ConsensusProblem)

@@ -1,8 +1,6 @@
-// A node's input and output as text: one short sentence for each event and effect. The traces of the simulation and of
-// a running node use them. Reports use the log's wording, which the caller supplies.
+// Events and effects as short sentences, for the traces of the simulation and of a running node.
 
 extension Event {
-  /// The event in words, for a line of a full trace.
   package var inWords: String {
     switch self {
     case .timePassed: "its timer fires"
@@ -30,7 +28,7 @@ extension Event {
 }
 
 extension Effect {
-  /// The effect in words, for a line of a trace; empty for a report, which the log puts into words.
+  /// The effect for a line of a trace; empty for a report, because the caller uses the log's wording for that.
   package var inWords: String {
     switch self {
     case .send(let bytes, let to): "\(datagram(bytes)) to \(to)"

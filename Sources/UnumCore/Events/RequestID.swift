@@ -1,7 +1,6 @@
 // The identity that matches an answer to its request.
 
-/// Identifies one client's request, so that its answer finds it. The owner of the node chooses it; the node only
-/// repeats it.
+/// Identifies one client's request. The node's owner chooses it, and the node repeats it in the answer.
 package struct RequestID: Hashable, Sendable {
   package var number: UInt64
   package init(_ number: UInt64) { self.number = number }

@@ -1,9 +1,8 @@
 // What a node does when datagrams come faster than it can handle them.
 //
-// A socket hands out its oldest datagram first. A node that is seconds behind would answer only requests that have
-// timed out, and be suspected however hard it works. So its owner drops what is too old, unread, which is many times
-// quicker. As in CoDel (RFC 8289), only a standing queue counts: a node that had to wait for a processor, and then
-// catches up at once, loses nothing. The last few datagrams of a queue are always handled.
+// A socket hands out its oldest datagram first, so a node that is seconds behind would answer only requests that have
+// timed out, and be suspected. So its owner drops old datagrams unread, which is many times quicker. As in CoDel (RFC
+// 8289), only a standing queue counts: a node that catches up at once loses nothing, nor does the end of a queue.
 
 /// Decides when the owner of a node drops datagrams as `DropReason.stale`.
 package struct Backlog: Sendable {
@@ -11,7 +10,7 @@ package struct Backlog: Sendable {
   /// With more, one busy node of `unum local` could hold up the others on its loop.
   package static let batchSize = 16
 
-  /// Since when each read has been full.
+  /// Since when every read has returned a full batch.
   private var since: Instant?
 
   package init() {}
@@ -31,8 +30,8 @@ package struct Backlog: Sendable {
     return age > (now - (since ?? now) > Backlog.target ? Backlog.target : Backlog.longestWait)
   }
 
-  /// The longest wait of a datagram while the node is behind. The answer still comes before its probe fails.
+  /// The longest wait of a datagram while the node is behind: short enough to answer before the probe fails.
   private static let target: Duration = .milliseconds(200)
-  /// The longest wait at all. By then members have sent newer pings, and pushed newer news.
+  /// The longest wait of a datagram in any full batch. By then members have sent newer pings, and pushed newer news.
   private static let longestWait: Duration = .seconds(1)
 }

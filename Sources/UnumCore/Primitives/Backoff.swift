@@ -18,6 +18,5 @@ struct Backoff: Equatable, Sendable {
     return next
   }
 
-  /// Goes back to the first wait.
   mutating func reset() { next = first }
 }

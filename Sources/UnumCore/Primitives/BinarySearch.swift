@@ -1,6 +1,4 @@
-// Binary search.
-//
-// The condition gets an index and not an element, because copying a member out of a list costs more than the search.
+// Binary search over indices and not elements, because copying a member out of a list costs more than the search.
 
 enum BinarySearch {
   /// The first index that satisfies the condition, given that all later ones do too; the count if none does.

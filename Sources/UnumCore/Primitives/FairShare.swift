@@ -1,17 +1,15 @@
 // A rate limit shared by many sources, in which a source that takes all it can get still leaves the others their share.
 //
-// Some tokens, usually half, go to the sources that come first. The others are reserved for sources that have taken
-// little recently, so that one flooding source, or ten, crowd out nobody but themselves. A source that is alone gets
-// the first half and its share of the second; that costs nothing, because no honest source needs more. Rejected: a
-// queue for each source (a forger fills any number of them) and a limit for each (a hundred newcomers behind one
-// address would join one after the other).
+// Some tokens, usually half, go to the sources that come first. The rest are reserved for sources that have taken
+// little recently, so that a few flooding sources crowd out only themselves. Rejected: a queue for each source (a
+// forger fills any number) and a limit for each (a hundred newcomers behind one address would join one by one).
 
 /// A token bucket with a share for each source.
 struct FairShare: Equatable, Sendable {
   private var all: TokenBucket
-  /// What all sources together may take without their shares; nil if that is everything but the reserve.
+  /// The limit on what all sources may take outside their shares; nil if that is everything but the reserve.
   private var open: TokenBucket?
-  /// Tokens that sources leave alone once they have used up their share.
+  /// How many tokens are kept for sources that have not used up their share.
   private let reserve: Int
   private let key: SecretKey
   /// When each slot of the table has its whole share again, in microseconds; empty until first needed.
@@ -62,8 +60,7 @@ struct FairShare: Equatable, Sendable {
     fileprivate let high: UInt64
     fileprivate let low: UInt64
 
-    /// A machine: its IPv4 address, or the network of its IPv6 address. A sender that has one port, or one address in a
-    /// network of 2^64, has them all.
+    /// A machine: its IPv4 address, or the /64 network of its IPv6 address, because one sender can use all of that.
     init(machineAt address: Address) {
       high = address.high
       low = address.isIPv4 ? address.low : 0
@@ -76,12 +73,10 @@ struct FairShare: Equatable, Sendable {
     }
   }
 
-  /// Whether a thousand forged sources come in a second or a thousand times as many, each slot gets a few datagrams a
-  /// second. A slot takes eight bytes.
+  /// The number of slots, of eight bytes each. However many sources are forged, each slot gets a few tokens a second.
   private static let slots = 1024
-  /// What one source may take from the reserve at once …
+  /// How many tokens one source may take from the reserve at once: a newcomer needs a `join`, a pull and two answers.
   private static let perSource: Int64 = 4
-  /// … and then one a second: a newcomer needs a `join`, a pull and an answer or two, and contacts us again after a
-  /// second. More would not serve it better, and would let fewer flooders take everything.
+  /// The microseconds in which a source regains a token. Newcomers retry each second; less would only help flooders.
   private static let spacing: Int64 = 1_000_000
 }

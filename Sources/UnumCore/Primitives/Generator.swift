@@ -1,12 +1,10 @@
 // The one source of randomness: a seeded generator that the node owns.
 //
-// The same seed gives the same run in every process, so a failure found by simulation can be replayed. Rejected: the
-// system's generator (no replay) and the standard library's `shuffled`, `random(in:)` and `randomElement` (how they
-// spend random bits may change between toolchains, and with it every recorded run).
+// The same seed gives the same run in every process, so a simulated failure can be replayed. We avoid the standard
+// library's `shuffled`, `random(in:)` and `randomElement`, whose use of random bits may change between toolchains.
 
-/// SplitMix64 (Steele, Lea, Flood 2014, "Fast splittable pseudorandom number generators", section 4): 64 bits of state,
-/// equidistributed, more than good enough to choose peers. It cannot keep a secret, because its output is a bijection
-/// of its state: numbers that nobody must guess come from `SipHash`.
+/// SplitMix64 (Steele, Lea, Flood 2014, "Fast splittable pseudorandom number generators", section 4). It is good enough
+/// to choose peers, but its output reveals its state: numbers that nobody must guess come from `SipHash`.
 package struct Generator: RandomNumberGenerator, Equatable, Sendable {
   private var state: UInt64
 
@@ -17,8 +15,8 @@ package struct Generator: RandomNumberGenerator, Equatable, Sendable {
     return Hash.mix(state)
   }
 
-  /// A number in `0 ..< bound`; 0 when `bound` is 0. It multiplies (Lemire 2019): the bias is below 2^-40 for any bound
-  /// that a cluster can need, and no draw is ever repeated, so the number of draws is known.
+  /// A number in `0 ..< bound`; 0 when `bound` is 0. It multiplies (Lemire 2019) and never draws again, so the number
+  /// of draws is known. The bias is below 2^-40 for any bound that a cluster can need.
   package mutating func below(_ bound: Int) -> Int {
     Int(truncatingIfNeeded: next().multipliedFullWidth(by: UInt64(max(bound, 0))).high)
   }
@@ -39,8 +37,7 @@ package struct Generator: RandomNumberGenerator, Equatable, Sendable {
   }
 }
 
-/// Hashing for digests and generators. It never changes, because nodes compare its results. (The standard library's
-/// `Hasher` has a new seed in every process.)
+/// Hashing that is the same in every process and release, unlike `Hasher`'s, because nodes compare its results.
 package enum Hash {
   /// The finaliser of SplitMix64: a bijection in which each input bit flips about half of the output bits.
   package static func mix(_ value: UInt64) -> UInt64 {
@@ -50,7 +47,7 @@ package enum Hash {
     return z ^ (z >> 31)
   }
 
-  /// The hash of a cluster's name, for example.
+  /// The hash of a text, such as a cluster's name.
   package static func of(_ text: String) -> UInt64 { fnv(text.utf8) }
 
   /// The hash of a datagram.

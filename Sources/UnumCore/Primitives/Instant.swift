@@ -1,9 +1,5 @@
-// Time, which the core gets as an argument.
-//
-// The core reads no clock. The owner of a node hands it the two clocks with each event: the monotonic clock, which
-// schedules everything, and the wall clock, which only bounds generations and dates incarnations. Rejected: one clock
-// for both (a wall clock jumps, a monotonic one says nothing to other machines), and timer objects (they need
-// identities, cancellation and an owner; a deadline is a number).
+// Time, which the core gets as an argument with each event. The monotonic clock schedules everything. The wall clock
+// may jump, but means something to other machines: it bounds generations and dates incarnations.
 
 /// A point on the monotonic clock of one process. Its zero means nothing; only differences mean something.
 package struct Instant: Comparable, Hashable, Sendable {
@@ -12,7 +8,7 @@ package struct Instant: Comparable, Hashable, Sendable {
 
   package init(microseconds: Int64) { self.microseconds = microseconds }
 
-  /// Later than every deadline that a node can have: "nothing is due".
+  /// An instant after every deadline that a node can have: "nothing is due".
   package static let distantFuture = Instant(microseconds: .max / 2)
 
   package static func < (left: Instant, right: Instant) -> Bool { left.microseconds < right.microseconds }

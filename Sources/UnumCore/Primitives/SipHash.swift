@@ -1,10 +1,8 @@
 // Numbers that nobody can guess: a keyed one-way function, and the nonces made with it.
 //
-// We accept an answer because it repeats the nonce of our request, so anybody who can predict nonces can answer for
-// others. The generator that chooses peers must not make them: its output is a bijection of its state, and one nonce on
-// the wire would reveal all later ones and every choice as well. SipHash-2-4 was made for short inputs and a secret
-// key, takes some 20 ns and needs no library. Asking the system for each number would put a system call into the core,
-// and prevent replay.
+// We accept an answer because it repeats our request's nonce, so nonces must be unpredictable. `Generator` cannot make
+// them: one output reveals its state. The system's randomness would put a system call into the core, and prevent
+// replay. SipHash-2-4 was made for short inputs and a secret key, takes some 20 ns and needs no library.
 
 /// A secret of this process: drawn from the system's generator at the start, or from the seed in a simulation.
 package struct SecretKey: Equatable, Sendable {
@@ -16,9 +14,8 @@ package struct SecretKey: Equatable, Sendable {
     self.high = high
   }
 
-  /// A separate key for one purpose, so that what one use reveals does not help against another. It hashes numbers at
-  /// the end of the range, which no count of nonces reaches: a key's nonces are its hashes of 1, 2, 3 …, and go out in
-  /// the clear.
+  /// A separate key for one purpose, so that one use reveals nothing about another. It hashes numbers at the end of the
+  /// range, because the hashes of 1, 2, 3 … go out in the clear as nonces.
   package func derived(for purpose: UInt64) -> SecretKey {
     SecretKey(
       low: SipHash.hash(of: .max - purpose &* 2, key: self), high: SipHash.hash(of: .max - purpose &* 2 &- 1, key: self)
@@ -55,8 +52,7 @@ package struct SipHash: Equatable, Sendable {
     return state.finish(length: 18, rest: UInt64(address.port))
   }
 
-  /// The hash of any bytes. It takes only one type: in a debug build, other files would call generic code that is fifty
-  /// times slower.
+  /// The hash of any bytes. It is not generic, because that would be fifty times slower in a debug build.
   package static func hash(of bytes: ArraySlice<UInt8>, key: SecretKey) -> UInt64 {
     var state = SipHash(key)
     var word: UInt64 = 0
@@ -81,7 +77,7 @@ package struct SipHash: Equatable, Sendable {
     v0 ^= word
   }
 
-  /// The last block holds the remaining bytes and the length; four rounds follow.
+  /// Absorbs the remaining bytes and the length, and runs the four final rounds.
   private mutating func finish(length: Int, rest: UInt64) -> UInt64 {
     compress(UInt64(truncatingIfNeeded: length) << 56 | rest)
     v2 ^= 0xFF
@@ -105,10 +101,7 @@ package struct SipHash: Equatable, Sendable {
   private static func rotate(_ word: UInt64, _ bits: UInt64) -> UInt64 { word << bits | word >> (64 - bits) }
 }
 
-/// The nonces of one process: the hashes of 1, 2, 3 … under its key.
-///
-/// Two nonces of a process are equal with a chance of one in 2^64, and knowing some of them says nothing about the
-/// others.
+/// The nonces of one process: the hashes of 1, 2, 3 … under its key. Knowing some says nothing about the others.
 struct Nonces: Equatable, Sendable {
   private let key: SecretKey
   private var count: UInt64 = 0

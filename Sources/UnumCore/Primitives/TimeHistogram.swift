@@ -1,9 +1,5 @@
-// How long something took, counted in fixed ranges, so that people can ask for percentiles over many nodes and any
-// time.
-//
-// All durations have the same ranges, from a tenth of a millisecond to ten seconds in steps of 1, 2.5 and 5: a round
-// trip in a rack and a slow disk both fall into the middle of them. Unlike percentiles, counts can be added up across
-// nodes.
+// Durations, counted in fixed ranges from 0.1 ms to 10 s, which covers a round trip in a rack and a slow disk. Unlike
+// percentiles, counts can be added up across nodes and over time.
 
 /// Durations, counted by range.
 package struct TimeHistogram: Equatable, Sendable {

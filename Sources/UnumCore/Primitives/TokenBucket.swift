@@ -1,14 +1,13 @@
 // A rate limit: a number per second in the long run, and a burst after a quiet time.
 
-/// A bucket that fills with time and empties with use.
+/// A token bucket, which starts full.
 package struct TokenBucket: Equatable, Sendable {
   private let perSecond: Int
-  /// In millionths of a token, so that filling by whole microseconds loses nothing.
+  /// The capacity in millionths of a token, so that filling by whole microseconds loses nothing.
   private let capacity: Int64
   private var level: Int64
   private var filled: Instant
 
-  /// Full at the start.
   package init(perSecond: Int, burst: Int, at now: Instant) {
     self.perSecond = perSecond
     capacity = Int64(burst) * 1_000_000
@@ -25,7 +24,6 @@ package struct TokenBucket: Equatable, Sendable {
     return true
   }
 
-  /// Gives back one token.
   mutating func giveBack(at now: Instant) {
     fill(at: now)
     level = min(capacity, level + 1_000_000)

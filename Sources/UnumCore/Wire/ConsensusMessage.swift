@@ -15,7 +15,7 @@ package enum ConsensusMessage: Equatable, Sendable {
   /// "What has your disk synced, and what is your status?" Answered by `pollAnswer`, without a sync.
   case poll(nonce: UInt64)
   case pollAnswer(PollAnswer)
-  /// From a node that does not vote. Answered by `forwardingToken`.
+  /// "Give me a forwarding token", from a node that does not vote. Answered by `forwardingToken`.
   case forwardingTokenWanted
   case forwardingToken(ForwardingToken, VoterView)
   /// "Submit this for me." Answered by `verdict`.
@@ -26,10 +26,10 @@ package enum ConsensusMessage: Equatable, Sendable {
 
 /// Operations that take effect together, in this order, or not at all.
 package struct Batch: Equatable, Sendable {
-  /// Random, and never 0.
+  /// The batch's random ID, never 0.
   package var id: UInt64
-  /// The last round that its voter knows. It is applied only if no later one has changed that voter's seat, and so once
-  /// at most. With 0 it is never applied, and only asks for the seat or for the last commit.
+  /// The last round that the submitting voter knows. The batch is applied only if no later round has changed that
+  /// voter's seat, and so at most once. With 0 it is never applied, and only asks for the seat or the last commit.
   package var after: UInt64
   package var operations: [ConsensusOperation]
 
@@ -43,29 +43,29 @@ package struct Batch: Equatable, Sendable {
 /// The health of a voter's disk. The raw value is what goes on the wire.
 package enum DiskHealth: UInt8, CaseIterable, Sendable {
   case working
-  /// A sync has been under way for seconds. It works again when that ends.
+  /// A sync has been under way for seconds. The disk works again when the sync ends.
   case hung
-  /// It has reported an error, which is final.
+  /// The disk has reported an error, which is final.
   case failed
 }
 
 /// What a voter says about itself.
 package struct PollAnswer: Equatable, Sendable {
   package var nonce: UInt64
-  /// Its disk's identity, and the ballot and round of the state that the disk has synced.
+  /// The identity of the voter's disk, and the ballot and round of the state that the disk has synced.
   package var identity: UInt64
   package var accepted: Ballot
   package var round: UInt64
-  /// The highest ballot that it has seen.
+  /// The highest ballot that the voter has seen.
   package var highest: Ballot
   package var disk: DiskHealth
-  /// Whether its disk holds its seat, in the latest state that it knows.
+  /// Whether the voter's disk holds its seat, in the latest state that it knows.
   package var holdsSeat: Bool
-  /// Whether it proposes in the highest ballot, and hears enough voters to finish a round.
+  /// Whether the voter proposes in the highest ballot, and hears enough voters to finish a round.
   package var isProposing: Bool
-  /// The seats that have lately answered its own polls.
+  /// The seats that have recently answered the voter's own polls.
   package var heard: SeatSet
-  /// Why it has found that no round can commit, although enough voters answer.
+  /// Why no round can commit although enough voters answer, if the voter has found that.
   package var impasse: ConsensusProblem?
 
   package init(
@@ -88,7 +88,7 @@ package struct PollAnswer: Equatable, Sendable {
 
 /// Who can vote and who proposes, as one voter has measured it.
 package struct VoterView: Equatable, Sendable {
-  /// By seat.
+  /// Each voter's state, by seat.
   package var states: [VoterState]
   /// The proposer's seat; nil if nobody proposes.
   package var proposer: Int?
@@ -101,10 +101,10 @@ package struct VoterView: Equatable, Sendable {
 
 /// Permission to forward operations to one process of one voter, for a short while by its own clock.
 package struct ForwardingToken: Equatable, Sendable {
-  /// Drawn when the voter started.
+  /// A random number that the voter drew when it started.
   package var process: UInt64
   package var expires: Instant
-  /// Why it would be of no use.
+  /// Why forwarding to this voter would fail; nil if it should work.
   package var problem: ConsensusProblem?
 
   package init(process: UInt64, expires: Instant, problem: ConsensusProblem? = nil) {
@@ -114,11 +114,11 @@ package struct ForwardingToken: Equatable, Sendable {
   }
 }
 
-/// Names the batches of a node that does not vote.
+/// Identifies a batch of a node that does not vote.
 package struct ForwardID: Equatable, Sendable {
-  /// Drawn when that node started.
+  /// A random number that the node drew when it started.
   package var process: UInt64
-  /// Rises with each batch.
+  /// The batch's sequence number.
   package var number: UInt64
 
   package init(process: UInt64, number: UInt64) {
@@ -145,7 +145,7 @@ package struct Forward: Equatable, Sendable {
 
 /// What became of a batch, as a voter tells the node that forwarded it. Each client's `Answer` follows from it.
 package enum Verdict: Equatable, Sendable {
-  /// They were carried out, beginning with this stamp.
+  /// The operations were applied, beginning with this stamp.
   case applied(before: Stamp)
   case notApplied(ConsensusProblem)
   case unknown(ConsensusProblem)

@@ -1,45 +1,44 @@
-// Why a node drops something that came from the network.
+// Why a node drops something that came from the network. A drop increments a counter, and has no other effect.
 
-/// Why something from the network was dropped. A drop costs one counter and nothing else. The raw values are published,
-/// as labels: a case may be renamed, its value may not.
+/// The reason for a drop. The raw values are published as labels: a case may be renamed, but its value must stay.
 package enum DropReason: String, CaseIterable, Sendable {
-  /// It is longer than our datagrams can be.
+  /// The datagram is longer than `Wire.maximumSize`.
   case oversized = "oversized"
-  /// It ends too early, or a field has an impossible value.
+  /// The datagram ends too early, or a field has an impossible value.
   case malformed = "malformed"
-  /// Its checksum is wrong.
+  /// The checksum is wrong.
   case corrupted = "corrupted"
-  /// It has another version of the wire format.
+  /// The datagram has another version of the wire format.
   case version = "version"
-  /// It has a kind or a flag of a later version that must not be ignored.
+  /// The datagram has a kind or a flag of a later version that must not be ignored.
   case unsupported = "unsupported"
-  /// It names another cluster.
+  /// The header names another cluster.
   case cluster = "cluster"
-  /// It is encrypted with a key that we do not have.
+  /// The datagram is encrypted with a key that we do not have.
   case encrypted = "encrypted"
-  /// It names an address that cannot be reached.
+  /// The datagram names an address that cannot be reached.
   case address = "address"
-  /// It has an incarnation that no clock and no member can have made.
+  /// The datagram has an incarnation that no clock and no member can have made.
   case incarnation = "incarnation"
-  /// Its stamp, ballot or round is above the ceiling for members.
+  /// A stamp, ballot or round is above the ceiling for members.
   case stamp = "stamp"
-  /// It is a notify above the ceiling for unverified peers.
+  /// A notify is above the ceiling for unverified peers.
   case notify = "notify"
-  /// It came from an unverified peer when this second's limit was used up.
+  /// The datagram came from an unverified peer whose rate limit was used up.
   case flood = "flood"
-  /// It answers no request of ours, or comes from a node that we did not ask.
+  /// An answer matches no request of ours, or comes from a node that we did not ask.
   case unsolicited = "unsolicited"
-  /// Only members may make this request, or only voters.
+  /// The request is allowed only from members, or only from voters.
   case notMember = "not_member"
   /// The list has no room for another member.
   case full = "full"
-  /// It is not encrypted, and our mode requires encryption.
+  /// The datagram is not encrypted, and our mode requires encryption.
   case unencrypted = "unencrypted"
-  /// Its authentication tag is wrong: somebody without the key made or changed it.
+  /// The authentication tag is wrong: somebody without the key made or changed the datagram.
   case forged = "forged"
-  /// It is encrypted, and is a replay, or too old to check.
+  /// An encrypted datagram is a replay, or too old to check.
   case replayed = "replayed"
-  /// It waited in the socket for too long, with many others (see `Backlog`).
+  /// The datagram waited too long in the socket's queue (see `Backlog`).
   case stale = "stale"
 }
 

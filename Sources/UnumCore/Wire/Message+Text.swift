@@ -1,7 +1,7 @@
 // What a datagram says, in words, for the trace of a running node.
 
 extension Message {
-  /// What the sender holds, which member a request is about, and the news, in one line.
+  /// One line with the sender's stamp, the request or answer, and the rumours.
   package var inWords: String {
     var parts = ["\(sender.address) holds \(stamp.inWords)"]
     switch body {

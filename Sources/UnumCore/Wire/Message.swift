@@ -1,32 +1,26 @@
-// The content of one datagram. Every datagram carries its sender, the sender's stamp and the digest of its member list,
-// so that any traffic at all spreads the value and reveals differing lists; the kind adds a request or an answer.
-//
-// Rejected: several messages in one datagram (memberlist's compound messages). Rumours are the only thing worth
-// bundling, and they have a place in every datagram.
+// The content of one datagram. Each carries its sender, the sender's stamp and the digest of its member list, so any
+// traffic spreads the value and reveals differing lists; the kind adds a request or an answer. There are no compound
+// messages, as in memberlist: only rumours are worth bundling, and every datagram has room for them.
 
 /// One datagram, decoded.
 package struct Message: Equatable, Sendable {
-  /// The sender: its advertised address, its incarnation, and whether it is ready.
   package var sender: Sender
-  /// The sender's stamp.
   package var stamp: Stamp
   /// What that stamp was written on top of.
   package var lineage = Lineage.unknown
-  /// What is left of the stamp's timer; nil without one. Nil is sent as all of it.
+  /// The time left on the stamp's timer; nil without a timer. For a timed stamp, nil is sent as the whole duration.
   package var timeLeft: Duration?
   /// The sender's digest of its active members (see `Membership`).
   package var digest: UInt64
-  /// Matches an answer to its request. Nobody but the asker can guess a request's nonce (see `Nonces`). It is zero
-  /// where no answer is wanted.
+  /// The unguessable number that matches an answer to its request (see `Nonces`); zero if no answer is wanted.
   package var nonce: UInt64
   package var body: Body
-  /// In an `ack`: a nonce that the receiver may answer in turn, to be listed without a ping (see `Verifications`). Zero
-  /// says that the sender does not list the receiver either, but has seen it at another address than its own.
+  /// In an `ack`: a nonce that the receiver may answer to get listed without a ping (see `Verifications`). Zero means
+  /// that the sender does not list the receiver, and has seen it at an address other than its own.
   package var challenge: UInt64?
   /// News of members, most urgent first.
   package var rumours: [Record]
-  /// The datagram's size, if there is anything after its records: we pad requests with zeros, so that their answers may
-  /// be as large. 0 means that there is nothing.
+  /// The datagram's size with padding; 0 without. Requests are padded with zeros, so that answers may be as large.
   package var paddedSize = 0
 
   package init(sender: Sender, stamp: Stamp, digest: UInt64, nonce: UInt64 = 0, body: Body, rumours: [Record] = []) {
@@ -38,31 +32,30 @@ package struct Message: Equatable, Sendable {
     self.rumours = rumours
   }
 
-  /// Whether the sender holds a timed stamp, and had no room for it. What an unverified peer may draw is counted to the
-  /// byte, by sizes that both sides know beforehand, and a stamp without its timer would never end.
+  /// Whether the sender left out its stamp. Datagrams to unverified peers have no room for a timer, so they leave out a
+  /// timed stamp, which would never end without it.
   package var withholdsStamp: Bool { stamp == .least && !sender.isAuthoritative }
 
   /// The sender of a datagram, as it describes itself.
   package struct Sender: Equatable, Sendable {
     package var address: Address
     package var incarnation: UInt64
-    /// It is authoritative for its stamp: a newcomer may start from that stamp (see `ReadinessGate`).
+    /// Whether a newcomer may start from the sender's stamp (see `ReadinessGate`).
     package var isAuthoritative: Bool
-    /// It asks for the receiver's own record in the answer.
+    /// Whether the sender asks for the receiver's own record in the answer.
     package var wantsIntroduction: Bool
-    /// It does not know the value, because it cannot understand a seed that may hold it.
+    /// Whether the sender lacks the value, because it cannot understand a seed that may hold it.
     package var isHeldBack: Bool
-    /// Its datagrams often get lost, so it needs several copies of a push (see `Probe.isLossy`).
+    /// Whether the sender's datagrams often get lost, so that it needs several copies of a push (see `Probe.isLossy`).
     package var isLossy = false
-    /// How it keeps its stamp.
     package var durability = Durability.inMemory
-    /// The generation that its disk has, while the stamp is still on its way there.
+    /// The generation on the sender's disk, while the present stamp is still being stored.
     package var storedGeneration: UInt64?
-    /// The hash of that stamp, as in a lineage. It is sent only with the generation.
+    /// The hash of the stamp on that disk, as in a lineage. It is sent only with the generation.
     package var storedHash: UInt16?
-    /// The highest version of the wire format that it understands.
+    /// The highest version of the wire format that the sender understands.
     package var highestVersion = Wire.version
-    /// Shows the receiver that the datagram is really from this sender, whatever its source address (see `Cookies`).
+    /// Proof that the datagram is from this sender, whatever its source address (see `Cookies`).
     package var cookie: UInt64 = 0
 
     package init(
@@ -104,37 +97,32 @@ package struct Message: Equatable, Sendable {
 
   /// The request or the answer.
   package enum Body: Equatable, Sendable {
-    /// "Are you there?", to the process that is known by this address. It answers with `ack`; any other process answers
-    /// with `misdirected`.
+    /// "Are you there?" The process that is known by this address answers with `ack`, and any other with `misdirected`.
     case ping(target: Address)
-    /// "I am": answers `ping` and `join`.
+    /// The answer to `ping` and `join`.
     case ack
-    /// "Not me": the pinged address belongs to another process, the sender of this.
+    /// The answer to a `ping` that reached another process than its target.
     case misdirected
-    /// "Whoever is there, answer me", to an address that need not be anybody's identity, such as a seed's. Answered by
-    /// `ack`.
+    /// A request that any node answers with `ack`, for an address that need not be a member's own, such as a seed's.
     case join
     /// "Ping this member for me", with the asker's deadline for the answer, in milliseconds (SWIM's ping-req).
     case pingRequest(target: Address, deadline: UInt16)
-    /// "It answered": a helper's positive answer to `pingRequest`, with the incarnation that it saw (SWIM's indirect
-    /// ack).
+    /// A helper's positive answer to `pingRequest`, with the incarnation that it saw (SWIM's indirect ack).
     case indirectAck(target: Address, incarnation: UInt64)
-    /// "It has not answered me so far" (Lifeguard, section IV.A).
+    /// A helper's report that the target of a `pingRequest` has not answered so far (Lifeguard, section IV.A).
     case nack
     /// News, without a request.
     case gossip
-    /// "Send me the records of the buckets in which we differ, after this address" (nil: from the start), with the
-    /// digests of the asker's `Wire.buckets` buckets, or of those that remain after folding. It is as large as its
-    /// answer can be.
+    /// A request for the records of the buckets in which we differ, after this address (nil: from the start). It
+    /// carries the digests of the asker's buckets, possibly folded, and is padded to the size of its answer.
     case pull(after: Address?, buckets: [UInt64])
     /// Answers `pull`: the rumours are the requested records. `more` says that some did not fit.
     case page(more: Bool)
     /// "Your advertised address does not lead to you", sent to the address that a newcomer's datagram came from.
     case notice(AdvertisedAddressProblem)
-    /// News, too. The sender sends its stamp to all members itself, so the receiver need not pass it on at once (see
-    /// `Push`).
+    /// News whose sender sends its stamp to all members itself, so the receiver need not push it at once (see `Push`).
     case directMail
-    /// Only in a cluster with voters (see `Consensus`).
+    /// A message to or from a voter (see `Consensus`).
     indirect case consensus(ConsensusMessage)
 
     package var kind: Kind {

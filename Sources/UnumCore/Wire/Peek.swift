@@ -1,22 +1,17 @@
-// A few fields read from a datagram without decoding it, for rules and traces, which look at every datagram of a
-// simulation.
+// Reads a few fields of a datagram without decoding it, for code that looks at every datagram, such as a trace.
 
 /// A few fields of a datagram, at their fixed offsets. Only its length is checked: it may be arbitrary bytes.
 package struct Peek: Sendable {
-  /// Nil for a kind that this version does not know.
+  /// The message's kind; nil if this version does not know it.
   package let kind: Message.Kind?
-  /// The sender is authoritative for its stamp.
   package let isAuthoritative: Bool
-  /// The sender's incarnation.
   package let incarnation: UInt64
-  /// The sender's stamp.
   package let stamp: Stamp
-  /// The cookie that marks the datagram as the sender's own (see `Cookies`).
   package let cookie: UInt64
   /// The sender's address; nil if this version does not know its address family.
   package let sender: Address?
 
-  /// Nil for a datagram that is too short to name a sender.
+  /// Reads the fields; nil if the datagram is too short to name a sender.
   package init?(_ bytes: [UInt8]) {
     guard bytes.count >= Wire.addressOffset + 7 else { return nil }
     kind = Message.Kind(rawValue: bytes[Wire.kindOffset])

@@ -19,8 +19,8 @@
 //   ballot      8 bytes of counter; 1 of seat and 7 random ones
 //   state       1 byte, the number of seats; 8 of round; stamp; for each seat 8 each of holder, round and batch, and a
 //               stamp
-//   stamp       8 bytes each of generation and value; if the generation has bit 63, 4 of milliseconds and 8 of the value
-//               that follows
+//   stamp       8 bytes each of generation and value; if the generation has bit 63, 4 of milliseconds and 8 of the
+//               value that follows
 //   token       a `ForwardingToken`: 8 bytes each of process and expiry; 1 byte of `ConsensusProblem`, or 0
 //   operations  2 bytes, their number; for each 1 byte (bit 2: a condition follows; the rest: what it does), its
 //               arguments, and the condition's stamp
@@ -28,8 +28,8 @@
 //                 8 set for a time, with 8 bytes of value and 4 of milliseconds; 9 the same, with 8 of what follows
 
 extension Wire {
-  /// The bytes that the operations of one batch may take: 36 additions. Then any such datagram has `safePlainSize` at
-  /// most, so that consensus goes on over a path that drops large ones.
+  /// The most bytes for the operations of one batch: 36 additions. This keeps all consensus datagrams within
+  /// `safePlainSize`, so that consensus works over a path that drops large ones.
   package static let batchRoom = 330
 
   static func size(of operation: ConsensusOperation) -> Int {
@@ -215,7 +215,7 @@ extension WireDecoder {
     }
   }
 
-  /// The number of a disk or a batch. 0 stands for none.
+  /// Reads the ID of a disk or a batch, which is never 0.
   private mutating func identifier() throws(DecodeError) -> UInt64 {
     let number = try integer(UInt64.self)
     guard number != 0 else { throw DecodeError(.malformed) }
@@ -262,7 +262,7 @@ extension WireDecoder {
     min(.milliseconds(try integer(UInt32.self)), Settings.longestConsensusTimeout)
   }
 
-  /// Whatever else a later version says about a disk, it is not "working".
+  /// Reads a poll answer. An unknown disk health, from a later version, counts as failed.
   private mutating func pollAnswer() throws(DecodeError) -> PollAnswer {
     let nonce = try integer(UInt64.self)
     let identity = try identifier()
@@ -277,7 +277,7 @@ extension WireDecoder {
       impasse: try problem())
   }
 
-  /// A voter in a state of a later version does not vote.
+  /// Reads the voters' states. An unknown state, from a later version, counts as away.
   private mutating func voterView() throws(DecodeError) -> VoterView {
     let count = Int(try integer(UInt8.self))
     guard VoterSet.sizes.contains(count) else { throw DecodeError(.malformed) }
@@ -288,7 +288,7 @@ extension WireDecoder {
     return VoterView(states: states, proposer: proposer == 0 ? nil : proposer - 1)
   }
 
-  /// A problem of a later version is still a problem.
+  /// Reads a problem, or nil for 0. An unknown problem, from a later version, counts as a timeout.
   private mutating func problem() throws(DecodeError) -> ConsensusProblem? {
     let number = try integer(UInt8.self)
     return number == 0 ? nil : ConsensusProblem(rawValue: number) ?? .timeout

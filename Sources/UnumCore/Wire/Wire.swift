@@ -7,10 +7,9 @@
 //                 body
 //       10     1  the highest version that the sender understands
 //       11     1  kind (`Message.Kind`); from 128 on critical
-//       12     1  sender's flags: bit 0 authoritative, bit 1 wants an introduction, bit 2 held
-//                 back (it does not know the value either), bits 3-4 how it
-//                 keeps the stamp: 0 in memory, 1 on its way to the disk, 2 on
-//                 the disk, 3 on its way, and D follows; bit 5 lossy
+//       12     1  sender's flags: bit 0 authoritative, bit 1 wants an introduction, bit 2 held back (it does not know
+//                 the value either), bits 3-4 how it keeps the stamp (0 in memory, 1 on its way to the disk, 2 on the
+//                 disk, 3 on its way, and D follows), bit 5 lossy
 //       13     8  sender's incarnation, 1 … 2^62
 //       21     8  stamp: generation, at most 2^53; bit 63: T follows
 //       29     8  stamp: value, two's complement
@@ -36,29 +35,24 @@
 //              D  8 bytes if the sender's flags say so: its disk's generation. That stamp's hash may follow in 2.
 //                 They count among the bytes for the kind; they are not read if the kind is unknown
 //              1  number of records
-//              R  each record: 1 byte, the number of bytes that follow;
-//                   address; 8 bytes of incarnation; 1 byte of state (bits 0-1), "an accuser follows" (bit 2) and
-//                   "there is evidence" (bit 3);
-//                   accuser's address if so; 2 bytes of HTTP port; 1 byte of length and the name, in UTF-8;
-//                   3 bytes of the member's release (`SoftwareVersion`), zeros if it is unknown
+//              R  each record: 1 byte, the number of bytes that follow; address; 8 bytes of incarnation; 1 byte of
+//                   state (bits 0-1), "an accuser follows" (bit 2) and "there is evidence" (bit 3); accuser's address
+//                   if so; 2 bytes of HTTP port; 1 byte of length and the name, in UTF-8; 3 bytes of the member's
+//                   release (`SoftwareVersion`), zeros if it is unknown
 //              Z  anything; we write zeros, up to the size that the answer may have
 //              4  CRC-32C of everything before it
 //
-// A datagram is at most 1,232 bytes, with 48 reserved for encryption: key id, boot id, counter, salt and tag, less the
-// checksum that the tag replaces. An encrypted datagram has bit 0 of the flags set and is refused by a node without a
-// key.
+// A datagram has at most 1,232 bytes, of which 48 are reserved for encryption (see `EncryptedDatagram`).
 //
-// Room to grow. A later version may add bits to each byte of flags (header, sender, pull, page, a record's state),
-// kinds, bytes after the known ones of a kind and of a record, and bytes after the records. A node ignores what it does
-// not know: bytes and bits as if they were not there, and an unknown kind as if it were `gossip`. Anything that must
-// not be ignored is marked as critical: bits 6 and 7 of each byte of flags, and kinds from 128 on. A datagram with an
-// unknown critical bit or kind is dropped; a record with one, or with an address of an unknown family, is skipped. So a
-// later version needs another version byte only for changes that older nodes cannot understand, and sends those only to
-// nodes that can (they name their highest version). A cluster can be upgraded node by node.
+// Room to grow. A later version may add kinds, bits in each byte of flags (header, sender, pull, page, a record's
+// state), and bytes after a kind's fields, after a record and after all records. A node ignores unknown bytes and bits,
+// and reads an unknown kind as `gossip`. What must not be ignored is marked as critical: bits 6 and 7 of each byte of
+// flags, and kinds from 128 on. A datagram with an unknown critical bit or kind is dropped; a record with one, or with
+// an unknown address family, is skipped. So only changes that older nodes cannot understand need another version byte,
+// and they go only to nodes that name that version as their highest. A cluster can be upgraded node by node.
 //
-// Rejected: a self-describing encoding (as JSON, a ping with a dozen members takes 1,459 bytes; here it takes about
-// 400) and variable-length integers (the incarnation, a clock, needs its eight bytes anyway; fixed offsets are easy to
-// check).
+// Rejected: a self-describing encoding (a ping with a dozen members takes 1,459 bytes as JSON, and about 400 here) and
+// variable-length integers (an incarnation needs its eight bytes anyway, and fixed offsets are easy to check).
 
 /// The format of a datagram: its limits and its encoder. The decoder is `Wire.decode`.
 package enum Wire {
@@ -77,32 +71,24 @@ package enum Wire {
   package static let maximumName = 64
   /// How many digests an unfolded pull has.
   package static let buckets = Membership.bucketCount
-  /// How many times buckets may be folded, each time the upper half onto the lower. A node that does not know folding
-  /// drops such a pull as malformed, and answers unfolded ones.
+  /// How many times a pull's buckets may be folded, each time the upper half onto the lower.
   package static let foldings = 0...3
-  /// No member can have a higher incarnation: a quarter of the range, so that adding to one never overflows.
+  /// The highest incarnation: a quarter of the range, so that adding to one never overflows.
   package static let maximumIncarnation: UInt64 = 1 << 62
   /// Where the body begins.
   package static let headerSize = 10
   /// The size of the answer to a datagram that we do not understand: see `Header.answer`.
   package static let foreignAnswerSize = headerSize + 8
-  /// The offset of the highest version that the sender understands.
+  /// The offsets of the fields in the table above.
   package static let highestVersionOffset = headerSize
-  /// The offset of the message's kind.
   package static let kindOffset = headerSize + 1
-  /// The offset of the sender's flags.
   package static let flagsOffset = headerSize + 2
-  /// The offset of the sender's incarnation.
   package static let incarnationOffset = headerSize + 3
-  /// The offset of the sender's stamp: its generation, then its value.
   package static let stampOffset = headerSize + 11
-  /// The offset of the sender's cookie (see `Cookies`).
   package static let cookieOffset = headerSize + 59
-  /// The offset of the sender's address.
   package static let addressOffset = headerSize + 67
-  /// The bit of a generation which says that the stamp has a timer. So a stamp without one takes no byte more.
+  /// The bit of a generation that announces a timer, so that a stamp without one takes no extra byte.
   package static let timedBit: UInt64 = 1 << 63
-  /// The size of a timer.
   static let timerSize = 12
   // The sender's flags.
   static let authoritativeFlag: UInt8 = 1
@@ -111,22 +97,19 @@ package enum Wire {
   static let lossyFlag: UInt8 = 32
   /// The position of the two bits that say how the sender keeps its stamp (`Durability`).
   static let durabilityShift: UInt8 = 3
-  /// Their value if the stamp is on its way to the disk and the disk's generation follows.
+  /// The value of those bits if the stamp is on its way to the disk and the disk's generation follows.
   static let storingWithGeneration: UInt8 = 3
   package static let checksumSize = 4
   static let challengeSize = 8
-  /// Bit 0 of the flags.
+  /// Bit 0 of the header's flags.
   static let encryptedFlag: UInt8 = 1
-  /// The bits of each byte of flags that a node must not ignore if it does not know them. Two are enough: one for the
-  /// first such change, one for what nobody has thought of. More would take bits from changes that nodes may ignore,
-  /// which are the majority.
+  /// The bits in each byte of flags that a node must not ignore. Two are enough; most changes may be ignored.
   static let criticalBits: UInt8 = 0xC0
   /// The first kind that a node must not read as `gossip` if it does not know it.
   static let firstCriticalKind: UInt8 = 128
-  /// The size of a datagram that introduces its sender to a node that may not know it. It is as large as every path
-  /// lets through, because an unverified peer gets no more bytes than it sends, and this has to cover three datagrams:
-  /// the answer with the answerer's record, a ping that verifies the sender's address, and a notice if that is wrong.
-  /// With names of the usual length it covers a second ping as well.
+  /// The padded size of an introduction: as large as every path lets through. An unverified peer gets no more bytes
+  /// than it sends, and this must cover the answer with a record, a ping that verifies the sender's address, and a
+  /// notice if that is wrong. With names of the usual length it covers a second ping as well.
   package static let introductionSize = safePlainSize
   /// The size of a record with the longest name at an IPv6 address, without an accuser.
   package static let largestRecord = 99

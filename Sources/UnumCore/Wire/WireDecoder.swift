@@ -2,7 +2,6 @@
 // impossible value is refused with a reason of its own, and no allocation depends on a size that a datagram claims.
 // What a later version adds is ignored, or refused where it is marked as critical (see "Room to grow" in `Wire`).
 
-/// Why a datagram was refused before it reached the protocol. Each reason has a counter (`DropReason`).
 package struct DecodeError: Error, Equatable {
   package var reason: DropReason
   package init(_ reason: DropReason) { self.reason = reason }
@@ -12,8 +11,7 @@ extension Wire {
   /// Decodes one datagram of the cluster with this hash.
   package static func decode(_ bytes: [UInt8], cluster: UInt64) throws(DecodeError) -> Message {
     guard bytes.count <= maximumSize else { throw DecodeError(.oversized) }
-    // These come first: if a datagram has another version, or comes from another cluster in answer to ours, we may
-    // understand no more than this.
+    // Version and cluster come first: they may be all that we can read of a foreign datagram.
     guard bytes.count >= headerSize else { throw DecodeError(.malformed) }
     guard bytes[0] == version else { throw DecodeError(.version) }
     if bytes.count == headerSize || bytes.count == foreignAnswerSize, Header(bytes)?.cluster != cluster {
@@ -92,7 +90,7 @@ struct WireDecoder {
     return message
   }
 
-  /// The timer that follows, if this word of a generation says that one does.
+  /// Reads the timer that follows, if the generation has `Wire.timedBit` set.
   mutating func timer(announcedBy generation: UInt64) throws(DecodeError) -> Stamp.Timer? {
     guard generation & Wire.timedBit != 0 else { return nil }
     return Stamp.Timer(duration: try timerDuration(), then: try integer())
@@ -137,7 +135,7 @@ struct WireDecoder {
       let flags = try integer(UInt8.self)
       try Wire.requireKnown(flags)
       return .page(more: flags & 1 != 0)
-    // If we do not know the reason, we can say nothing about it.
+    // A notice with an unknown reason is read as gossip.
     case .notice: return AdvertisedAddressProblem(rawValue: try integer()).map { .notice($0) } ?? .gossip
     }
   }
@@ -155,7 +153,7 @@ struct WireDecoder {
     return .pull(after: after, buckets: buckets)
   }
 
-  /// Nil for a record that this version cannot understand.
+  /// Reads a record; nil if this version cannot understand it.
   private mutating func record() throws(DecodeError) -> Record? {
     guard position < end, bytes[position] == 4 || bytes[position] == 6 else { return nil }
     let address = try self.address()

@@ -1,8 +1,6 @@
-// A message becomes bytes here and nowhere else, and only this file knows how many: the header, the body and the
-// records each have their own function.
+// Encodes messages as bytes, and computes their sizes. `Wire.swift` describes the format.
 
 extension Wire {
-  /// The bytes of one datagram.
   package static func encode(_ message: Message, cluster: UInt64) -> [UInt8] {
     var encoder = WireEncoder()
     encoder.put(Header(cluster: cluster))
@@ -46,13 +44,13 @@ extension Wire {
       + extraSize(of: message) + (message.stamp.timer == nil ? 0 : timerSize + 4)
   }
 
-  /// What follows the body: the generation that the sender's disk has, or else a challenge.
+  /// The size of what follows the body: the generation on the sender's disk, or else a challenge.
   private static func extraSize(of message: Message) -> Int {
     guard message.sender.storedGeneration != nil else { return message.challenge == nil ? 0 : challengeSize }
     return message.sender.storedHash == nil ? 8 : 10
   }
 
-  /// The size of one record, with the byte that says it.
+  /// The size of one record, including its length byte.
   package static func size(of record: Record) -> Int {
     1 + size(of: record.address) + 15 + record.name.utf8.count + (record.accuser.map { size(of: $0) } ?? 0)
   }
@@ -70,7 +68,6 @@ extension Wire {
     answerSize(from: sender) + size(of: address)
   }
 
-  /// The size of an address.
   package static func size(of address: Address) -> Int { address.isIPv4 ? 7 : 19 }
 
   static func size(of body: Message.Body) -> Int {
@@ -99,9 +96,8 @@ extension Header {
     return encoder.bytes
   }
 
-  /// The answer to a datagram of another version or another cluster: this header, and a hash of the datagram that it
-  /// answers. So the asker knows which of its datagrams that was, even if the answer comes from another address of the
-  /// same machine. And only somebody who saw the datagram can forge the answer.
+  /// The answer to a datagram of another version or cluster: this header, and a hash of the request. The hash
+  /// identifies the request even if the answer comes from another address, and forging it takes seeing the request.
   func answer(to request: [UInt8]) -> [UInt8] {
     var encoder = WireEncoder()
     encoder.put(self)
@@ -114,7 +110,7 @@ extension Header {
 struct WireEncoder {
   private(set) var bytes: [UInt8] = []
 
-  /// Padding is copied from here, because appending a repeated element takes a step for each byte.
+  /// The source of padding: appending a repeated element would take a step for each byte.
   private static let zeros = [UInt8](repeating: 0, count: Wire.maximumPlainSize)
 
   init() { bytes.reserveCapacity(184) }
@@ -131,7 +127,7 @@ struct WireEncoder {
     }
   }
 
-  /// The same for the words that every datagram has. Each check for room costs twice as much as writing a word.
+  /// Appends the words that every datagram has, with one check for room: a check costs twice as much as a word.
   mutating func put(words: InlineArray<8, UInt64>) {
     bytes.append(addingCapacity: 8 * words.count) { room in
       for index in words.indices {

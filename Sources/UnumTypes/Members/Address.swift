@@ -1,8 +1,7 @@
-// The address where a member is reached. It is also the member's identity.
+// The address where a member is reached. It is also the member's identity, because names move and may be duplicated.
 //
-// Two words and a port compare in a few nanoseconds and allocate nothing; IPv4 is stored in its IPv6-mapped form, so
-// that a dual-stack socket's `::ffff:10.0.0.1` and `10.0.0.1` are one member. Rejected: text (many spellings of one
-// address) and names (they move, and two nodes may claim one).
+// Two words and a port compare quickly and allocate nothing. IPv4 is stored in its IPv6-mapped form, so that a
+// dual-stack socket's `::ffff:10.0.0.1` and `10.0.0.1` are one member.
 
 /// An IP address and a port.
 public struct Address: Comparable, Hashable, Sendable {
@@ -24,16 +23,15 @@ public struct Address: Comparable, Hashable, Sendable {
     self.init(high: 0, low: Address.mapped | UInt64(ipv4), port: port)
   }
 
-  /// Whether it is an IPv4 address, which we keep in its mapped form (RFC 4291, section 2.5.5.2).
+  /// Whether the address is IPv4, or an IPv4-mapped IPv6 address (RFC 4291, section 2.5.5.2).
   @inlinable public var isIPv4: Bool { high == 0 && low & ~0xFFFF_FFFF == Address.mapped }
 
-  /// Whether it means all addresses of the machine: `0.0.0.0` or `::`.
+  /// Whether the address stands for all addresses of the machine: `0.0.0.0` or `::`.
   public var isUnspecified: Bool { self == Address(ipv4: 0, port: port) || isDualStack }
 
   /// Whether a socket bound to it takes both families: `::`.
   package var isDualStack: Bool { high == 0 && low == 0 }
 
-  /// The same address with another port.
   package func with(port: UInt16) -> Address { Address(high: high, low: low, port: port) }
 
   /// Whether a datagram may be sent there at all. Port 0 and the unspecified, multicast and broadcast addresses belong
@@ -49,12 +47,12 @@ public struct Address: Comparable, Hashable, Sendable {
     return !isUnspecified && !isMulticast
   }
 
-  /// Whether only this machine can reach it (127.0.0.0/8 or ::1).
+  /// Whether only this machine can reach the address (127.0.0.0/8 or ::1).
   public var isLoopback: Bool {
     isIPv4 ? UInt32(truncatingIfNeeded: low) >> 24 == 127 : high == 0 && low == 1
   }
 
-  /// Compares host and port. It is written out so that the core can inline it.
+  /// Compares host and port.
   @inlinable public static func == (left: Address, right: Address) -> Bool {
     left.low == right.low && left.port == right.port && left.high == right.high
   }
@@ -69,7 +67,7 @@ public struct Address: Comparable, Hashable, Sendable {
 }
 
 extension Address: CustomStringConvertible {
-  /// `10.0.0.1:7946` or `[fd00::1]:7946`.
+  /// The address as `10.0.0.1:7946` or `[fd00::1]:7946`.
   public var description: String { isIPv4 ? "\(host):\(port)" : "[\(host)]:\(port)" }
 
   /// Reads exactly what `description` writes; nil for anything else.

@@ -2,8 +2,8 @@
 
 /// The ports that apply if none is given.
 public enum DefaultPort {
-  /// UDP. It is the port of Serf and memberlist, which the firewalls of such clusters already know.
+  /// The UDP port for gossip: that of Serf and memberlist, which the firewalls of such clusters already know.
   public static let gossip: UInt16 = 7946
-  /// HTTP. It is the tutorial's port, and the usual one for programs that may not use port 80.
+  /// The TCP port for HTTP: the tutorial's, and the usual one for programs that may not use port 80.
   public static let http: UInt16 = 8080
 }

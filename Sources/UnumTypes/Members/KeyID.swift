@@ -5,10 +5,10 @@ public struct KeyID: Hashable, Sendable, CustomStringConvertible {
   @usableFromInline package let number: UInt64
   package init(_ number: UInt64) { self.number = number }
 
-  /// Compares the bits. It is written out so that the core can inline it.
+  /// Compares the 64 bits.
   @inlinable public static func == (left: KeyID, right: KeyID) -> Bool { left.number == right.number }
 
-  /// The 16 digits.
+  /// The name as 16 hexadecimal digits.
   public var description: String {
     let digits = String(number, radix: 16)
     return String(repeating: "0", count: 16 - digits.count) + digits

@@ -4,39 +4,39 @@
 public struct Member: Equatable, Sendable {
   /// What a member does in a cluster with voters.
   public enum Role: String, Codable, Sendable {
-    /// It votes, and puts the writes in order (other systems' leader).
+    /// A voter that puts the writes in order (other systems' leader).
     case proposer
-    /// It votes.
+    /// A voter that does not propose at the moment.
     case voter
-    /// It passes writes on to a voter, and learns the value by gossip.
+    /// A member that forwards writes to a voter, and learns the value by gossip.
     case follower
   }
 
-  /// A label for people; two members may have the same.
+  /// The member's name, a label for people; two members may have the same.
   public var name: String
-  /// Its UDP address, which identifies it.
+  /// The member's UDP address, which identifies it.
   public var address: Address
-  /// Its HTTP port; 0 if it has none that others can reach.
+  /// The member's HTTP port; 0 if it has none that others can reach.
   public var httpPort: UInt16
-  /// Whether it runs, as far as this node knows.
+  /// Whether the member runs, as far as this node knows.
   public var status: MemberStatus
-  /// The release of Unum that it runs, such as `0.1.0`; nil if nobody has told this node.
+  /// The release of Unum that the member runs, such as `0.1.0`; nil if nobody has told this node.
   public var version: String?
-  /// Rises when it restarts or refutes a suspicion (SWIM, section 4.2).
+  /// A number that rises when the member restarts or refutes a suspicion (SWIM, section 4.2).
   public var incarnation: UInt64
-  /// The greatest stamp that it sent us in this incarnation; nil when it sent none.
+  /// The greatest stamp that the member sent this node in this incarnation; nil if it sent none.
   public var stamp: Stamp?
-  /// The time since we last heard from it; nil when we never did. Zero for ourselves.
+  /// The time since this node last heard from the member; nil if it never did, and zero for the node itself.
   public var lastHeard: Duration?
-  /// Smoothed round-trip time; nil when it was never measured.
+  /// The smoothed round-trip time; nil if it was never measured.
   public var roundTrip: Duration?
-  /// Nil for ourselves and for members that are not active.
+  /// Whether the member holds this node's stamp; nil for the node itself and for members that are not active.
   public var convergence: Convergence?
-  /// Whether it is this node.
+  /// Whether the member is this node.
   public var isSelf: Bool
-  /// The key of the last encrypted datagram that came from it; nil if none came.
+  /// The key of the member's last encrypted datagram; nil if none came.
   public var encryptionKey: KeyID?
-  /// Its part in consensus; nil if the cluster has no voters, and in the events of `/watch`.
+  /// The member's role in consensus; nil if the cluster has no voters, and in the events of `/watch`.
   public var role: Role?
 
   /// Makes a member, as a test may need one. The properties of the same names say what the parameters mean.
@@ -60,21 +60,21 @@ public struct Member: Equatable, Sendable {
     self.version = version
   }
 
-  /// Whether it is alive or suspect, and so may hold the value.
+  /// Whether the member is alive or suspect, and so may hold the value.
   public var isActive: Bool { status == .alive || status == .suspect }
 }
 
 /// A member's status as shown to users.
 public enum MemberStatus: String, Codable, Sendable, CaseIterable {
-  /// It answers.
+  /// The member answers.
   case alive = "alive"
-  /// It has missed a probe, and has a moment to refute that (SWIM, section 4.2).
+  /// The member has missed a probe, and has a moment to refute the suspicion (SWIM, section 4.2).
   case suspect = "suspect"
-  /// It has not refuted a suspicion in time.
+  /// The member has not refuted a suspicion in time.
   case dead = "dead"
-  /// It has left gracefully.
+  /// The member has left gracefully.
   case left = "left"
-  /// It is dead, and its name is active at another address.
+  /// The member is dead, and its name is active at another address.
   case replaced = "replaced"
 }
 

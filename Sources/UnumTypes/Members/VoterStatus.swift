@@ -2,17 +2,17 @@
 
 /// Whether a voter can vote now, and if not, why. The raw value is its name in JSON and in metrics.
 public enum VoterState: String, Codable, CaseIterable, Sendable {
-  /// It has lately answered a poll, with a working disk that holds its seat.
+  /// The voter has recently answered the others, and its disk works and holds its seat.
   case voting
-  /// No active member has its name.
+  /// No active member has the voter's name.
   case away
-  /// It is an active member, but the other voters get no answer from it.
+  /// The voter is an active member, but the other voters get no answer from it.
   case cutOff = "cut_off"
-  /// Its disk has reported an error.
+  /// The voter's disk has reported an error.
   case diskFailed = "disk_failed"
-  /// A sync of its disk has been under way for seconds.
+  /// A sync of the voter's disk has been under way for seconds.
   case diskHung = "disk_hung"
-  /// Its disk does not hold the seat of its name: it is new, or the voters have not all met yet.
+  /// The voter's disk does not hold its seat: the disk is new, or the voters have not bootstrapped yet.
   case noSeat = "no_seat"
 }
 
@@ -20,7 +20,7 @@ public enum VoterState: String, Codable, CaseIterable, Sendable {
 public struct VoterStatus: Codable, Equatable, Sendable {
   /// The name of the voter.
   public var name: String
-  /// Whether it can vote now. At another node than this voter, the state may be a few seconds old.
+  /// Whether the voter can vote now. At any other node, the state may be a few seconds old.
   public var state: VoterState
 
   package init(name: String, state: VoterState) {

@@ -1,15 +1,15 @@
-// What a client may ask about the copies of its write, and what it learns (see `CopyWaits`).
+// What a client may ask about the copies of its write, and what it learns.
 
-/// How many members must hold a write. The node that accepted it counts.
+/// How many members must hold a write, including the node that accepted it.
 public enum CopyGoal: Equatable, Sendable {
-  /// More than half of the cluster's stated size, or of the active members if they are more. It needs a size.
+  /// More than half of the cluster's stated size, or of the active members if they are more. The size must be stated.
   case majority
   /// All active members, as of the answer.
   case all
-  /// This many. The node itself is enough for 1 or less.
+  /// This many members. For 1 or less, the node itself is enough.
   case count(Int)
 
-  /// As in `?wait=`.
+  /// The goal as it is written in `?wait=`.
   package var text: String {
     switch self {
     case .majority: "majority"
@@ -21,11 +21,11 @@ public enum CopyGoal: Equatable, Sendable {
 
 /// What a client learns about the copies of its write.
 public struct Receipt: Equatable, Sendable {
-  /// The write.
+  /// The stamp of the write.
   public var stamp: Stamp
-  /// How many members are known to hold it, or one written on top of it; on their disk, if they have one.
+  /// How many members are known to hold the write, or one on top of it; on their disk, if they have one.
   public var copies: Int
-  /// How many of these are on a disk.
+  /// How many of those copies are on a disk.
   public var onDisk: Int
   /// How many copies were wanted.
   public var needed: Int
@@ -35,22 +35,22 @@ public struct Receipt: Equatable, Sendable {
   public var waited: Duration
   /// The cluster's size, or the number of active members if that is greater or no size is stated.
   public var members: Int
-  /// Another write took its place and was not made on top of it. Nil if this node cannot tell.
+  /// Whether a write that was not made on top of this one has replaced it; nil if the node cannot tell.
   package var isSuperseded: Bool?
 
   /// What became of a write.
   public enum Outcome: Equatable, Sendable {
-    /// Enough members hold it.
+    /// Enough members hold the write.
     case copied
-    /// Too few members held it in time.
+    /// Too few members held the write in time.
     case tooFewCopies
-    /// A concurrent write took its place.
+    /// A concurrent write replaced the write.
     case overwritten
-    /// A greater stamp took its place, which may or may not be on top of it.
+    /// A greater stamp replaced the write, and may or may not have been written on top of it.
     case unknown
   }
 
-  /// What became of it.
+  /// What became of the write.
   public var outcome: Outcome {
     guard let isSuperseded else { return .unknown }
     return isSuperseded ? .overwritten : copies >= needed ? .copied : .tooFewCopies

@@ -1,7 +1,5 @@
-// The one error of nodes and clients. Its code says whether anything was written, because that decides what to do next.
-//
-// A code's raw value is the `reason` in an HTTP error, so the server and the client need no table of their own. The
-// message is stored and not derived from the code, so that a client can pass on a node's own words.
+// The one error of nodes and clients. A code's raw value is the `reason` in an HTTP error, so the server and the client
+// need no table. The message is stored beside the code, so that a client can pass on a node's own words.
 
 /// Why a read, a write or a watch failed, or could not be confirmed.
 public struct StoreError: Error, CustomStringConvertible {
@@ -9,9 +7,9 @@ public struct StoreError: Error, CustomStringConvertible {
   public enum Code: String, Sendable, CaseIterable {
     /// An argument cannot be used, such as an address or a timeout.
     case invalid = "bad_request"
-    /// To wait for a majority, the nodes must know the cluster's size, or have voters.
+    /// The write waits for a majority, but the cluster has neither a stated size nor voters.
     case noSize = "no_size"
-    /// Adding, conditions, linearizable reads and their timeouts need voters.
+    /// The cluster has no voters, which adding, conditions, linearizable reads and their timeouts need.
     case noVoters = "no_voters"
     /// The present stamp, ``StoreError/current``, is not the one that the write depends on.
     case conditionFailed = "condition_failed"
@@ -19,7 +17,7 @@ public struct StoreError: Error, CustomStringConvertible {
     case overflow
     /// While the timer of ``StoreError/current`` runs, only a whole value can be written: no sum, and no single bit.
     case timerRunning = "timer_running"
-    /// A cluster with voters merges no stamp that is ahead of theirs, which is ``StoreError/current``.
+    /// A notified stamp is ahead of ``StoreError/current``, and a cluster with voters does not merge it.
     case notAgreed = "not_agreed"
     /// A node refused the client's request for another reason, such as its token.
     case refused
@@ -32,9 +30,9 @@ public struct StoreError: Error, CustomStringConvertible {
     case overloaded
     /// The generation would be above the limit, which follows the clock and rises by a million each second.
     case aboveCeiling = "above_ceiling"
-    /// No quorum of the voters has answered lately with a working disk.
+    /// No quorum of the voters has answered recently with a working disk.
     case noMajority = "no_majority"
-    /// The voters have never all met, which they must do once.
+    /// The voters have not bootstrapped yet, which needs all of them at once.
     case notBootstrapped = "not_bootstrapped"
     /// The voter has a new disk, and the others have not admitted it yet.
     case noSeat = "no_seat"
@@ -76,7 +74,7 @@ public struct StoreError: Error, CustomStringConvertible {
   public var code: Code
   /// What happened, and what to do. It may quote what a server sent, so escape it before it reaches a terminal.
   public var description: String
-  /// The present stamp, if that is the reason.
+  /// The present stamp, if the failure depends on it.
   public var current: Stamp?
   /// What is known about the copies of a write that waited for them.
   public var receipt: Receipt?
@@ -98,7 +96,7 @@ public struct StoreError: Error, CustomStringConvertible {
 }
 
 extension StoreError: Equatable {
-  /// Compares all but the causes.
+  /// Compares code, description, stamp and receipt, but not the causes.
   public static func == (left: StoreError, right: StoreError) -> Bool {
     left.code == right.code && left.description == right.description && left.current == right.current
       && left.receipt == right.receipt

@@ -17,8 +17,8 @@ public protocol ValueStore: Sendable {
   /// - Throws: an error whose ``StoreError/Code/wasWritten`` says whether the value was written all the same.
   func write(_ write: Write) async throws(StoreError) -> WriteResult
 
-  /// The present stamp, and then always the newest. A slow reader skips those in between. It ends at a graceful
-  /// shutdown, or when its task is cancelled.
+  /// Streams the present stamp, and then always the newest; a slow reader skips those in between. The sequence ends at
+  /// a graceful shutdown, or when its task is cancelled.
   func watch() -> StampSequence
 }
 
@@ -73,10 +73,10 @@ public struct StampSequence: AsyncSequence, Sendable {
     begin = { Iterator(base: base.makeAsyncIterator()) }
   }
 
-  /// Begins with the present stamp.
+  /// Makes an iterator that begins with the present stamp.
   public func makeAsyncIterator() -> Iterator { begin() }
 
-  /// One reader's place.
+  /// One reader's position in the sequence.
   public struct Iterator: AsyncIteratorProtocol {
     fileprivate var base: any AsyncIteratorProtocol
 

@@ -4,15 +4,15 @@
 public struct Write: Equatable, Sendable {
   /// What to do with the value.
   public enum Change: Equatable, Sendable {
-    /// Replace it with this one.
+    /// Replaces the value.
     case set(Int64)
-    /// Replace it with this one for a time within `Stamp.Timer.durations`, after which `then` follows. If that is nil,
-    /// the value before follows; on top of a timed write, what was to follow that. Any later write cancels the timer.
+    /// Replaces the value for a time within `Stamp.Timer.durations`, after which `then` follows. If that is nil, the
+    /// previous value follows, or what was to follow a running timer. Any later write cancels the timer.
     case setTimed(Int64, for: Duration, then: Int64?)
-    /// Turn one bit on or off, from 0 (the lowest) to 63. With voters that is atomic. Without, it is a write on the
+    /// Turns one bit on or off, from 0 (the lowest) to 63. With voters that is atomic. Without, it is a write on the
     /// node's present value, and two at once can collide like any others.
     case setBit(Int, to: Bool)
-    /// Add this amount, which may be negative, in one step that no other write can come between. It needs voters.
+    /// Adds this amount, which may be negative, atomically. It needs voters.
     case add(Int64)
   }
 
@@ -23,9 +23,8 @@ public struct Write: Equatable, Sendable {
   /// How many members must hold the write before it returns; nil to wait for none. A member with a disk counts once the
   /// write is on that disk. Without voters this is not consensus: a concurrent write may still replace it.
   public var copies: CopyGoal?
-  /// How long a node waits for the voters and the copies together; nil for two seconds. It needs one of the two.
-  ///
-  /// With voters it is two minutes at most. Without, it is an hour at most, or five minutes over HTTP.
+  /// How long a node waits for the voters and the copies together, if there are either; nil for two seconds. The most
+  /// is two minutes with voters, and without them an hour, or five minutes over HTTP.
   public var timeout: Duration?
 
   /// Makes a write from its parts.
@@ -38,7 +37,7 @@ public struct Write: Equatable, Sendable {
     self.timeout = timeout
   }
 
-  /// Whether it depends on the present value, which only a cluster with voters can know.
+  /// Whether the write depends on the present value, which only a cluster with voters can know.
   public var needsVoters: Bool { if case .add = change { true } else { condition != nil } }
 
   /// Checks the duration or the bit. Nodes and clients do this before anything else.
@@ -53,10 +52,10 @@ public struct Write: Equatable, Sendable {
     }
   }
 
-  /// The timeout, or the usual one if it waits for copies; nil leaves the time to the node.
+  /// The timeout, or the default if the write waits for copies; nil leaves the time to the node.
   package var timeLimit: Duration? { timeout ?? copies.map { _ in Write.usualTimeout } }
 
-  /// Short enough for people to wait, and long enough to notice dead members.
+  /// The default wait for copies: short enough for people, and long enough to notice dead members.
   package static let usualTimeout: Duration = .seconds(2)
 }
 

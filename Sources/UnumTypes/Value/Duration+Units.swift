@@ -12,16 +12,16 @@ extension Duration {
   /// This duration in seconds, for people and for metrics.
   package var inSeconds: Double { Double(microseconds) / 1_000_000 }
 
-  /// In milliseconds, rounded up so that no timer ends early; from 0 to 49 days.
+  /// The whole milliseconds in this duration, rounded up so that no timer ends early; from 0 to 49 days.
   package var wholeMilliseconds: UInt32 {
     let millisecond: Int128 = 1_000_000_000_000_000
     return UInt32(clamping: attoseconds / millisecond + (attoseconds % millisecond > 0 ? 1 : 0))
   }
 
-  /// As JSON has times.
+  /// This duration in milliseconds, as JSON has it.
   package var milliseconds: Double { Double(microseconds) / 1000 }
 
-  /// The reverse; zero for a number that no node writes.
+  /// Reads milliseconds from JSON; zero for a number that no node writes.
   init(jsonMilliseconds: Double) { self = .microseconds(Int64(exactly: (jsonMilliseconds * 1000).rounded()) ?? 0) }
 
   /// A timer's duration as people give it: in the largest unit that divides it, as in `30m` or `1500ms`.

@@ -1,9 +1,8 @@
 // A stamp as clients write it: `7.5` in a URL, `"7.5"` as an ETag, and an object in JSON.
 
 extension Stamp {
-  /// `<generation>.<value>`: `7.5` is the value 5 of generation 7.
-  ///
-  /// A timer adds `.<milliseconds>.<then>`: `7.5.60000.0` holds for a minute, and 0 follows.
+  /// The stamp as `<generation>.<value>`: `7.5` is the value 5 of generation 7. A timer adds `.<milliseconds>.<then>`:
+  /// `7.5.60000.0` holds for a minute, and 0 follows.
   public var text: String {
     let untimed = String(generation) + "." + String(value)
     return timer.map { "\(untimed).\($0.milliseconds).\($0.then)" } ?? untimed

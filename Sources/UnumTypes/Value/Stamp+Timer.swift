@@ -1,20 +1,18 @@
-// The timer of a timed write: how long its value holds, and what follows.
-//
-// It is part of the stamp, so whoever knows the stamp knows the timer, and two writes that differ only in it collide
-// like any others. The time that is left is not: each node counts that by itself (see `Countdown`).
+// The timer of a timed write. It is part of the stamp, so two writes that differ only in their timers collide like any
+// others. The time that is left is not part of it: each node counts that down by itself.
 
 extension Stamp {
   /// How long a value holds, and which value follows. Timers are ordered by duration, then by what follows.
   public struct Timer: Comparable, Hashable, Sendable {
     /// The value that follows.
     public let then: Int64
-    /// Never 0, and thirty days fit.
+    /// The duration in milliseconds: never 0, and thirty days fit.
     @usableFromInline package let milliseconds: UInt32
 
-    /// From one second to thirty days. A shorter timer could end before a lost datagram has been sent again.
+    /// The allowed durations: one second to thirty days. A shorter timer could end before a lost datagram is resent.
     public static let durations: ClosedRange<Duration> = .seconds(1)...(.seconds(30 * 86_400))
 
-    /// Nil unless the duration is within ``durations``. It is rounded up to whole milliseconds.
+    /// Makes a timer, rounded up to whole milliseconds; nil unless the duration is within ``durations``.
     public init?(duration: Duration, then: Int64) {
       guard Timer.durations.contains(duration) else { return nil }
       self.init(milliseconds: duration.wholeMilliseconds, then: then)
@@ -28,7 +26,7 @@ extension Stamp {
     /// How long the value holds, counted from the write.
     public var duration: Duration { .milliseconds(milliseconds) }
 
-    /// By duration, then by what follows.
+    /// Orders by duration, then by the value that follows.
     public static func < (left: Timer, right: Timer) -> Bool {
       (left.milliseconds, left.then) < (right.milliseconds, right.then)
     }
@@ -37,7 +35,7 @@ extension Stamp {
   /// The stamp that replaces this one when its time is up; nil without a timer. All nodes make the same one.
   public var end: Stamp? { timer.map { Stamp(generation: generation &+ 1, value: $0.then) } }
 
-  /// The highest generation that this write takes, with its end.
+  /// The highest generation that this write takes, including the end of its timer.
   @inlinable package var lastGeneration: UInt64 { timer == nil ? generation : generation &+ 1 }
 }
 

@@ -24,18 +24,18 @@ public struct Stamp: Comparable, Hashable, Sendable {
   /// What a node holds before anyone has written, unless it is given another initial value.
   public static let initial = Stamp(generation: 0, value: 42)
 
-  /// Below all others, so merging it changes nothing.
+  /// The stamp below all others, so that merging it changes nothing.
   package static let least = Stamp(generation: 0, value: .min)
 
   /// The highest generation of any stamp: a double holds integers exactly up to here. The ceiling is below it.
   package static var maximumGeneration: UInt64 { 1 << 53 }
 
-  /// Compares all three parts. It is written out so that the core can inline it.
+  /// Compares all three parts.
   @inlinable public static func == (left: Stamp, right: Stamp) -> Bool {
     left.generation == right.generation && left.value == right.value && left.timer == right.timer
   }
 
-  /// By generation, then by value, then by timer, with none as the least.
+  /// Orders by generation, then by value, then by timer, with no timer as the least.
   @inlinable public static func < (left: Stamp, right: Stamp) -> Bool {
     guard left.generation == right.generation else { return left.generation < right.generation }
     guard left.value == right.value else { return left.value < right.value }

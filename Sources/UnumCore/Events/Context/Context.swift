@@ -1,7 +1,5 @@
-// What every part of a node may read: the node's identity, its settings, the time, and the member list.
-//
-// A part (a component of `Node`) gets this for one call, along with the generator and the outbox, and keeps none of it.
-// Only the failure detector gets it as `inout`, so no other part can change the member list.
+// What every part (a component of `Node`) may read: the node's identity, its settings, the time, and the member list. A
+// part gets it for one call. Only the failure detector gets it as `inout`, so no other part can change the list.
 
 /// What a part may read during an event.
 struct Context: Equatable, Sendable {
@@ -9,22 +7,19 @@ struct Context: Equatable, Sendable {
   let settings: Settings
   /// The time of the current event. Its monotonic part leaves out the stalls of this process.
   var now: Now
-  /// The sum of all stalls of this process. It is subtracted from the clock that the parts see and added to the
-  /// deadline that callers see, and so moves all deadlines of all parts at once.
+  /// The sum of all stalls of this process. It is subtracted from the parts' clock and added to the deadline that
+  /// callers see, which postpones all deadlines at once.
   var stalled = Duration.zero
   var members: Membership
 
-  /// The monotonic time of the current event.
   var time: Instant { now.monotonic }
 
-  /// The same with the stalls left in, for the timer of a timed write, which does not wait for this process.
+  /// The monotonic time including stalls, for the timer of a timed write, which does not wait for this process.
   var uptime: Instant { time + stalled }
 
-  /// The address that identifies this node.
   var ourselves: Address { identity.address }
 
-  /// How many active members there are besides us. A node that leaves is not active in its own list, and then this is
-  /// one too few.
+  /// How many other members are active; one too few while this node leaves, because it is then inactive in its list.
   var others: Int { members.activeCount - 1 }
 
   /// How many nodes are a majority; nil if the operator has not stated the cluster's size.
@@ -33,27 +28,24 @@ struct Context: Equatable, Sendable {
   /// Whether there are too many members for all to do the same thing at once (see `Settings.smallCluster`).
   var isLarge: Bool { members.activeCount > settings.smallCluster }
 
-  /// The time over which members spread what all of them have to ask of one.
+  /// The time over which members spread out the requests that all of them must send to the same member.
   var window: Duration { settings.turnSpacing * members.activeCount }
 
-  /// By how much a large cluster slows down its probes and pulls: by as much as the answers of all members are late. If
-  /// that is for lack of processors, the usual pace would keep them late for good.
+  /// The factor by which a large cluster slows its probes and pulls when all members answer late. If the cause is a
+  /// lack of processors, the usual pace would keep them late for good.
   var slowdown: Double { isLarge ? multiplier(for: members.roundTrip.bound) : 1 }
 
-  /// How long we wait for our turn to ask what all members have to ask; not at all in a small cluster.
+  /// A random delay within `window` for a request that all members send; zero in a small cluster.
   func turn(using generator: inout Generator) -> Duration {
     isLarge ? .microseconds(generator.below(Int(window.microseconds))) : .zero
   }
 
   var ceiling: Ceiling { Ceiling(wall: now.wall, released: settings.released) }
 
-  /// The rules by which tombstones leave the member list now.
   var retention: Retention { Retention(ourselves: ourselves, settings, ceiling: ceiling.forHearsay) }
 
-  /// Our record of ourselves.
   var ownRecord: Record { members[ownIndex].record }
 
-  /// Our own incarnation, which only we raise.
   var ownIncarnation: UInt64 { members[ownIndex].incarnation }
 
   var ownIndex: Int {
@@ -61,7 +53,6 @@ struct Context: Equatable, Sendable {
     return index
   }
 
-  /// Our record of the member at this address; nil if it is not listed.
   func record(of address: Address) -> Record? { members.index(of: address).map { members[$0].record } }
 
   /// Our record of another member, if it is not listed as alive.
@@ -72,10 +63,9 @@ struct Context: Equatable, Sendable {
     return members[index].record
   }
 
-  /// Whether an active member has this address.
   func isActive(_ address: Address) -> Bool { members.index(of: address).map { members[$0].isActive } ?? false }
 
-  /// Up to `count` random members that are alive and have answered us, except this one.
+  /// Up to `count` random members that are alive and have answered us, except `other`.
   func randomPeers(_ count: Int, except other: Address? = nil, using generator: inout Generator) -> [Address] {
     let ourselves = ourselves
     return members.random(count, using: &generator) {
@@ -83,15 +73,14 @@ struct Context: Equatable, Sendable {
     }
   }
 
-  /// The active members next to us in address order, counted from zero: after and before us, alternately.
+  /// The active neighbour with this number, counted from zero in address order, alternately after and before us.
   func ringNeighbour(_ number: Int) -> Address? {
     // A node that leaves does not count itself as active, and so has one neighbour fewer.
     guard number < others else { return nil }
     return members.active(UInt64(number % 2 == 0 ? number / 2 : others - 1 - number / 2), after: ourselves)
   }
 
-  /// The receivers of a push: our neighbours in the ring, and others at random (see `Push`).
-  /// - Parameter fewer: how many of the random ones to leave out.
+  /// The receivers of a push: our ring neighbours, and random members, of which `fewer` are left out (see `Push`).
   func pushTargets(_ fanout: Int, fewer: Int = 0, using generator: inout Generator, where wants: (MemberEntry) -> Bool)
     -> [Address]
   {
@@ -110,17 +99,16 @@ struct Context: Equatable, Sendable {
     return peers
   }
 
-  /// Whether this is the address of an active member that others can reach and we cannot.
+  /// Whether an active member at this address answers others, but not us.
   func isUnreached(_ address: Address) -> Bool { members.index(of: address).map { members[$0].isUnreached } ?? false }
 
-  /// Whether this is the address of an active member that we presume.
+  /// Whether an active member at this address is only presumed (see `MemberEntry.isPresumed`).
   func isPresumed(_ address: Address) -> Bool {
     members.index(of: address).map { members[$0].isActive && members[$0].isPresumed } ?? false
   }
 
-  /// Whether a datagram to this address can reach the right member. A loopback address leads to whatever process has it
-  /// on this machine. It means the same thing to all nodes only if they all advertise one; otherwise only the member's
-  /// own datagram shows that it is here.
+  /// Whether a datagram to this address can reach the right member. A loopback address identifies a member only if all
+  /// nodes advertise one; otherwise it leads to whatever process has that port on this machine.
   func canReach(_ address: Address) -> Bool {
     switch settings.reach {
     case .ipv4 where !address.isIPv4, .ipv6 where address.isIPv4: false
@@ -128,20 +116,17 @@ struct Context: Equatable, Sendable {
     }
   }
 
-  /// Whether to verify the address that a datagram from this source claims. We accept a loopback address only if the
-  /// datagram came over loopback: otherwise it would make us ping whatever listens on this machine, and admit a node
-  /// that only we can reach.
+  /// Whether to verify the address that a datagram from this source claims. A loopback address counts only if the
+  /// datagram came over loopback, or we would ping whatever listens here, and admit a node that only we can reach.
   func canVerify(_ claimed: Address, seenAt source: Address) -> Bool {
     canReach(claimed) || (claimed.isLoopback && source.isLoopback && claimed.isIPv4 == source.isIPv4)
   }
 
-  /// How many times longer than in a LAN this member's answers may take: 1 while its round trips stay below the time
-  /// between two pings, so that the second ping is sent only when the first is late.
+  /// The factor for this member's timeouts: 1 while its round trips stay below the time between two pings, so that the
+  /// second ping is sent only when the first is late.
   ///
-  /// A member's slow first answers count only if other members are slow too: it gave most of them while it joined. When
-  /// a hundred members joined at once on one machine, one in ten was later declared dead only after four seconds
-  /// because of them. In a large cluster, a member's own last answer may be minutes old, so recent answers of others
-  /// count too: if processors run short, all waits grow.
+  /// A member's first answers date from its busy join, so they count as slow only if other members are slow too. In a
+  /// large cluster its last answer may be minutes old, so recent answers of others count as well.
   func timeoutMultiplier(for member: MemberEntry) -> Double {
     let own = member.roundTrip.bound
     let all = members.roundTrip.bound
@@ -149,7 +134,7 @@ struct Context: Equatable, Sendable {
     return max(multiplier(for: known), slowdown)
   }
 
-  /// - Parameter bound: of round trips, in microseconds.
+  /// The factor for timeouts, given a bound on round trips in microseconds.
   private func multiplier(for bound: Int64) -> Double {
     let spacing = settings.directPings.count > 1 ? settings.directPings[1] : settings.probeTimeout
     return min(max(1, Double(bound) / Double(spacing.microseconds)), Context.largestMultiplier)
@@ -157,19 +142,18 @@ struct Context: Equatable, Sendable {
 
   /// How long we wait for the answer to our last ping to a member whose port refuses: a little more than a round trip.
   ///
-  /// After only a few answers, we use the member's own round trip or the usual one, whichever is shorter, because many
-  /// members were measured just once, in the busy moment when they joined. The bound above would be too cautious: after
-  /// such a moment it stays at a tenth of a second for a while, in any network. A distant newcomer still has enough
-  /// time: its refusal takes as long as its first answer, unless a firewall close to us refuses on its behalf.
+  /// Many members were measured only during their busy join, so after few answers we use the shorter of their own and
+  /// the usual round trip. `RoundTrip.bound` would stay at 0.1 s for a while, in any network. A distant newcomer still
+  /// has time: its refusal takes as long as its answer, unless a firewall close to us refuses on its behalf.
   func evidenceTimeout(for member: MemberEntry) -> Duration {
     let all = members.roundTrip.estimate ?? .zero
     let own = member.roundTrip.estimate ?? all
     return max(settings.evidenceInterval, (member.answers >= Context.answersNeeded ? own : min(own, all)) * 5 / 4)
   }
 
-  /// After this many answers, a member's own measurements count. Each answer halves the effect of a slow first one.
+  /// How many answers it takes for a member's own round trip to count; each halves the effect of a slow first one.
   /// Until then, a member that is the only one more than 0.35 s away is suspected now and then.
   private static let answersNeeded = 4
-  /// Probes wait for round trips of up to 0.7 s; with more, a probe would take minutes at the worst local health.
+  /// The largest timeout factor, for round trips of 0.7 s. With more, a probe could take minutes at the worst health.
   private static let largestMultiplier = 10.0
 }

@@ -6,24 +6,23 @@ struct Incoming {
   let source: Address
   /// The size of the datagram, in bytes.
   let size: Int
-  /// Our request that it answers, even if another answer came before.
+  /// Our request that the message answers, even if another answer came before.
   let request: PendingRequests.Request?
-  /// Whether it carries the cookie of the member that it claims to come from.
+  /// Whether the message carries the cookie of the member that it claims to come from.
   let hasCookie: Bool
   /// Whether this is the first answer to that request. Networks duplicate datagrams.
   var isFirstAnswer = false
   /// Whether this is the first notice about that request, which may follow its ack.
   var isFirstNotice = false
-  /// The sender's position in the member list, if the datagram is authentic (`isOwnWord`). It holds until the list
-  /// changes; see `locate`.
+  /// The sender's index in the member list, if `isOwnWord`. After the list changes, call `locate` again.
   private(set) var member: Int?
   /// The stamp that we knew the sender to hold before this datagram.
   var previousStamp: Stamp?
 
-  /// The address that its sender advertises.
+  /// The sender's advertised address.
   var sender: Address { message.sender.address }
 
-  /// Whether it certainly comes from that address. An answer to a `join` may come from any node.
+  /// Whether the message is known to come from that address. An answer to a `join` may come from any node.
   var isOwnWord: Bool { hasCookie || request?.target == sender }
 
   /// The request, if this is the first answer to it.
@@ -32,16 +31,16 @@ struct Incoming {
   /// The purpose of the request, if this is the first ack for it.
   var acknowledged: PendingRequests.Purpose? { message.body == .ack ? answered?.purpose : nil }
 
-  /// We answer a member at its advertised address, and anybody else at the source.
+  /// Where to answer: a member at its advertised address, and anybody else at the source.
   var replyAddress: Address { isOwnWord ? sender : source }
 
-  /// Whether we merge its stamp, which we do unless that is above the ceiling.
+  /// Whether we merge the message's stamp, which we do unless it is above the ceiling.
   func isStampTaken(_ context: Context) -> Bool { message.stamp.lastGeneration <= context.ceiling.forMembers }
 
   /// Finds the sender in the member list as it is now.
   mutating func locate(in context: Context) { member = isOwnWord ? context.members.index(of: sender) : nil }
 
-  /// The sender's position, if the incarnation that we list has sent it. Another one may be another process.
+  /// The sender's index, if it has the incarnation that we list. Another incarnation may be another process.
   func listedProcess(in context: Context) -> Int? {
     member.flatMap { context.members[$0].incarnation == message.sender.incarnation ? $0 : nil }
   }

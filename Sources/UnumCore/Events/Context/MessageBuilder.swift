@@ -1,7 +1,5 @@
-// Fills a datagram: how large it may be, which records go in first, and how much padding it needs.
-//
-// The receiver gets first what it most needs to know: any accusation against it, then the records that the datagram is
-// for, then as much other news as fits.
+// Fills a datagram within its size limit: first any accusation of the receiver, then the records that the datagram is
+// meant to carry, then as many rumours as fit, and padding if it is a request.
 
 /// A message that is being filled, and the room that is left in it.
 struct MessageBuilder {
@@ -9,16 +7,14 @@ struct MessageBuilder {
   /// How many more bytes of records fit.
   private(set) var room: Int
 
-  /// Returns nil if the datagram's limit leaves no room even for the envelope.
-  /// - Parameters:
-  ///   - envelope: the message without records.
-  ///   - newsLimit: the largest datagram that paths are believed to carry, in bytes (see `PathSize`).
+  /// Starts from `envelope`, the message without records; nil if even that exceeds the datagram's limit.
+  /// - Parameter newsLimit: the largest datagram that paths are believed to carry, in bytes (see `PathSize`).
   @inline(__always)
   init?(_ datagram: Outgoing, from envelope: consuming Message, newsLimit: @autoclosure () -> Int) {
     let size = Wire.size(of: envelope)
     let usual =
       switch datagram.body {
-      // Only news is repeated to others, and so may be lost.
+      // Only news may risk a size that some paths drop, because it is repeated to other members.
       case .gossip, .directMail: newsLimit()
       // Anti-amplification: no records in a notice, or in a ping that an unverified peer caused with a short datagram.
       case .notice: size
@@ -38,10 +34,7 @@ struct MessageBuilder {
     }
   }
 
-  /// Adds the records that the datagram is meant to carry, most important first, and leaves out those that do not fit.
-  /// - Parameters:
-  ///   - accusation: the record that we hold against the receiver (Lifeguard's "buddy system", section IV.C).
-  ///   - own: our own record, for an introduction.
+  /// Adds the accusation of the receiver, our own record for an introduction, and the datagram's records, if they fit.
   @inline(__always)
   mutating func addRecords(of datagram: Outgoing, accusation: Record?, own: @autoclosure () -> Record) {
     if let accusation { add(accusation, unless: nil) }

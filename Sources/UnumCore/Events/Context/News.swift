@@ -1,8 +1,6 @@
-// What one part finds out, and others need to know.
-//
-// Parts never call each other. They put news into the outbox, and `Node.passOn` routes it to the parts that need it.
+// Messages between the parts of a node, which never call each other. `Node.passOn` routes them from the outbox.
 
-/// A finding of one part.
+/// Something that one part has found out, and others need to know.
 enum News: Equatable, Sendable {
   /// A member became active.
   case arrived(Address)
@@ -12,30 +10,29 @@ enum News: Equatable, Sendable {
   case changed(Address)
   /// The other members should hear this claim.
   case rumour(Rumour)
-  /// We have listed a member for the first time, and do not merely presume it.
+  /// We have listed a member for the first time, and not merely as presumed.
   case newcomer(Rumour)
-  /// A member's datagram says that nodes run at addresses that we do not list as active. Unless we pulled that, all
-  /// members hear it now.
+  /// A member reports running nodes that we do not list as active. Unless we pulled them, all members hear of them now.
   case hints([Record], by: Address, isPulled: Bool)
-  /// The sample of a member's hints has answered, so we may list this one too.
+  /// The sample of a member's hints has answered, so we may list this hint too.
   case presumed(Record, by: Address)
-  /// Something about a listed member is in question, because of what another member says or by our own choice (nil).
+  /// A listed member should be verified again, because of another member's claim or by our own choice (nil).
   case doubt(Address, by: Address?)
   /// A helper reaches a node that does not answer us.
   case reachedByHelper(Address, incarnation: UInt64, helper: Address)
   /// We keep connections to these members from now on.
   case monitoringBegan([Address])
-  /// We hold another stamp.
+  /// The stamp that we hold has changed.
   case stampChanged(PushCause)
   /// A member has sent us, for the first time, the stamp that we hold already.
   case stampRepeated
-  /// The voters have committed this stamp, in a round that we proposed or another did.
+  /// The voters have committed this stamp; `isOurs` if we proposed the round.
   case agreed(Stamp, isOurs: Bool)
-  /// The outcome of a client's operation. It is news so that the client is answered after its stamp is shown.
+  /// The result of a client's operation. It goes as news so that the client is answered after its stamp is shown.
   case decided(RequestID, Answer)
-  /// The time of this stamp is up, and the voters have yet to agree on its end. It is told again until they have.
+  /// This stamp's timer has expired. The news is repeated until the voters have agreed on its end.
   case timerExpired(Stamp)
-  /// The disk should get the time that is left of the stamp's timer.
+  /// The time left on the stamp's timer should be stored again.
   case timeLeftDue
   /// The disk has not answered for `Settings.diskTimeout`.
   case diskHangs
@@ -58,12 +55,11 @@ struct Rumour: Equatable, Sendable {
   var state: Record.State
   /// The accuser, when the state is suspect or dead.
   var accuser: Address?
-  /// Whether the accuser has evidence. For a suspect we send what its suspicion says by then.
+  /// Whether the accuser has evidence. For a suspect, the suspicion's evidence at the time of sending counts instead.
   var hasEvidence = false
 }
 
 extension Rumour {
-  /// The claim that a record makes.
   init(_ record: Record, accuser: Address?, hasEvidence: Bool = false) {
     self.init(
       address: record.address, incarnation: record.incarnation, state: record.state, accuser: accuser,

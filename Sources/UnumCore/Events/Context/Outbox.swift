@@ -1,30 +1,28 @@
 // What the parts of a node want done: effects, datagrams that are not assembled yet, and news for each other.
 //
-// A part does not know what else every datagram carries (the stamp, the digest, other news, an accusation of the
-// receiver). `Node` empties the outbox once, at the end of each event, so all of that is as new as it can be.
+// What every datagram carries (stamp, digest, rumours, an accusation of the receiver) is added only when `Node` empties
+// the outbox at the end of the event, so it is up to date.
 
 /// A datagram before it is assembled.
 struct Outgoing: Equatable, Sendable {
   var body: Message.Body
   var destination: Address
-  /// The purpose of its answer, if it is a request, which then gets a nonce. Nil for answers and for datagrams that
-  /// want no answer.
+  /// The purpose of a request, which then gets a nonce; nil for answers and for datagrams that want none.
   var purpose: PendingRequests.Purpose?
-  /// The nonce that an answer repeats; 0 where there is none. A request gets its own when it is sent.
+  /// The nonce that an answer repeats, or 0. A request gets its own nonce when it is sent.
   var nonce: UInt64 = 0
   /// See `Message.challenge`.
   var challenge: UInt64?
-  /// The member that it is meant for, if that is not the destination. If that member is accused, the accusation goes
-  /// first, so that it can refute at once (Lifeguard's "buddy system", section IV.C).
+  /// The member that the datagram is meant for, if not the destination. An accusation of that member goes first, so
+  /// that it can refute at once (Lifeguard's "buddy system", section IV.C).
   var recipient: Address?
-  /// Records that must be in it, most important first.
+  /// The records to include before any rumours, most important first.
   var first: [Record] = []
-  /// Its size limit, if it differs from that of its kind: the answer to an unverified peer is no larger than the
-  /// request. Records that do not fit are left out.
+  /// A size limit in place of the usual one, so that an unverified peer gets no more bytes than it sent.
   var limit: Int?
-  /// It introduces us: it carries our record, asks for the receiver's, and is padded to cover the receiver's requests.
+  /// Whether it carries our record, asks for the receiver's, and is padded to cover the receiver's requests.
   var introducesUs = false
-  /// It asks for the receiver's record, which should be no larger than this, and is as long as that answer.
+  /// The largest record that we expect from the receiver, if we ask for it. The request is padded to fit that answer.
   var expectedRecord: Int?
   /// Whether it goes without piggybacked rumours and without a timed stamp: its size was fixed beforehand, or its
   /// receiver may not have verified us.
@@ -45,9 +43,8 @@ extension Outgoing {
     first = message.sender.wantsIntroduction ? records + [context.ownRecord] : records
   }
 
-  /// Sets the limit to the size that this answer has now, with those of its records that fit into `room`, and its
-  /// challenge if that fits too.
-  /// - Returns: that size; nil if there is no room even without records.
+  /// Sets `limit` to the size of this answer with the records and the challenge that fit into `room`, and returns it;
+  /// nil if there is no room even without them.
   mutating func fit(into room: Int, from ourselves: Address, accusation: Record?) -> Int? {
     var size = Wire.answerSize(from: ourselves) + Wire.size(of: body)
     let room = min(room, Wire.maximumPlainSize)
@@ -69,11 +66,11 @@ struct Outbox: Equatable, Sendable {
   var news: [News] = []
   /// The node's counters, which last from event to event.
   var counters = Counters()
-  /// The presumed members that `allowPing` has allowed a ping to in this interval, and when the interval ends.
+  /// The presumed members that `allowPing` has allowed a ping to in the interval that ends at `pingedUntil`.
   private var pinged: [Address] = []
   private var pingedUntil = Instant(microseconds: 0)
 
-  /// The least time between two pings to a presumed member: eight tries within a client's deadline, and 500 bytes a second at most.
+  /// How often a presumed member may be pinged: eight tries within a client's deadline, at most 500 bytes a second.
   private static let presumedPingInterval: Duration = .milliseconds(250)
 
   mutating func send(_ datagram: Outgoing) { datagrams.append(datagram) }
@@ -88,8 +85,8 @@ struct Outbox: Equatable, Sendable {
     send(request)
   }
 
-  /// Whether this member may get a ping now, from a part that would otherwise ask many times a second. One that we only
-  /// presume may be a third party that a liar has named, so all parts together get one ping to it in each interval.
+  /// Whether a part that pings many times a second may ping this member now. A presumed member may be a third party
+  /// that a liar has named, so all parts together may send it only one ping in each interval.
   mutating func allowPing(to address: Address, _ context: Context) -> Bool {
     guard context.isPresumed(address) else { return true }
     if pingedUntil <= context.time {
@@ -113,8 +110,7 @@ struct Outbox: Equatable, Sendable {
   }
 
   mutating func emit(_ effect: Effect) {
-    // A write has three effects and a round of fan-out four: reserve room for them at once, not after one, two and
-    // three.
+    // A write has three effects and a round of fan-out four, so one allocation is usually enough.
     if effects.isEmpty { effects.reserveCapacity(4) }
     effects.append(effect)
   }

@@ -1,19 +1,16 @@
-// Our requests and their targets. An answer counts only if it repeats the nonce of a request and comes from its target.
-// That is why a node can accept an answer from an address that it has never heard of, and why forging an ack means
-// guessing 64 bits.
-//
-// Requests stay pending for a while after they time out: a late answer still shows that the sender is alive, and gives
-// a round-trip time.
+// Our requests and their targets. An answer counts only if it repeats a request's nonce and comes from its target. So
+// we can accept an answer from an unknown address, and forging an ack means guessing 64 bits. Requests stay for a while
+// after they time out: a late answer still shows that the sender is alive, and gives a round-trip time.
 
 /// The requests of the last few seconds, by nonce.
 struct PendingRequests: Equatable, Sendable {
-  /// The purpose of the answer.
+  /// Why a request was sent.
   enum Purpose: Equatable, Sendable {
     /// A ping to a member whose copy a client waits for.
     case copy
     /// A ping of the current probe.
     case probe
-    /// A helper was asked to ping this member.
+    /// A request to a helper to ping this member.
     case indirect(Address)
     /// A ping to a suspect, so that it can refute.
     case suspicion
@@ -48,7 +45,6 @@ struct PendingRequests: Equatable, Sendable {
   private var list: [Request] = []
   private var nonces: Nonces
 
-  /// - Parameter key: used for the nonces only.
   init(key: SecretKey) { nonces = Nonces(key: key) }
 
   /// Records a request and returns its nonce.
@@ -63,14 +59,13 @@ struct PendingRequests: Equatable, Sendable {
     return nonce
   }
 
-  /// Notes the datagram of a `join`.
+  /// Records the hash of a `join` that was sent.
   mutating func sent(_ bytes: [UInt8], nonce: UInt64) {
     if let index = list.lastIndex(where: { $0.nonce == nonce }) { list[index].hash = Hash.of(bytes) }
   }
 
-  /// The address that we contacted, if these bytes answer a `join` that was not understood. Only such answers are this
-  /// short, and no damage turns a datagram of ours into one. Another version may answer with its header alone, which
-  /// names no `join` and so counts only from the address itself.
+  /// The address that we contacted, if these bytes answer a `join` that was not understood. No other datagram is this
+  /// short. Another version may answer with a bare header, which names no `join` and so counts only for its source.
   func join(answeredBy bytes: [UInt8], from source: Address) -> Address? {
     if bytes.count == Wire.headerSize { return source }
     guard let hash = Header.requestHash(answeredBy: bytes) else { return nil }
@@ -112,7 +107,7 @@ struct PendingRequests: Equatable, Sendable {
     return true
   }
 
-  /// Marks that a notice answered the request, whether or not another answer came before; false when one already had.
+  /// Marks that a notice answered the request, even after another answer; false if a notice already had.
   mutating func noticed(_ nonce: UInt64) -> Bool {
     guard let index = list.lastIndex(where: { $0.nonce == nonce }), !list[index].isNoticed else { return false }
     list[index].isNoticed = true
@@ -131,13 +126,11 @@ struct PendingRequests: Equatable, Sendable {
     if dropped > 0 { list.removeFirst(dropped) }
   }
 
-  /// How long we remember a request; later answers match none. By then a probe has ended, even at the worst local
-  /// health or the longest round trip, though not at both together.
+  /// How long we remember a request: longer than a probe at the worst local health or the longest round trip, not both.
   private static let memory: Duration = .seconds(5)
-  /// For this long the network may bring an answer twice, which is no reason to count it as dropped.
+  /// How long an answered `copy` request is kept under load, so that a duplicated answer is not counted as dropped.
   private static let repeats: Duration = .milliseconds(100)
-  /// A node sends a few dozen requests a second, and ten a second to each suspect. This is enough for 80 suspects for
-  /// the whole time, and for pings to hundreds of members for as long as answers take. If there are more, we drop the
-  /// oldest.
+  /// The most requests that we remember; the oldest go first. A node sends a few dozen a second, and ten to each
+  /// suspect, so this holds 80 suspects for all of `memory`, or pings to hundreds of members until they answer.
   private static let capacity = 4096
 }

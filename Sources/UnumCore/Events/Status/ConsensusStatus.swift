@@ -2,9 +2,9 @@
 
 /// The voters, as this voter has measured them, or as a voter has told this node.
 public struct ConsensusStatus: Equatable, Sendable {
-  /// Sorted by name.
+  /// The voters and their states, sorted by name.
   public var voters: [VoterStatus]
-  /// The names that several active members have.
+  /// The voters' names that more than one active member has.
   public var duplicated: [String]
   /// The proposer's name; nil without a quorum, and after a proposer has stopped until the next write.
   public var proposer: String?
@@ -17,7 +17,7 @@ public struct ConsensusStatus: Equatable, Sendable {
   /// The outcomes of the operations of this node's own clients.
   package var outcomes: OutcomeCounts
 
-  /// A member's role. The list also has earlier processes with the proposer's name, which are gone.
+  /// A member's role. An inactive member with the proposer's name is an earlier process, and not the proposer.
   func role(of member: Member) -> Member.Role {
     guard voters.contains(where: { $0.name == member.name }) else { return .follower }
     // A ballot names a seat, and not which of two members with the same name began it.
@@ -45,7 +45,7 @@ package struct OutcomeCounts: Equatable, Sendable {
     case .timerRunning: timerRunning += 1
     case .notApplied: notApplied += 1
     case .unknown: unknown += 1
-    // Only refusals, which never reach the voters, have these.
+    // These answers never come from the voters.
     case .copied, .notAgreed, .aboveCeiling, .overloaded, .notReady, .notStored: break
     }
   }
@@ -53,7 +53,7 @@ package struct OutcomeCounts: Equatable, Sendable {
 
 /// A change among the voters, for the log.
 package enum ConsensusReport: Equatable, Sendable {
-  /// This voter has learnt that its disk holds the seat of its name.
+  /// This voter has learnt that its disk holds its seat.
   case seated
   /// This voter proposes from now on, in the ballot with this counter.
   case proposing(ballot: UInt64)
@@ -61,6 +61,6 @@ package enum ConsensusReport: Equatable, Sendable {
   case failing(ConsensusProblem, voters: [VoterStatus])
   /// Operations succeed again.
   case recovered
-  /// For some seconds, the active members at these addresses have had one voter's name.
+  /// The active members at these addresses have shared one voter's name for some seconds.
   case duplicateName(String, [Address])
 }

@@ -1,6 +1,5 @@
 // A node's counters. A counter is a field or an array slot: the core needs no names, no locks and no library for it.
 
-/// Whether a datagram was sent or received.
 package enum Direction: String, CaseIterable, Sendable {
   case sent = "sent"
   case received = "received"
@@ -22,13 +21,11 @@ package struct Counters: Equatable, Sendable {
   package internal(set) var stalls: UInt64 = 0
   /// How often another process said that our advertised address does not lead to us.
   package internal(set) var addressNotices: UInt64 = 0
-  /// Pulls that we sent.
   package var pulls: UInt64 { datagrams(.pull, .sent) }
   /// Bytes of datagrams, without UDP and IP headers.
   package private(set) var bytesSent: UInt64 = 0
   package private(set) var bytesReceived: UInt64 = 0
 
-  /// The round-trip times of our requests.
   package private(set) var roundTrips = TimeHistogram()
   /// The times from a write on this node until most active members were known to hold it.
   package private(set) var spreads = TimeHistogram()
@@ -49,13 +46,12 @@ package struct Counters: Equatable, Sendable {
     }
   }
 
-  /// A request of ours was answered.
+  /// Records the round-trip time of one of our requests.
   mutating func answered(after time: Duration) { roundTrips.add(time) }
 
-  /// A write from this node has reached most active members.
   mutating func spread(in time: Duration) { spreads.add(time) }
 
-  /// A header went out alone, in answer to a node that we cannot understand.
+  /// Counts the bytes of a header that was sent in answer to a node that we cannot understand.
   mutating func countHeader() { bytesSent += UInt64(Wire.foreignAnswerSize) }
 
   mutating func drop(_ reason: DropReason) { drops[reason.index] += 1 }

@@ -2,38 +2,36 @@
 
 /// Whether a ready node is in contact with other nodes, and so whether its value is up to date.
 package enum Connectivity: Equatable, Sendable {
-  /// It shares the value with active members.
+  /// The node shares the value with active members.
   case synchronised
-  /// It knows of no other node: it has no seeds, or all of them are the node itself.
+  /// The node knows of no other: it has no seeds, or all of them are the node itself.
   case first
-  /// It knows of other nodes, but none is active.
+  /// The node knows of others, but none is active.
   case alone
 }
 
 /// Whether a node may serve clients, and if not, why: the answer to `/readyz`. `NodeState` is its public summary.
 package enum DetailedNodeState: Equatable, Sendable {
-  /// It is waiting for the cluster's stamp. Can move to: any other.
+  /// The node is waiting for the cluster's stamp. Can move to: any other.
   case starting
-  /// It may serve clients. Can move to: unreachable, notStoring, withoutSeat, leaving.
+  /// The node may serve clients. Can move to: unreachable, notStoring, withoutSeat, leaving.
   case ready(Connectivity)
-  /// A member says that our advertised address does not lead to us. Members do not list us, and would not take our
-  /// writes from a datagram, so we refuse them. Can move to: any other.
+  /// A member says that our advertised address does not lead to us. We refuse writes, because members do not list us
+  /// and would ignore our datagrams. Can move to: any other.
   case unreachable(AdvertisedAddressProblem, by: Address)
-  /// The value may be where we cannot read it, and no compatible node has sent an authoritative stamp. Can move to: any
-  /// other.
+  /// An incompatible peer may hold the value, and nobody else has sent an authoritative stamp. Can move to: any other.
   case heldBack(IncompatiblePeer)
-  /// It has met too few nodes to believe that none holds a later value. Can move to: any other.
+  /// The node has met too few others to be sure that none holds a later value. Can move to: any other.
   case withoutMajority(met: Int, needed: Int)
-  /// It knows the value and serves clients, but it is a voter whose disk has yet to get its seat. Can move to: any
-  /// other.
+  /// The node serves clients, but is a voter whose disk has no seat yet. Can move to: any other.
   case withoutSeat(Connectivity)
-  /// Its disk failed, for this reason: it takes no writes, but keeps gossiping. After an error that lasts until
-  /// somebody restarts it; a disk that only timed out may still answer. Can move to: any other.
+  /// The disk failed, for this reason: the node refuses writes, but keeps gossiping. An error lasts until a restart; a
+  /// disk that only timed out may recover. Can move to: any other.
   case notStoring(String)
-  /// It was asked to stop: it announces that it is leaving, and connections are drained. Can move to: nothing.
+  /// The node was asked to stop: it announces that it is leaving, and drains its connections. Can move to: nothing.
   case leaving
 
-  /// Whether a write is refused at once. It waits while the node starts, and a node that leaves finishes its requests.
+  /// Whether writes are refused at once. A starting node makes them wait, and a leaving node finishes its requests.
   var refusesWrites: Bool {
     switch self {
     case .unreachable, .heldBack, .withoutMajority: true

@@ -1,14 +1,8 @@
-// Makes the members that people see from the entries of the member list.
-//
-// `Member` adds two conclusions that the protocol has no use for: whether the member holds our stamp, and whether a
-// dead member was replaced by a process with its name at another address. Rejected: keeping these in the list, where
-// each change of our stamp would have to update all members.
+// Builds the `Member` values that users see. They add whether a member holds our stamp, and whether a dead member's
+// name is active at another address. Both are computed on demand, or each new stamp would have to update all entries.
 
 extension Member {
-  /// The views of all members, in address order.
-  /// - Parameters:
-  ///   - stamp: the stamp that this node holds.
-  ///   - changed: since when it holds that stamp.
+  /// All members in address order, compared with `stamp`, which this node has held since `changed`.
   static func all(in members: Membership, ourselves: Address, stamp: Stamp, since changed: Instant, at now: Instant)
     -> [Member]
   {
@@ -28,7 +22,7 @@ extension Member {
     }
   }
 
-  /// The names of active members with their incarnations, sorted. Without tombstones, nobody needs them.
+  /// The sorted names and incarnations of active members; empty if there is no tombstone to compare them with.
   private static func activeNames(in members: Membership) -> [(String, UInt64)] {
     guard members.tombstones > 0 else { return [] }
     return (0..<members.count).map { members[$0] }.filter(\.isActive)
@@ -64,7 +58,6 @@ package struct ConvergenceCount: Equatable, Sendable {
 
   package init() {}
 
-  /// Counts these classes.
   init(of classes: [Convergence]) {
     for convergence in classes {
       switch convergence {

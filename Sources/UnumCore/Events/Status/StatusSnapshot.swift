@@ -1,36 +1,34 @@
-// What a node says about itself when it is asked: the state behind `/members` and `/metrics`, and the small views that
-// a checker takes after each step. `Node+Queries.swift` fills them in.
-//
-// They are copies, so that other modules do not depend on the layout of the member list.
+// What a node reports about itself: the state behind `/members` and `/metrics`, and small views for the simulation's
+// checks. They are copies, made in `Node+Queries.swift`, so other modules do not depend on the member list's layout.
 
 /// A node's state, copied out at one moment.
 public struct StatusSnapshot: Equatable, Sendable {
   /// The value and its generation.
   public var stamp: Stamp
-  /// What is left of the stamp's timer; nil without one, and zero while the voters have yet to agree on the end.
+  /// The time left on the stamp's timer; nil without a timer, and zero while the voters have yet to agree on its end.
   public var timeLeft: Duration?
-  /// Nil until the node is ready.
+  /// Whether the node is in contact with others; nil until it is ready.
   package var readiness: Connectivity?
   /// What members say is wrong with our advertised address; nil when they say nothing.
   package var addressProblem: AdvertisedAddressProblem?
   package var isLeaving: Bool
-  /// In address order, ourselves among them.
+  /// All listed members in address order, this node included.
   public var members: [Member]
   package var convergence: ConvergenceCount
-  /// Writes accepted by this node.
+  /// How many writes this node has accepted.
   public var sets: UInt64
-  /// How many of them were replaced by a stamp that was not written on top of them.
+  /// How many of those writes were replaced by a stamp that was not written on top of them.
   public var overwrittenWrites: UInt64
-  /// How many of them were replaced by a stamp whose lineage does not show whether it was written on top of them.
+  /// How many of those writes were replaced by a stamp whose lineage does not show whether it was written on them.
   public var unknownWrites: UInt64
   /// How many active members have an incarnation too far above our clock: one of the two clocks is wrong by days.
   public var clocksAhead: Int
   /// How many stamps we retracted because they were above the ceiling.
   package var retractions: UInt64
-  /// 0 is healthy; each point slows our own accusations (Lifeguard, section IV.A).
+  /// The local health score: 0 is healthy, and each point slows our own accusations (Lifeguard, section IV.A).
   public var localHealth: Int
   package var counters: Counters
-  /// Nil without voters.
+  /// The status of the voters; nil if the cluster has none.
   public var consensus: ConsensusStatus?
 }
 

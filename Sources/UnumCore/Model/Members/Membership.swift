@@ -1,47 +1,41 @@
 // The list of members, and its digest.
 //
-// An array sorted by address: at a thousand members a search takes ten steps through contiguous memory, the order is
-// the same in every process, and pages of anti-entropy are slices of it. Rejected: a dictionary, which is no faster at
-// this size and has a different order in every process.
+// The list is an array sorted by address. At a thousand members it is as fast as a dictionary, its order is the same in
+// every process, and pages of anti-entropy are slices of it.
 //
-// The digest is a sum of hashes, so that one change costs one subtraction and one addition, whatever the size of the
-// list, and equal lists have equal digests in whatever order they were learnt. It covers only what all nodes can agree
-// on: addresses and incarnations of active members, ourselves included. It leaves out suspicion, death, round trips and
-// accusers, which differ between healthy nodes all the time.
+// The digest is a sum of hashes, so a change costs one subtraction and one addition, and the order of changes does not
+// matter. It covers only what all nodes can agree on: addresses and incarnations of active members, ourselves included.
+// Suspicion, death, round trips and accusers differ between healthy nodes all the time.
 
 /// The members of the cluster, sorted by address, this node among them.
 package struct Membership: Equatable, Sendable {
   private var list: [MemberEntry]
   private var gone = Tombstones()
-  /// How many buckets addresses are divided into: as many as there is room for in a pull, with one digest each and the
-  /// longest header. With fewer, pages would carry more records that both sides already hold.
+  /// How many buckets addresses are divided into: as many digests as fit into a pull with the longest header. With
+  /// fewer, pages would carry more records that both sides already hold.
   package static let bucketCount = 128
   /// The digest of each bucket of addresses.
   private(set) var buckets = [UInt64](repeating: 0, count: Membership.bucketCount)
   /// The sum of the buckets.
   private(set) var digest: UInt64 = 0
-  /// How often the list changed: a member was added or removed, or another claim about it was applied. Comparing it
-  /// shows whether an event taught us anything.
+  /// How often a member was added, removed or updated. Comparing it shows whether an event changed the list.
   private(set) var changes = 0
-  /// Round trips to all members together, used for members that were not measured yet.
+  /// The round trip to all members together, used for members that were not measured yet.
   private(set) var roundTrip = RoundTrip()
 
-  /// A list of one: ourselves.
   init(ourselves: MemberEntry) {
     list = [ourselves]
     account(for: ourselves, adding: true)
   }
 
   var count: Int { list.count }
-  /// How many members the list has room for.
   var capacity: Int { list.capacity }
   var tombstones: Int { gone.count }
   /// Active members, this node included.
   var activeCount: Int { list.count - gone.count }
-  /// Borrowed, not copied: most callers read one or two fields.
+  /// The member at this index. It is borrowed and not copied, because most callers read one or two fields.
   subscript(index: Int) -> MemberEntry { _read { yield list[index] } }
 
-  /// The position of the member with this address.
   func index(of address: Address) -> Int? {
     let index = insertionIndex(of: address)
     return index < list.count && list[index].address == address ? index : nil
@@ -63,10 +57,8 @@ package struct Membership: Equatable, Sendable {
     return index
   }
 
-  /// Makes room for an eighth more members than there are.
-  ///
-  /// An array that grows by itself doubles, and up to half of it stays unused once all members are in. This way each
-  /// member is copied some eight times while the list grows, which is less than insertions move anyway.
+  /// Makes room for an eighth more members; an array that doubles would leave up to half unused. Each member is then
+  /// copied some eight times while the list grows, which is less than insertions move anyway.
   mutating func makeRoom() { list.reserveCapacity(list.count + list.count / 8 + 4) }
 
   mutating func remove(at index: Int) {
@@ -76,7 +68,6 @@ package struct Membership: Equatable, Sendable {
     account(for: member, adding: false)
   }
 
-  /// Replaces the record of a member.
   mutating func update(at index: Int, to record: Record, since now: Instant) {
     account(for: list[index], adding: false)
     changes &+= 1
@@ -93,7 +84,7 @@ package struct Membership: Equatable, Sendable {
     assert(list[index].address == address)
   }
 
-  /// A member answered a request of ours.
+  /// Records the round trip of a member's answer, for that member and for all together.
   mutating func answered(at index: Int, after elapsed: Duration, at now: Instant) {
     guard list[index].answered(after: elapsed, at: now) else { return }
     roundTrip.measured(elapsed, at: now)
@@ -112,8 +103,7 @@ package struct Membership: Equatable, Sendable {
   /// The bucket of an address. It depends on the address alone, so that two nodes look for a member in the same one.
   static func bucket(of address: Address) -> Int { Int(hash(of: address) % UInt64(Membership.bucketCount)) }
 
-  /// The digests when all buckets are folded into `count` of them: a member of bucket `i` is then in bucket `i %
-  /// count`.
+  /// The digests of the buckets when they are folded into `count`: bucket `i` is added to bucket `i % count`.
   func buckets(foldedTo count: Int) -> [UInt64] {
     guard count < buckets.count else { return buckets }
     var folded = [UInt64](repeating: 0, count: count)
@@ -144,8 +134,7 @@ extension Membership {
   /// The active member with this number, counted from zero in address order.
   func active(_ number: Int) -> Address { list[gone.position(ofActive: number)].address }
 
-  /// The active member `places` + 1 places after the one at this address, in address order, wrapping around; never that
-  /// one itself.
+  /// The active member `places` + 1 places after this address, wrapping around; never the one at the address itself.
   func active(_ places: UInt64, after address: Address) -> Address? {
     guard activeCount > 1, let index = index(of: address) else { return nil }
     // The first active member after it, or after its position if it is not active itself.
@@ -162,8 +151,7 @@ extension Membership {
     return addresses
   }
 
-  /// The active members that we reach and that are not known to hold this stamp or a newer one, except the one at this
-  /// address. The lossy ones are repeated at the end, until each of them appears `copies` times.
+  /// The active, reached members other than `address` that may lack this stamp. Lossy ones appear `copies` times.
   func lacking(_ stamp: Stamp, except address: Address, copies: Int) -> [Address] {
     var everyone: [Address] = []
     var lossy: [Address] = []
@@ -176,22 +164,19 @@ extension Membership {
     return everyone
   }
 
-  /// Whether we may list one more member on others' reports alone: at most a quarter of the others, or a single one
-  /// in a small cluster. So an attacker cannot fill the list with fake members.
+  /// Whether we may list one more member on others' reports alone: at most a quarter of the others, or a single one in
+  /// a small cluster. So an attacker cannot fill the list with fake members.
   var mayListUnreached: Bool {
     // This count includes ourselves.
     let unreached = list.indices.count { list[$0].isUnreached }
     return unreached <= max(1, (activeCount - 1) / 4)
   }
 
-  /// Up to `count` different active members that satisfy the condition, at random: as many as there are, with each
-  /// choice equally likely.
+  /// Up to `count` different active members that satisfy the condition, each choice equally likely.
   ///
-  /// It draws active members and rejects those that do not qualify, up to six draws for each one wanted. If that finds
-  /// too few, as when most do not qualify, one pass over the active members chooses the rest among those that were not
-  /// drawn. So it takes a few draws in a cluster of any size as long as a third qualifies, and at most one check of
-  /// each member, a few tenths of a millisecond at ten thousand, when only a few do. The pass must not end once enough
-  /// are found, or a member that follows many unqualified ones would be chosen more often.
+  /// It uses rejection sampling, which takes a few draws at any size as long as a third qualifies. If that finds too
+  /// few, one pass over the active members chooses the rest, in a few tenths of a millisecond at ten thousand. The pass
+  /// must not end once enough are found, or a member that follows many unqualified ones would be chosen more often.
   func random(_ count: Int, using generator: inout Generator, where qualifies: (MemberEntry) -> Bool) -> [Address] {
     var chosen: [Address] = []
     let draws = count * Membership.drawsPerChoice
@@ -223,7 +208,7 @@ extension Membership {
     return chosen
   }
 
-  /// If half of the members qualify, six draws find none in 2 % of cases; the pass over the list then makes up for it.
+  /// The most draws for each wanted member. If half qualify, six find none in 2 % of cases, and the pass takes over.
   private static let drawsPerChoice = 6
 }
 

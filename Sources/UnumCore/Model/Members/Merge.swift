@@ -1,27 +1,24 @@
 // Merging a claim about a member: one pure function from the record held, the claim and its sender to a change.
 //
-// A claim replaces another if it has a higher incarnation, or the same incarnation and a worse state (SWIM, section
-// 4.2). Five rules apply on top of that order. A death that others report becomes a suspicion (see `Suspicion`). A
-// report of life is only a hint: if others say that a node is running, and we do not list it or list it as gone, we
-// check for ourselves (see `Verifications`). An incarnation that no clock can have reached is not merged when others
-// claim it: we ping the member, because only it could have claimed that. A sender that accuses a member that has left
-// missed the announcement, and we tell it. And a tombstone of an unknown member is dropped, or tombstones would never
-// expire: each node that forgot one would learn it again from a node that still lists it.
+// Five rules apply on top of SWIM's order of claims (see `Record`). A death that others report becomes a suspicion (see
+// `Suspicion`). A report that an unlisted or gone member runs is only a hint, which we check (see `Verifications`). An
+// incarnation that no clock can have reached counts only from the member itself, so we ping it. A sender that accuses a
+// member that has left missed the announcement, and we tell it. And a tombstone of an unknown member is dropped, or
+// each node that forgot one would learn it again from another, and it would never expire.
 
 /// The result of merging a claim.
 enum Merge: Equatable, Sendable {
-  /// It says nothing new.
+  /// The claim says nothing new.
   case known
-  /// Its sender lacks the record that we hold, and should be told.
+  /// The sender lacks the record that we hold, and should be told.
   case outdated
-  /// It is older than the record held, but merely says that the member is alive: its sender need not be told.
+  /// The claim is older than our record, but only says that the member is alive: the sender need not be told.
   case outdatedButAlive
-  /// Its incarnation is higher than we accept from others: we ping the member.
+  /// The claim's incarnation is higher than we accept from others: we ping the member.
   case implausible
-  /// It is about an unlisted member at an address that our datagrams cannot reach.
+  /// The claim is about an unlisted member at an address that our datagrams cannot reach.
   case unreachable
-  /// The sender says that a member is running, but we do not list it, or list it as dead or left: we check for
-  /// ourselves.
+  /// The sender says that a member runs which we do not list, or list as dead or left: we check for ourselves.
   case hint
   /// A new member, reported by itself.
   case newcomer
@@ -37,15 +34,13 @@ enum Merge: Equatable, Sendable {
   case confirmedFully
   /// A member that is already dead or left here died in a later incarnation, which we then list as dead.
   case stillDead
-  /// It left gracefully.
+  /// The member left gracefully.
   case left
 
+  /// Merges a claim about another member with the record that we hold, which is nil if the member is not listed.
   /// - Parameters:
-  ///   - claim: about a member that is not ourselves.
-  ///   - held: the record that we hold of it; nil when it is not in the list.
   ///   - isOwnWord: the claim comes from the member itself, with its cookie or in answer to our nonce.
   ///   - ceiling: the highest incarnation that we accept from others.
-  ///   - isReachable: whether our datagrams can arrive at the member's address.
   init(_ claim: Record, over held: Record?, isOwnWord: Bool, ceiling: UInt64, isReachable: Bool) {
     // If we hold that incarnation, it came from the member itself, and our own clock may be wrong.
     if !isOwnWord, claim.incarnation > max(ceiling, held?.incarnation ?? 0) {

@@ -10,12 +10,11 @@ package struct Record: Equatable, Sendable {
   package var state: State
   package var name: String
   package var httpPort: UInt16
-  /// The release that it runs in this incarnation.
+  /// The release that the member runs in this incarnation.
   package var version: SoftwareVersion
   /// The accuser, when the state is suspect or dead; otherwise nil.
   package var accuser: Address?
-  /// Whether somebody says that a suspect or dead member's connection ended and its port refuses another one (see
-  /// `ConnectionMonitor`).
+  /// Whether a node saw its connection to the accused end, and the port refuse another one (see `ConnectionMonitor`).
   package var hasEvidence = false
 
   package init(
@@ -41,20 +40,19 @@ package struct Record: Equatable, Sendable {
   /// The claimed state of a member, in the order in which one claim outranks another of the same incarnation. Only the
   /// member itself can raise its incarnation and so return from any of them.
   package enum State: UInt8, Comparable, CaseIterable, Sendable {
-    /// It runs. Can move to: suspect, dead, left.
+    /// The member runs. Can move to: suspect, dead, left.
     case alive = 0
-    /// It did not answer. Can move to: dead, left, and alive by a higher incarnation.
+    /// The member did not answer. Can move to: dead, left, and alive by a higher incarnation.
     case suspect
     /// Some member's suspicion timer ran out. Can move to: left, and alive by a higher incarnation.
     case dead
-    /// It left gracefully. Can move to: alive or dead, by a higher incarnation.
+    /// The member left gracefully. Can move to: alive or dead, by a higher incarnation.
     case left
 
     package static func < (left: State, right: State) -> Bool { left.rawValue < right.rawValue }
   }
 
-  /// Whether this claim replaces the other: the one order of the protocol, by incarnation and then by state. Accusers
-  /// are not part of it (see `Suspicion`).
+  /// Whether this claim replaces the other: by incarnation, and then by state.
   package func outranks(_ other: Record) -> Bool {
     (incarnation, state) > (other.incarnation, other.state)
   }
@@ -73,7 +71,6 @@ extension Record.State {
 }
 
 extension Now {
-  /// The incarnation of a process that starts now. A clock beyond the year 2255 is not plausible, and starting there
-  /// would leave less of the range for refuting.
+  /// The incarnation of a process that starts now: its wall clock, capped at the year 2255 to leave room for refuting.
   var firstIncarnation: UInt64 { min(max(wall, 1), 1 << 53) }
 }

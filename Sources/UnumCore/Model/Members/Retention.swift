@@ -1,9 +1,8 @@
 // When tombstones are removed from the member list.
 //
-// A tombstone keeps late rumours from bringing a dead member back, so it must outlive them. But the list must not grow
-// with each process that ever ran. So a tombstone is removed after its lifetime, or earlier if a newcomer needs its
-// place. We never evict our own record or an active member, or a flood of newcomers could push the cluster out of the
-// list.
+// A tombstone keeps late rumours from bringing a dead member back, so it must outlive them. It is removed after its
+// lifetime, or earlier if a newcomer needs its place. We never evict our own record or an active member, or a flood of
+// newcomers could push the cluster out of the list.
 
 /// Decides which tombstones to remove from a member list.
 struct Retention {
@@ -20,8 +19,7 @@ struct Retention {
     capacity = settings.maximumMembers
   }
 
-  /// Evicts the oldest tombstone if the list is full.
-  /// - Returns: whether the list has room for one more member.
+  /// Evicts the oldest tombstone if the list is full, and returns whether there is room for one more member.
   func makeRoom(in members: inout Membership) -> Bool {
     guard members.count >= capacity else { return true }
     let tombstones = (0..<members.count).filter { mayRemove(members[$0]) }
@@ -44,13 +42,11 @@ struct Retention {
   private func mayRemove(_ member: MemberEntry) -> Bool { !member.isActive && member.address != ourselves }
 
   private func isExpired(_ member: MemberEntry, at now: Instant) -> Bool {
-    // Only the member itself can have claimed an incarnation that no clock can reach. If the member is gone, its next
-    // process starts with a lower one, so we forget the tombstone soon, or it would keep the member out.
+    // The member's next process starts with a lower incarnation, which an implausibly high tombstone would keep out.
     let isImplausible = member.incarnation > ceiling
     return now - member.since > (isImplausible ? min(lifetime, Retention.implausibleLifetime) : lifetime)
   }
 
-  /// The lifetime of such a tombstone: longer than rumours travel. Such a member is kept out for a minute instead of an
-  /// hour.
+  /// The lifetime of a tombstone with an implausible incarnation: longer than rumours travel, but far below an hour.
   private static let implausibleLifetime: Duration = .seconds(60)
 }

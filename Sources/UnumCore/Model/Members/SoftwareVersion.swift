@@ -1,8 +1,5 @@
-// Which release of Unum a member runs. It is for people who watch an upgrade, and no node decides anything by it: what
-// a peer understands is in each of its datagrams (`Message.Sender.highestVersion`).
-//
-// It is part of a member's record, so pings do not carry it. It changes only with a restart, and so with the
-// incarnation. Rejected: text, which would make every record and every entry of the member list longer.
+// Which release of Unum a member runs, for operators who watch an upgrade; no node decides anything by it. It is part
+// of a member's record, and changes only with the incarnation. Text would make every record and entry longer.
 
 /// The three numbers of a release.
 package struct SoftwareVersion: Equatable, Sendable {
@@ -10,7 +7,7 @@ package struct SoftwareVersion: Equatable, Sendable {
   package let minor: UInt8
   package let patch: UInt8
 
-  /// Nobody has told us. An optional would not fit into the three spare bytes of a `MemberEntry`.
+  /// Stands for an unknown release. An optional would not fit into the three spare bytes of a `MemberEntry`.
   package static let unknown = SoftwareVersion(0, 0, 0)
 
   package init(_ major: UInt8, _ minor: UInt8, _ patch: UInt8) {
@@ -29,6 +26,6 @@ package struct SoftwareVersion: Equatable, Sendable {
     }
   }
 
-  /// Such as `0.1.0`; nil if it is unknown.
+  /// The release as text, such as `0.1.0`; nil if it is unknown.
   package var text: String? { self == .unknown ? nil : "\(major).\(minor).\(patch)" }
 }

@@ -1,13 +1,7 @@
-// The positions of the tombstones in the member list.
+// Finds active members quickly in a list that also holds tombstones, after a rollout ten for each active member.
 //
-// A node mostly deals with active members: it pushes to them, asks them for help, and walks along them. The list also
-// holds dead and left members for an hour, and after a rollout ten of them for each active one. With the sorted
-// positions of the tombstones, the n-th active member is found in logarithmic time in their number, and a list without
-// tombstones, the usual case, has no overhead.
-//
-// Rejected: drawing from the whole list with a limited number of tries (after a rollout of 20 nodes, it found 2.6 of 4
-// push targets), and two lists, one of active members and one of tombstones (pages of anti-entropy are slices of one
-// list).
+// With the tombstones' sorted positions, the n-th active member is found in logarithmic time, and a list without any
+// has no overhead. Two separate lists would not do, because pages of anti-entropy are slices of one.
 
 /// The positions of tombstones in a list, in order.
 struct Tombstones: Equatable, Sendable {
@@ -24,14 +18,14 @@ struct Tombstones: Equatable, Sendable {
     number + BinarySearch.first(below: positions.count) { positions[$0] - $0 > number }
   }
 
-  /// A member was added to the list.
+  /// Shifts the positions after a member was added to the list.
   mutating func inserted(at position: Int, isTombstone: Bool) {
     let index = before(position)
     for later in index..<positions.count { positions[later] += 1 }
     if isTombstone { positions.insert(position, at: index) }
   }
 
-  /// A member was removed from the list.
+  /// Shifts the positions after a member was removed from the list.
   mutating func removed(at position: Int) {
     set(at: position, isTombstone: false)
     for later in before(position)..<positions.count { positions[later] -= 1 }

@@ -1,16 +1,16 @@
-// Who votes. The operator states it, and it never changes: another list is another cluster. Rejected: quorums from the
-// member list, because both sides of a partition would find one.
+// The voter set. The operator states it, and it never changes: another list is another cluster. Quorums cannot come
+// from the member list, because both sides of a partition would find one.
 
 /// The voters of a cluster, and the stamp that they begin with.
 package struct VoterSet: Equatable, Sendable {
-  /// In the order of their bytes. A name's position is the number of its seat.
+  /// The voters' names, sorted by their bytes. A name's position is the number of its seat.
   package let names: [String]
   package let initial: Stamp
 
-  /// An even number tolerates no more failures than one voter fewer, and the disk's record has room for five.
+  /// The allowed numbers of voters. An even number tolerates no more failures, and a disk's record has room for five.
   package static let sizes = [1, 3, 5]
 
-  /// - Parameter names: one, three or five different names, in any order.
+  /// Takes one, three or five different names, in any order.
   package init(_ names: [String], initial: Stamp = .initial) {
     precondition(VoterSet.sizes.contains(names.count), "there are \(names.count) voters")
     self.names = names.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }

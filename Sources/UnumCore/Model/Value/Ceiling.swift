@@ -1,9 +1,8 @@
 // What depends on wall clocks, and how wrong they may be.
 //
-// Two limits depend on them: the highest generation that we accept, because an absurd one would freeze the value for
-// ever; and the highest incarnation that we accept from other members, because an absurd one would keep a member out
-// for ever. Apart from these limits, only the order of half of the probes depends on clocks. The tolerance applies to
-// each clock on its own, so two clocks may differ by twice as much:
+// Two limits depend on them: the highest generation that we accept, because an absurd one would freeze the value; and
+// the highest incarnation that we accept from others, because an absurd one would keep a member out. Otherwise only the
+// order of half of the probes uses them. Each clock may be wrong by this much, so two may differ by twice as much:
 //
 //   a day    nothing is lost: joining, detection and writes work as with correct clocks
 //   a year   all nodes converge on one value and one list, but may have to ask for what others would tell them
@@ -11,23 +10,16 @@
 //            they continue without a restart (`Replica.checkCeiling`)
 //
 // A clock before the day of the release counts as that day: many machines start in 1970. Rejected: limits relative to
-// what a node holds (one message could make nodes disagree for ever about what to accept), an effective clock that
-// never goes back (after one wrong reading, all others would refuse a node until it restarts), and agreeing on the time
-// (a second protocol, and the majority may be wrong).
+// what a node holds (one message could make nodes disagree for ever about what to accept), and an effective clock that
+// never goes back (after one wrong reading, all others would refuse a node until it restarts).
 
-/// The highest generations and incarnations that a node accepts now.
-///
-/// They follow the clock alone, at a million a second, so the ceiling for generations rises faster than anyone can
-/// write: the value stays writable whatever was accepted. It also stays far below 2^53, so that generations are exact
-/// in every JSON reader.
+/// The highest generations and incarnations that a node accepts now. They rise with the clock by a million a second,
+/// faster than anyone can write, so the value stays writable. They stay below 2^53, so JSON readers get them exactly.
 package struct Ceiling: Equatable, Sendable {
   /// The wall clock as far as a node trusts it: never before the day when the program was released.
   package let effectiveClock: UInt64
 
-  /// - Parameters:
-  ///   - wall: microseconds since 1970.
-  ///   - released: when this program was released, in the same unit; a machine that starts with its clock in 1970 uses
-  ///     this.
+  /// Takes the wall clock and the release date, both in microseconds since 1970.
   package init(wall: UInt64, released: UInt64) {
     effectiveClock = min(max(wall, released), Ceiling.latestClock)
   }
@@ -40,16 +32,15 @@ package struct Ceiling: Equatable, Sendable {
   /// top of it. More would cost nothing, because writable generations follow a member's lie at once.
   package var forMembers: UInt64 { effectiveClock + 2 * Ceiling.year + 2 * Ceiling.day }
 
-  /// The highest incarnation that we accept from anyone but the member itself. A node that hears of a higher one pings
-  /// the member. Then it has the incarnation from the member itself, and accepts what others say about that
-  /// incarnation.
+  /// The highest incarnation that we accept from anyone but the member itself. We check a higher one by pinging the
+  /// member, and then accept what others say about the incarnation that it shows.
   package var forHearsay: UInt64 { effectiveClock + Ceiling.day }
 
-  /// If a member starts with a higher incarnation, its clock is ahead by more than a day, or ours is behind by as much.
+  /// The highest incarnation that a member can start with while both its clock and ours are within a day of the truth.
   var tolerated: UInt64 { effectiveClock + 2 * Ceiling.day }
 
   private static let day: UInt64 = 86_400_000_000
   private static let year: UInt64 = 365 * day
-  /// A clock beyond the year 2200 counts as 2200, so that generations stay below 2^53 whatever the machine believes.
+  /// The cap on the clock, the year 2200, so that generations stay below 2^53 whatever the machine believes.
   private static let latestClock: UInt64 = 7_258_118_400_000_000
 }

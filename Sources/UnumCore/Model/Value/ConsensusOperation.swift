@@ -14,7 +14,7 @@ package struct ConsensusOperation: Equatable, Sendable {
     self.condition = condition
   }
 
-  /// No datagram may carry a higher generation, and a condition on the highest fails just as well.
+  /// Converts a write. The condition's generation is capped at what a datagram may carry; it fails either way.
   package init(_ write: Write) {
     let condition = write.condition.map {
       Stamp(generation: min($0.generation, Stamp.maximumGeneration), value: $0.value, timer: $0.timer)
@@ -29,12 +29,12 @@ extension ConsensusOperation.Change {
 
 /// Why the voters did not decide. The raw value is the byte on the wire.
 public enum ConsensusProblem: UInt8, CaseIterable, Sendable {
-  /// Fewer than a majority of the seats have lately answered with a working disk.
+  /// Fewer than a quorum of the voters have recently answered with a working disk.
   case noMajority = 1
-  /// The voters have never all met. They must, once.
+  /// The voters have not bootstrapped yet, which needs all of them at once.
   case notBootstrapped
-  /// This voter's disk is new, and has not been given the seat of its name: that takes a majority of the others, and
-  /// waits while another live member has the name.
+  /// This voter's disk is new, and has no seat yet. Getting one takes a quorum of the others, and waits while another
+  /// live member has the same name.
   case noSeat
   /// Too many voters have lost their disks, or one has during the bootstrap. Waiting does not help.
   case disksLost
@@ -44,7 +44,7 @@ public enum ConsensusProblem: UInt8, CaseIterable, Sendable {
   /// They wait for a voter that holds the newer one.
   case belowKnown
 
-  /// Its code in errors, whose raw value also names it in `/members`.
+  /// The matching error code, whose raw value also names the problem in `/members`.
   package var code: StoreError.Code {
     switch self {
     case .noMajority: .noMajority
@@ -56,7 +56,7 @@ public enum ConsensusProblem: UInt8, CaseIterable, Sendable {
     }
   }
 
-  /// Whether it takes more than a moment to end, so that operations are refused at once.
+  /// Whether the problem lasts more than a moment, so that operations are refused at once.
   var isLasting: Bool {
     switch self {
     case .noMajority, .disksLost, .belowKnown: true

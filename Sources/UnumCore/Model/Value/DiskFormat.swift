@@ -1,10 +1,9 @@
 // The file in which a node keeps its stamp, byte by byte. Reading and writing are pure, so that the simulation and the
 // tests can damage it in every way that a disk can.
 //
-// There are three slots, written in turn: a crash tears at most the one that is being written. The record before it may
-// be only in the kernel's memory, if its process was killed before it could sync; the one before that is certainly on
-// the disk. And each slot holds its record twice, in two blocks of 4 KiB: if the disk loses a block with the newest
-// record, the other has it, and nobody gets an older value. Integers are little-endian.
+// There are three slots, written in turn. A crash tears at most the one being written; the one before may be only in
+// the kernel's memory, if its process was killed before it synced; the third is certainly on the disk. Each slot holds
+// its record in two blocks of 4 KiB, so that one lost block brings back no older value. Integers are little-endian.
 //
 //   offset  size  record
 //        0     8  magic, "unum" and the format's version
@@ -21,12 +20,11 @@
 //      448    56  zeros
 //      504     8  SipHash-2-4 of everything before it
 //
-// Rejected: a log of records (it grows, and must be cut, which is a second thing that can be interrupted) and one slot
-// that is replaced by renaming a new file (two more syncs for each write).
+// Rejected: a log (cutting it can be interrupted too), and renaming a new file (two more syncs for each write).
 
 /// Makes the next record of a store, and reads records.
 package struct DiskFormat: Sendable {
-  /// What a record says.
+  /// The contents of a record.
   package struct Entry: Equatable, Sendable {
     package var cluster: UInt64
     package var identityLow: UInt64
@@ -36,18 +34,16 @@ package struct DiskFormat: Sendable {
     package var lineage: Lineage
     /// What was left of the stamp's timer; nil without one.
     package var timeLeft: Duration?
-    /// Its identity is the first half of the store's, with the lowest bit set.
+    /// The voter's record. Its identity is the first half of the store's, with the lowest bit set.
     package var votes: VoterRecord
   }
 
-  /// Why a file is not used. A node that guessed might bring back a value that was replaced, or lose one that it
-  /// acknowledged.
+  /// Why a file is refused. A node that guessed might bring back a replaced value, or lose an acknowledged one.
   package enum Damage: Error, Equatable {
-    /// The file has the wrong length.
     case length(Int)
     /// No record is intact.
     case unreadable
-    /// It belongs to a cluster with another name, or other voters.
+    /// The file belongs to a cluster with another name, or other voters.
     case otherCluster
   }
 
@@ -63,22 +59,20 @@ package struct DiskFormat: Sendable {
   private static let checksumOffset = recordSize - 8
   /// "unum", version 1.
   private static let magic: UInt64 = 0x0000_0001_6D75_6E75
-  /// The hash guards against accidents and not against people, so its key is no secret.
+  /// The checksum's key. It guards only against accidents, so it is no secret.
   private static let key = SecretKey(low: 1, high: 2)
 
   /// The last record that was written or is on its way.
   package private(set) var last: Entry
 
-  /// A new store for this cluster. Its identity is random.
+  /// A new store for this cluster. The caller draws its identity at random.
   package init(cluster: UInt64, identityLow: UInt64, identityHigh: UInt64) {
     last = Entry(
       cluster: cluster, identityLow: identityLow, identityHigh: identityHigh, sequence: 0, stamp: .initial,
       lineage: .unknown, votes: VoterRecord(identity: identityLow | 1))
   }
 
-  /// Continues after the newest record of a file.
-  /// - Returns: the store, and whether a record was incomplete. A crash leaves such a record, and nothing is lost by
-  ///   it.
+  /// Continues after a file's newest record. `isDamaged` reports a record torn by a crash, which loses nothing.
   package static func reading(
     _ bytes: [UInt8], cluster: UInt64
   ) throws(Damage) -> (store: DiskFormat, isDamaged: Bool) {
@@ -95,10 +89,7 @@ package struct DiskFormat: Sendable {
   /// The whole file with the last record in all slots, for a new store.
   package var image: [UInt8] { slot + slot + slot }
 
-  /// The next record: where in the file it belongs, and its slot.
-  /// - Parameters:
-  ///   - timeLeft: of the stamp's timer; nil for all of it.
-  ///   - votes: nil keeps the last ones.
+  /// Makes the next record's slot, with its offset. By default the timer has all its time left, and the votes stay.
   package mutating func next(
     _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration? = nil, votes: VoterRecord? = nil
   ) -> (offset: Int, slot: [UInt8]) {
@@ -110,8 +101,7 @@ package struct DiskFormat: Sendable {
     return (Int(last.sequence % UInt64(DiskFormat.slots)) * DiskFormat.slotSize, slot)
   }
 
-  /// The last record again. A new process writes and syncs it before anything else, because it may not be on the disk
-  /// yet.
+  /// Repeats the last record. A new process writes and syncs it first, because the record may not be on the disk yet.
   package mutating func again() -> (offset: Int, slot: [UInt8]) {
     next(last.stamp, last.lineage, timeLeft: last.timeLeft)
   }

@@ -1,12 +1,11 @@
-// What a member says about its copy in each datagram, so that clients that wait for copies know how durable each copy
-// is.
+// How durable a member's copy is. Each datagram says so, for clients that wait for copies.
 
 /// How a node keeps the stamp that it shows.
 package enum Durability: UInt8, Equatable, Sendable {
-  /// In memory: it has no disk.
+  /// The node has no disk.
   case inMemory
-  /// It has a disk, and the stamp is on its way there.
+  /// The stamp is on its way to the node's disk.
   case storing
-  /// On its disk.
+  /// The stamp is on the node's disk.
   case stored
 }

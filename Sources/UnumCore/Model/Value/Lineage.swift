@@ -1,22 +1,20 @@
 // What a stamp was written on top of: short hashes of the eight stamps before it.
 //
-// A stamp alone does not say which write it replaced. If two sides of a partition write, one side's value wins, and
-// nobody could tell the other side which of its writes were overwritten. With the lineage, a node finds the generation
-// where the two diverged: its writes after that were overwritten, and the ones before were not.
+// If both sides of a partition write, one side's value wins. With the lineage, the other side finds the generation
+// where the two diverged, and so knows which of its writes were overwritten.
 //
-// Each hash has 16 bits. An ancestor always matches its hash, so it is never taken for overwritten. A concurrent stamp
-// matches by chance once in 65,535 times and is then missed. Rejected: the whole stamps (128 more bytes in each
-// datagram, where a ping has 100), fewer hashes of more bits (a partition with eight writes a side is ordinary, and one
-// miss in 65,535 is not), and the names of writers (they say who wrote, but not on top of what).
+// Each hash has 16 bits. An ancestor always matches its hash, so it is never taken for overwritten; a concurrent stamp
+// matches once in 65,535 times and is then missed. Whole stamps would add 128 bytes to a ping of 100, and fewer, longer
+// hashes would not cover an ordinary partition with eight writes a side.
 
 /// The ancestors of a stamp, as far as they are known.
 package struct Lineage: Equatable, Hashable, Sendable {
-  /// How many generations back it reaches.
+  /// How many generations back a lineage reaches.
   package static let reach: UInt64 = 8
 
   /// The hashes of the stamps one to four generations before, the latest in the lowest 16 bits; 0 where it is unknown.
   package var recent: UInt64
-  /// The same for five to eight generations before.
+  /// The hashes of the stamps five to eight generations before.
   package var older: UInt64
 
   package init(recent: UInt64, older: UInt64) {
@@ -24,7 +22,6 @@ package struct Lineage: Equatable, Hashable, Sendable {
     self.older = older
   }
 
-  /// Nothing is known of what came before.
   package static let unknown = Lineage(recent: 0, older: 0)
 
   /// The hash by which a lineage names a stamp: 1 to 65,535.

@@ -1,6 +1,5 @@
 // A stamp, and what it was written on top of.
 
-/// A stamp with its lineage.
 package struct StampWithLineage: Equatable, Sendable {
   package var stamp: Stamp
   package var lineage: Lineage
@@ -18,8 +17,8 @@ package struct StampWithLineage: Equatable, Sendable {
   /// What replaces this write when its time is up; nil without a timer.
   var end: StampWithLineage? { stamp.end.map { StampWithLineage($0, lineage.child(of: stamp)) } }
 
-  /// The next write, on top of this one. A timed write ends first, unseen. So the new one is greater than the end that
-  /// a node makes which is cut off and never hears of it.
+  /// The next write on top of this one. It skips the generation of a timed write's end, so that it beats the end that a
+  /// cut-off node makes on its own.
   func next(_ value: Int64, timer: Stamp.Timer? = nil) -> StampWithLineage {
     let base = end ?? self
     return StampWithLineage(

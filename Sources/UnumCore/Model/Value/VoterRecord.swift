@@ -17,7 +17,7 @@ package struct Ballot: Comparable, Sendable {
     self.init(counter: counter, proposer: UInt64(seat) << 56 | random >> 8)
   }
 
-  /// Lower than all ballots that anybody begins.
+  /// The ballot below all that any proposer begins.
   package static let zero = Ballot(counter: 0, proposer: 0)
 
   package var seat: Int { Int(proposer >> 56) }
@@ -50,10 +50,10 @@ package struct Seat: Equatable, Sendable {
 
 /// What a round decides.
 package struct ConsensusState: Equatable, Sendable {
-  /// 0 on a new disk, and 1 for the bootstrap.
+  /// The round's number: 0 on a new disk, and 1 for the bootstrap.
   package var round: UInt64
   package var stamp: Stamp
-  /// One for each voter; none in round 0.
+  /// One seat for each voter; none in round 0.
   package var seats: [Seat]
 
   package init(round: UInt64, stamp: Stamp, seats: [Seat]) {
@@ -64,7 +64,7 @@ package struct ConsensusState: Equatable, Sendable {
 
   package static let blank = ConsensusState(round: 0, stamp: Stamp(generation: 0, value: 0), seats: [])
 
-  /// How many of its own seats must vote for it. The bootstrap needs all: otherwise two new disks could bootstrap a
+  /// How many of this state's seats must vote for it. The bootstrap needs all, or two new disks could bootstrap a
   /// second cluster beside one that they know nothing of.
   package var quorum: Int { round == 1 ? seats.count : seats.count / 2 + 1 }
 
@@ -77,7 +77,7 @@ package struct ConsensusState: Equatable, Sendable {
   var holderCount: Int { seats.count { $0.holder != Seat.vacant } }
 }
 
-/// Some of the seats, by their numbers.
+/// A set of seat numbers.
 package struct SeatSet: Equatable, Sendable {
   /// Bit n stands for seat n.
   package private(set) var bits: UInt8
@@ -91,30 +91,30 @@ package struct SeatSet: Equatable, Sendable {
   mutating func insert(_ seat: Int) { bits |= 1 << seat }
 }
 
-/// What a voter has on its disk. Whatever it is asked, this is its answer.
+/// What a voter has on its disk, and sends as its vote.
 package struct VoterRecord: Equatable, Sendable {
-  /// Drawn when the disk was made, and never `Seat.vacant`. A disk that was emptied has forgotten its promises, and
-  /// must not pass for the old one.
+  /// A random number, drawn when the disk was made, and never `Seat.vacant`. An emptied disk has forgotten its
+  /// promises, and must not pass for the old one.
   package var identity: UInt64
-  /// It accepts nothing from a lower ballot.
+  /// The ballot below which the voter accepts nothing.
   package var promised = Ballot.zero
-  /// The ballot in which it accepted the state.
+  /// The ballot in which the voter accepted the state.
   package var accepted = Ballot.zero
   package var state = ConsensusState.blank
 
   /// The record of a new disk.
   package init(identity: UInt64) { self.identity = identity }
 
-  /// Whether it has accepted something later than the other has.
+  /// Whether this record has accepted a later state than the other one.
   func isNewer(than other: VoterRecord) -> Bool { (accepted, state.round) > (other.accepted, other.state.round) }
 }
 
-// The words on the disk. The timers have a place of their own there.
+// The record as words on the disk. Timers are stored separately (see `DiskFormat`).
 extension VoterRecord {
-  /// All but the identity: seven words, and five for each seat.
+  /// All fields but the identity: seven words, and five for each seat.
   var words: [UInt64] { [promised.counter, promised.proposer, accepted.counter, accepted.proposer] + state.words }
 
-  /// - Parameter words: at least seven.
+  /// Reads at least seven words.
   init(identity: UInt64, words: [UInt64]) {
     self.identity = identity
     promised = Ballot(counter: words[0], proposer: words[1])
@@ -133,7 +133,7 @@ extension ConsensusState {
     return words
   }
 
-  /// - Parameter words: at least three. Zeros after the last seat are padding: every seat has a round.
+  /// Reads at least three words. Zeros after the last seat are padding: every seat has a round.
   init(words: [UInt64]) {
     let stamp = { (index: Int) in Stamp(generation: words[index], value: Int64(bitPattern: words[index + 1])) }
     let seats = stride(from: 3, through: words.count - 5, by: 5).prefix { words[$0 + 1] > 0 }.map { index in

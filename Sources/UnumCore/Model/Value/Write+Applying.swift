@@ -1,14 +1,14 @@
-// What a change makes of a stamp. Writes with and without voters share it.
+// Applies a change to a stamp, for writes with and without voters.
 
 extension Write.Change {
   /// Why a change cannot be made to a stamp.
   enum Refusal: Error {
     case overflow
-    /// It changes a part of the value, and would have to change what follows as well.
+    /// An addition or a single bit would also have to change the value that follows the timer.
     case timerRunning
   }
 
-  /// The value and the timer that this change, which is valid, makes of a stamp.
+  /// The value and the timer after this change, which must be valid.
   func applied(to stamp: Stamp) throws(Refusal) -> (value: Int64, timer: Stamp.Timer?) {
     switch self {
     case .set(let value): return (value, nil)

@@ -1,8 +1,7 @@
 // Decrypts incoming datagrams, and drops replays.
 //
-// For each process that has sent a valid authentication tag, a node keeps the derived key and the numbers that it has
-// seen. Nobody without a key can add to this list. Anybody who knows the name of a key, which is no secret, can make a
-// node derive a process key for each datagram. That takes some microseconds and leaves nothing behind.
+// For each process that has sent a valid tag, we keep the derived key and a replay window, so only key holders can add
+// to the list. Others can make us derive a key for each datagram, which takes microseconds and no memory.
 
 /// The processes whose datagrams a node has decrypted.
 struct Decryptor: Sendable {
@@ -11,14 +10,14 @@ struct Decryptor: Sendable {
     var id: KeyID
     var key: any ProcessKey
     var window: ReplayWindow
-    /// The address that it advertises.
+    /// The sender's advertised address.
     let address: Address?
-    /// When it was last heard, counted in datagrams.
+    /// When the sender was last heard, counted in datagrams.
     var heard: UInt64
-    /// Whether it has answered with a plain datagram since.
+    /// Whether the sender has answered with a plain datagram since.
     var isPlain = false
 
-    /// Notes another datagram. Returns false if it came before.
+    /// Records another datagram; false if it is a replay.
     mutating func take(
       _ counter: UInt64, _ id: KeyID, _ key: any ProcessKey, heard: UInt64, at now: () -> Instant
     ) -> Bool {
@@ -38,13 +37,11 @@ struct Decryptor: Sendable {
   private var decryptedCount: UInt64 = 0
   private let limit: Int
 
-  /// - Parameter limit: the most senders to remember. If there are more, the node forgets those that have been silent
-  ///   for longest.
+  /// Remembers at most `limit` senders (see `forgetSilent`).
   init(limit: Int) { self.limit = limit }
 
   var count: Int { senders.count }
 
-  /// The datagram as it was before it was encrypted.
   mutating func decrypt(
     _ encrypted: [UInt8], with ring: KeyRing<some EncryptionKey>, at now: () -> Instant
   ) throws(DecodeError) -> [UInt8] {
@@ -53,7 +50,7 @@ struct Decryptor: Sendable {
       throw DecodeError(.malformed)
     }
     let id = EncryptedDatagram.id(in: encrypted)
-    // An unknown name costs no cryptography.
+    // An unknown key is refused before any cryptography.
     guard ring.contains(id) else { throw DecodeError(.encrypted) }
     let boot = EncryptedDatagram.boot(in: encrypted)
     let (place, isKnown) = self.place(of: boot)
@@ -76,21 +73,20 @@ struct Decryptor: Sendable {
     return plain
   }
 
-  /// Forgets the half that has been silent for longest: all at once, because that takes a pass over all.
+  /// Forgets the half of the senders that has been silent for longest. It takes a full pass, so it should be rare.
   private mutating func forgetSilent() {
     let middle = senders.map(\.heard).sorted()[senders.count / 2]
     senders.removeAll { $0.heard < middle }
   }
 
-  /// The sender of this datagram answered a request of ours with it. A recorded datagram cannot do that, because
-  /// requests have nonces.
+  /// Marks a datagram as fresh: it answered the nonce of our request, which a recorded datagram cannot do.
   mutating func prove(_ encrypted: [UInt8], at now: Instant) {
     let (place, isKnown) = self.place(of: EncryptedDatagram.boot(in: encrypted))
     guard isKnown, !senders[place].window.isProven else { return }
     senders[place].window.prove(EncryptedDatagram.counter(in: encrypted), at: now)
   }
 
-  /// This sender answered with a plain datagram. This matters only to operators, while a cluster gets its first key.
+  /// Notes that a sender answered in plain. This matters only to operators, while a cluster gets its first key.
   mutating func heardPlain(from address: Address?) {
     for place in senders.indices where senders[place].address == address { senders[place].isPlain = true }
   }

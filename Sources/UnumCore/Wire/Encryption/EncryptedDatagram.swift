@@ -10,10 +10,9 @@
 //     46+n    16  the tag, which also covers the first 46 bytes
 //
 // That is 48 bytes more than the plain datagram. The key is derived from the cluster's key and the boot id, and the
-// nonce is counter and salt. So two processes never share a key, and a process never repeats a nonce. The salt is for
-// machines that are copied or restored while the process runs: the process then continues from an old counter, but the
-// system gives it fresh randomness. Rejected: random nonces (96 bits are few for processes that encrypt for years under
-// one key), and a counter on the disk (most nodes have none).
+// nonce is counter and salt. So two processes never share a key, and a process never repeats a nonce. The salt protects
+// a process whose machine is copied or restored: its counter repeats, but the system's randomness does not. Random
+// nonces alone would not do: 96 bits are few for years of encrypting under one key.
 //
 // The derivation also uses the cluster hash from the datagram's header. So a node can read what comes from another
 // cluster with the same key, and can tell a member with a mistyped name what is wrong.
@@ -25,7 +24,7 @@ package enum EncryptedDatagram {
   private static let counterOffset = bootOffset + 16
   static let saltOffset = counterOffset + 8
   package static let bodyOffset = saltOffset + 4
-  /// The nonce is the counter and the salt, right in front of the body.
+  /// The size of the nonce: the counter and the salt, right in front of the body.
   package static let nonceSize = bodyOffset - counterOffset
   package static let tagSize = 16
   /// The size of the shortest encrypted datagram: a header with no body.
@@ -47,13 +46,12 @@ package enum EncryptedDatagram {
     return header
   }
 
-  /// The part that is encrypted: neither the header nor the checksum. A header that answers a foreign datagram has
-  /// none.
+  /// The bytes to encrypt: all but header and checksum. The answer to a foreign datagram has no checksum.
   static func plaintext(of plain: [UInt8]) -> ArraySlice<UInt8> {
     plain[Wire.headerSize..<plain.count - (plain.count > Wire.foreignAnswerSize ? Wire.checksumSize : 0)]
   }
 
-  /// The plain datagram in an encrypted one, restored bit for bit; nil if this key did not encrypt it.
+  /// Decrypts a datagram, and restores its header and checksum; nil if this key did not encrypt it.
   static func plain(_ encrypted: [UInt8], _ key: any ProcessKey) -> [UInt8]? {
     var plain: [UInt8] = []
     plain.reserveCapacity(encrypted.count - leastSize + Wire.headerSize + Wire.checksumSize)

@@ -1,7 +1,4 @@
-// Gossip encryption at one node: what happens to its datagrams between the protocol and the network.
-//
-// The protocol itself knows nothing about it. It gets datagrams as they were before they were encrypted, and hears of
-// those that were dropped (`Event.dropped`).
+// Gossip encryption, between the protocol and the network. The protocol sees only plain datagrams, and `Event.dropped`.
 
 /// Encrypts what a node sends, and decrypts what it receives.
 package struct Encryption<Key: EncryptionKey>: Sendable {
@@ -12,14 +9,10 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
   private var counter: UInt64 = 0
   private var decryptor: Decryptor
 
-  /// Twice as many senders as there may be members: if there are more, half of them are forgotten at once, and those
-  /// must not be members. They take 7 MB.
+  /// How many senders to remember (7 MB): twice the most members, because half of them are forgotten at once.
   package static var usualSenders: Int { 20_000 }
 
-  /// - Parameters:
-  ///   - cluster: the hash of the cluster's name.
-  ///   - boot: a random number that no other process has.
-  ///   - senders: how many processes to remember.
+  /// Takes the cluster's hash, a boot id that no other process has, and how many senders to remember.
   package init(_ ring: KeyRing<Key>, cluster: UInt64, boot: BootID, senders: Int = usualSenders) {
     self.ring = ring
     self.cluster = cluster
@@ -34,9 +27,8 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
     self.ring = ring
   }
 
-  /// The datagram as it goes out.
+  /// Encrypts a datagram, unless the mode is `accept`; nil if the cipher fails.
   /// - Parameter salt: a random number, drawn from the system after the plain datagram was made.
-  /// - Returns: nil if the cipher fails.
   package mutating func encrypt(_ plain: [UInt8], salt: UInt32) -> [UInt8]? {
     guard ring.mode != .accept else { return plain }
     counter += 1
@@ -44,9 +36,8 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
     return processKey.encrypt(EncryptedDatagram.plaintext(of: plain), into: &encrypted) ? encrypted : nil
   }
 
-  /// Decrypts a received datagram, and returns it as the protocol reads it.
-  /// - Parameter isFromHere: whether it came from this machine. Our own datagrams come back if we are our own seed,
-  ///   which tells us that we are the first node. If they come from elsewhere, somebody has recorded them.
+  /// Decrypts a received datagram. Our own come back if we are our own seed, but only from this machine (`isFromHere`);
+  /// from anywhere else they are replays.
   package mutating func decrypt(
     _ bytes: [UInt8], isFromHere: @autoclosure () -> Bool, at now: @autoclosure () -> Instant
   ) throws(DecodeError) -> [UInt8] {
@@ -61,14 +52,13 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
     return try decryptor.decrypt(bytes, with: ring, at: now)
   }
 
-  /// The node has handled this datagram, and it answered a request of ours, so it is not a replay. After a process's
-  /// first encrypted answer, its earlier datagrams are refused. A plain answer shows that its sender does not encrypt.
+  /// Marks a datagram as fresh, because it answered a request of ours. After a process's first encrypted answer, its
+  /// earlier datagrams are refused. A plain answer shows that its sender does not encrypt.
   package mutating func prove(_ bytes: [UInt8], at now: Instant) {
     guard EncryptedDatagram.isEncrypted(bytes) else { return decryptor.heardPlain(from: Peek(bytes)?.sender) }
     if bytes.count >= EncryptedDatagram.leastSize { decryptor.prove(bytes, at: now) }
   }
 
-  /// The key that each process encrypted with.
   package var keysInUse: KeysInUse {
     KeysInUse(own: ring.mode == .accept ? nil : ring.firstID, others: decryptor.uses)
   }
@@ -82,14 +72,13 @@ struct KeyUse: Sendable {
   let id: KeyID
 }
 
-/// The key that each process encrypted with, copied out of `Encryption` so that datagrams need not wait while members
-/// are looked up.
+/// The key that each process last used. It is a copy, so that datagrams need not wait while members are looked up.
 package struct KeysInUse: Sendable {
   /// This node's key; nil while it does not encrypt.
   let own: KeyID?
   let others: [KeyUse]
 
-  /// Notes the key of each member.
+  /// Sets each member's `encryptionKey`.
   package func add(to members: inout [Member]) {
     let uses = others.sorted { ($0.address, $0.heard) < ($1.address, $1.heard) }
     for index in members.indices {

@@ -1,8 +1,7 @@
 // The keys of a cluster, as far as `Encryption` needs to know them. Anybody who has one may read and send datagrams.
 //
-// The core imports nothing, so it has no cipher: the agent brings a real one, and the simulation a toy. The rest of the
-// encryption is here, so that the simulation runs the same code as a node: which key encrypts, what is refused, and
-// what counts as a replay.
+// The core has no cipher: the agent supplies a real one, and the simulation a toy. Everything else about encryption is
+// in the core, so that the simulation runs the same code as a node.
 
 /// A key of the cluster, with the cipher that it is for.
 package protocol EncryptionKey: Equatable, Sendable {
@@ -14,14 +13,11 @@ package protocol EncryptionKey: Equatable, Sendable {
   func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey
 }
 
-/// The key of one process, which only that process encrypts with. It is not an associated type of `EncryptionKey`,
-/// because the compiler does not specialise across targets, and each datagram would pay for looking up the layout of
-/// its sender's entry.
+/// The key that one process encrypts with. As an associated type of `EncryptionKey` it would cost each datagram a
+/// look-up of its sender's layout, because the compiler does not specialise across targets.
 package protocol ProcessKey: Sendable {
-  /// Encrypts a body and authenticates it together with the header.
-  /// - Parameter datagram: the header, which ends in a nonce that was never used with this key. The encrypted body and
-  ///   a tag are appended.
-  /// - Returns: false if the cipher fails.
+  /// Appends the encrypted body and a tag that also covers the header; false if the cipher fails.
+  /// - Parameter datagram: the header, which ends in a nonce that was never used with this key.
   func encrypt(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool
 
   /// Appends the decrypted body of an encrypted datagram, which has at least `EncryptedDatagram.leastSize` bytes.
@@ -42,8 +38,7 @@ package struct BootID: Comparable, Sendable {
   package static func < (one: BootID, other: BootID) -> Bool { (one.high, one.low) < (other.high, other.low) }
 }
 
-/// Whether datagrams are encrypted. A cluster gets its first key by going through these modes from the last to the
-/// first.
+/// Whether datagrams are encrypted. A cluster gets its first key by going from `accept` to `prefer` to `require`.
 public enum EncryptionMode: String, CaseIterable, Sendable {
   /// All datagrams are encrypted, and plain ones are dropped.
   case require = "require"
@@ -55,13 +50,12 @@ public enum EncryptionMode: String, CaseIterable, Sendable {
 
 /// The keys of one node.
 package struct KeyRing<Key: EncryptionKey>: Equatable, Sendable {
-  /// Never empty. The first one encrypts, and each of them decrypts.
+  /// At least one key. The first one encrypts, and each of them decrypts.
   package let keys: [Key]
   package let mode: EncryptionMode
-  /// Their names, which every datagram is compared with.
+  /// The keys' names, cached because every datagram is compared with them.
   private let ids: [KeyID]
 
-  /// Nil without a key.
   package init?(_ keys: [Key], mode: EncryptionMode = .require) {
     guard !keys.isEmpty else { return nil }
     self.keys = keys

@@ -1,49 +1,40 @@
-// Which datagrams of one sender have arrived already. Each has a number, and a recorded one that comes again is
-// refused.
+// Replay protection for one sender: each datagram has a number, and a number that comes again is refused.
 
 /// The numbers that one sender has used lately, as IPsec keeps them (RFC 6479).
 struct ReplayWindow: Sendable {
-  /// How far behind the highest number a datagram may come. Networks reorder a few at a time, and a member that sends a
-  /// thousand a second may be a second late. With more, each of ten thousand members would cost more than these 136
-  /// bytes.
+  /// How far behind the highest number a datagram may be: a second at a thousand a second. It takes 136 bytes a sender.
   static let size: UInt64 = 1024
   private static let blocks: UInt64 = size / 64 + 1
 
-  /// After `prove`, datagrams that were sent before it are still accepted for this long. Networks deliver nearly all
-  /// reordered datagrams within it. Without it, each node that starts or restarts in a cluster would refuse a few
-  /// honest datagrams. An attacker who recorded datagrams to a node before its restart has only this long to replay
-  /// them.
+  /// How long after `prove` earlier datagrams are still accepted. Nearly all reordered datagrams arrive within it, so a
+  /// starting node refuses no honest ones; and it is all the time that an attacker has to replay recorded ones.
   private static let lateness: Duration = .milliseconds(20)
-  /// How many numbers before the proven one are still accepted then: enough for a write to a hundred members and some
-  /// pings.
+  /// How many numbers before the proven one may be late: enough for a write to a hundred members, and some pings.
   private static let mostLate: UInt64 = 128
 
   /// A bit for each number, 64 in a block; the blocks form a ring.
   private var bits = [UInt64](repeating: 0, count: Int(blocks))
   private var highest: UInt64
-  /// All numbers up to this one are refused, except those that are merely late.
+  /// The proven number. It and all lower ones are refused, unless they are merely late.
   private var floor: UInt64 = 0
   private var lateUntil = Instant(microseconds: .min)
-  /// Whether a datagram has shown that it is new. Until then somebody may be replaying the sender's datagrams to our
-  /// previous process, so the node treats them as unverified.
+  /// Whether a datagram of this sender was shown to be fresh. Until then, all may be replays from before our restart.
   private(set) var isProven = false
 
-  /// - Parameter number: the number of the first datagram that came.
+  /// Starts with the number of the first datagram that came.
   init(at number: UInt64) {
     highest = number
     mark(number)
   }
 
-  /// The datagram with this number is new. What was sent before it is refused from now on, except the last few for
-  /// another 20 ms.
+  /// Marks this number as fresh. Lower ones are refused from now on, except the last few for another 20 ms.
   mutating func prove(_ number: UInt64, at now: Instant) {
     floor = number
     lateUntil = now + ReplayWindow.lateness
     isProven = true
   }
 
-  /// Notes a number. Returns false if it came before, or is too old to check.
-  /// - Parameter now: read only for numbers up to the proven one, because that costs time.
+  /// Records a number; false if it came before, or is too old to check. `now` is costly, and read only if needed.
   mutating func take(_ number: UInt64, at now: @autoclosure () -> Instant) -> Bool {
     if number <= highest {
       let isNew = number > floor || floor - number < ReplayWindow.mostLate && now() < lateUntil
