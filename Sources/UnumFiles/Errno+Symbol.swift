@@ -1,5 +1,3 @@
-// What swift-system's error numbers lack: the last one, and their names for metrics.
-
 public import SystemPackage
 
 #if canImport(Glibc)
@@ -11,10 +9,10 @@ public import SystemPackage
 #endif
 
 extension Errno {
-  /// Why the last call on this thread failed.
+  /// The error of the last failed call on this thread.
   public static var last: Errno { Errno(rawValue: errno) }
 
-  /// The symbol, as in manuals; the bare number for an error that no socket call is known to give.
+  /// The error's name for metrics, such as `EAGAIN`; the bare number for one that no socket call is known to give.
   public var symbol: String { symbols[rawValue] ?? String(rawValue) }
 }
 

@@ -1,5 +1,4 @@
-// What a small file needs to survive a power cut, and swift-system does not have: syncs, locks and directories. Nothing
-// here retries a failed write or sync.
+// Syncs, locks and directories for durable files, which swift-system lacks. Nothing retries a failed write or sync.
 
 public import SystemPackage
 
@@ -20,14 +19,14 @@ extension FileDescriptor {
     return try open(FilePath(path), .readWrite, options: options, permissions: .ownerReadWrite)
   }
 
-  /// The same for a new, empty file, in place of any file or link that has its name.
+  /// Creates an empty file that only this user may see, in place of any file or link that has its name.
   public static func ownNew(_ path: String) throws -> FileDescriptor {
     try? Directory.remove(path)
     let options: OpenOptions = [.closeOnExec, .create, .exclusiveCreate]
     return try open(FilePath(path), .readWrite, options: options, permissions: .ownerReadWrite)
   }
 
-  /// Opens a file read-only. It never waits, not even for somebody to write into a pipe.
+  /// Opens a file read-only. It never blocks, not even on a pipe without a writer.
   public static func reading(_ path: String) throws -> FileDescriptor {
     try open(FilePath(path), .readOnly, options: [.closeOnExec, .nonBlocking])
   }
@@ -39,9 +38,7 @@ extension FileDescriptor {
     return ours.deviceID == named.deviceID && ours.inode == named.inode
   }
 
-  /// The whole content, up to this many bytes.
-  /// - Parameter page: the size of a page; if given, a page that the disk cannot read counts as zeros, and otherwise it
-  ///   is an error.
+  /// Reads the whole file, up to `limit` bytes. With a `page` size, an unreadable page reads as zeros and is no error.
   public func content(limit: Int, page: Int? = nil) throws -> [UInt8] {
     var bytes = [UInt8](repeating: 0, count: limit)
     var count = 0
@@ -61,7 +58,7 @@ extension FileDescriptor {
     return bytes
   }
 
-  /// Writes all of this. A disk that takes only a part is full.
+  /// Writes all bytes at this offset. A partial write throws `noSpace`.
   public func overwrite(_ bytes: [UInt8], at offset: Int) throws {
     let written = try unsafe bytes.withUnsafeBytes { try unsafe write(toAbsoluteOffset: Int64(offset), $0) }
     guard written == bytes.count else { throw Errno.noSpace }
@@ -77,14 +74,14 @@ extension FileDescriptor {
     #endif
   }
 
-  /// Keeps others from locking the file until this descriptor is closed.
+  /// Locks the file exclusively until this descriptor is closed; throws `wouldBlock` if it is locked already.
   public func lock() throws(Errno) {
     guard flock(rawValue, LOCK_EX | LOCK_NB) == 0 else { throw .last }
   }
 }
 
 extension [UInt8] {
-  /// The same as `==`, which compares bytes one by one, and is slow for whole pages.
+  /// Compares with `memcmp`, because `==` compares bytes one by one, and is slow for whole pages.
   public func hasSameBytes(as other: [UInt8]) -> Bool { unsafe count == other.count && memcmp(self, other, count) == 0 }
 }
 
@@ -99,8 +96,7 @@ public enum Directory {
     if try create(parent.string, mode: 0o777) { try? sync(parent.string + "/..") }
   }
 
-  /// Creates a directory, if there is none.
-  /// - Returns: whether it was created.
+  /// Creates a directory if there is none, and returns whether it did.
   public static func create(_ path: String, mode: CModeT = 0o700) throws(Errno) -> Bool {
     guard unsafe mkdir(path, mode) != 0 else { return true }
     guard Errno.last == .fileExists else { throw .last }

@@ -1,5 +1,4 @@
-// Says which part of a path is wrong. The system's "No such file or directory" or "Permission denied" may be about any
-// of them.
+// Finds the faulty part of a path: "No such file or directory" or "Permission denied" may be about any component.
 
 public import SystemPackage
 

@@ -1,6 +1,5 @@
-// Turns names into addresses with the system's resolver, for nodes and for clients.
-//
-// Rejected: NIO's resolver. It looks up one name at a time, so a dead name server costs its five seconds for each.
+// Looks up names with the system's resolver, for nodes and for clients. Rejected: NIO's resolver, which looks up one
+// name at a time, so that a dead name server costs five seconds for each.
 
 #if canImport(Glibc)
   import Glibc
@@ -17,7 +16,7 @@ package struct LookupFailure: Error, Equatable {
 }
 
 package enum NameLookup {
-  /// All IP addresses of a host, in the system's order of preference. It blocks, possibly for a long time.
+  /// Looks up all IP addresses of a host, in the system's order of preference. Blocks, possibly for a long time.
   package static func addresses(of host: String) throws(LookupFailure) -> [String] {
     // Without hints, glibc leaves out the families in which the machine has no address yet.
     var hints = unsafe addrinfo()

@@ -1,12 +1,10 @@
-// Base64 for keys and signatures. Decoding is stricter than in FoundationEssentials.
-
 #if canImport(FoundationEssentials)
   import FoundationEssentials
 #else
   import Foundation
 #endif
 
-/// Base64 with padding (RFC 4648, section 4).
+/// Base64 with padding (RFC 4648, section 4), for keys and signatures. Decoding is stricter than Foundation's.
 public enum Base64 {
   /// Encodes bytes.
   public static func text(_ bytes: some Collection<UInt8>) -> String { Data(bytes).base64EncodedString() }

@@ -1,14 +1,12 @@
-// The one way in which Unum writes and reads JSON. FoundationEssentials does the work.
-
 #if canImport(FoundationEssentials)
   import FoundationEssentials
 #else
   import Foundation
 #endif
 
-/// JSON (RFC 8259).
+/// Encodes and decodes all of Unum's JSON (RFC 8259).
 public enum JSON {
-  /// One line, with sorted keys in snake_case, so that the same answer is always the same bytes.
+  /// Encodes a value as one line, with sorted keys in snake_case, so that the same answer is always the same bytes.
   /// - Parameter keepsNames: whether to leave the keys as they are, for other people's protocols.
   public static func text(_ value: some Encodable, keepsNames: Bool = false) -> String {
     let encoder = JSONEncoder()
@@ -18,7 +16,7 @@ public enum JSON {
     return String(decoding: (try? encoder.encode(value)) ?? Data("null".utf8), as: UTF8.self)
   }
 
-  /// Reads keys in snake_case or as they are; nil if the text is not JSON of this shape.
+  /// Decodes a value, with keys in snake_case unless `keepsNames` is set; nil if the text is not JSON of this shape.
   public static func value<Value: Decodable>(_ type: Value.Type, from text: String, keepsNames: Bool = false) -> Value?
   {
     let decoder = JSONDecoder()

@@ -1,8 +1,6 @@
-// Columns of text, for people at a terminal.
-
-/// Lays out rows of cells.
+/// Lays out rows of cells, for people at a terminal.
 public enum Table {
-  /// Columns as wide as their widest cell, two spaces apart.
+  /// Formats rows in columns that are as wide as their widest cell, and two spaces apart.
   public static func aligned(_ rows: [[String]]) -> String {
     let widths = widths(rows)
     return rows.map { row in
@@ -13,7 +11,7 @@ public enum Table {
     }.joined()
   }
 
-  /// The widest cell of each column, in characters.
+  /// The width of each column's widest cell, in characters.
   public static func widths(_ rows: [[String]]) -> [Int] {
     (rows.first ?? []).indices.map { column in rows.reduce(0) { max($0, $1[column].count) } }
   }

@@ -1,23 +1,21 @@
-// Times of day, for the log and for HTTP.
-
 #if canImport(FoundationEssentials)
   import FoundationEssentials
 #else
   import Foundation
 #endif
 
-/// Times in UTC, from microseconds since 1970.
+/// Formats microseconds since 1970 as times in UTC, for the log and for HTTP.
 public enum Timestamp {
-  /// RFC 3339 with milliseconds, which sorts as text and means the same on every machine: `2026-11-21T04:37:52.123Z`.
+  /// The time in RFC 3339 with milliseconds, which sorts as text: `2026-11-21T04:37:52.123Z`.
   public static func text(microseconds: UInt64) -> String {
-    // A little into the millisecond, because a double may fall just short of its beginning.
+    // Add a quarter of a millisecond, because a double may fall just short of the millisecond's beginning.
     let date = Date(timeIntervalSince1970: (Double(microseconds / 1000) + 0.25) / 1000)
     return Date.ISO8601FormatStyle(includingFractionalSeconds: true, timeZone: .gmt).format(date)
   }
 
-  /// As HTTP writes it (RFC 9110, section 5.6.7): `Sat, 21 Nov 2026 04:37:52 GMT`.
+  /// The time as HTTP writes it (RFC 9110, section 5.6.7): `Sat, 21 Nov 2026 04:37:52 GMT`.
   public static func http(microseconds: UInt64) -> String {
-    // FoundationEssentials has no such format, but the numbers are in the other one.
+    // FoundationEssentials has no such format, so take the numbers from RFC 3339.
     let iso = Array(text(microseconds: microseconds))
     let year = String(iso[0..<4])
     let month = Int(String(iso[5..<7])) ?? 1

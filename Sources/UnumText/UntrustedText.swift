@@ -1,14 +1,10 @@
-// Untrusted text, made safe to show.
-//
-// A member's name, a notifier and a request's target are untrusted bytes from the network. If we showed them as they
-// are, a line break would forge a line of the log, an escape sequence would repaint the terminal, and a quote would end
-// a label. Each place that shows such text escapes it for its destination. Nothing is rejected for its spelling, so
-// that people can trace what they see.
+// A member's name, a notifier and a request's target are untrusted bytes from the network. Shown as they are, a line
+// break would forge a line of the log, an escape sequence would repaint the terminal, and a quote would end a label. So
+// each place escapes such text for its destination. Nothing is rejected for its spelling, so people can trace it.
 
-/// Ways to show untrusted text.
+/// Escapes untrusted text, so that it is safe to show.
 public enum UntrustedText {
-  /// The most bytes of an untrusted text that a message quotes. The message only has to identify the mistake, so it
-  /// need not quote everything.
+  /// The most bytes of an untrusted text that a message quotes: enough to identify the mistake.
   public static let shown = 64
 
   /// The most bytes of a host name (RFC 1035, section 2.3.4), which is shown whole.
@@ -16,7 +12,7 @@ public enum UntrustedText {
 
   /// The length of the shortest token: 128 bits in base64.
   private static let shortestSecret = 22
-  /// The longest token, with a path in front of it.
+  /// The length of the longest token, with a path in front of it.
   private static let longestSecret = 512
 
   /// Escapes a text for a plain line. Letters of any script stay, everything invisible becomes `\u{…}`, and a text of
@@ -36,20 +32,19 @@ public enum UntrustedText {
     return cut.utf8.count < text.utf8.count ? result + "…" : result
   }
 
-  /// Like `visible`, for what may be as long as a host name: a seed, a member's name, a resolver's error.
+  /// Escapes a text that may be as long as a host name: a seed, a member's name, a resolver's error.
   public static func host(_ text: String) -> String { visible(text, limit: hostName) }
 
-  /// A name among other words. A plain one stays as it is; others are quoted, so that no name reads like two entries of
-  /// a list.
+  /// Escapes a name among other words, and quotes it unless it is plain, so that it cannot read like two list entries.
   public static func name(_ name: String) -> String {
     let isPlain = !name.isEmpty && name.unicodeScalars.allSatisfy { isWord($0) }
     return isPlain ? host(name) : quoted(name)
   }
 
-  /// Names, with commas between them.
+  /// Escapes names, and joins them with commas.
   public static func list(_ names: [String]) -> String { names.map(name).joined(separator: ", ") }
 
-  /// A name in quotes, with any quotes inside it escaped.
+  /// Escapes a name and puts it in quotes, with any quotes inside it escaped.
   public static func quoted(_ name: String) -> String {
     var result = "\""
     // Iterate over scalars: a quote followed by an invisible mark is one character, which does not equal a quote.
@@ -63,8 +58,8 @@ public enum UntrustedText {
   /// Whether all of a text is visible: nothing in it ends a line or controls a terminal.
   public static func isVisible(_ text: String) -> Bool { text.unicodeScalars.allSatisfy { isVisible($0) } }
 
-  /// The text, with words that look like a token or a key cut to their first four characters. People put secrets in
-  /// the wrong place, and an error that quotes one would carry it into a log.
+  /// Cuts the words that look like a token or a key to their first four characters. People put secrets in the wrong
+  /// place, and an error that quotes one would carry it into a log.
   /// - Parameter mayBeSecret: rules out the words that are known to be something else, such as a name that is a UUID.
   public static func withoutSecrets(_ text: String, mayBeSecret: (String) -> Bool = { _ in true }) -> String {
     var bytes = Array(text.utf8)
@@ -94,13 +89,13 @@ public enum UntrustedText {
     return rarer * (word.contains(where: \.isDigit) ? 10 : 5) >= word.count
   }
 
-  /// Whether letters and digits are as many as a token's and of one case, as in hexadecimal. A number is not.
+  /// Whether a run of letters and digits is as long as a token and of one case, as in hexadecimal, but not a number.
   private static func isLongRun(_ run: ArraySlice<UInt8>) -> Bool {
     let isOneCase = !run.contains(where: \.isLowercase) || !run.contains(where: \.isUppercase)
     return run.count >= shortestSecret && isOneCase && !run.dropFirst(2).allSatisfy(\.isDigit)
   }
 
-  /// The text as the value of a label in Prometheus' text format, without its quotes.
+  /// Escapes a text as the value of a label in Prometheus' text format, without its quotes.
   public static func label(_ text: String) -> String {
     var result = ""
     for scalar in text.unicodeScalars {
@@ -128,8 +123,7 @@ public enum UntrustedText {
   }
 
   /// Whether a scalar is visible and changes nothing around it. Format characters can reverse text, and unassigned ones
-  /// may do so tomorrow. Unicode tables are slow, and nearly all that we show is ASCII: without the first line, an idle
-  /// node would spend a twentieth of its time here, on its own log.
+  /// may do so tomorrow. ASCII skips the slow Unicode tables, which would take a twentieth of an idle node's time.
   private static func isVisible(_ scalar: Unicode.Scalar) -> Bool {
     if scalar.isASCII { return (" "..."~").contains(scalar) }
     return switch scalar.properties.generalCategory {
@@ -138,8 +132,7 @@ public enum UntrustedText {
     }
   }
 
-  /// Characters that need no quotes: letters, digits, and those of host names and addresses. Some Hangul letters look
-  /// like spaces.
+  /// Whether a scalar needs no quotes: letters, digits, and address punctuation. Some Hangul letters look like spaces.
   private static func isWord(_ scalar: Unicode.Scalar) -> Bool {
     (scalar.properties.isAlphabetic && !scalar.properties.isDefaultIgnorableCodePoint)
       || ("0"..."9").contains(scalar) || ".-_:/@+[]".unicodeScalars.contains(scalar)

@@ -1,9 +1,8 @@
-// The start and the stop of a node. Starting creates the sockets, then the identity that follows from them, then the
-// node. Stopping orders its steps so that nothing gets lost.
+// Starts and stops a node. Starting creates the sockets, then the identity that follows from them, then the node.
 //
-// Both have two phases, and an HTTP server acts between them. At the start it binds its port, which is part of the
-// identity. At the stop it finishes its requests, while the node can still gossip their writes. Every step of a stop
-// has its own time limit, so it takes under five seconds, whatever the network does.
+// Start and stop have two phases each, and an HTTP server acts between them. At the start it binds its port, which is
+// part of the identity. At the stop it finishes its requests, while the node can still gossip their writes. Every step
+// of a stop has its own time limit, so a stop takes under five seconds, whatever the network does.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -23,16 +22,14 @@ extension Agent {
   /// State that is set during the start, and seldom changes afterwards.
   struct Bindings {
     var identity: Identity
-    /// The address that was found at the start.
+    /// The advertised address that was found at the start.
     let found: AdvertisedAddress
     var signatures: NotifySignatures?
-    /// Where the node serves HTTP, if it does.
     var http: Address?
     var workers: Workers?
   }
 
-  /// The limit for the last stamp to reach the disk, which takes milliseconds. A hung disk cannot delay the stop any
-  /// longer.
+  /// How long the stop waits for a hung disk. Storing the last stamp normally takes milliseconds.
   private static let diskCloseTimeout: Duration = .seconds(1)
 
   /// Opens the disk, binds the socket, and finds the advertised address.
@@ -79,10 +76,7 @@ extension Agent {
     }
   }
 
-  /// Creates the node, which begins to join.
-  /// - Parameters:
-  ///   - http: where the node serves HTTP, if it does.
-  ///   - isOpen: whether anybody may write there.
+  /// Creates the node, which begins to join. `isOpen` says whether the `http` port takes writes without a token.
   func begin(http: Address?, isOpen: Bool) {
     let (advertised, signatures) = bindings.withLockedValue { ($0.found, $0.signatures) }
     let identity = Identity(
@@ -141,7 +135,7 @@ extension Agent {
     if let disk { for line in LogText.restored(disk) { log.write(line) } }
   }
 
-  /// Switches to these keys.
+  /// Switches datagram encryption and notify signatures to these keys.
   func change(_ keys: KeyRing<ClusterKey>) {
     let signatures = NotifySignatures(keys, cluster: configuration.cluster)
     let (old, workers) = bindings.withLockedValue { bindings in
@@ -167,7 +161,7 @@ extension Agent {
     log.logger.info("Leaving: finishing requests, then announcing the leave", metadata: ["event": "leaving"])
   }
 
-  /// Announces the leave, and closes everything. It ignores cancellation, and may be called only once.
+  /// Announces the leave, and closes everything. Ignores cancellation, and may be called only once.
   func stop() async {
     await beginDraining(for: .zero)
     let workers = bindings.withLockedValue { $0.workers }
@@ -193,8 +187,7 @@ extension Agent {
     if workers != nil { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
   }
 
-  /// Redirects other nodes to other voters, and finishes the operations that they have forwarded. After the leave we
-  /// would not learn the results.
+  /// Redirects other nodes to other voters, and finishes their forwarded operations while we can still learn results.
   private func drain() async {
     handle(.drainRequested)
     // Time to hand out a forwarding token, receive its batch and run a round, even across a continent.
@@ -211,8 +204,6 @@ extension Agent {
     bound.cancel()
   }
 }
-
-// MARK: The agent's own metrics
 
 extension Agent {
   func metrics() -> [Metric] {

@@ -1,4 +1,4 @@
-// A running node's periodic tasks outside the protocol: it logs dropped and refused datagrams, and checks its disk and its address.
+// A node's periodic tasks outside the protocol: logging dropped and refused datagrams, and checking disk and address.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -8,7 +8,7 @@ import SystemPackage
 import UnumCore
 
 extension Agent {
-  /// Runs on the loop.
+  /// Starts the periodic tasks. Each runs on the loop and schedules itself again. Call it on the loop.
   func beginMaintenance(at advertised: AdvertisedAddress, _ resolver: NameResolver) {
     summarise(since: Counters(), 0)
     checkDisk()
@@ -16,7 +16,7 @@ extension Agent {
     checkLater(advertised, resolver)
   }
 
-  /// Logs what was dropped since the last call in one line, and schedules itself again. Runs on the loop.
+  /// Logs one line about the datagrams dropped since the last call, and one if the socket was bound again.
   private func summarise(since last: Counters, _ lastRebinds: UInt64) {
     guard !stopped.isOpen else { return }
     let counters = core.withLockedValue { $0.node?.counters } ?? Counters()
@@ -32,26 +32,25 @@ extension Agent {
     }
   }
 
-  /// Checks that the disk still has the stamp, stores the members' addresses there, and schedules itself again. Runs on
-  /// the loop.
+  /// Checks that the disk still has the stamp, and stores the members' addresses there.
   private func checkDisk() {
     guard let disk, !stopped.isOpen else { return }
-    // Even if nobody writes, this node keeps telling others that its stamp is on disk.
+    // Check even if nobody writes, because this node keeps telling others that its stamp is on disk.
     disk.check { [weak self] in self?.handle(.storeFailed($0)) }
     disk.keep(core.withLockedValue { $0.node?.lastSeen } ?? [])
-    // A crash loses the members that joined since then.
+    // A crash forgets the members that joined within this interval.
     loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.checkDisk() }
   }
 
-  /// Says that this machine has refused to send a datagram in the last ten seconds, as a clause; nil if it has not. A
-  /// node that has met nobody asks its seeds more often than that.
+  /// A clause that says that this machine has refused to send a datagram in the last ten seconds; nil if it has not. A
+  /// node without members contacts its seeds more often than that, so a lasting problem always shows.
   var sendingProblem: String? {
     guard let refusal = datagrams.currentCounts.lastRefusal, .now - refusal.time < .seconds(10) else { return nil }
     return "this machine refuses to send datagrams to \(refusal.target) (\(refusal.error)); check its firewall and "
       + "routes, and the address that the node binds"
   }
 
-  /// Logs that problem, every ten minutes while it lasts, and schedules itself again. Runs on the loop.
+  /// Logs `sendingProblem` every ten minutes while it lasts.
   private func checkSending(quietUntil: ContinuousClock.Instant) {
     guard !stopped.isOpen else { return }
     let problem = quietUntil <= .now ? sendingProblem : nil
@@ -61,7 +60,7 @@ extension Agent {
     }
   }
 
-  /// The interval of the other periodic lines, or a minute if those are turned off.
+  /// How often to log drops: at the report interval, or every minute if reports are turned off.
   private var summaryInterval: Duration {
     let interval = configuration.settings.reportInterval
     return interval > .zero ? interval : .seconds(60)
@@ -70,15 +69,14 @@ extension Agent {
 
 // MARK: Moving to another address
 //
-// A detected address is a guess, and machines change: a new DHCP lease, a network that comes late, a seed whose name
-// resolves only after the node has settled for the default route. A move makes the node a new member, and the others
-// declare the old one dead. So it moves only when its address is useless, and never just because there is a better one.
-// Rejected: the kernel's notices of changes (netlink), which exist only on Linux and do not show that members cannot
-// reach us.
+// A detected address can go out of date: a new DHCP lease, a network that comes late, a seed whose name resolves only
+// after the node has settled for the default route. A move makes the node a new member, and the others declare the old
+// one dead. So a node moves only when its address is useless, and never just because there is a better one. It polls,
+// because the kernel's notices (netlink) exist only on Linux and do not show that members cannot reach us.
 
 extension Agent {
-  /// A check reads the list of addresses and nothing else, so an idle node stays idle. The others take about as long to
-  /// declare the old address dead.
+  /// How often to check the address: about the time that others take to declare the old one dead. A check only reads
+  /// the list of addresses, so an idle node stays idle.
   private static let addressInterval: TimeAmount = .seconds(2)
 
   /// Schedules the next check, unless the operator has fixed the address.
@@ -94,7 +92,7 @@ extension Agent {
     }
   }
 
-  /// Where to move, and why; nil to stay. If the system gives no list, that does not mean that the address is gone.
+  /// Where to move, and why; nil to stay, also if the system fails to list its addresses.
   private func successor(of current: AdvertisedAddress, _ resolver: NameResolver)
     -> (address: AdvertisedAddress, reason: MoveReason)?
   {
@@ -103,7 +101,7 @@ extension Agent {
     guard let reason = AddressSelector.reasonToMove(from: current, on: machine, isRefused: isRefused) else {
       return nil
     }
-    // Name servers shuffle their answers, and a node must not follow that. Its present family comes first.
+    // Sort, because name servers shuffle their answers. The node's current address family comes first.
     let rank = { (address: Address) in (address.isIPv4 == current.address.isIPv4 ? 0 : 1, address) }
     let inOrder = { (addresses: [Address]) in addresses.sorted { rank($0) < rank($1) } }
     let members = core.withLockedValue { $0.node?.lastSeen } ?? []

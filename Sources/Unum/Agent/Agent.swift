@@ -1,9 +1,9 @@
 // The I/O layer around the core's `Node`, a state machine that makes all decisions: sockets, timers, disk and log.
 //
-// Everything that happens is an event. The node handles it under one short lock, and the agent carries out its effects
-// after releasing the lock. So no system call, log line or client ever holds up the protocol, and a client's write
-// needs no hop to another thread. Rejected: an actor (a hop and an allocation for each datagram, and `/set` would wait
-// behind them) and confining the node to its loop (each write would cross threads twice).
+// The node handles each event under one short lock, and the agent carries out the effects after releasing the lock. So
+// no system call, log line or client ever holds up the protocol, and a client's write needs no hop to another thread.
+// Rejected: an actor (a hop and an allocation for each datagram, and `/set` would wait behind them) and confining the
+// node to its loop (each write would cross threads twice).
 
 import NIOConcurrencyHelpers
 import NIOCore
@@ -13,23 +13,22 @@ import UnumCore
 /// The running part of a `UnumNode`. `open` creates it, `begin` lets it join, and `stop` ends it.
 final class Agent: Sendable {
   let configuration: AgentConfiguration
-  /// The address at which datagrams arrive.
+  /// The bound address of the UDP socket.
   let datagramAddress: Address
   let loop: any EventLoop
-  /// For calls that block.
+  /// The thread pool for blocking calls.
   let threads: NIOThreadPool
   let log: NodeLog
   let tracer: Tracer
   let datagrams: UDPTransport
   let joinPorts: JoinPorts
   let encryption: DatagramEncryption
-  /// The disk that stores the value, if there is one.
   let disk: Disk?
   let core: NIOLockedValueBox<AgentState>
   /// What clients see, under its own lock.
   let published: StatePublisher
   let history = NIOLockedValueBox(History())
-  /// How many timed writes were accepted here. In the count of lost writes, each is two.
+  /// How many timed writes this node accepted. Each counts twice among lost writes: the write and its end.
   let timedWrites = NIOLockedValueBox<UInt64>(0)
   let bindings: NIOLockedValueBox<Bindings>
   let left = Latch()
@@ -62,7 +61,6 @@ final class Agent: Sendable {
     timer = .makeEmptyBox(eventLoop: datagrams.loop)
   }
 
-  /// Who this node is.
   var identity: Identity { bindings.withLockedValue { $0.identity } }
 
   var isLeaving: Bool { published.readiness == .leaving }
@@ -73,7 +71,7 @@ final class Agent: Sendable {
     request(for: .init(request: .write, writer: writer, completion: completion)) { .writeRequested(change, $0) }
   }
 
-  /// Only with voters.
+  /// Submits an operation to the voters. Call it only in a cluster that has voters.
   func propose(
     _ operation: ConsensusOperation, by writer: History.Source?, within timeout: Duration?,
     completion: @escaping WriteCompletion
@@ -102,10 +100,10 @@ final class Agent: Sendable {
     cancellation.whenCancelled { [weak self] in self?.handle(.copiesUnwanted(identity)) }
   }
 
-  /// Who can vote now; nil without voters, and before `begin`.
+  /// The voters' status; nil without voters, and before `begin`.
   var consensus: ConsensusStatus? { core.withLockedValue { $0.node?.consensusStatus } }
 
-  /// What is left of this stamp's timer; nil unless the node holds that stamp.
+  /// The time left on this stamp's timer; nil unless the node holds that stamp.
   func timeLeft(of stamp: Stamp) -> Duration? {
     core.withLockedValue { $0.node?.stamp == stamp ? $0.node?.timeLeft(at: .system) : nil }
   }
@@ -138,8 +136,7 @@ extension Agent {
     }
   }
 
-  /// The same for a client's request. The agent remembers the request until it is answered, which is nearly always at
-  /// once.
+  /// Lets the node handle a client's request. Unless the answer comes at once, the client is kept in `waiting`.
   @discardableResult
   private func request(
     for client: AgentState.Client,
@@ -176,8 +173,7 @@ extension Agent {
 
 extension Agent {
   /// Carries out the effects in order, after the node's lock is released. Datagrams go to the loop in one hop.
-  ///
-  /// Only the effects that change what readers see were carried out under the lock, to keep their order (`AgentState`).
+  /// `AgentState` has already published what readers see, under the lock, to keep its order.
   /// - Parameters:
   ///   - sender: the client whose notify caused these effects.
   ///   - datagram: the datagram that caused them, as it was before decryption.
@@ -218,8 +214,7 @@ extension Agent {
     if hasAgreed, beginsRound { announceAgreed(outcome.effects) }
   }
 
-  /// Answers the clients of agreed operations. The new value comes last: the log then knows whether it was written
-  /// here.
+  /// Answers clients in a cluster with voters, and then logs new values, so the log knows which were written here.
   private func announceAgreed(_ effects: [Effect]) {
     for case .answer(let request, let answer) in effects {
       give(answer, to: core.withLockedValue { $0.waiting.removeValue(forKey: request) })
@@ -251,8 +246,8 @@ extension Agent {
     if mustArm { arm() }
   }
 
-  /// The seeds' addresses that may belong to a load balancer. An active member's does not. A join to it also tests our
-  /// advertised address, and must keep its source port: the member reports a failure to only one of our ports.
+  /// The seeds' addresses that may belong to a load balancer: those that no active member has. A join to a member also
+  /// tests our advertised address, and must keep its source port: a failure is reported to only one of our ports.
   private func unmetSeeds() -> Set<Address> {
     let active = (core.withLockedValue { $0.node?.lastSeen } ?? []).filter { $0.lost == nil }
     return Set((workers?.resolver.addresses ?? []).joined()).subtracting(active.map(\.address))
@@ -266,8 +261,8 @@ extension Agent: NIOScheduledCallbackHandler {
   private func arm() {
     let wait = core.withLockedValue { $0.armed } - Instant.sinceBoot
     timer.value?.cancel()
-    // A microsecond later than asked, because whole microseconds are rounded down, and a timer that fires too early
-    // must fire twice. A deadline in the far future is checked once an hour.
+    // Add a microsecond, because times are rounded down, and a timer that fires too early must fire twice. A deadline
+    // in the far future is checked once an hour.
     let delay = min(max(wait.microseconds + 1, 0), 3_600_000_000)
     timer.value = try? loop.scheduleCallback(in: .microseconds(delay), handler: self)
   }

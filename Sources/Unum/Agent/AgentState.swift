@@ -1,11 +1,9 @@
-// The node, and the state that shares its lock.
-
 import UnumCore
 
-/// Gets the result of a request, once and on any thread. A read or a merge gets its stamp in the same form as a write.
+/// Receives a request's result, once and on any thread. A read or a merge returns its stamp as a write does.
 package typealias WriteCompletion = @Sendable (Result<WriteResult, StoreError>) -> Void
 
-/// Everything that the node's lock guards.
+/// The core's node, and everything else that the node's lock guards.
 struct AgentState {
   /// What is left to do after the lock is released.
   struct PendingWork {
@@ -15,7 +13,6 @@ struct AgentState {
     /// Whether the timer would fire too late for the new deadline, or much too early.
     var mustArm = false
 
-    /// Removes the answer to this request from the effects, if it is among them.
     mutating func takeAnswer(to request: RequestID) -> Answer? {
       for index in effects.indices {
         guard case .answer(request, let answer) = effects[index] else { continue }
@@ -26,7 +23,7 @@ struct AgentState {
     }
   }
 
-  /// What a client waits for. It determines how the core's answer is interpreted.
+  /// The kind of request that a client waits for, which determines how the core's answer is interpreted.
   enum Request: Equatable {
     /// A write without voters, or a merge.
     case write
@@ -36,15 +33,14 @@ struct AgentState {
     case copies(of: Stamp)
   }
 
-  /// A client that waits for an answer.
   struct Client: Sendable {
     let request: Request
-    /// Who writes, if this is a write. The log and the history then show an accepted stamp as written here.
+    /// The writer, if the request is a write. The log and the history then show an accepted stamp as written here.
     var writer: History.Source?
     let completion: WriteCompletion
   }
 
-  /// What clients see. We change it under the node's lock, so they see changes in the order in which they happened.
+  /// The state that clients see. It changes under the node's lock, so that they see changes in order.
   let published: StatePublisher
   /// The node; nil before the start.
   var node: Node?
@@ -54,10 +50,9 @@ struct AgentState {
   var armed = Instant.distantFuture
   var lastRequest: UInt64 = 0
   var recorder: Recorder
-  /// Requests that are not answered yet.
   var waiting: [RequestID: Client] = [:]
 
-  /// A copy of the node and its recorded events, for a replay. Nil before the node exists, or if nothing is recorded.
+  /// Copies the node and its recorded events for a replay; nil before the node exists, or if nothing is recorded.
   mutating func copy(at now: Instant) -> (node: Node, past: Recorder)? {
     guard recorder.isOn, let node else { return nil }
     let past = recorder
@@ -83,8 +78,8 @@ struct AgentState {
     return outcome
   }
 
-  /// A timer that is early by more than this is set again. After each ack it would otherwise wake an idle node for a
-  /// second ping that is not needed. Setting it at every change would cost a stream of writes more than it saves.
+  /// How early the timer may be before it is set again. Without a reset, each ack would wake an idle node for a second
+  /// ping that is not needed. A reset at every change would cost a stream of writes more than it saves.
   private static let slack: Duration = .milliseconds(100)
 
   private func publish(_ effect: Effect, waking wakeups: inout [ChangeSubscription.Wakeup]) {

@@ -3,7 +3,7 @@
 import UnumCore
 
 extension Answer {
-  /// - Parameter voters: who can vote, for error messages.
+  /// Converts the core's answer to the client's result. `voters` is read only for error messages.
   func result(of request: AgentState.Request, voters: @autoclosure () -> ConsensusStatus?) -> Result<
     WriteResult, StoreError
   > {
@@ -24,7 +24,7 @@ extension Answer {
     case (.aboveCeiling(let ceiling), _): .failure(.aboveCeiling(ceiling))
     case (.overloaded, _): .failure(.overloaded)
     case (.notReady(let state), _): .failure(request == .read ? .notRead(state) : .notReady(state))
-    // The agent also gives this answer to all that still wait when it stops.
+    // The agent also gives this answer to all clients that still wait when it stops.
     case (.notStored(let reason), .read): .failure(.notDone(.notReady, because: reason))
     case (.notStored(let reason), .agreedWrite): .failure(.undecided(because: reason))
     case (.notStored(let reason), .write):
@@ -34,7 +34,7 @@ extension Answer {
 }
 
 extension Receipt {
-  /// An error unless enough members hold the write.
+  /// The receipt as a result: an error unless enough members hold the write.
   var result: Result<WriteResult, StoreError> {
     var error: StoreError
     switch outcome {

@@ -1,8 +1,7 @@
 // Replays a node's recent events on a copy of it, and shows what happened.
 //
-// The node is held up only for as long as it takes to copy it. At the end the replay is compared with the node. So each
-// replay also checks, in production, that a node depends on nothing but its events; trials can only check that in
-// simulation.
+// The node is held up only while it is copied. At the end the replay is compared with the node, which checks in
+// production that a node depends on nothing but its events.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -23,10 +22,8 @@ final class Tracer: Sendable {
 
   init(log: NodeLog) { self.log = log }
 
-  /// Starts a replay of the events within `last`.
-  /// - Parameters:
-  ///   - about: a member's name or address; everything if nil.
-  ///   - copy: copies the node, and what happened to it before.
+  /// Starts a replay of the events within `last`, about the member with this name or address, or about all if nil.
+  /// - Parameter copy: copies the node and its recorded events.
   func trace(last: Duration, about: String?, of copy: () -> (node: Node, past: Recorder)?) throws(Trace.Unavailable)
     -> Trace
   {
@@ -43,7 +40,6 @@ final class Tracer: Sendable {
     return Trace(replay, of: node, text, by: self)
   }
 
-  /// How many replays ended in the node's own state, and how many did not.
   var metrics: [Metric] {
     let now = state.withLockedValue { $0 }
     return [("exact", now.exact), ("different", now.different)].map { outcome, count in
@@ -54,13 +50,12 @@ final class Tracer: Sendable {
   }
 }
 
-/// A replay that is under way. It goes as fast as its reader, so its text is never in memory as a whole. The next one
+/// A replay in progress. It advances as fast as its reader, so its text is never in memory as a whole. The next replay
 /// can start when this one is finished or dropped.
 package final class Trace: Sendable {
   package enum Unavailable: Error {
-    /// Another replay is running.
     case busy
-    /// This node records nothing.
+    /// The node records no events.
     case off
   }
 
@@ -73,7 +68,7 @@ package final class Trace: Sendable {
     package var text: String
   }
 
-  /// How many events were run again, how long that took, and whether it ended in exactly the node's state.
+  /// How many events were replayed, how long that took, and whether the replay ended in exactly the node's state.
   package typealias Summary = (events: Int, time: Duration, isExact: Bool)
 
   private let progress: NIOLockedValueBox<(replay: Recorder.Replay, events: Int)>
@@ -99,7 +94,7 @@ package final class Trace: Sendable {
     if isOver.open() { tracer.state.withLockedValue { $0.isRunning = false } }
   }
 
-  /// Runs the next few events again, and returns their lines; nil after the last event.
+  /// Replays the next chunk of events, and returns their lines; nil after the last event.
   package func nextLines() -> [Line]? {
     let steps = progress.withLockedValue { progress in
       let steps = (0..<Trace.chunkSize).compactMap { _ in progress.replay.next() }
@@ -123,13 +118,11 @@ package final class Trace: Sendable {
 
 /// Formats a node's events and effects as the lines of a trace.
 struct ReplayText {
-  /// A line is shown only if it mentions one of these names; nil shows all lines.
+  /// The names of which a line must mention one to be shown; nil shows all lines.
   private let names: [String]?
   private let log: LogText
 
-  /// - Parameters:
-  ///   - about: a member's name or address.
-  ///   - status: knows which names belong to which addresses.
+  /// Makes a formatter for the member with this name or address. `status` maps names to addresses.
   init(about: String?, status: StatusSnapshot, log: LogText) {
     self.log = log
     names = about.map { about in

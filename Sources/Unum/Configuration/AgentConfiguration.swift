@@ -1,12 +1,10 @@
-// The configuration of a node, parsed and validated.
+// The configuration of a node, parsed and validated for its `Agent`.
 //
-// If a value is certainly wrong before a socket is opened, that is an error here. If only the network can tell, as with
-// a seed that does not resolve, it is not: the value may be right in a minute.
+// Only a value that is certainly wrong is an error here. A seed that does not resolve is not: it may in a minute.
 
 package import UnumCore
 import UnumText
 
-/// Everything that an `Agent` needs to know.
 package struct AgentConfiguration: Sendable {
   /// The address of the UDP socket. Port 0 takes any free one.
   package let bind: Address
@@ -23,14 +21,14 @@ package struct AgentConfiguration: Sendable {
   package var notify: [String] { settings.notifyPeers }
   var votes: Bool { settings.voters?.seat(of: name) != nil }
 
-  /// More seeds or peers than this are a mistake: the address book must hold all seeds, and it has 64 entries.
+  /// The most seeds, and the most peers to notify: the address book must hold all seeds, and it has 64 entries.
   private static let maximumHosts = 64
-  /// The largest cluster that has been tried, in the simulation.
+  /// The largest `size`: the largest cluster that has been simulated.
   private static let maximumSize = 10_000
-  /// The upper bound of the report interval: one day.
+  /// The upper bound of the report interval.
   private static let longestInterval: Duration = .seconds(86_400)
 
-  /// Below the ceiling of every clock (see `Ceiling`), and it leaves room for 8 * 10^15 writes.
+  /// The limit of the initial generation: below every clock's `Ceiling`, with room for 8 * 10^15 writes.
   private static let highestInitialGeneration: UInt64 = 1_000_000_000_000_000
 
   package init(_ given: NodeConfiguration) throws(StartError) {
@@ -98,7 +96,7 @@ package struct AgentConfiguration: Sendable {
     for (index, name) in names.enumerated() {
       if name.allSatisfy({ $0 == " " }) { return "name number \(index + 1) is blank" }
       let escaped = UntrustedText.name(try label(name, .voters))
-      // That is a list that was split wrongly, or an address, and no node would have it as its name.
+      // Such a name is a list that was split wrongly, or an address.
       if name.contains(where: ", :".contains) { return "\(escaped) has a comma, a space or a colon" }
       if names[..<index].contains(name) { return "\(escaped) is named twice" }
     }
@@ -106,7 +104,7 @@ package struct AgentConfiguration: Sendable {
     return VoterSet.sizes.contains(names.count) ? nil : "\(names.count) names"
   }
 
-  /// A label for people: not blank, without control characters, at most `Wire.maximumName` bytes of UTF-8.
+  /// Validates a name: not blank, without control characters, at most `Wire.maximumName` bytes of UTF-8.
   private static func label(_ text: String, _ setting: ConfigurationKey) throws(StartError) -> String {
     let remedy = "give 1 to \(Wire.maximumName) bytes of text in one line"
     guard !text.allSatisfy({ $0 == " " }) else { throw .wrong(setting, "is blank", remedy) }
@@ -117,8 +115,7 @@ package struct AgentConfiguration: Sendable {
     return text
   }
 
-  /// The system's host name as a label. The operator did not configure it, so a long one is truncated, not refused; an
-  /// empty one becomes "unnamed".
+  /// Makes the host name a valid node name. Nobody configured it, so a long one is truncated rather than refused.
   package static func cut(_ hostName: String) -> String {
     var name = ""
     for character in hostName where UntrustedText.isVisible(String(character)) {
@@ -128,7 +125,7 @@ package struct AgentConfiguration: Sendable {
     return name.allSatisfy { $0 == " " } ? "unnamed" : name
   }
 
-  /// The hosts in order, each once.
+  /// Validates the hosts, and returns them in order without duplicates.
   private static func hosts(_ list: [String], _ setting: ConfigurationKey, defaultPort: UInt16) throws(StartError)
     -> [String]
   {

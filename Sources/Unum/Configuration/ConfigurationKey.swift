@@ -1,7 +1,5 @@
-// The settings that errors and log lines refer to. A message carries these and not their names, so that a program can
-// show its own options in their place.
-
-/// A setting of ``NodeConfiguration``, or of the server and the routes in `UnumHTTP`.
+/// A setting of ``NodeConfiguration``, or of the server and the routes in `UnumHTTP`. Errors and log lines carry these
+/// keys rather than names, so that a program can show its own options in their place.
 public enum ConfigurationKey: String, Sendable {
   /// The node's UDP address, the address that members are told, and the other nodes that it contacts.
   case bind, advertise, seeds, notifyPeers

@@ -1,9 +1,7 @@
-// The public configuration of a node. Addresses are plain strings, so that they can come from any source
-// of configuration. `AgentConfiguration` parses them.
-
 package import UnumCore
 
-/// The settings of a node. The program `unum` has an option for each.
+/// The settings of a node. The program `unum` has an option for each. Addresses are plain strings, so that they can
+/// come from any source of configuration.
 public struct NodeConfiguration: Sendable {
   /// Members to join, 64 at most: `host`, `host:port` or `[ipv6]:port`, where the port is 7946 (UDP) unless given. A
   /// name with several addresses stands for all of them, and is looked up again on each attempt.
@@ -21,24 +19,24 @@ public struct NodeConfiguration: Sendable {
   /// Where peers reach this node: an IP address, an interface, a network such as `10.0.0.0/8`, or a host name, each
   /// with an optional `:port`. If nil, the node finds an address, and follows its machine to a new one.
   public var advertise: String?
-  /// The port at which your own server has the routes of `UnumHTTP` at its root; nil if it does not. `UnumServer`
-  /// needs none here. Without a port, members notice this node's crash after about a second instead of a tenth, and
-  /// the value reaches it only over UDP.
+  /// The port at which your own server has the routes of `UnumHTTP` at its root; nil if it does not. `UnumServer` needs
+  /// no port here. Without a port, members notice this node's crash after about a second instead of a tenth, and the
+  /// value reaches the node only over UDP.
   public var httpPort: UInt16?
-  /// The value until somebody writes; give all nodes the same. No node takes it from another, or from its disk.
+  /// The value until somebody writes; give all nodes the same. A node never takes it from another node or its disk.
   public var initialValue = Stamp.initial.value
-  /// The generation of ``initialValue``, 10^15 at most. Only a cluster with ``voters`` may have one above 0. There
-  /// both belong to the cluster's identity, as its name does.
+  /// The generation of ``initialValue``, 10^15 at most. Only a cluster with ``voters`` may have one above 0. With
+  /// voters, the initial value and generation belong to the cluster's identity, as its name does.
   public var initialGeneration: UInt64 = 0
   /// The names of the one, three or five nodes that agree on each write; give all nodes the same, and never change
   /// them. A node votes if its ``name`` is among them, and then needs a ``dataDirectory``.
   ///
-  /// With voters, writes take effect in one order, and fail without a quorum. Without any, every node takes
-  /// writes, even in a partition, and concurrent ones may overwrite each other.
+  /// With voters, writes are linearizable, and fail without a quorum. Without voters, every node takes writes, even in
+  /// a partition, and concurrent ones may overwrite each other.
   public var voters: [String] = []
   /// A directory, for this node alone, in which the value survives power cuts; nil keeps it in memory.
   public var dataDirectory: String?
-  /// Whether to remove the list of members from that directory, because it is a copy from another cluster.
+  /// Whether to remove the list of members from the data directory, because that is a copy from another cluster.
   public var forgetsMembers = false
   /// The keys that encrypt datagrams. Without any, whoever reaches the UDP port can join and write.
   public var keys: ClusterKeys?
@@ -46,7 +44,7 @@ public struct NodeConfiguration: Sendable {
   public var notifyPeers: [String] = []
   /// Whether to become ready without a majority, or although a seed speaks another version or has another key.
   public var startsAlone = false
-  /// How often to log the members and the value, once a day at least; zero means never. Changes are always logged.
+  /// The interval at which to log the members and the value, a day at most; zero means never. Changes are still logged.
   public var reportInterval = Duration.zero
   /// How many bytes to spend on recent events, for `/trace`; 0 records nothing.
   public var traceMemory = 0
@@ -58,13 +56,12 @@ public struct NodeConfiguration: Sendable {
 
   /// The protocol's constants, which only tests change.
   package var tuning = Settings()
-  /// The limit for announcing the leave: the node takes a second at most, and the other second is for a busy machine.
+  /// How long the stop waits for the leave: the node's one second at most, and another for a busy machine.
   package var leaveTimeout: Duration = .seconds(2)
 
-  /// The stamp until somebody writes.
   var initial: Stamp { Stamp(generation: initialGeneration, value: initialValue) }
 
-  /// Makes a configuration. The properties of the same names say what the parameters mean.
+  /// Makes a configuration. Each parameter sets the property of the same name.
   public init(
     seeds: [String] = [], size: Int? = nil, cluster: String = "unum", name: String? = nil,
     bind: String = "0.0.0.0:7946"
@@ -76,7 +73,7 @@ public struct NodeConfiguration: Sendable {
     self.bind = bind
   }
 
-  /// A message, followed by the names of the settings that it is about.
+  /// Appends the names of these settings to a message.
   package func message(_ text: String, about settings: [ConfigurationKey]) -> String {
     guard !settings.isEmpty else { return text }
     let names = settings.map(nameOfSetting).joined(separator: ", ")

@@ -1,12 +1,10 @@
-// Why a node could not start, in one line: what failed, and what to change.
-
 import NIOCore
 import SystemPackage
 package import UnumCore
 import UnumFiles
 import UnumText
 
-/// Why a node or its server does not start.
+/// Why a node or its server does not start: what failed, and what to change.
 public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The kind of failure.
   public enum Cause: Sendable {
@@ -26,7 +24,7 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
   public let problem: String
   /// What to do about it.
   public let remedy: String
-  /// The settings with which to do that.
+  /// The settings to change.
   public let settings: [ConfigurationKey]
 
   /// Makes an error, for a program that checks more before it starts a node.
@@ -37,10 +35,10 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
     self.settings = settings
   }
 
-  /// All of it in one line.
+  /// The problem, the remedy and the settings in one line.
   public var description: String { description { "the setting \($0.rawValue)" } }
 
-  /// The same line for a program that has its own names for the settings, such as options.
+  /// The description with a program's own names for the settings, such as its options.
   public func description(naming name: (ConfigurationKey) -> String) -> String {
     let names = settings.map(name).joined(separator: " or ")
     guard cause != .configuration else { return "\(names): \(problem); \(remedy)" }
@@ -48,14 +46,12 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
   }
 }
 
-// MARK: Addresses
-
 extension StartError {
   static func wrong(_ setting: ConfigurationKey, _ problem: String, _ remedy: String) -> StartError {
     StartError(.configuration, problem, remedy: remedy, with: [setting])
   }
 
-  /// What the failure to bind the socket of `bind`, `http` or `https` means.
+  /// The error for a failure to bind the socket of `bind`, `http` or `https`.
   package static func binding(_ setting: ConfigurationKey, to address: Address, _ error: any Error) -> StartError {
     let socket = "\(setting == .bind ? "UDP" : setting.rawValue.uppercased()) address \(address)"
     let number = (error as? IOError).map { Errno(rawValue: $0.errnoCode) }
@@ -85,7 +81,7 @@ extension StartError {
       remedy: "choose another", with: [.advertise, .bind])
   }
 
-  /// This interface or network has no address that a socket at `bound` could advertise. The machine has `others`.
+  /// The error for an interface or network without an address to advertise. `others` are the machine's addresses.
   package static func nothingToAdvertise(in place: String, bound: Address, others: [String]) -> StartError {
     StartError(
       .machine,
@@ -101,8 +97,6 @@ extension StartError {
   }
 }
 
-// MARK: The disk
-
 extension StartError {
   package static func directoryInUse(_ directory: String) -> StartError {
     StartError(
@@ -117,7 +111,7 @@ extension StartError {
   }
 
   package static func damaged(_ path: String, _ damage: DiskFormat.Damage, hasVoters: Bool) -> StartError {
-    // A voter with an old file would go back on its promises.
+    // A voter restored from an old file would break its Paxos promises.
     let restore =
       hasVoters
       ? "move it away to start with what the other members hold, and never restore a voter from a backup"
@@ -129,8 +123,7 @@ extension StartError {
     }
   }
 
-  /// The directory holds a value or members of another cluster.
-  /// - Parameter stored: that cluster's `Settings.clusterIdentity`, if it is known. `given` is this node's.
+  /// The error for another cluster's directory. `stored`, if known, and `given` are each a `Settings.clusterIdentity`.
   package static func otherCluster(in directory: String, stored: String?, given: String) -> StartError {
     let old = stored.map(settings(of:))
     let files = ["value", "members"].map { "'\("\(directory)/\($0)".replacing("'", with: #"'\''"#))'" }
@@ -146,7 +139,7 @@ extension StartError {
         + files.joined(separator: " ") + change)
   }
 
-  /// A cluster's identity has a line each for its name, its initial stamp and its voters.
+  /// Puts a cluster's identity into words. It has a line each for the name, the initial stamp and every voter.
   private static func settings(of identity: String) -> String {
     let lines = identity.split(separator: "\n", omittingEmptySubsequences: false).map { UntrustedText.name(String($0)) }
     guard lines.count > 2 else { return "the name \(lines[0])" }

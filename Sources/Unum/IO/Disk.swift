@@ -1,12 +1,11 @@
 // Persists a node's stamp, its votes and the addresses of its members.
 //
 // One thread writes and syncs, so no loop ever waits for the disk. The node asks for one stamp at a time
-// (`PendingWrites`), so the thread has nothing to decide. Rejected: NIO's file system module (a task and two hops for
-// each write).
+// (`PendingWrites`). Rejected: NIO's file system module (a task and two hops for each write).
 //
 // An open file takes writes and syncs even after somebody has removed or replaced it, but the next start would not find
 // them. So around each write we check that the path still leads to our file, and that the file holds what we wrote.
-// Both come from the kernel's memory. We do not put the file back, because that would overwrite a restored backup.
+// Neither check touches the disk. We do not put the file back, because that would overwrite a restored backup.
 
 import NIOConcurrencyHelpers
 import NIOPosix
@@ -30,11 +29,11 @@ package final class Disk: Sendable {
     var failure: String?
   }
 
-  /// What the file held at the start.
+  /// The stamp that the file held at the start.
   let restored: StampWithLineage
-  /// The same, if somebody wrote it. Generation 0 is only what an earlier process was started with.
+  /// The restored stamp, if somebody wrote it. Generation 0 is only an earlier process's initial value.
   var written: StampWithLineage? { restored.stamp.generation > 0 ? restored : nil }
-  /// What was left of its timer when it was last stored; nil without one.
+  /// The time left on the restored stamp's timer when it was last stored; nil for an untimed stamp.
   let timeLeft: Duration?
   /// The votes that the file held at the start, with the identity of this disk. Only a voter has cast any.
   let votes: VoterRecord
@@ -42,7 +41,7 @@ package final class Disk: Sendable {
   let wasTorn: Bool
   /// The members that the previous process knew.
   let lastSeen: [LastSeen]
-  /// How many such members were forgotten instead.
+  /// How many stored members were discarded because of `forgetsMembers`.
   let forgotten: Int
   let path: String
   private let directory: String
@@ -51,11 +50,8 @@ package final class Disk: Sendable {
   private let state: NIOLockedValueBox<State>
   private let thread = NIOThreadPool(numberOfThreads: 1)
 
-  /// Opens the store in this directory, and creates both if they do not exist.
-  /// - Parameters:
-  ///   - cluster: its `Settings.clusterIdentity`.
-  ///   - hasVoters: decides what an error advises.
-  ///   - forgetsMembers: whether to remove the list of members.
+  /// Opens the store of this `Settings.clusterIdentity`, and creates the directory and the store if they do not exist.
+  /// - Parameter hasVoters: selects the advice in an error.
   package init(_ directory: String, cluster: String, hasVoters: Bool = false, forgetsMembers: Bool = false)
     throws(StartError)
   {
@@ -86,7 +82,7 @@ package final class Disk: Sendable {
     try mappingErrors(directory) {
       try Directory.createParents(of: FilePath(directory))
       let isNew = try Directory.create(directory)
-      // Sync it even if it is not new: the process that made it may have been killed before it did this.
+      // Sync the directory's name even if it is not new: its creator may have been killed before syncing.
       do { try Directory.sync(directory + "/..") } catch { if isNew { throw error } }
     }
     let path = directory + "/lock"
@@ -127,17 +123,16 @@ package final class Disk: Sendable {
     try mappingErrors(path) {
       try file.overwrite(slot, at: offset)
       try file.sync()
-      // Sync the name too: the process that made the file may have been killed before it did this.
+      // Sync the file's name too: its creator may have been killed before syncing.
       try Directory.sync(directory)
     }
     bytes.replaceSubrange(offset..<offset + slot.count, with: slot)
     return (file, State(store: store, content: bytes), wasTorn)
   }
 
-  /// Refuses another cluster's store, unless it has seen no write and no member. A service is often started once before
-  /// its settings are made.
+  /// Refuses another cluster's store, unless it has no write and no member: services often start once unconfigured.
   private static func requireUnused(_ bytes: [UInt8], in directory: String, for cluster: String) throws(StartError) {
-    // The store has only a hash of its cluster. The file `cluster` has the text, and if it is missing we try the default.
+    // The store has only a hash of its cluster. The file `cluster` has the text; failing that, try the default.
     for other in [note(at: directory + "/cluster"), Settings().clusterIdentity].compactMap(\.self) {
       guard let last = try? DiskFormat.reading(bytes, cluster: Hash.of(other)).store.last else { continue }
       if last.stamp.generation == 0, last.votes.state.stamp.generation == 0, members(in: directory).isEmpty { return }
@@ -146,7 +141,7 @@ package final class Disk: Sendable {
     throw .otherCluster(in: directory, stored: nil, given: cluster)
   }
 
-  /// Reads one byte more than a store has, so that a longer file shows.
+  /// Reads the file, up to one byte more than a store has, so that a longer file is noticed.
   private static func content(of file: FileDescriptor) throws -> [UInt8] {
     try file.content(limit: DiskFormat.size + 1, page: DiskFormat.blockSize)
   }
@@ -175,9 +170,8 @@ package final class Disk: Sendable {
 // MARK: While the node runs
 
 extension Disk {
-  /// Puts a stamp on the disk in place of the last one. Calls back from the disk's thread, with the reason if the disk
-  /// has failed.
-  /// - Parameter votes: a voter's new record; nil keeps the last one.
+  /// Replaces the stamp on the disk, and the votes unless they are nil. Calls back from the disk's thread, with the
+  /// reason if the disk has failed.
   func store(
     _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
     completion: @escaping @Sendable (String?) -> Void
@@ -188,17 +182,14 @@ extension Disk {
     }
   }
 
-  /// Checks that the next start would find the last stamp. If not, it calls back from the disk's thread, with the
-  /// reason.
+  /// Checks that the next start would find the last stamp. If not, calls back from the disk's thread with the reason.
   func check(onFailure: @escaping @Sendable (String) -> Void) {
     thread.submit { [self] work in if work == .active, let reason = failure() { onFailure(reason) } }
   }
 
-  /// Writes and syncs a stamp. Runs on the disk's thread.
-  /// - Returns: the reason, if the disk has failed.
+  /// Writes and syncs a stamp; returns the reason if the disk has failed. Runs on the disk's thread.
   private func put(_ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord? = nil) -> String? {
-    // The first check keeps us from writing into somebody's backup; the last one ensures that a restart finds the
-    // write.
+    // The first check avoids writing into a restored backup; the last ensures that a restart finds the write.
     if let reason = failure() { return reason }
     let (offset, slot) = state.withLockedValue { $0.store.next(stamp, lineage, timeLeft: timeLeft, votes: votes) }
     let start = Instant.sinceBoot
@@ -236,8 +227,7 @@ extension Disk {
     return reason
   }
 
-  /// Counters for `/metrics`.
-  /// - Parameter hasFailed: comes from the node, because only the node knows that it has given up waiting for a sync.
+  /// The disk's metrics. `hasFailed` comes from the node, which alone knows whether it has given up waiting for a sync.
   func metrics(hasFailed: Bool) -> [Metric] {
     let syncs = state.withLockedValue { $0.syncs }
     return [
@@ -249,12 +239,8 @@ extension Disk {
     ]
   }
 
-  /// Puts this stamp on the disk, if it is not there yet, and releases the directory.
-  ///
-  /// - Parameters:
-  ///   - timeLeft: what is left of the stamp's timer; nil for all of it.
-  ///   - time: how long to wait for a disk that hangs.
-  ///   - loop: for the timer.
+  /// Stores this stamp, if it is not on the disk yet, and releases the directory. Waits at most `time` for a hung disk.
+  /// - Parameter timeLeft: the time left on the stamp's timer; nil for its whole duration.
   func close(with latest: StampWithLineage?, timeLeft: Duration? = nil, within time: Duration, on loop: any EventLoop)
     async
   {
@@ -275,10 +261,10 @@ extension Disk {
 
   // MARK: Members last seen
 
-  /// Stores the members' addresses, so that a node whose seeds are gone can find the others. A failure does not matter.
+  /// Stores the members' addresses, so that a node whose seeds are gone can find the others. Errors are ignored.
   func keep(_ members: [LastSeen]) {
     let minute: UInt64 = 60_000_000
-    // Rounded, because clocks differ by some microseconds each time.
+    // Round to minutes, because the computed times differ by some microseconds at each call.
     let members = members.prefix(Disk.maximumMembers).map { member in
       LastSeen(address: member.address, lost: member.lost.map { $0 / minute * minute })
     }
@@ -296,7 +282,7 @@ extension Disk {
     }
   }
 
-  /// Replaces a small file that only helps, so it needs no sync, and an error does not matter.
+  /// Replaces a small advisory file, without a sync, and ignores errors.
   private static func putNote(_ text: String, at path: String) {
     guard let file = try? FileDescriptor.ownNew(path + ".new"),
       (try? file.closeAfter { try file.overwrite(Array(text.utf8), at: 0) }) != nil
@@ -330,6 +316,6 @@ extension Disk {
     }
   }
 
-  /// As many as the address book holds.
+  /// The most members to store: as many as the address book holds.
   private static let maximumMembers = 64
 }

@@ -1,7 +1,5 @@
-// Copies a node's metrics to swift-metrics.
-//
-// A node keeps plain counters, and swift-metrics has no way to ask for them when a backend is scraped. So they are
-// copied at an interval, and the protocol never waits for a backend.
+// Copies a node's metrics to swift-metrics at an interval, because a backend cannot ask for them when it is scraped.
+// The node keeps plain counters, so the protocol never waits for a backend.
 
 public import CoreMetrics
 public import ServiceLifecycle
@@ -26,7 +24,7 @@ public struct MetricsReporter: Service {
     self.interval = interval
   }
 
-  /// Reports until a graceful shutdown or the task's cancellation, and once more then.
+  /// Reports until a graceful shutdown or the task's cancellation, and then one last time.
   public func run() async {
     var series = ReportedSeries(factory: factory)
     repeat {
@@ -39,7 +37,7 @@ public struct MetricsReporter: Service {
 /// The series that a backend has been given.
 struct ReportedSeries {
   private let factory: any MetricsFactory
-  /// Both by the name, followed by the labels and their values.
+  /// The gauges and counters, keyed by name, labels and label values.
   private var gauges: [[String]: Gauge] = [:]
   private var counters: [[String]: (counter: FloatingPointCounter, total: Double)] = [:]
 
@@ -54,7 +52,7 @@ struct ReportedSeries {
         if metric.kind == .gauge { record(sample, as: key) } else { count(sample, as: key) }
       }
     }
-    // Such as the gauge of a key that no member uses any more.
+    // Destroy vanished gauges, such as that of a key that no member uses any more.
     for key in gone { gauges.removeValue(forKey: key)?.destroy() }
   }
 

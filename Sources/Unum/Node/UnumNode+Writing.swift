@@ -3,7 +3,7 @@
 public import UnumCore
 
 extension UnumNode: ValueStore {
-  /// Returns ``current`` if the node is ready. While it is starting, this waits for it, four seconds at most.
+  /// Returns ``current`` if the node is ready. Waits four seconds at most for a node that is starting.
   public func read() async throws(StoreError) -> Stamp {
     if state == .starting { await waitBriefly { state != .starting } }
     guard serving != nil else { throw .notRead(readiness) }
@@ -15,9 +15,9 @@ extension UnumNode: ValueStore {
     try await result { submitRead(timeout: timeout, completion: $0) }.get().stamp
   }
 
-  /// Writes, and sends the new stamp to the members. ``current`` shows it from then on, unless there is a greater one.
+  /// Writes, and sends the new stamp to the members. ``current`` shows that stamp from then on, or a greater one.
   ///
-  /// While the node is starting, a write waits for it, four seconds at most. Cancellation ends a wait for copies early.
+  /// Waits four seconds at most for a node that is starting. Cancellation ends a wait for copies early.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
     let cancellation = Cancellation()
     return try await withTaskCancellationHandler {
@@ -27,10 +27,10 @@ extension UnumNode: ValueStore {
     }.get()
   }
 
-  /// The same stamps as ``updates``. It never throws.
+  /// Returns the stamps of ``updates`` as a sequence that never throws.
   public func watch() -> StampSequence { StampSequence(updates) }
 
-  /// Takes a stamp that a client has seen on another node, so that ``current`` is never older than that, and the next
+  /// Merges a stamp that a client has seen on another node, so that ``current`` is never older than that, and the next
   /// write comes after it. With voters, a node that is behind asks them instead.
   /// - Throws: `aboveCeiling` for a generation that no node can have made, or `notReady`. With voters, what
   ///   ``readLinearizable(timeout:)`` throws, or `notAgreed` for a stamp that is ahead of theirs.
@@ -52,7 +52,7 @@ extension UnumNode: ValueStore {
 extension UnumNode {
   package var hasVoters: Bool { !configuration.voters.isEmpty }
 
-  /// Whether the node knows what a majority is.
+  /// Whether the node knows how many members are a majority.
   package var knowsMajority: Bool { configuration.size != nil || hasVoters }
 
   /// Makes a write, without waiting for its copies.
@@ -102,7 +102,7 @@ extension UnumNode {
     agent.notify(stamp, lineage, by: notifier, via: client, completion: completion)
   }
 
-  /// - Parameter writer: whom the history names; nil for a read.
+  /// Submits an operation to the voters. `writer` is for the history, and nil for a read.
   private func propose(
     _ operation: ConsensusOperation, by writer: History.Source?, within timeout: Duration?,
     completion: @escaping WriteCompletion
@@ -116,12 +116,9 @@ extension UnumNode {
     agent.propose(operation, by: writer, within: timeout, completion: completion)
   }
 
-  /// Nil if the disk has failed. The core would refuse too, but in the same words as a write that the failure
-  /// interrupted.
+  /// The agent, unless the disk has failed. The core would refuse too, but as if the failure had interrupted the write.
   private var writingAgent: Agent? { readiness.hasDiskFailed ? nil : agent }
 }
-
-// MARK: Waiting
 
 extension UnumNode {
   private func result(of request: (@escaping WriteCompletion) -> Void) async -> Result<WriteResult, StoreError> {
@@ -129,13 +126,13 @@ extension UnumNode {
     return await withCheckedContinuation { waiting in request { waiting.resume(returning: $0) } }
   }
 
-  /// An application's services start together, so its first write may come a moment before `run`.
+  /// Waits for the node to begin. An application's services start together, so a write may come a moment before `run`.
   package func waitBrieflyForStart() async { if agent == nil { await waitBriefly { agent != nil } } }
 
   /// Waits as a write does, if the node is starting and does not know the value yet.
   package func waitBrieflyForValue() async { await waitBriefly { state != .starting || !lacksValue } }
 
-  /// As long as a write waits for the cluster's value, and a second for the sockets and the disk.
+  /// Waits for a condition, at most as long as a write waits for the cluster's value, plus 1 s for sockets and disk.
   private func waitBriefly(until condition: () -> Bool) async {
     _ = await changes(of: [.readiness, .value]).wait(
       atMost: configuration.tuning.joinTimeout + .seconds(1), until: condition)
@@ -143,7 +140,7 @@ extension UnumNode {
 }
 
 extension Receipt {
-  /// What is known of every agreed write: a majority of the voters has it on disk.
+  /// The receipt that every agreed write has: a quorum of the voters has it on disk.
   fileprivate init(agreed stamp: Stamp, by voters: VoterSet, after time: Duration) {
     self.init(
       stamp: stamp, copies: voters.majority, onDisk: voters.majority, needed: voters.majority,

@@ -1,7 +1,5 @@
-// A node as applications see it: a service, a value to read, and sequences of changes.
-//
-// It exists before any socket does, so that an application can hand it around while it sets itself up. The `Agent`
-// that does the work comes with `run`. Rejected: an actor, because reading the value must cost no `await`.
+// A node as applications see it. It exists before any socket does, so that an application can hand it around during its
+// setup; `run` creates the `Agent` that does the work. It is not an actor, so that reading the value needs no `await`.
 
 public import Logging
 import NIOConcurrencyHelpers
@@ -18,26 +16,25 @@ public final class UnumNode: Service {
   /// The settings of a node.
   public typealias Configuration = NodeConfiguration
 
-  /// The version of Unum, as the first line of the log shows it. <doc:Compatibility> says what may change with each of
-  /// its three numbers.
+  /// The version of Unum, as in the log's first line. <doc:Compatibility> says what may change with each number.
   public static let version = Release.version
 
-  /// The node stopped, or the waiting service was told to stop, before the wait was over.
+  /// The error of a wait that ended early, because the node stopped or the waiting service was told to stop.
   public struct Stopped: Error {}
 
   private enum Phase {
-    /// Can move to: opening.
+    /// The node has not been run. Can move to: opening.
     case new
-    /// Can move to: open, failed.
+    /// The node opens its disk and socket. Can move to: open, failed.
     case opening
-    /// It has its sockets. Can move to: running, failed.
+    /// The node has its socket. Can move to: running, failed.
     case open(Agent)
-    /// It has begun to join, and stays here after its stop.
+    /// The node has begun to join, and stays in this phase after its stop.
     case running(Agent)
     case failed(any Error)
   }
 
-  /// The settings that it was made with.
+  /// The settings that the node was made with.
   public let configuration: Configuration
   package let logger: Logger
   let published: StatePublisher
@@ -65,8 +62,8 @@ public final class UnumNode: Service {
     threads = threadPool
   }
 
-  /// Joins the cluster, and stays until a graceful shutdown or the task's cancellation. Then it tells the members that
-  /// it leaves, which takes three seconds at most. A node runs only once.
+  /// Joins the cluster, and runs until a graceful shutdown or the task's cancellation. Then the node announces its
+  /// leave, which takes three seconds at most. A node runs only once.
   /// - Throws: a ``StartError`` if a setting, a port or the directory cannot be used.
   public func run() async throws {
     try await run { [self] in
@@ -100,10 +97,7 @@ public final class UnumNode: Service {
     }
   }
 
-  /// Begins to join.
-  /// - Parameters:
-  ///   - http: where the node serves HTTP, if it does.
-  ///   - isOpen: whether anybody may write there.
+  /// Begins to join. `http` is where the node serves HTTP, and `isOpen` whether that port takes writes without a token.
   package func begin(http: Address?, isOpen: Bool) {
     guard let agent = openAgent else { return }
     agent.begin(http: http, isOpen: isOpen)
@@ -131,42 +125,42 @@ public final class UnumNode: Service {
 // MARK: Reading
 
 extension UnumNode {
-  /// The value, and the generation in which it was written. It takes a few nanoseconds, and allocates nothing.
+  /// The value, and the generation in which it was written. Reading it takes a few nanoseconds, and allocates nothing.
   ///
   /// Until the node is ready, this is what its disk held, or ``Configuration/initialValue``.
   public var current: Stamp { published.stamp }
 
-  /// How long ``current`` still holds if it is a timed write, by this node's count; nil if it is not, and before the
-  /// node's start. It stays at zero while voters have yet to agree on the end.
+  /// The time left on ``current`` if it is a timed write, by this node's count; nil if it is not, and before the node's
+  /// start. It stays at zero while voters have yet to agree on the end.
   public var timeLeft: Duration? {
     current.timer == nil ? nil : agent?.core.withLockedValue { $0.node?.timeLeft(at: .system) }
   }
 
-  /// The present stamp, and then always the newest. A slow reader skips those in between.
+  /// The current stamp, and then the newest after each change. A slow reader skips those in between.
   ///
-  /// It ends with the node, and for a service as soon as that service is told to stop. A service group stops its
+  /// The sequence ends with the node, or as soon as the reading service is told to stop. A service group stops its
   /// services from last to first, so list those that read this after the node.
   public var updates: Updates<Stamp> { Updates(of: .value, in: published) { $0.stamp } }
 
-  /// Whether the value can be trusted now.
+  /// The node's state, which says whether the value can be trusted now.
   public var state: NodeState { NodeState(published.readiness) }
 
   /// Why the node is in its ``state``, as a clause for people: "it has met 1 of the 2 nodes that are a majority".
   public var stateReason: String { published.readiness.inWords }
 
-  /// Whether ``current`` is only the initial value, while the cluster may hold another. That is so in a node with seeds,
-  /// or a size above 1, until it has finished waiting for the cluster's value or has got one.
+  /// Whether ``current`` is only the initial value, while the cluster may hold another. This is true in a node with
+  /// seeds, or a size above 1, until it has received the cluster's value or finished waiting for it.
   public var lacksValue: Bool { lacksValue(holding: current) }
 
-  /// The present state, and then always the newest. It ends as ``updates`` does.
+  /// The current state, and then the newest after each change. The sequence ends as ``updates`` does.
   public var states: Updates<NodeState> { Updates(of: .readiness, in: published) { NodeState($0.readiness) } }
 
   /// The members that this node knows, itself included, in the order of their addresses; none before its start. Dead
   /// and departed members stay listed for an hour.
   public var members: [Member] { status()?.members ?? [] }
 
-  /// An event for each present member, and then one for each change. A slow reader skips what is over by the time it
-  /// reads, such as a short suspicion. It ends as ``updates`` does.
+  /// An event for each current member, and then one for each change. A slow reader skips what is over by the time it
+  /// reads, such as a short suspicion. The sequence ends as ``updates`` does.
   public var memberEvents: MemberEvents { MemberEvents(node: self) }
 
   /// The UDP address that this node advertises, which others can use as a seed; nil before its start.
@@ -176,7 +170,7 @@ extension UnumNode {
 // MARK: Monitoring
 
 extension UnumNode {
-  /// The node's state at one moment; nil before its start. It takes time in proportion to the members.
+  /// A snapshot of the node's state; nil before its start. It takes time in proportion to the members.
   public func status() -> StatusSnapshot? { openAgent?.status() }
 
   /// The last values that the node held and where each came from, in the order of their stamps.
@@ -196,8 +190,8 @@ extension UnumNode {
   /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
   public func waitUntilStarted() async throws { try await wait { agent != nil } }
 
-  /// Returns once the node is `ready` or `alone`. In a running cluster that takes milliseconds, and
-  /// three seconds if no seed answers. With a size and without a value, it takes until a majority has met.
+  /// Returns once the node is `ready` or `alone`. In a running cluster that takes milliseconds, and three seconds if no
+  /// seed answers. A node with a size and without a value waits until it has met a majority.
   /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
   public func waitUntilReady() async throws { try await wait { agent != nil && published.readiness.serving != nil } }
 
@@ -230,7 +224,7 @@ extension UnumNode {
 
   package var readiness: DetailedNodeState { published.readiness }
 
-  /// What is left of this stamp's timer; nil unless the node holds that stamp. An untimed one takes no lock.
+  /// The time left on this stamp's timer; nil unless the node holds that stamp. An untimed stamp takes no lock.
   package func timeLeft(of stamp: Stamp) -> Duration? { stamp.timer == nil ? nil : agent?.timeLeft(of: stamp) }
 
   /// How the node became ready, also while it drains; nil if it does not serve clients.
@@ -239,7 +233,7 @@ extension UnumNode {
   /// Whether the node serves clients, or did when its stop began. It goes on gossiping while it drains.
   package var knowsValue: Bool { published.knowsValue }
 
-  /// As ``lacksValue``, for a stamp that was read from ``current``. After the first write it takes no lock.
+  /// Whether a stamp read from ``current`` is only the initial value (``lacksValue``). Takes no lock after a write.
   package func lacksValue(holding stamp: Stamp) -> Bool {
     guard stamp.generation <= configuration.initialGeneration,
       !configuration.seeds.isEmpty || configuration.size ?? 1 > 1,
@@ -249,10 +243,10 @@ extension UnumNode {
     return agent?.core.withLockedValue { $0.node?.hasFinishedWaiting != true || $0.node?.stamp != stamp } ?? true
   }
 
-  /// What this machine does wrong with the node's datagrams, as a clause; nil if nothing.
+  /// Why this machine refuses to send the node's datagrams, as a clause; nil if it sends them.
   package var sendingProblem: String? { agent?.sendingProblem }
 
-  /// Checks the notifies of members; nil for a node without keys.
+  /// The verifier of members' notifies; nil for a node without keys.
   package var signatures: NotifySignatures? {
     if let agent = openAgent { return agent.bindings.withLockedValue { $0.signatures } }
     return configuration.keys.map { NotifySignatures($0.ring, cluster: configuration.cluster) }
@@ -261,7 +255,6 @@ extension UnumNode {
   /// The last lines of the log, oldest first, without the periodic ones.
   package var recentLines: [LogLine] { published.lines }
 
-  /// How often the members have changed.
   package var memberChanges: UInt64 { published.memberChanges }
 
   package func metrics(with status: StatusSnapshot) -> [Metric] {

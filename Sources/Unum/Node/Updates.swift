@@ -1,5 +1,4 @@
-// The sequences through which applications follow a node. Each loop over one has its own place in it, and nothing is
-// queued for a slow one (see `StatePublisher`).
+// The sequences through which applications follow a node. Nothing is queued for a slow reader (see `StatePublisher`).
 
 /// The current element, and then the newest one after each change.
 public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
@@ -13,17 +12,16 @@ public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
     self.read = read
   }
 
-  /// Begins with the current element.
+  /// Makes an iterator that begins with the current element.
   public func makeAsyncIterator() -> Iterator { Iterator(sequence: self, changes: published.changes(of: topic)) }
 
-  /// One reader's place.
+  /// One reader's position in the sequence.
   public struct Iterator: AsyncIteratorProtocol {
     fileprivate let sequence: Updates
     fileprivate let changes: ChangeSubscription
     fileprivate var last: Element?
 
-    /// The newest element, once it differs from the last; nil at a graceful shutdown, after the node's end, or if
-    /// the task is cancelled.
+    /// The newest element, once it differs from the last; nil at a graceful shutdown, the node's end or cancellation.
     public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> Element? {
       while await changes.nextUntilShutdown() {
         let now = sequence.read(sequence.published)
@@ -37,7 +35,7 @@ public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
 }
 
 extension MemberEvent {
-  /// What happened between two lists. Round trips and copies do not count, because they change all the time.
+  /// The changes between two member lists. Round trips and copies do not count, because they change all the time.
   package static func between(_ old: [Member], and new: [Member]) -> [MemberEvent] {
     var before = Dictionary(old.map { ($0.address, $0) }) { first, _ in first }
     let changed = new.filter { member in
@@ -52,10 +50,10 @@ extension MemberEvent {
 public struct MemberEvents: AsyncSequence, Sendable {
   let node: UnumNode
 
-  /// Begins with an event for each present member.
+  /// Makes an iterator that begins with an event for each current member.
   public func makeAsyncIterator() -> Iterator { Iterator(node: node, changes: node.changes(of: .members)) }
 
-  /// One reader's place.
+  /// One reader's position in the sequence.
   public struct Iterator: AsyncIteratorProtocol {
     fileprivate let node: UnumNode
     fileprivate let changes: ChangeSubscription

@@ -1,8 +1,6 @@
-// How a departing client cancels its request.
-
 import NIOConcurrencyHelpers
 
-/// Cancels one request. Every method may be called on any thread.
+/// Lets a departing client cancel one request. Every method may be called on any thread.
 package final class Cancellation: Sendable {
   private enum State {
     case open((@Sendable () -> Void)?)
@@ -13,7 +11,7 @@ package final class Cancellation: Sendable {
 
   package init() {}
 
-  /// The client no longer wants an answer, or wants it now.
+  /// Cancels the request: the client no longer wants an answer, or wants it now.
   package func cancel() {
     let action = state.withLockedValue { state -> (@Sendable () -> Void)? in
       guard case .open(let action) = state else { return nil }
@@ -23,7 +21,7 @@ package final class Cancellation: Sendable {
     action?()
   }
 
-  /// Calls this once the request is cancelled, which may be now.
+  /// Calls `action` once the request is cancelled, which may be now. It replaces any earlier action.
   package func whenCancelled(_ action: @escaping @Sendable () -> Void) {
     let isCancelled = state.withLockedValue { state in
       guard case .open = state else { return true }

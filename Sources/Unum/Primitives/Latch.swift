@@ -1,9 +1,6 @@
-// A one-shot latch, to wait until something has finished.
-
 import NIOConcurrencyHelpers
 
-/// Waits for one event. Opening is idempotent and may happen on any thread; once it is open, waiting returns at once.
-/// It ignores cancellation: even then, a node must stop properly.
+/// A thread-safe one-shot latch. Waiting ignores cancellation, because a cancelled node must still stop properly.
 package struct Latch: Sendable {
   private struct State {
     var isOpen = false
@@ -14,11 +11,9 @@ package struct Latch: Sendable {
 
   package init() {}
 
-  /// Whether it was opened.
   package var isOpen: Bool { state.withLockedValue { $0.isOpen } }
 
-  /// Opens it.
-  /// - Returns: whether this call opened it, for work that must be done only once.
+  /// Opens the latch, and returns whether this call was the first, for work that must be done only once.
   @discardableResult
   package func open() -> Bool {
     let (first, waiting) = state.withLockedValue { state in
@@ -29,7 +24,6 @@ package struct Latch: Sendable {
     return first
   }
 
-  /// Returns when it is open.
   package func wait() async {
     await withCheckedContinuation { continuation in
       let isOpen = state.withLockedValue { state in

@@ -1,5 +1,3 @@
-// A metric of a node. `/metrics` and `MetricsReporter` both read lists of these.
-
 package import UnumCore
 
 /// One series in Prometheus' data model, as it was at one moment.
@@ -13,36 +11,36 @@ public struct Metric: Sendable {
     /// The number in decimal, as Prometheus reads it. It is exact even for an integer above 2^53.
     public let text: String
 
-    /// The nearest double.
+    /// The number as the nearest double.
     public var value: Double { Double(text) ?? .nan }
   }
 
-  /// How a series changes.
+  /// The type of a series in Prometheus' data model.
   public enum Kind: String, Sendable {
-    /// It only rises.
+    /// A number that only rises.
     case counter
-    /// It rises and falls.
+    /// A number that rises and falls.
     case gauge
-    /// It counts durations, in seconds, in cumulative buckets.
+    /// Counts of durations, in seconds, in cumulative buckets.
     case histogram
   }
 
-  /// Its name, such as `unum_members`.
+  /// The name of the series, such as `unum_members`.
   public let name: String
-  /// One sentence about it.
+  /// One sentence that describes the series.
   public let help: String
-  /// How it changes.
+  /// Whether the series is a counter, a gauge or a histogram.
   public let kind: Kind
-  /// Its numbers.
+  /// The numbers of the series.
   public let samples: [Sample]
 
   /// Makes a counter or a gauge.
   /// - Parameters:
   ///   - name: the name of the series, such as `orders_total`.
-  ///   - help: one sentence about it.
+  ///   - help: one sentence that describes the series.
   ///   - labels: pairs of label and value.
-  ///   - isCounter: whether it only rises; otherwise it is a gauge.
-  ///   - value: its value now.
+  ///   - isCounter: whether the value only rises; otherwise the series is a gauge.
+  ///   - value: the current value.
   public init(name: String, help: String, labels: [(String, String)] = [], isCounter: Bool = true, value: Double) {
     self.init(name, help, isCounter ? .counter : .gauge, [Sample(name: name, labels: labels, text: Metric.text(value))])
   }
@@ -77,7 +75,7 @@ public struct Metric: Sendable {
     Metric(name, help, .counter, [Sample(name: name, labels: labels, text: String(value))])
   }
 
-  /// Whole numbers have no decimal point, as long as a double holds them exactly.
+  /// Formats a number for Prometheus. A whole number has no decimal point, as long as a double holds it exactly.
   private static func text(_ value: Double) -> String {
     guard value.isFinite else { return value.isNaN ? "NaN" : value < 0 ? "-Inf" : "+Inf" }
     return value == value.rounded() && value.magnitude < 0x1p53 ? "\(Int64(value))" : "\(value)"

@@ -1,10 +1,8 @@
-// Files in which operators write secrets, a few words per line.
-
-/// What is wrong with a text of keys or tokens. It never repeats a secret, because errors end up in logs.
+/// What is wrong with a text of keys or tokens. The error never repeats a secret, because errors end up in logs.
 public struct SecretProblem: Error, Equatable, Sendable, CustomStringConvertible {
   /// What is wrong, and in which line.
   public var problem: String
-  /// What would be right.
+  /// How to correct the text.
   public var remedy: String
 
   package init(problem: String, remedy: String) {
@@ -12,11 +10,11 @@ public struct SecretProblem: Error, Equatable, Sendable, CustomStringConvertible
     self.remedy = remedy
   }
 
-  /// Both, in one line.
+  /// The problem and the remedy in one line.
   public var description: String { "\(problem); \(remedy)" }
 }
 
-/// The lines of such a file.
+/// Parses the files in which operators write secrets, a few words per line.
 package enum SecretText {
   /// The words of each line, with its number. Empty lines and lines that begin with `#` are skipped.
   package static func lines(in text: [UInt8]) -> [(number: Int, words: [ArraySlice<UInt8>])] {

@@ -1,5 +1,3 @@
-// Percent-encoding that all servers decode in the same way.
-
 #if canImport(FoundationEssentials)
   import FoundationEssentials
 #else
@@ -7,7 +5,7 @@
 #endif
 
 extension String {
-  /// The text as the value of a parameter in a URL (RFC 3986, section 2.1).
+  /// The text percent-encoded as a query value (RFC 3986, section 2.1), so that all servers decode it in the same way.
   package var queryEncoded: String {
     var url = URLComponents()
     url.queryItems = [URLQueryItem(name: "", value: self)]

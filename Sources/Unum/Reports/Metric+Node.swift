@@ -65,7 +65,7 @@ extension Metric {
     return [clocks] + states + keys + copies
   }
 
-  /// An upgrade has two versions. A member that lies could name many, so all beyond the most common few are `other`.
+  /// Counts members by version. A member that lies could name many, so all beyond the most common few are `other`.
   private static func versions(_ status: StatusSnapshot) -> [Metric] {
     let shown = 8
     let active = status.members.filter(\.isActive)

@@ -1,21 +1,19 @@
-// Which of a machine's addresses a node should advertise, as a pure function of its addresses and routes.
+// Selects the address that a node advertises, as a pure function of the machine's addresses and routes.
 //
-// Only the routing table knows which addresses others can reach, and the route to a seed is the best evidence, because
-// that is where the cluster is. But the kernel chooses a source for connections that last minutes, and a member's
-// address must last for months. So a route only points to an interface, and there we take an address that is stable.
-// Rejected: the host name's address (on many systems 127.0.1.1) and the first interface as first choice (often a
-// container bridge).
+// The route to a seed is the best evidence of which address others can reach, because that is where the cluster is. But
+// the kernel chooses a source for connections that last minutes, and a member's address must last for months. So a
+// route only selects an interface, and there we take a stable address. Rejected: the host name's address (on many
+// systems 127.0.1.1) and the first interface as first choice (often a container bridge).
 
-/// Selects an address from the node's configuration and the machine's interfaces.
 package struct AddressSelector: Sendable {
   private let bound: Address
   private let port: UInt16
   private let scope: AdvertisedAddress.Scope?
-  /// Where the cluster is; the best evidence first.
+  /// The addresses whose routes to try, the best evidence of where the cluster is first.
   private var targets: [Target] = []
   /// Whether some seed or member is on another machine.
   private var hasOthers = false
-  /// A name that does not resolve may well be another machine's: without a network none does.
+  /// Whether some seed does not resolve. It may well be on another machine: without a network, no name resolves.
   private var hasUnresolved = false
 
   private struct Target {
@@ -24,18 +22,15 @@ package struct AddressSelector: Sendable {
     var mayBeLoopback = false
   }
 
-  /// A name can have thousands of addresses, and a cluster thousands of members. A few of each are enough to find a
-  /// route.
+  /// How many addresses to try of each seed, and of the members. There may be thousands, but a few find a route.
   private static let maximumTargetsPerSource = 8
-  /// 203.0.113.1 and 2001:db8::1 are for documentation (RFC 5737, RFC 3849): only the default route leads there.
+  /// Addresses that only the default route leads to: 203.0.113.1 and 2001:db8::1 (documentation, RFC 5737 and 3849).
   private static let defaultRouteProbes = [
     Address(ipv4: 0xCB00_7101, port: 9), Address(high: 0x2001_0DB8 << 32, low: 1, port: 9),
   ]
 
-  /// - Parameters:
-  ///   - port: the one to advertise.
-  ///   - scope: the interface or network that the operator has named, if any.
-  ///   - seeds: each as it was written, with its addresses.
+  /// Makes a selector for the `port` to advertise, limited to `scope` if the operator has named one.
+  /// - Parameter seeds: each seed as configured, with its addresses.
   package init(
     bound: Address, port: UInt16, scope: AdvertisedAddress.Scope? = nil, seeds: [(String, [Address])] = [],
     members: [Address] = []
@@ -46,8 +41,8 @@ package struct AddressSelector: Sendable {
     let few = { (all: [Address]) in all.filter(bound.canSend).prefix(AddressSelector.maximumTargetsPerSource) }
     for (seed, addresses) in seeds {
       guard let host = HostPort(seed, defaultPort: DefaultPort.gossip)?.host else { continue }
-      // Many systems list their own name as a loopback address. If all nodes share a list of seeds, it names us too,
-      // but that is no reason to advertise an address that only we can reach. Loopback must be explicit.
+      // Many systems resolve their own name to loopback, and a shared list of seeds names this node too. Others cannot
+      // reach that address, so only a seed that is explicitly loopback may select it.
       let isExplicit = host == "localhost" || Address(ip: host, port: 0) != nil
       targets += few(addresses).map { Target(address: $0, source: .route(seed: seed), mayBeLoopback: isExplicit) }
       hasUnresolved = hasUnresolved || addresses.isEmpty
@@ -87,7 +82,7 @@ package struct AddressSelector: Sendable {
     return !isThere ? .vanished : isRefused ? .refused : nil
   }
 
-  /// The address to move to; nil if there is no other that is worth it. Loopback never is.
+  /// The address to move to; nil if no other is worth a move. A node never moves to loopback.
   package func successor(of current: AdvertisedAddress, on machine: [InterfaceAddress], route: (Address) -> Address?)
     -> AdvertisedAddress?
   {
@@ -139,6 +134,6 @@ package enum MoveReason: String, Sendable {
 }
 
 extension Address {
-  /// 169.254.0.0/16 or fe80::/10, which no router forwards.
+  /// Whether the address is in 169.254.0.0/16 or fe80::/10, which no router forwards.
   fileprivate var isLinkLocal: Bool { isIPv4 ? (low >> 16) & 0xFFFF == 0xA9FE : high >> 54 == 0xFE80 >> 6 }
 }

@@ -1,8 +1,7 @@
-// Finds the address at which peers reach this node when it starts. `AddressSelector` says which of the machine's
-// addresses is best, and the agent checks it periodically afterwards.
+// Finds the address to advertise at the start. `AddressSelector` picks it, and the agent rechecks it periodically.
 //
 // A machine may have no address yet: after a power cut the servers are up before the router. A node that started then
-// would give up waiting for its seeds, and serve a value that is not the cluster's. So it waits for a while.
+// would give up waiting for its seeds, and serve a value that is not the cluster's. So the start waits for a while.
 
 package import NIOCore
 import NIOPosix
@@ -11,23 +10,19 @@ import SystemPackage
 import UnumText
 
 extension AdvertisedAddress {
-  /// How to turn a host into addresses.
   package typealias LookUp = @Sendable (HostPort, any EventLoop) -> EventLoopFuture<[Address]>
 
-  /// How long all seeds' names together may take. A node must start without its name server, and its supervisor must
-  /// not kill it for being slow. Name servers in the same network answer in milliseconds, or after one retry.
+  /// The timeout for looking up all seeds. A node must start without its name server, before its supervisor kills it
+  /// for being slow. Name servers in the same network answer in milliseconds, or after one retry.
   package static let lookupTimeout: TimeAmount = .seconds(2)
 
   /// How long to wait for an address that leads to seeds on other machines. A longer wait would cover slower
   /// routers, but a machine that never gets an address still has local clients, and systemd aborts a start after 90 s.
   package static let networkTimeout: Duration = .seconds(30)
 
-  /// Checks the configured address, or finds one at which the bound socket can be reached.
-  ///
-  /// All waiting ends at once if the task is cancelled or a graceful shutdown begins.
-  /// - Parameters:
-  ///   - time: for all look-ups together.
-  ///   - onWait: called if it has to wait for the machine's first address.
+  /// Checks the configured address, or finds one at which the bound socket can be reached. All waiting ends at once if
+  /// the task is cancelled or a graceful shutdown begins.
+  /// - Parameter onWait: called before waiting for the machine's first address.
   package static func find(
     configured: ConfiguredAddress?, bound: Address, seeds: [String], loop: any EventLoop,
     within time: TimeAmount = lookupTimeout, lookUp: LookUp = { NameResolver.lookUp($0, on: $1) },
@@ -43,7 +38,7 @@ extension AdvertisedAddress {
     }
     func within(_ scope: Scope, port: UInt16) async throws -> AdvertisedAddress {
       if let found = best(await choice(scope, port: port)) { return found }
-      // A host of containers has hundreds, and the error is one line.
+      // A container host has hundreds of addresses, and the error is one line.
       let others = machine.filter { !$0.address.isLoopback }.prefix(8)
       throw StartError.nothingToAdvertise(
         in: scope.words, bound: bound,
@@ -71,7 +66,7 @@ extension AdvertisedAddress {
     }
   }
 
-  /// A node cannot start without the name that it is to advertise, so it waits for two of the resolver's retries.
+  /// The timeout for the advertised host name: two of the resolver's retries, because the node cannot start without it.
   private static let ownNameTimeout: TimeAmount = .seconds(15)
 
   private static var machine: [InterfaceAddress] { (try? InterfaceAddress.all()) ?? [] }
@@ -87,7 +82,7 @@ extension AdvertisedAddress {
     return AdvertisedAddress(address: address, source: .configured)
   }
 
-  /// The address that a host name stands for: one of this machine if there is one, else that of a gateway.
+  /// The address that a host name stands for: one of this machine's if possible, else presumably a gateway's.
   private static func address(of name: HostPort, among all: [Address], bound: Address) throws(StartError) -> Address {
     let real = all.filter { !$0.isLoopback || name.host == "localhost" }
     let usable = real.filter(bound.canSend)
@@ -103,7 +98,7 @@ extension AdvertisedAddress {
   private static func waitForNetwork(_ choice: AddressSelector) async {
     let deadline = ContinuousClock.now + networkTimeout
     try? await cancelWhenGracefulShutdown {
-      // Nobody notices half a second, and a check takes only a few system calls.
+      // A delay of half a second goes unnoticed, and a check takes only a few system calls.
       while .now < deadline, choice.isPremature(best(choice)) { try await Task.sleep(for: .milliseconds(500)) }
     }
   }

@@ -1,8 +1,6 @@
-// The address at which peers reach this node, and where it comes from.
-
 import UnumText
 
-/// An address, and how it was found.
+/// The address at which peers reach this node, and how it was found.
 package struct AdvertisedAddress: Equatable, Sendable {
   package var address: Address
   package var source: Source
@@ -12,7 +10,7 @@ package struct AdvertisedAddress: Equatable, Sendable {
     self.source = source
   }
 
-  /// A part of the machine's addresses that the operator has named.
+  /// The interface or network to which the operator has limited the choice of address.
   package enum Scope: Equatable, Sendable {
     case interface(String)
     case network(Subnet)
@@ -27,22 +25,21 @@ package struct AdvertisedAddress: Equatable, Sendable {
 
   /// Where the address comes from; the best source first.
   package enum Source: Equatable, Sendable {
-    /// An IP address or a host name was given.
+    /// The operator gave an IP address or a host name.
     case configured
     case within(Scope)
-    /// The socket is bound to this address, and sends from no other.
+    /// The address to which the socket is bound. It sends from no other.
     case bound
     case route(seed: String)
-    /// The route to this member. Only a node that moves knows any.
+    /// The source of the route to this member. Only a node that moves knows members.
     case member(Address)
     case defaultRoute
     case interface(String)
-    /// There is only loopback: a cluster on one machine.
+    /// Loopback, because the machine has no other address.
     case loopback
 
     var scope: Scope? { if case .within(let scope) = self { scope } else { nil } }
 
-    /// The source in words, for the log.
     package var words: String {
       switch self {
       case .configured: "as configured"
@@ -57,9 +54,9 @@ package struct AdvertisedAddress: Equatable, Sendable {
     }
   }
 
-  /// The port at which other nodes reach an HTTP socket with this address; 0 if they cannot. A socket bound to loopback
-  /// serves only its own machine: if others knew its port, they would be refused, or reach another process on their own
-  /// machine. A port mapping may lead to a socket on any other address.
+  /// The port at which other nodes reach an HTTP socket with this address; 0 if they cannot. A loopback socket's port
+  /// is withheld, because other nodes would be refused there, or reach another process on their own machine. Any other
+  /// socket may be reachable through a port mapping.
   package func httpPort(of bound: Address?) -> UInt16 {
     guard let bound, !bound.isLoopback || address.isLoopback else { return 0 }
     return bound.port

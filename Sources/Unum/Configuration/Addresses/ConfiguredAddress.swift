@@ -1,18 +1,17 @@
 // The forms in which an operator can configure the advertised address. The container image has no shell to work out an
 // IP address, so an interface, a network or a host name will do as well.
 
-/// Where peers reach a node. Port 0 stands for the bound port.
+/// The advertised address as configured. Port 0 stands for the bound port.
 package enum ConfiguredAddress: Equatable, Sendable {
   case literal(Address)
   /// The machine's address in this network, whichever that is at the time.
   case network(Subnet, port: UInt16)
-  /// The address of the interface with this name, whichever that is at the time. If there is no such interface, it is
-  /// a host name, which is looked up once.
+  /// The current address of the interface with this name; if there is none, a host name that is looked up once.
   case name(HostPort)
 }
 
 extension ConfiguredAddress {
-  /// Reads what an operator wrote, and checks it as far as that is possible without the machine.
+  /// Parses the setting, and validates it as far as that is possible without the machine's interfaces.
   init(_ text: String, boundTo bind: Address) throws(StartError) {
     let remedy = "give the ip, interface, network or host name at which others reach this node, with :port if needed"
     guard let wanted = ConfiguredAddress(text) else {
@@ -36,7 +35,7 @@ extension ConfiguredAddress {
     }
   }
 
-  /// A network's port follows its length, as in `fd00::/8:7000`, so it needs no brackets.
+  /// Parses any of the forms. A network's port follows its length, as in `fd00::/8:7000`, so it needs no brackets.
   private init?(_ text: String) {
     if let slash = text.firstIndex(of: "/") {
       guard let rest = HostPort(typed: String(text[slash...].dropFirst()), defaultPort: 0), let length = Int(rest.host),
@@ -54,12 +53,12 @@ extension ConfiguredAddress {
   }
 }
 
-/// The addresses that begin with the same bits, such as `10.0.0.0/8`.
+/// An IP network in CIDR notation, such as `10.0.0.0/8`.
 package struct Subnet: Equatable, Sendable, CustomStringConvertible {
   package let base: Address
   private let length: Int
 
-  /// Nil if the address does not have that many bits.
+  /// Makes a subnet; nil if the address has fewer than `length` bits.
   package init?(_ base: Address, length: Int) {
     guard (0...(base.isIPv4 ? 32 : 128)).contains(length) else { return nil }
     self.base = base
@@ -74,7 +73,7 @@ package struct Subnet: Equatable, Sendable, CustomStringConvertible {
 }
 
 extension Address {
-  /// How many leading bits of the 128 are the same.
+  /// The length of the common prefix of two addresses, out of 128 bits.
   func bitsInCommon(with other: Address) -> Int {
     high == other.high ? 64 + (low ^ other.low).leadingZeroBitCount : (high ^ other.high).leadingZeroBitCount
   }

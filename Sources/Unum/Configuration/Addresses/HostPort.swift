@@ -4,14 +4,14 @@ package import NIOCore
 package import UnumCore
 
 extension Address {
-  /// The core's form of a socket's address, read from its bytes; nil for Unix sockets.
+  /// Converts NIO's address by reading its bytes; nil for Unix sockets.
   package init?(_ socket: SocketAddress) {
     let address = unsafe socket.withSockAddr { unsafe Address(socketAddress: $0, size: $1) }
     guard let address else { return nil }
     self = address
   }
 
-  /// A numeric address without a port, `10.0.0.1`, `fd00::1` or `[fd00::1]`; nil if it is not one.
+  /// Parses a numeric address without a port: `10.0.0.1`, `fd00::1` or `[fd00::1]`; nil for any other text.
   package init?(ip text: String, port: UInt16) {
     let bare = text.hasPrefix("[") && text.hasSuffix("]") ? String(text.dropFirst().dropLast()) : text
     guard let socket = try? SocketAddress(ipAddress: bare, port: Int(port)) else { return nil }
@@ -20,15 +20,14 @@ extension Address {
 }
 
 extension Address {
-  /// Whether a socket bound to this address can send to that one.
+  /// Whether a socket bound to this address can send to `target`.
   package func canSend(to target: Address) -> Bool { isDualStack || isIPv4 == target.isIPv4 }
 
-  /// The address families that a socket bound to it can send to.
+  /// The address families that a socket bound to this address can send to.
   package var reach: Settings.Reach { isIPv4 ? .ipv4 : isDualStack ? .both : .ipv6 }
 }
 
 extension SocketAddress {
-  /// NIO's form of an address.
   package init(_ address: Address) throws {
     try self.init(ipAddress: address.host, port: Int(address.port))
   }
@@ -39,8 +38,7 @@ package struct HostPort: Equatable, Sendable {
   package var host: String
   package var port: UInt16
 
-  /// Parses `host`, `host:port`, `v4:port`, `v6` or `[v6]:port`; nil if it is none of them, or the port is not a number
-  /// from 0 to 65535.
+  /// Parses `host`, `host:port`, `v4:port`, `v6` or `[v6]:port`, with a port from 0 to 65535; nil for any other text.
   package init?(_ text: String, defaultPort: UInt16) {
     let colons = text.filter { $0 == ":" }.count
     if text.hasPrefix("["), let close = text.firstIndex(of: "]") {
@@ -61,19 +59,17 @@ package struct HostPort: Equatable, Sendable {
     guard !host.contains(where: { $0 == "[" || $0 == "]" }) else { return nil }
   }
 
-  /// Digits only, because the standard library would also take a sign.
+  /// Parses a port of digits only. The standard library would also take a sign.
   private static func port(_ text: Substring) -> UInt16? {
     text.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) } ? UInt16(text) : nil
   }
 }
 
-// MARK: Validating input
-
 extension HostPort {
   /// The longest host name in DNS, as text (RFC 1035, section 2.3.4).
   private static let longestName = 253
 
-  /// A host and a port, with only the characters that either may have; brackets are for IPv6.
+  /// Parses strictly: only the characters that a host or a port may have, and brackets only around IPv6.
   init?(typed text: String, defaultPort: UInt16) {
     let letters = UInt8(ascii: "a")...UInt8(ascii: "z")
     let isPlain = { (byte: UInt8) in letters.contains(byte | 0x20) || "0123456789.:-_[]".utf8.contains(byte) }
@@ -95,7 +91,7 @@ extension HostPort {
     return isName && !last.isEmpty && !last.allSatisfy(\.isNumber)
   }
 
-  /// The port, if it is the only thing wrong with this text; else nil.
+  /// The port's digits, if their being out of range is the only thing wrong with this text; else nil.
   static func impossiblePort(_ text: String) -> Substring? {
     guard let colon = text.lastIndex(of: ":") else { return nil }
     let port = text[text.index(after: colon)...]
@@ -109,7 +105,7 @@ extension HostPort {
 }
 
 extension Address {
-  /// An address to bind: `ip`, `ip:port`, `[v6]:port` or `:port` for all IPv4 addresses. Port 0 takes any free one.
+  /// Parses an address to bind: `ip`, `ip:port`, `[v6]:port`, or `:port` for all of IPv4. Port 0 takes any free one.
   package init(listening given: String, defaultPort: UInt16, for setting: ConfigurationKey) throws(StartError) {
     let isPortAlone = given.hasPrefix(":") && !given.dropFirst().contains(":")
     let text = isPortAlone ? "0.0.0.0" + given : given

@@ -1,16 +1,15 @@
-// Resolves a name to all of its IPv4 and IPv6 addresses, without a cache, off the event loops.
+// Looks up the configured seeds when the node asks: all IPv4 and IPv6 addresses of each, off the event loops.
 //
-// Rejected: NIO's own resolver, which gives one address of each family (a seed name in a compose file or of a headless
-// service stands for all of its members), and caching answers, because nodes seldom ask for a seed, and seeds move.
+// Answers are not cached, because nodes seldom ask, and seeds move. Rejected: NIO's own resolver, which gives one
+// address of each family, whereas a name in a compose file or of a headless service stands for all of its members.
 
 import NIOConcurrencyHelpers
 package import NIOCore
 package import NIOPosix
 import UnumFiles
 
-/// Looks up the configured seeds when the node asks for them.
 package final class NameResolver: Sendable {
-  /// Called with each answer: the seed's number, and its addresses or why there are none.
+  /// Receives each answer on the loop: the seed's number, and its addresses or why there are none.
   package typealias Receiver = @Sendable (Int, [Address], String?) -> Void
 
   private let seeds: [HostPort?]
@@ -24,7 +23,6 @@ package final class NameResolver: Sendable {
     var inFlight: [Bool]
     var addresses: [[Address]]
     var failures: UInt64 = 0
-    /// Why the last look-up of a seed gave no address, by its number.
     var unresolved: [Int: String] = [:]
   }
 
@@ -32,10 +30,7 @@ package final class NameResolver: Sendable {
   /// to contact and when, so that the name server's ordering does not matter.
   private static let maximumAddresses = 4096
 
-  /// - Parameters:
-  ///   - loop: on which `receiver` is called.
-  ///   - threads: run the blocking calls to the system's resolver.
-  ///   - bound: the address of our socket. Addresses that it cannot send to are left out.
+  /// Makes a resolver that leaves out the addresses to which a socket at `bound` cannot send.
   package init(
     seeds: [String], loop: any EventLoop, threads: NIOThreadPool = .singleton, bound: Address,
     receiver: @escaping Receiver
@@ -48,18 +43,17 @@ package final class NameResolver: Sendable {
     state = NIOLockedValueBox(State(inFlight: seeds.map { _ in false }, addresses: seeds.map { _ in [] }))
   }
 
-  /// Look-ups that gave no address.
+  /// How many look-ups gave no address.
   package var failures: UInt64 { state.withLockedValue { $0.failures } }
 
-  /// The seeds whose last look-up gave no address, and why.
+  /// Why each seed's last look-up gave no address, by seed number.
   package var unresolved: [Int: String] { state.withLockedValue { $0.unresolved } }
 
-  /// The last addresses that each seed had.
+  /// Each seed's addresses, from its last successful look-up.
   package var addresses: [[Address]] { state.withLockedValue { $0.addresses } }
 
-  /// Looks up the seed, and later calls the receiver once. It does nothing while a look-up of the same seed is in
-  /// progress, because that answer will do. (A resolver that hangs for half a minute must not fill the thread pool with
-  /// one name.)
+  /// Looks up the seed, and later calls the receiver once. Does nothing while a look-up of the same seed is in
+  /// progress, so that a resolver that hangs for half a minute cannot fill the thread pool with one name.
   package func resolve(seed: Int) {
     guard seeds.indices.contains(seed) else { return }
     guard let host = seeds[seed] else { return deliver(seed, .failure(LookupFailure("not a host or host:port"))) }
@@ -107,7 +101,7 @@ package final class NameResolver: Sendable {
     return .success(Array(usable.prefix(NameResolver.maximumAddresses)))
   }
 
-  /// All addresses of a host, in the system's order of preference. A numeric one is returned at once.
+  /// Looks up all addresses of a host, in the system's order of preference. A numeric host is returned at once.
   package static func lookUp(_ host: HostPort, on loop: any EventLoop, threads: NIOThreadPool = .singleton)
     -> EventLoopFuture<[Address]>
   {

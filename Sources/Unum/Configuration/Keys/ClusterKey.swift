@@ -5,13 +5,13 @@ package import UnumCore
 
 /// A secret of 32 bytes that all members share.
 package struct ClusterKey: EncryptionKey {
-  /// The size of a key in bytes, as AES-256 and HMAC-SHA-256 need it.
+  /// The size of a key in bytes, for AES-256 and HMAC-SHA-256.
   package static let size = 32
 
   private let secret: SymmetricKey
   package let id: KeyID
 
-  /// Nil for any other number of bytes.
+  /// Makes a key; nil unless there are exactly `size` bytes.
   package init?(_ bytes: [UInt8]) {
     guard bytes.count == ClusterKey.size else { return nil }
     secret = SymmetricKey(data: bytes)
@@ -25,7 +25,7 @@ package struct ClusterKey: EncryptionKey {
     return (0..<size).map { _ in UInt8.random(in: 0...255, using: &system) }
   }
 
-  /// A key for one purpose. Nobody can find the cluster's key from it, or the key for another purpose.
+  /// Derives a key for one purpose. It reveals neither the cluster's key nor the key for another purpose.
   func derived(for purpose: String, cluster: UInt64, salt: [UInt8] = []) -> SymmetricKey {
     ClusterKey.derive(from: secret, for: "\(purpose) \(cluster)", salt: salt)
   }
@@ -36,15 +36,14 @@ package struct ClusterKey: EncryptionKey {
 }
 
 extension ClusterKey {
-  /// The purpose string does not include the version of the wire format, because nodes of two versions can share a
-  /// cluster.
+  /// Derives one process's key. The purpose omits the wire version, because nodes of two versions can share a cluster.
   package func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey {
     let salt = boot.high.bigEndianBytes + boot.low.bigEndianBytes
     return GCMKey(key: derived(for: "unum datagram 1", cluster: cluster, salt: salt))
   }
 }
 
-/// The key of one process.
+/// The AES-256-GCM key of one process.
 private struct GCMKey: ProcessKey {
   let key: SymmetricKey
 

@@ -1,5 +1,3 @@
-// The keys of a cluster, as operators write them: one per line, in base64.
-
 public import UnumCore
 import UnumText
 
@@ -7,17 +5,17 @@ import UnumText
 public struct ClusterKeys: Sendable {
   package let ring: KeyRing<ClusterKey>
 
-  /// Reads the text of a key file. A node encrypts with the first key, and decrypts with any.
+  /// Parses the text of a key file. A node encrypts with the first key, and decrypts with any.
   /// - Parameters:
   ///   - text: a key on each line, as ``generate()`` makes it. Empty lines and those that begin with `#` are skipped.
-  ///   - mode: what to do about plain datagrams, unless a line of the text names another mode. Such a line is how a
-  ///     running cluster gets its first key without a restart.
-  /// - Throws: a ``SecretProblem`` if a line is not a key, or there is none.
+  ///   - mode: how to treat plain datagrams, unless a line of the text names another mode. Such a line is how a running
+  ///     cluster gets its first key without a restart.
+  /// - Throws: a ``SecretProblem`` if a line is not a key, or there is no key.
   public init(text: String, mode: EncryptionMode = .require) throws(SecretProblem) {
     ring = try ClusterKeys.ring(in: Array(text.utf8), mode: mode)
   }
 
-  /// A new key from the system's random generator: 32 bytes, in base64.
+  /// Generates a key with the system's random generator: 32 bytes, in base64.
   public static func generate() -> String { Base64.text(ClusterKey.random()) }
 
   private static let remedy = "write one key per line, as unum keygen prints it"

@@ -1,11 +1,9 @@
-// Gossip encryption for a running node. It has a lock, because the protocol's loop uses it for datagrams, and other
-// threads for status requests.
-
 import NIOConcurrencyHelpers
 import NIOCore
 package import UnumCore
 
-/// Encrypts and decrypts one node's datagrams. Without keys it passes them through unchanged.
+/// Encrypts and decrypts one node's datagrams; without keys it passes them through unchanged. It has a lock, because
+/// the loop uses it for datagrams, and other threads for status requests.
 package final class DatagramEncryption: Sendable {
   private let encryption: NIOLockedValueBox<Encryption<ClusterKey>?>
   private let ownHosts: NIOLockedValueBox<Set<Address>>
@@ -20,7 +18,6 @@ package final class DatagramEncryption: Sendable {
   /// Switches to these keys. A node that started without keys cannot get any.
   func change(_ keys: KeyRing<ClusterKey>) { encryption.withLockedValue { $0?.use(keys) } }
 
-  /// The datagrams, encrypted for sending.
   package func encrypted(_ datagrams: [(bytes: [UInt8], to: Address)]) -> [(bytes: [UInt8], to: Address)] {
     encryption.withLockedValue { encryption in
       guard encryption != nil else { return datagrams }
@@ -34,7 +31,6 @@ package final class DatagramEncryption: Sendable {
     }
   }
 
-  /// A received datagram in plaintext, or the reason to drop it.
   package func decrypted(_ bytes: [UInt8], from source: Address) -> Result<[UInt8], DecodeError> {
     encryption.withLockedValue { encryption in
       guard encryption != nil else { return .success(bytes) }
@@ -48,7 +44,7 @@ package final class DatagramEncryption: Sendable {
     }
   }
 
-  /// Reloads the machine's addresses. One that it has lost may belong to another machine by now.
+  /// Reloads the machine's addresses, because a lost one may belong to another machine by now.
   func addressesChanged() {
     let hosts = DatagramEncryption.findOwnHosts()
     ownHosts.withLockedValue { $0 = hosts }
@@ -58,7 +54,7 @@ package final class DatagramEncryption: Sendable {
     source.isLoopback || ownHosts.withLockedValue { $0.contains(source.with(port: 0)) }
   }
 
-  /// Notes that this datagram, which the node has handled, answered one of the node's requests.
+  /// Marks a handled datagram as fresh: it answered one of the node's requests, so it is not a replay.
   func prove(_ bytes: [UInt8]) { encryption.withLockedValue { $0?.prove(bytes, at: .sinceBoot) } }
 
   /// Adds the key that encrypted each member's last datagram, and the key that this node encrypts with.

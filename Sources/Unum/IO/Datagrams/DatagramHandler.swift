@@ -1,10 +1,8 @@
-// Hands the datagrams that NIO reads from a socket to the node, as plain bytes with their source, unless they have
-// waited for too long (see `Backlog`).
-
 import NIOCore
 import UnumCore
 
-/// The end of the channel's pipeline, which hands on datagrams. Whatever they contain, nothing here throws or closes.
+/// Hands the datagrams that NIO reads to the node, as bytes with their source, unless they have waited for too long
+/// (see `Backlog`). No datagram makes this handler throw or close the channel.
 final class DatagramHandler: ChannelInboundHandler {
   typealias InboundIn = AddressedEnvelope<ByteBuffer>
 
@@ -69,7 +67,7 @@ final class DatagramHandler: ChannelInboundHandler {
   func errorCaught(context: ChannelHandlerContext, error: any Error) { noteError() }
 
   func channelInactive(context: ChannelHandlerContext) {
-    // After an error that closes it, NIO does not say that the read is complete.
+    // NIO does not report the end of a read after an error that closes the channel.
     channelReadComplete(context: context)
     closed()
   }

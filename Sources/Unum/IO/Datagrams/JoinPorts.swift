@@ -1,16 +1,14 @@
-// Short-lived sockets from which a node contacts its seeds.
+// Sends some of the joins to seeds from short-lived sockets. All work is on the loop of the usual socket.
 //
 // A seed's address may be load-balanced over many nodes, as a Kubernetes service is. Connection tracking picks a
-// backend for the first datagram from a port, and keeps it for as long as more follow. If every join left from the
-// node's own port, all would reach one backend, often the node itself. So most joins leave from a new port, and may
-// reach another backend. Rejected: a new port for all of them, because a stateless firewall lets answers in only at the
-// node's own port.
+// backend for the first datagram from a port, and keeps it while more follow. If every join left from the node's own
+// port, all would reach one backend, often the node itself. So most joins leave from a new port. Not all do, because a
+// stateless firewall lets answers in only at the node's own port.
 
 import NIOCore
 import NIOPosix
 import UnumCore
 
-/// Sends some of the joins to seeds from new ports. All its work is on the loop of the usual socket.
 final class JoinPorts: Sendable {
   typealias Batch = [(bytes: [UInt8], to: Address)]
 
@@ -19,31 +17,30 @@ final class JoinPorts: Sendable {
   private let state: NIOLoopBoundBox<State>
 
   private struct State {
-    /// Where each seed's address is in its cycle. Up to 0, the usual socket is next.
+    /// Each seed address's position in its cycle. At 0 or below, the next join leaves from the usual socket.
     var turns: [Address: Int] = [:]
     var open: [any Channel] = []
     var opening = 0
     var isClosed = false
   }
 
-  /// Of this many joins to one address, the first leaves from the usual socket. With a longer cycle, a node behind a
-  /// stateless firewall would wait longer after a lost join.
+  /// One in this many joins to an address leaves from the usual socket. With a longer cycle, a node behind a stateless
+  /// firewall would wait longer after a lost join.
   private static let cycle = 3
-  /// Enough for a few seeds that are all contacted every second. Each socket uses a file descriptor that clients might
-  /// need.
+  /// The most open sockets: enough for a few seeds contacted every second. Each takes a file descriptor from clients.
   static let maximumOpen = 8
-  /// Twice the addresses that one name can have. Only seeds that keep moving fill the table, and then it starts over.
+  /// The size at which `turns` is cleared: twice the addresses of one name, so only seeds that keep moving reach it.
   private static let maximumTurns = 8192
 
-  /// - Parameter lifetime: how long a socket waits for answers. The last one is a seed's notice that it cannot reach
-  ///   our advertised address, after a second or two.
+  /// `lifetime` is how long a socket waits for answers. The last answer is a seed's notice that it cannot reach our
+  /// advertised address, after a second or two.
   init(beside usual: UDPTransport, lifetime: TimeAmount = .seconds(3)) {
     self.usual = usual
     self.lifetime = lifetime
     state = .makeBoxSendingValue(State(), eventLoop: usual.loop)
   }
 
-  /// Takes out the joins whose turn it is to leave from a new port. The datagrams must not be encrypted yet.
+  /// Separates the joins whose turn it is to leave from a new port. The datagrams must not be encrypted yet.
   /// - Parameter seeds: the addresses that may belong to a load balancer.
   func divide(_ batch: Batch, seeds: () -> Set<Address>) -> (usual: Batch, joins: Batch) {
     guard batch.contains(where: { Peek($0.bytes)?.kind == .join }) else { return (batch, []) }
@@ -57,8 +54,8 @@ final class JoinPorts: Sendable {
     return parts
   }
 
-  /// A datagram from this address could not be decrypted. Nodes with different keys know each other only by the source
-  /// of their joins, and need a few of them to stay unready. So the next ones leave from the usual socket.
+  /// Sends the next joins to this address from the usual socket, after an undecryptable datagram from there. Nodes with
+  /// different keys know each other only by the source of their joins, and need a few of them to stay unready.
   func keepUsualPort(for source: Address) {
     if state.value.turns[source] != nil { state.value.turns[source] = 1 - JoinPorts.cycle }
   }

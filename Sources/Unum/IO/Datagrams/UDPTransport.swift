@@ -1,9 +1,8 @@
-// The UDP socket of a node.
+// The UDP socket of a node, which binds itself again if it ever closes. All its work is on one loop.
 //
-// It reads through NIO, many datagrams per wake-up, and writes by `sendto` on the same loop. Rejected: writing through
-// NIO, which closes the whole channel on most send errors (a member gossips an impossible address, a route is gone for
-// a second) so that the node would receive nothing more. Here a send error only adds to a counter, and sending never
-// waits: if the socket buffer is full, the datagram is dropped, as the network might do.
+// It reads through NIO, many datagrams per wake-up, and writes by `sendto`. Rejected: writing through NIO, which closes
+// the channel on most send errors (a member gossips an impossible address, a route is gone for a second). Here a send
+// error is only counted, and sending never waits: if the socket buffer is full, the datagram is dropped.
 
 import NIOConcurrencyHelpers
 package import NIOCore
@@ -11,10 +10,8 @@ import NIOPosix
 package import SystemPackage
 import UnumCore
 
-/// A bound UDP socket, which binds itself again if it ever closes. All its work is on one loop.
 package final class UDPTransport: Sendable {
-  /// Called on the loop with each datagram's bytes and source, and whether another one was read with it and follows at
-  /// once.
+  /// Receives each datagram on the loop: its bytes, its source, and whether another from the same read follows at once.
   package typealias Receiver = @Sendable ([UInt8], Address, Bool) -> Void
 
   package let loop: any EventLoop
@@ -39,28 +36,23 @@ package final class UDPTransport: Sendable {
     let time = ContinuousClock.now
   }
 
-  /// Error counters.
   package struct Counts: Equatable, Sendable {
-    /// Datagrams that the system refused to send, by reason.
     package var sendErrors: [Errno: UInt64] = [:]
     /// The last datagram that the system refused for a reason other than a full buffer.
     package var lastRefusal: Refusal?
-    /// Errors while reading, which the socket survived.
+    /// How many read errors the socket survived.
     package var receiveErrors: UInt64 = 0
     /// How often a closed socket was bound again.
     package var rebinds: UInt64 = 0
   }
 
-  /// The size of a slot in bytes. A slot is longer than any of our datagrams, so that a truncated one still counts as
-  /// too long.
+  /// The bytes reserved for each datagram read: more than any of ours, so a truncated one still counts as too long.
   private static let slotSize = 2048
-  /// Room for about 2,700 datagrams while the process is not running: the kernel doubles this number, and charges 768
-  /// bytes for each small datagram. It grants what `net.core.rmem_max` allows, and uses no memory until there are
-  /// datagrams.
+  /// The receive buffer: room for about 2,700 datagrams while the process is paused. The kernel doubles this number,
+  /// and charges 768 bytes for each small datagram. It grants what `net.core.rmem_max` allows, and allocates on demand.
   private static let receiveBuffer = 1 << 20
-  /// The same for sending. The kernel keeps a datagram to an unused address in our own network for three seconds, and
-  /// charges it to the socket. When the buffer was full of pings to such addresses, a write was lost on its way to
-  /// members.
+  /// The send buffer. The kernel keeps a datagram to an unused address in our own network for three seconds, and
+  /// charges it to the socket. In a smaller buffer, pings to such addresses could crowd out a write.
   private static let sendBuffer = 1 << 20
   /// The first and the longest wait before binding again: long enough to cost nothing, and short enough that the first
   /// few tries come before others would declare this node dead (0.85 s).
@@ -82,9 +74,8 @@ package final class UDPTransport: Sendable {
     return UDPTransport(channel: channel, localAddress: local)
   }
 
-  /// Sends one datagram to this socket itself. If an update of NIO removed our path to the socket, or a firewall lets
-  /// nothing out, we would otherwise see only a counter, on a node that thinks it is alone.
-  /// - Returns: why it could not be sent; nil if it was. The receiver never sees this datagram.
+  /// Sends a test datagram to this socket itself, which the receiver never sees; returns the error, if any. Without
+  /// this test, a firewall or an update of NIO that blocks sending would show only in a counter.
   package func sendToItself() async -> Errno? {
     let selfTest = (0..<8).map { _ in UInt8.random(in: 0...255) }
     // A wildcard socket also listens on loopback; an IPv6 socket takes that address in its mapped form.
@@ -100,15 +91,14 @@ package final class UDPTransport: Sendable {
     return (try? await sending.get()) ?? nil
   }
 
-  /// Whether this is the datagram that we sent to ourselves, which the receiver must not see. Runs on the loop.
+  /// Whether this is the test datagram, which the receiver must not see. Runs on the loop.
   private func isSelfTest(_ bytes: [UInt8]) -> Bool {
     guard let selfTest = state.value.selfTest, selfTest == bytes else { return false }
     state.value.selfTest = nil
     return true
   }
 
-  /// Starts reading.
-  /// - Parameter dropped: called with the source of each datagram that has waited for too long.
+  /// Starts reading. `dropped` gets the source of each datagram that has waited for too long.
   package func open(_ receiver: @escaping Receiver, dropped: (@Sendable (Address) -> Void)? = nil) {
     onLoop { [self] in
       state.value.receiver = receiver
@@ -117,7 +107,6 @@ package final class UDPTransport: Sendable {
     }
   }
 
-  /// Closes the socket permanently.
   package func close() async {
     let closing = loop.flatSubmit { [self] in
       state.value.isClosed = true
@@ -125,7 +114,7 @@ package final class UDPTransport: Sendable {
       state.value.dropped = nil
       return state.value.channel?.close() ?? loop.makeSucceededVoidFuture()
     }
-    // Closing fails only if it is closed already.
+    // Closing fails only if the channel is closed already.
     _ = try? await closing.get()
   }
 
@@ -137,7 +126,7 @@ package final class UDPTransport: Sendable {
     }
   }
 
-  /// The same on any socket of our address family. Runs on the loop.
+  /// Sends datagrams on any channel of our address family, and counts the failures. Runs on the loop.
   func transmit(_ datagrams: [(bytes: [UInt8], to: Address)], on channel: (any Channel)?) {
     let isV6 = !localAddress.isIPv4
     let sent: Void? = channel?.withSocket { socket in
@@ -190,7 +179,7 @@ extension UDPTransport {
     readDatagrams(from: channel) { [weak self] in self?.closed() }
   }
 
-  /// Hands all that arrives on a channel to the receiver. Runs on the loop.
+  /// Hands every datagram that arrives on a channel to the receiver. Runs on the loop.
   func readDatagrams(from channel: any Channel, closed: @escaping () -> Void) {
     let handler = DatagramHandler(
       receiver: { [weak self] in self?.state.value.receiver?($0, $1, $2) },
@@ -201,12 +190,12 @@ extension UDPTransport {
       try channel.pipeline.syncOperations.addHandler(handler)
       try channel.syncOptions?.setOption(.autoRead, value: true)
     } catch {
-      // It closed just now, before there was a handler to notice.
+      // The channel closed just now, before there was a handler to notice.
       closed()
     }
   }
 
-  /// The channel is gone. Only `close` closes it on purpose, so in any other case we bind again. Runs on the loop.
+  /// Binds again after the channel has closed, unless `close` closed it. Runs on the loop.
   private func closed() {
     state.value.channel = nil
     guard !state.value.isClosed else { return }

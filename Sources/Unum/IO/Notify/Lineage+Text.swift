@@ -1,5 +1,4 @@
-// A lineage as 32 hexadecimal digits, as notifies over HTTP carry it (`?lineage=`). Unlike base64, they need no
-// escaping in a URL.
+// A lineage as 32 hexadecimal digits, for `?lineage=` in notifies. Unlike base64, they need no escaping in a URL.
 
 package import UnumCore
 

@@ -1,5 +1,5 @@
-// Sends the value to peers over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&cluster=<name>`,
-// with `&lineage=<hashes>` if it is known, and `&for=<n>ms&then=<value>` for a timed write.
+// Sends the value to peers over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&cluster=<name>`, with
+// `&lineage=<hashes>` if it is known, and `&for=<n>ms&then=<value>` for a timed write. All work is on one loop.
 //
 // This is the slow fallback for the datagrams, and the only transport that the Go tutorial understands. Each peer has
 // at most one request in flight. Meanwhile only the newest stamp waits, because an older one adds nothing to it.
@@ -11,15 +11,13 @@ import NIOHTTP1
 package import NIOPosix
 package import UnumCore
 
-/// Posts stamps. All its work is on one loop.
 package final class Notifier: Sendable {
-  /// The outcome of one post.
   package enum PostResult: String, CaseIterable, Sendable {
-    /// The answer was 200, or that of a member which is behind and waits for the voters' decision.
+    /// The peer answered 200, or is a member that is behind and waits for the voters' decision.
     case delivered = "delivered"
-    /// The answer was something else.
+    /// The peer gave any other answer.
     case rejected = "rejected"
-    /// Nothing listens there.
+    /// Nothing listens at the peer's port.
     case refused = "refused"
     /// There was no connection, no answer in time, or an invalid one.
     case failed = "failed"
@@ -31,7 +29,7 @@ package final class Notifier: Sendable {
   private let threads: NIOThreadPool
   private let peers: [HostPort?]
   private let name: String
-  /// Says who posts. It names the cluster, because a member's address may have gone to a node of another one.
+  /// The query that names the sender and its cluster: a member's address may have gone to a node of another cluster.
   private let query: String
   private let times: NotifyTimeouts
   private let report: @Sendable (Event) -> Void
@@ -46,26 +44,24 @@ package final class Notifier: Sendable {
     var isClosed = false
   }
 
-  /// A peer. We know a member by its UDP address, whatever its HTTP port is now.
+  /// Identifies a peer: a member by its UDP address, whatever its HTTP port is now, and an extra peer by its index.
   private enum Key: Hashable {
     case member(Address)
     case peer(Int)
   }
 
-  /// What we tell a peer.
   private struct Notify {
     var stamp: Stamp
     var lineage: Lineage
   }
 
   private struct Peer {
-    /// The peer's current address or host.
     var destination: Destination
     /// Whether a request is in flight.
     var isBusy = false
-    /// Whether the place has changed since that request began.
+    /// Whether the destination has changed since that request began.
     var hasMoved = false
-    /// What to send next.
+    /// The notify to send after that request.
     var next: Notify?
     var connection: NotifyConnection?
     /// Closes the connection once it has been idle for a while.
@@ -78,21 +74,13 @@ package final class Notifier: Sendable {
   }
 
   /// How many idle connections to keep. In a small cluster, the two random members of each round soon repeat. In a
-  /// large one a kept connection is seldom used, and a hundred nodes in one process must stay within the usual limit of
-  /// 1,024 open files.
+  /// large one, reuse is rare, and a hundred nodes in one process must stay within the usual limit of 1,024 open files.
   private static let keptConnections = 4
-  /// The most posts to members in flight. Two start every two seconds, and each takes four seconds at most, so far more
-  /// than that would be a bug of ours.
+  /// The most posts to members in flight, as a guard against bugs: two start every 2 s, and each takes 4 s at most.
   private static let maximumBusy = 64
 
-  /// - Parameters:
-  ///   - peers: the extra peers as configured.
-  ///   - name: this node's name, for `notifier`.
-  ///   - cluster: the name of its cluster.
-  ///   - threads: look up the names of peers.
-  ///   - times: how long each step may take.
-  ///   - signatures: authenticate the posts; nil for a node without keys.
-  ///   - report: called when a member answers, and when a monitored connection ends.
+  /// Makes a notifier that posts under this name and cluster, to members and to the extra `peers`.
+  /// - Parameter report: called when a member answers, and when a monitored connection ends.
   package init(
     peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton,
     times: NotifyTimeouts = NotifyTimeouts(),
@@ -133,7 +121,6 @@ package final class Notifier: Sendable {
 
   /// Signs all further posts with these keys.
   func sign(with signatures: NotifySignatures?) { loop.execute { [self] in state.value.signatures = signatures } }
-  /// The number of posts with this outcome.
   package func count(of outcome: PostResult) -> UInt64 { counts.withLockedValue { $0[outcome] ?? 0 } }
 
   package func metrics() -> [Metric] {
@@ -144,8 +131,7 @@ package final class Notifier: Sendable {
     }
   }
 
-  /// Closes all connections permanently. A connection in the middle of a request closes after the answer, or its
-  /// timeout.
+  /// Closes all connections permanently. One with a request in flight closes after the answer or its timeout.
   package func close() async {
     let closing = loop.submit { [self] in
       state.value.isClosed = true
@@ -192,8 +178,8 @@ extension Notifier {
     if let kept { deliver(kept, notify, key, isFresh: false) } else { connect(notify, key, destination) }
   }
 
-  /// Only members count towards the limit, so extra peers never delay them: a hung name server keeps a peer busy for
-  /// half a minute. The configuration bounds the number of extra peers.
+  /// Whether a post may begin. Only members count towards `maximumBusy`, so extra peers never delay them: a hung name
+  /// server keeps a peer busy for half a minute. The configuration bounds the number of extra peers.
   private func mayBegin(_ key: Key) -> Bool {
     guard case .member = key else { return true }
     let busy = state.value.peers.count { key, peer in
@@ -217,7 +203,7 @@ extension Notifier {
         switch result {
         case .success(let connection):
           guard !state.value.isClosed else { return connection.close() }
-          // Register once per connection, because it keeps every callback until it closes.
+          // Register only once, because a connection keeps every callback until it closes.
           connection.whenClosed { [weak self] in self?.forgetIfGone(key) }
           deliver(connection, notify, key, isFresh: true)
         case .failure(let error): conclude(key, NotifyConnection.isRefusal(error) ? .refused : .failed, nil)
@@ -234,7 +220,7 @@ extension Notifier {
       switch result {
       case .success(let answer):
         conclude(key, Notifier.isDelivered(answer, to: key) ? .delivered : .rejected, connection)
-        // A member that wants a token is as alive as one that takes the value.
+        // A 401 also shows that the member is alive.
         if answer.status.code == 401, case .member(let member) = key {
           report(.notifyDelivered(member, isTaken: false))
         }
@@ -252,7 +238,7 @@ extension Notifier {
     }
   }
 
-  /// With voters, a member that is behind answers 409, and names its stamp. The 409 of another cluster names none.
+  /// Whether an answer counts as delivered. With voters, a member that is behind answers 409 with its stamp as ETag.
   private static func isDelivered(_ answer: HTTPResponseHead, to key: Key) -> Bool {
     guard case .member = key, answer.status.code == 409 else { return answer.status.code == 200 }
     return answer.headers.contains(name: "ETag")
@@ -286,14 +272,14 @@ extension Notifier {
     }
   }
 
-  /// The peer closed a connection. If it was the kept one, there is nothing left to keep.
+  /// Forgets a peer that has closed its kept connection, and reports the end.
   private func forgetIfGone(_ key: Key) {
     guard let peer = state.value.peers[key], !peer.isBusy, peer.connection?.isOpen == false else { return }
     forget(key)
     reportEnd(key)
   }
 
-  /// A peer ended its connection. If it is a monitored member, that may mean that its process ended.
+  /// Reports that a monitored member has ended its connection, which may mean that its process has ended.
   private func reportEnd(_ key: Key) {
     if case .member(let member) = key, state.value.monitored.contains(key) { report(.connectionEnded(member)) }
   }

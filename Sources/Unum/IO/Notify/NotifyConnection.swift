@@ -1,7 +1,5 @@
-// One connection to a peer's HTTP port: a request, its answer, and the next request.
-//
-// It reads an answer to its end, within limits, before it uses the connection again. If an answer breaks a limit, or
-// arrives without a request, the connection ends.
+// A keep-alive connection to a peer's HTTP port. Each answer is read to its end before the next request is sent. An
+// answer that breaks a limit, or arrives without a request, ends the connection.
 
 package import NIOCore
 import NIOHTTP1
@@ -10,17 +8,17 @@ import SystemPackage
 
 /// How long each step of a post may take. Tests change these, so that they do not fail when the machine is busy.
 package struct NotifyTimeouts: Sendable {
-  /// A peer in the same network accepts a connection in milliseconds; a lost SYN is sent again after a second.
+  /// The connect timeout. A peer in the same network accepts in milliseconds; a lost SYN is sent again after a second.
   package var connect: TimeAmount = .milliseconds(1500)
   /// The timeout for the whole answer. A `/notify` needs no work; a peer that is slower than this is stalled.
   package var answer: TimeAmount = .seconds(2)
-  /// A kept connection is closed after this time, before the 60 s after which servers close idle ones themselves.
+  /// How long to keep an idle connection: less than the 60 s after which servers close one themselves.
   package var idle: TimeAmount = .seconds(10)
 
   package init() {}
 }
 
-/// A connection. Use it only on its loop.
+/// One connection to a peer. Use it only on its loop.
 final class NotifyConnection: Sendable {
   private let channel: any Channel
   private let handler: NIOLoopBound<NotifyHandler>
@@ -77,7 +75,7 @@ final class NotifyConnection: Sendable {
       }
   }
 
-  /// Whether the error means that nothing listens there.
+  /// Whether the error means that nothing listens at the port.
   static func isRefusal(_ error: any Error) -> Bool {
     (error as? IOError)?.errnoCode == Errno.connectionRefused.rawValue
   }
@@ -91,7 +89,6 @@ final class NotifyConnection: Sendable {
   }
 
   /// Sends the request, and returns the head of the answer.
-  /// - Parameter signature: authenticates the sender.
   func post(_ uri: String, signature: String? = nil) -> EventLoopFuture<HTTPResponseHead> {
     var headers: HTTPHeaders = ["Host": host, "Content-Length": "0"]
     if let signature { headers.add(name: NotifySignatures.field, value: signature) }
@@ -109,7 +106,7 @@ final class NotifyConnection: Sendable {
   }
 }
 
-/// Why there was no answer.
+/// Why a post got no answer.
 enum NotifyFailure: Error {
   case noAddress, timedOut, tooLong, unsolicited, closed
 }
@@ -124,8 +121,7 @@ final class NotifyHandler: ChannelInboundHandler {
   /// Whether the next request may go out on the same connection.
   private(set) var isReusable = true
 
-  /// The answer to a notify is empty. An error page with a sentence is accepted too, so that the connection survives
-  /// it.
+  /// The longest body. A notify's answer is empty, but an error page should not cost the connection.
   private static let maximumBody = 16 << 10
 
   func expect(_ promise: EventLoopPromise<HTTPResponseHead>) {
@@ -134,7 +130,7 @@ final class NotifyHandler: ChannelInboundHandler {
     bodySize = 0
   }
 
-  /// Ends the current request, if there is one.
+  /// Fails the current request, if there is one, and prevents reuse of the connection.
   func fail(_ error: any Error) {
     isReusable = false
     promise?.fail(error)

@@ -4,13 +4,11 @@
 import NIOCore
 import NIOPosix
 
-/// Probes ports.
 enum PortDialer {
-  /// Returns whether the port accepted a connection, and closes that at once. The future fails if nothing answers.
+  /// Returns whether the port accepts a connection, which is closed at once; fails if nothing answers. Thread-safe.
   ///
-  /// Networks lose packets, and the kernel waits for a second before it sends the first one again. So we make several
-  /// attempts, each of which ends when the next begins. Only the first and the last wait for the full timeout, for
-  /// distant members. Call it on any thread.
+  /// The kernel resends a lost SYN only after a second. So we make several attempts, each of which ends when the next
+  /// begins. Only the first and the last wait for the full timeout, for distant members.
   static func dial(_ address: Address, on loop: any EventLoop) -> EventLoopFuture<Bool> {
     let answer = loop.makePromise(of: Bool.self)
     let tries = (0..<tries).map { number in
@@ -20,15 +18,15 @@ enum PortDialer {
       }
     }
     let end = loop.scheduleTask(in: timeout) { answer.fail(ChannelError.connectTimeout(timeout)) }
-    // If the loop ends first.
+    // Fail the answer if the loop shuts down first.
     end.futureResult.cascadeFailure(to: answer)
     return answer.futureResult.always { _ in for task in tries + [end] { task.cancel() } }
   }
 
-  /// At 20 % loss each way, six tries all fail only once in five hundred times.
+  /// How many attempts to make: at 20 % loss each way, all six fail only once in five hundred times.
   private static let tries = 6
   private static let spacing: TimeAmount = .milliseconds(30)
-  /// Longer than any round trip that the protocol waits for.
+  /// The overall timeout: longer than any round trip that the protocol waits for.
   private static let timeout: TimeAmount = .seconds(1)
 
   private static func attempt(_ address: Address, for time: TimeAmount, on loop: any EventLoop) -> EventLoopFuture<Bool>

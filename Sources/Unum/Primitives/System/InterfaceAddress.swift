@@ -1,6 +1,4 @@
-// The addresses of this machine's interfaces, with what the kernel knows about how long each will last.
-//
-// Rejected: NIO's list of devices, which does not tell whether an interface has a carrier or an address is temporary.
+// Lists this machine's addresses. NIO's list of devices does not tell about carriers or temporary addresses.
 
 package import SystemPackage
 import UnumFiles
@@ -16,18 +14,18 @@ import UnumFiles
 /// One address of an interface that is up.
 package struct InterfaceAddress: Equatable, Sendable {
   package var interface: String
-  /// Its port is 0.
+  /// The IP address, with port 0.
   package var address: Address
   package var state: State
-  /// False if the cable is out, or for a bridge whose containers are gone.
+  /// Whether the link is up: false if the cable is out, or for a bridge whose containers are gone.
   package var hasCarrier: Bool
 
-  /// Only IPv6 addresses are ever anything but stable.
+  /// How long an address will last. IPv4 addresses are always stable.
   package enum State: Sendable {
     case stable
-    /// It is temporary (RFC 8981) or deprecated: it works, but will go away.
+    /// A temporary (RFC 8981) or deprecated address, which works but will go away.
     case temporary
-    /// It receives nothing: the check for duplicates still runs, or has failed.
+    /// An address that receives nothing, because duplicate address detection still runs or has failed.
     case tentative
   }
 
@@ -38,7 +36,7 @@ package struct InterfaceAddress: Equatable, Sendable {
     self.hasCarrier = hasCarrier
   }
 
-  /// All of them, in the system's order. It may block while the kernel changes interfaces.
+  /// All of the machine's addresses, in the system's order. May block while the kernel changes interfaces.
   package static func all() throws(Errno) -> [InterfaceAddress] {
     var list: UnsafeMutablePointer<ifaddrs>?
     guard unsafe getifaddrs(&list) == 0 else { throw .last }
@@ -58,7 +56,7 @@ package struct InterfaceAddress: Equatable, Sendable {
     return found
   }
 
-  /// IFF_RUNNING, and Linux's IFF_LOWER_UP, which comes up to a second earlier when a container starts.
+  /// The flags for a carrier: IFF_RUNNING, and Linux's IFF_LOWER_UP, which comes up to a second earlier in a container.
   private static let carrier = Int(IFF_RUNNING) | 0x10000
 
   /// Reads Linux's table of IPv6 addresses; other systems have none. The path leads through `self`, because systemd's

@@ -1,5 +1,3 @@
-// What a node and its server need to know of their machine and process.
-
 #if canImport(Glibc)
   import Glibc
 #elseif canImport(Musl)
@@ -8,7 +6,7 @@
   import Darwin
 #endif
 
-/// The host name, the limit on open files, and the allocator.
+/// Queries and calls about the machine and this process.
 package enum Machine {
   /// The host name; empty if the machine has none that fits.
   package static var hostName: String {

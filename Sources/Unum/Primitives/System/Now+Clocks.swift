@@ -15,11 +15,10 @@ package import UnumCore
 #endif
 
 extension Now {
-  /// Both clocks. About 40 ns each, without a system call.
+  /// Reads both clocks, in about 40 ns each and without a system call.
   static var system: Now { Now(monotonic: .sinceBoot, wall: timeOfDay) }
 
-  /// Microseconds since 1970. If a machine's clock is before that, we take 1970: the core never goes below its own
-  /// release date anyway.
+  /// Microseconds since 1970, or 0 for a clock before that. The core never goes below its own release date anyway.
   package static var timeOfDay: UInt64 { UInt64(max(0, time(of: CLOCK_REALTIME))) }
 }
 
@@ -36,7 +35,7 @@ extension Instant {
 
 private func time(of clock: clockid_t) -> Int64 {
   var time = timespec()
-  // It fails only for clocks that do not exist. These exist on every Linux since 2.6.39 and on every macOS since 10.12.
+  // The call fails only for a missing clock. These exist since Linux 2.6.39 and macOS 10.12.
   unsafe clock_gettime(clock, &time)
   return Int64(time.tv_sec) * 1_000_000 + Int64(time.tv_nsec) / 1_000
 }

@@ -1,6 +1,3 @@
-// Non-blocking sends and peeks on a socket's descriptor, for the places where NIO costs too much or closes the channel
-// on an error; and queries of the routing table.
-
 package import NIOCore
 import SystemPackage
 import UnumCore
@@ -14,10 +11,9 @@ import UnumFiles
   import Darwin
 #endif
 
-/// The system calls on sockets that NIO does not offer.
+/// The socket calls that NIO lacks, or where it costs too much or closes the channel on an error. None blocks.
 package enum SocketCalls {
-  /// Up to `count` unread bytes that have arrived on a connected socket. They stay in the socket.
-  /// - Returns: nil if none have arrived yet.
+  /// Up to `count` unread bytes of a connected socket, which stay in the socket; nil if none have arrived yet.
   package static func peek(_ count: Int, on socket: CInt) -> [UInt8]? {
     var isNone = false
     let bytes = unsafe [UInt8](unsafeUninitializedCapacity: count) { buffer, used in
@@ -28,9 +24,7 @@ package enum SocketCalls {
     return isNone ? nil : bytes
   }
 
-  /// Sends one datagram.
-  /// - Parameter isV6: whether this is an IPv6 socket, which takes IPv4 addresses only in their mapped form.
-  /// - Returns: why it failed; nil if the system took it.
+  /// Sends one datagram; returns the error, if any. An IPv6 socket takes IPv4 addresses only in their mapped form.
   static func transmit(_ bytes: [UInt8], to target: Address, on socket: CInt, isV6: Bool) -> Errno? {
     unsafe target.withSocketAddress(isV6: isV6 || !target.isIPv4) { address, size in
       unsafe bytes.withUnsafeBytes { buffer in
@@ -40,8 +34,7 @@ package enum SocketCalls {
     }
   }
 
-  /// How long ago the datagram that was read last had arrived. NIO does not pass that on. Zero if the system does not
-  /// say.
+  /// How long ago the last datagram read had arrived, which NIO does not pass on; zero if the system does not say.
   static func ageOfLastDatagram(on socket: CInt) -> Duration {
     #if os(Linux)
       // SIOCGSTAMP, which Swift does not import.
@@ -77,8 +70,7 @@ package enum SocketCalls {
     }
   }
 
-  /// If the reader went away, the call fails and there is no signal. On Darwin that is a socket option, which NIO sets
-  /// on all its sockets.
+  /// The flags for sending without blocking or SIGPIPE. On Darwin, NIO turns the signal off with a socket option.
   private static let sendFlags: Int32 = {
     #if canImport(Darwin)
       Int32(MSG_DONTWAIT)

@@ -2,12 +2,11 @@
 //
 // A write only appends to a ring buffer; text, order and the status of writes are worked out when somebody asks.
 // Threads may deliver a write and its loss in either order, so losses have their own ring, and name writes by their
-// stamps. Rejected: gossiping the writer, which every datagram would pay for. `unum history` asks the members instead.
+// stamps. The writer is not gossiped, which would cost every datagram; `unum history` asks the members instead.
 
 import NIOCore
 import UnumCore
 
-/// What a node remembers of its values.
 package struct History: Sendable {
   /// Who sent a request over HTTP: the address and the name of the token, as far as they are known.
   package typealias Client = (address: Address?, token: String?)
@@ -20,15 +19,15 @@ package struct History: Sendable {
     case application
     /// A member's datagram, or a client's notify under this name.
     case notifier(String, via: Client?)
-    /// What the node started with.
+    /// The stamp that the node started with.
     case disk, initial
-    /// It replaced a stamp that was above the ceiling after the clock was set back.
+    /// The replacement of a stamp that was above the ceiling after the clock was set back.
     case clock
-    /// It is the end of a timed write.
+    /// The end of a timed write.
     case timer
 
-    /// Whether a timed write from here continues one from that source. Only the node that accepts a write knows
-    /// its writer. So a write here begins a new entry after one that a notifier brought, or its writer would be lost.
+    /// Whether a timed write from this source continues one from `earlier`. Only the node that accepts a write knows
+    /// its writer, so a local write after a notifier's begins a new entry, or its writer would be lost.
     fileprivate func continues(_ earlier: Source) -> Bool {
       switch (self, earlier) {
       case (.client(let one), .client(let other)): one.address?.host == other.address?.host && one.token == other.token
@@ -51,15 +50,15 @@ package struct History: Sendable {
     case unknown(count: UInt64, before: Stamp)
   }
 
-  /// Months of what people write by hand, in 50 kB. More would make each answer longer, and a program that writes in a
-  /// loop fills any ring.
+  /// The size of each ring: months of writes by hand, in 50 kB. More would make each answer longer, and a program that
+  /// writes in a loop fills any ring.
   private static let limit = 500
 
   private var values = CircularBuffer<Value>()
-  /// Each concerns at least one write, so as many reach back at least as far as the values do.
+  /// The lost writes. Each entry concerns at least one write, so this ring reaches back at least as far as `values`.
   private var losses = CircularBuffer<Loss>()
 
-  /// - Parameter time: microseconds since 1970.
+  /// Records a value at `time`, in microseconds since 1970.
   /// - Returns: whether the stamp only repeats the timed write before it, and was folded into that.
   @discardableResult
   mutating func add(_ stamp: Stamp, from source: Source, at time: UInt64) -> Bool {
@@ -74,9 +73,7 @@ package struct History: Sendable {
     return false
   }
 
-  /// Records a report if it concerns a value.
-  /// - Parameter client: whose request led to the report.
-  /// - Returns: whether it only repeats a timed write.
+  /// Records a report if it concerns a value; returns whether the value only repeats a timed write.
   mutating func add(_ report: Report, via client: Client?, at time: @autoclosure () -> UInt64) -> Bool {
     switch report {
     case .valueChanged(_, let stamp, let notifier):
@@ -114,7 +111,7 @@ package struct History: Sendable {
         entries[index].outcome = .overwritten
         entries[index].overwrittenBy = winner
       case .unknown(let count, let stamp):
-        // The report does not name them. They are the latest that the new stamp has passed.
+        // The report does not name the writes. They are the latest that the new stamp has passed.
         let passed = open.prefix { entries[$0].stamp < stamp }
         var places = passed.indices.suffix(Int(clamping: count))
         // Repetitions are writes too, and may make up the whole count.

@@ -1,50 +1,48 @@
-// One line of a history, as `/history` sends it and `unum history` reads it.
-
 import UnumText
 
-/// A value that a node held. Tools rely on the names: we may add some, but never change one.
+/// A value that a node held, as `/history` lists it. Tools rely on the field names, so none ever changes.
 public struct HistoryEntry: Codable, Sendable {
   /// Where a node got a value from.
   public enum Origin: String, Codable, Sendable {
-    /// A client wrote it over HTTP.
+    /// A client's write over HTTP.
     case client
-    /// The application that runs the node wrote it.
+    /// A write by the application that runs the node.
     case application
-    /// Another node, or a client that had seen it, brought it.
+    /// Another node, or a client that had seen the value on one.
     case notifier
-    /// It was on the disk at the start.
+    /// The disk, at the node's start.
     case disk
-    /// It is the initial value.
+    /// The configured initial value.
     case initial
-    /// The node took it when its clock was set back.
+    /// The replacement of a stamp that was discarded when the node's clock was set back.
     case clock
-    /// It is the end of the timed write before it.
+    /// The end of the preceding timed write.
     case timer
   }
 
   /// What became of a write that no longer leads to the value, as far as its node can tell.
   public enum WriteStatus: String, Codable, Sendable {
-    /// A concurrent write overwrote it.
+    /// A concurrent write overwrote the write.
     case overwritten
-    /// The node cannot tell whether the value was written on top of it.
+    /// The node cannot tell whether the current value was written on top of the write.
     case unknown
   }
 
-  /// A write that had the value and the timer of a running timed write, and its writer as far as that is known.
+  /// A write that repeated the value and the timer of a running timed write, by the same writer as far as is known.
   public struct Repetition: Codable, Sendable {
-    /// The generation that it got.
+    /// The repetition's generation.
     public let generation: UInt64
-    /// When the node got it, by its own clock (RFC 3339).
+    /// When the node got the repetition, by its own clock (RFC 3339).
     public let time: String
   }
 
   /// The value and its generation.
   public let stamp: Stamp
-  /// When the node got it, by its own clock (RFC 3339).
+  /// When the node got the value, by its own clock (RFC 3339).
   public let time: String
   /// The node's name.
   public let node: String
-  /// Where the node got it from.
+  /// Where the node got the value from.
   public let origin: Origin
   /// The client's IP address, or the notifier's name.
   public private(set) var from: String?
@@ -52,11 +50,11 @@ public struct HistoryEntry: Codable, Sendable {
   public private(set) var via: String?
   /// The name of the client's token.
   public private(set) var token: String?
-  /// Nil unless it is a write that may be lost.
+  /// What became of the write; nil unless the entry is a write that may be lost.
   public internal(set) var outcome: WriteStatus?
-  /// The write that overwrote it, if that is known.
+  /// The write that overwrote this one, if that is known.
   public internal(set) var overwrittenBy: Stamp?
-  /// The last repetition of a timed write, such as the last renewal of a lock. Repetitions have no entries of their own.
+  /// The last repetition of a timed write, such as a lock's last renewal. Repetitions have no entries of their own.
   public private(set) var repeatedUntil: Repetition?
 
   init(
@@ -85,7 +83,7 @@ public struct HistoryEntry: Codable, Sendable {
     }
   }
 
-  /// Whether its node accepted it as a write.
+  /// Whether the entry's node accepted the value as a write.
   public var isWrite: Bool { origin == .client || origin == .application }
 
   private var latest: Repetition { repeatedUntil ?? Repetition(generation: stamp.generation, time: time) }
@@ -95,9 +93,8 @@ public struct HistoryEntry: Codable, Sendable {
     other == stamp || other.repeats(stamp) && (stamp.generation...latest.generation).contains(other.generation)
   }
 
-  /// The entries of several nodes as one list: every write, and for each other stamp the first node that held it.
-  ///
-  /// The order is that of the stamps, which decides who wins, and not that of the clocks, which may differ.
+  /// Merges the entries of several nodes: every write, and for each other stamp the first node that held it. The result
+  /// is in the order of the stamps, which decides which write wins, and not in that of the clocks, which may differ.
   public static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
     let order = { (entry: HistoryEntry) in (entry.stamp, entry.isWrite ? 0 : 1, entry.time, entry.node) }
     return entries.sorted { order($0) < order($1) }.reduce(into: []) { list, entry in
@@ -106,14 +103,14 @@ public struct HistoryEntry: Codable, Sendable {
     }
   }
 
-  /// Whether it adds nothing to the entry before it, except perhaps later repetitions.
+  /// Whether this entry adds nothing to the one before it, except perhaps later repetitions.
   private func continues(_ earlier: HistoryEntry) -> Bool {
     guard isWrite else { return stamp == earlier.stamp || stamp.repeats(earlier.stamp) }
     let hasSameWriter = (origin, from, token) == (earlier.origin, earlier.from, earlier.token)
     return stamp.repeats(earlier.stamp) && hasSameWriter && outcome == nil
   }
 
-  /// A table for people, as `/history` shows it. Names in it are escaped, because they are untrusted.
+  /// Formats entries as a table for people, as `/history` shows it. Names are escaped, because they are untrusted.
   public static func table(_ entries: [HistoryEntry]) -> String {
     let rows = entries.map { entry in
       [
@@ -150,11 +147,11 @@ public struct HistoryEntry: Codable, Sendable {
 
 /// The answer to `/history`.
 public struct NodeHistory: Codable, Sendable {
-  /// Where the node gossips. Names need not be unique, and this is.
+  /// The node's gossip address, which is unique, unlike its name.
   public let address: String
-  /// Where it speaks TLS; nil if it does not.
+  /// The node's HTTPS port; nil if it has none.
   public let httpsPort: UInt16?
-  /// In the order of their stamps.
+  /// The node's values, in the order of their stamps.
   public let entries: [HistoryEntry]
 
   package init(address: String, httpsPort: UInt16?, entries: [HistoryEntry]) {

@@ -6,7 +6,7 @@ extension DetailedNodeState {
   /// Whether `/readyz` says yes.
   package var isReady: Bool { if case .ready = self { true } else { false } }
 
-  /// How the node became ready, if it serves clients. A voter without its seat does, although it is not ready.
+  /// How the node became ready, if it serves clients. A voter without its seat serves them, although it is not ready.
   package var serving: Connectivity? {
     switch self {
     case .ready(let readiness), .withoutSeat(let readiness): readiness
@@ -14,7 +14,6 @@ extension DetailedNodeState {
     }
   }
 
-  /// Whether the disk has reported an error, or hangs.
   var hasDiskFailed: Bool { if case .notStoring = self { true } else { false } }
 
   /// The reason, as a clause without a full stop.
@@ -76,7 +75,7 @@ extension IncompatiblePeer {
     "Not ready: \(inWords); this node waits for a member that knows the value, unless it is told to start alone\(remedy)"
   }
 
-  /// Adding or changing a key in one step would partition a running cluster.
+  /// The steps to add or change a key. Doing either in one step would partition a running cluster.
   private var remedy: String {
     switch why {
     case .noKey:

@@ -3,7 +3,7 @@
 import UnumCore
 
 extension LogLine {
-  /// The same line with the event and the fields of a report.
+  /// Returns this line with the event name and the fields of a report.
   func describing(_ report: Report) -> LogLine {
     switch report {
     case .valueChanged(_, let stamp, let notifier): event("value_changed", stamp, ["member": notifier])
@@ -44,7 +44,7 @@ extension LogLine {
     }
   }
 
-  /// The same line as an event about a stamp.
+  /// Returns this line with an event name and the fields of a stamp.
   func event(_ word: String, _ stamp: Stamp, _ fields: [String: (any CustomStringConvertible)?] = [:]) -> LogLine {
     let own: [String: (any CustomStringConvertible)?] = [
       "value": stamp.value, "generation": stamp.generation, "for_ms": stamp.timer?.milliseconds,

@@ -1,12 +1,9 @@
-// Limits how many lines the log gets.
-//
-// A client can raise the generation thousands of times a second, and a member can come and go as fast as it likes. So
-// each kind of line has a token bucket, and the next line that gets through says how many were left out. Rejected: one
-// bucket for all lines, in which a flood of new values would hide a lost write.
+// Rate-limits the log, because a client can raise the generation thousands of times a second, and a member can come and
+// go as fast as it likes. Each kind of line has its own token bucket, so that a flood of new values cannot hide a lost
+// write. The next line that gets through says how many were dropped.
 
 import UnumCore
 
-/// A token bucket for each kind of line.
 struct LogRateLimiter: Sendable {
   /// How many lines of a kind may come at once: more values than a person writes by hand, and every member that a small
   /// cluster loses when a partition begins. After that, each kind gets one line a second.

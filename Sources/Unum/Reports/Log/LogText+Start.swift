@@ -6,7 +6,7 @@ package import UnumCore
 import UnumText
 
 extension LogText {
-  /// The seeds are on other machines, and no address of this one leads there.
+  /// The warning that the seeds are on other machines, and no address of this one leads there.
   package static let noAddressYet = LogLine(
     .warning,
     "This machine has no address yet at which others could reach it: waiting up to "
@@ -14,7 +14,6 @@ extension LogText {
     about: [.advertise]
   ).event("no_address")
 
-  /// The node takes another address.
   package static func moved(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) -> LogLine {
     LogLine(
       .warning,
@@ -38,7 +37,6 @@ extension LogText {
     ).event("unauthenticated")
   }
 
-  /// Says which key encrypts datagrams, and how many more can decrypt them.
   package static func encrypting(with keys: KeyRing<ClusterKey>) -> LogLine {
     let others = keys.keys.count - 1
     let more = others == 0 ? "" : "; \(others) more \(others == 1 ? "key is" : "keys are") accepted"
@@ -54,7 +52,6 @@ extension LogText {
     return line.event("keys_loaded", ["key": keys.first.id, "mode": keys.mode.rawValue])
   }
 
-  /// A datagram to the node's own address could not be sent.
   package static func selfTestFailed(at address: Address, _ failure: Errno) -> LogLine {
     LogLine(
       .error,
@@ -63,7 +60,7 @@ extension LogText {
     ).event("send_failed", ["address": address, "error": failure])
   }
 
-  /// Says what the node's disk held at the start.
+  /// The lines about what the disk held at the start.
   static func restored(_ disk: Disk) -> [LogLine] {
     let held = disk.written.map { $0.stamp.inWords + (disk.timeLeft.map { ", with \($0.asTimeLeft) left" } ?? "") }
     let line = LogLine(.info, "Data: \(disk.path) has \(held ?? "no value yet")")
@@ -103,7 +100,6 @@ extension LogText {
     return LogLine(.notice, "Dropped in the last \(interval.inWords): \(list)").event("datagrams_dropped")
   }
 
-  /// The new keys no longer require encryption.
   package static let encryptionNoLongerRequired = LogLine(
     .warning, "The new keys open this node to plain datagrams and unsigned notifies, which it refused before"
   ).event("unauthenticated")

@@ -1,5 +1,4 @@
-// What the log, the errors and `/members` say about the voters. All of it comes from the states that the voters
-// measure.
+// What the log, the errors and `/members` say about the voters, all from the states that the voters measure.
 
 import Logging
 package import UnumCore
@@ -21,7 +20,6 @@ extension VoterStatus {
 }
 
 extension ConsensusStatus {
-  /// The names of the voters that can vote now.
   package var voting: [String] { voters.filter { $0.state == .voting }.map(\.name) }
 }
 
@@ -38,7 +36,7 @@ extension ConsensusProblem {
     }
   }
 
-  /// The same, followed by the voters that cannot vote, and the one that proposes.
+  /// The problem as a clause, followed by the voters that cannot vote, and the proposer.
   func inWords(_ voters: [VoterStatus], proposer: String? = nil) -> String {
     // Before the bootstrap nobody has a seat, and that would hide who is missing.
     let obstacles = voters.filter { self != .notBootstrapped || $0.state != .noSeat }.compactMap(\.obstacle)
@@ -46,7 +44,6 @@ extension ConsensusProblem {
     return details.isEmpty ? inWords : "\(inWords) (\(details.joined(separator: ", ")))"
   }
 
-  /// The settings that the remedy is about.
   fileprivate var settings: [ConfigurationKey] {
     self == .notBootstrapped ? [.name, .voters, .seeds] : self == .disksLost || self == .belowKnown ? [.initial] : []
   }
@@ -86,7 +83,7 @@ extension LogText {
     }
   }
 
-  /// The end of the first line: whether this node votes.
+  /// The end of the log's first line: the voters, and whether this node is one.
   static func role(of name: String, among voters: VoterSet?) -> String {
     guard let voters else { return "" }
     return

@@ -8,23 +8,20 @@ import Logging
 package import UnumCore
 import UnumText
 
-/// Turns reports into lines.
 package struct LogText: Sendable {
   private let seeds: [String]
-  /// The node's address, if it is known. What to do about a wrong one depends on where it came from.
+  /// The node's address, if it is known. The advice about a wrong address depends on its source.
   package var advertised: AdvertisedAddress?
 
-  /// - Parameter seeds: the seeds as configured, to name them.
   package init(seeds: [String]) { self.seeds = seeds }
 
-  /// The line for a write that this node accepted.
-  /// - Parameter isNew: false if the log has the value already, as it may with voters.
+  /// The line for a write accepted here. `isNew` is false if the log has the value already, as it may with voters.
   package static func written(_ stamp: Stamp, isNew: Bool = true) -> LogLine {
     guard isNew else { return LogLine(.info, "Written here: \(stamp.inWords)").event("write_confirmed", stamp) }
     return newValueLine(stamp, notifier: ourselves).event("value_written", stamp)
   }
 
-  /// The lines for a report. There is one, except for the summary, which has one for the members and one for the state.
+  /// The lines for a report: one, or for a summary one for the members and one for the state.
   /// - Parameter unresolved: why each seed currently has no address, by seed number.
   package func lines(for report: Report, unresolved: [Int: String] = [:]) -> [LogLine] {
     if case .noSeedAnswered(let attempts) = report {
@@ -95,13 +92,12 @@ package struct LogText: Sendable {
   /// The notifier of a timed write's end.
   private static let timer = "timer"
 
-  /// A notifier must not pass for this node's own writes, or for a timer.
+  /// Escapes a notifier's name, and quotes it if it could pass for this node's own writes or for a timer.
   private static func notifier(_ name: String) -> String {
     looks(name, like: ourselves) || looks(name, like: timer) ? UntrustedText.quoted(name) : UntrustedText.name(name)
   }
 
-  /// Whether a name is this word or a lookalike: a capital I is much like an l, and other scripts have letters like
-  /// ours.
+  /// Whether a name is this word or a lookalike: I and 1 resemble l, and other scripts have letters like ours.
   private static func looks(_ name: String, like word: String) -> Bool {
     let letters = Array(name.unicodeScalars)
     return letters.count == word.unicodeScalars.count
@@ -119,12 +115,12 @@ package struct LogText: Sendable {
     seeds.indices.contains(seed) ? UntrustedText.host(seeds[seed]) : "number \(seed)"
   }
 
-  /// No seed answers. Two causes are likely enough to name: there is no such name, or the port is that of HTTP.
+  /// The line for silent seeds. It names two likely causes: a name that does not resolve, and an HTTP port.
   private func noSeedAnsweredLine(_ attempts: Int, _ unresolved: [Int: String]) -> LogLine {
     let list = seeds.enumerated().map { index, seed in
       UntrustedText.host(seed) + (unresolved[index].map { " does not resolve: \(UntrustedText.host($0))" } ?? "")
     }
-    // `unum local` serves up to a hundred nodes on the ports from there up.
+    // `unum local` serves up to a hundred nodes on the ports from the default HTTP port up.
     let http = seeds.lazy.compactMap { HostPort($0, defaultPort: DefaultPort.gossip)?.port }
       .first { DefaultPort.http...DefaultPort.http + 100 ~= $0 }
     let hint =
@@ -143,7 +139,7 @@ package struct LogText: Sendable {
     }
   }
 
-  /// `Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead`, as in the Go tutorial.
+  /// The line of members, as in the Go tutorial: `Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead`.
   private static func membersLine(_ members: [MemberSummary], active: Int) -> LogLine {
     let list = members.map { "\(UntrustedText.name($0.name)) \($0.address) \($0.status.rawValue)" }.joined(
       separator: ", ")
@@ -269,7 +265,6 @@ package struct LogText: Sendable {
 }
 
 extension LogText {
-  /// The line for a replay that did not end in the node's own state.
   static let replayDiffers = LogLine(
     .error,
     "A replay of this node's last minutes ended in a different state from the node. This is a bug in Unum: please "

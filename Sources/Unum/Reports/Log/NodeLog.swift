@@ -1,20 +1,19 @@
 // The log of one node. Its lines go to the application's logger, and to clients that watch the node over HTTP.
 //
-// Any thread may log. The node's reports go through `LogRateLimiter`. The text about a new value is only made if the line
+// Any thread may log. The node's reports go through `LogRateLimiter`. A new value's text is only formatted if its line
 // is written, so a flood of writes costs next to nothing here.
 
 import Logging
 import NIOConcurrencyHelpers
 import UnumCore
 
-/// Writes the lines of one node.
 final class NodeLog: Sendable {
   let logger: Logger
   private let configuration: NodeConfiguration
   private let published: StatePublisher
   private let formatter: NIOLockedValueBox<LogText>
   private let limits = NIOLockedValueBox(LogRateLimiter())
-  /// With voters, the greatest value so far. A write here comes twice, in either order: as agreed, and as ours.
+  /// With voters, the greatest stamp so far. A local write arrives twice, in either order: as agreed, and as ours.
   private let newest = NIOLockedValueBox<Stamp?>(nil)
 
   init(_ configuration: AgentConfiguration, logger: Logger, published: StatePublisher) {
@@ -24,14 +23,11 @@ final class NodeLog: Sendable {
     formatter = NIOLockedValueBox(LogText(seeds: configuration.settings.seeds))
   }
 
-  /// Formats reports.
   var text: LogText { formatter.withLockedValue { $0 } }
 
-  /// Notes the node's address, for the lines about it.
   func use(_ advertised: AdvertisedAddress) { formatter.withLockedValue { $0.advertised = advertised } }
 
-  /// - Parameter isNews: false for periodic lines, which would displace other lines from the recent ones that clients
-  ///   see.
+  /// Logs a line without a rate limit. Periodic lines are not `isNews`: they would displace those that clients see.
   /// - Parameter writer: goes only to the logger. Any reader may watch the lines, but only admins may know who wrote.
   func write(_ line: LogLine, isNews: Bool = true, by writer: History.Client? = nil) {
     let metadata = line.metadata.merging(writer.map(Self.metadata) ?? [:]) { $1 }
@@ -40,10 +36,7 @@ final class NodeLog: Sendable {
     if isNews { published.change(.log) { $0.add(line, at: Now.timeOfDay) } }
   }
 
-  /// Logs a report, unless there are too many of its kind.
-  /// - Parameters:
-  ///   - isRepetition: whether it only repeats a running timed write.
-  ///   - unresolved: why each seed currently has no address, by seed number.
+  /// Logs a report, unless there are too many of its kind. `isRepetition` says that it only repeats a timed write.
   func write(
     _ report: Report, via client: History.Client?, isRepetition: Bool, unresolved: @autoclosure () -> [Int: String]
   ) {
@@ -63,7 +56,7 @@ final class NodeLog: Sendable {
     writeValue("value_written", isRepetition: isRepetition, by: client) { LogText.written(stamp, isNew: isNew) }
   }
 
-  /// Whether the log has yet to show this value or a later one.
+  /// Whether this stamp is above all that the log was given so far, and notes it. Always true without voters.
   private func isNew(_ stamp: Stamp) -> Bool {
     guard !configuration.voters.isEmpty else { return true }
     return newest.withLockedValue { newest in

@@ -1,10 +1,6 @@
-// What clients see without asking the node.
-//
-// It has its own lock, which is held only for nanoseconds, so that `/get` never waits for the protocol.
-
 import UnumCore
 
-/// The value and the readiness as last published.
+/// What clients see without asking the node. It has its own brief lock, so that `/get` never waits for the protocol.
 struct PublishedState {
   var stamp: Stamp
   /// The readiness that the protocol has announced last. It goes on changing while the node drains.
@@ -12,7 +8,6 @@ struct PublishedState {
   private var isDraining = false
   /// Whether the node serves clients, or did when its stop began.
   private(set) var knowsValue = false
-  /// How often the members have changed.
   var memberChanges: UInt64 = 0
   /// The last lines of the log, oldest first.
   private(set) var lines: [LogLine] = []
@@ -24,7 +19,7 @@ struct PublishedState {
   /// How the node became ready; nil if it does not serve clients. Draining does not change it.
   var serving: Connectivity? { announced.serving }
 
-  /// Shows a stop at once, before the protocol hears of it.
+  /// Shows the node as leaving at once, before the protocol hears of the stop.
   mutating func beginDraining() { isDraining = true }
 
   /// Publishes the protocol's readiness. Leaving is final.
@@ -34,7 +29,7 @@ struct PublishedState {
     if readiness != .leaving { knowsValue = readiness.serving != nil }
   }
 
-  /// Keeps a line of the log for a while.
+  /// Keeps a log line among the most recent ones.
   mutating func add(_ line: LogLine, at wall: UInt64) {
     var line = line
     line.number = (lines.last?.number ?? 0) + 1
@@ -43,7 +38,6 @@ struct PublishedState {
     lines.append(line)
   }
 
-  /// As many lines as a page shows. That is enough for a whole partition of a typical cluster; more would only take
-  /// memory.
+  /// How many log lines to keep: as many as the page shows, and enough for a whole partition of a typical cluster.
   private static let keptLines = 100
 }

@@ -1,4 +1,4 @@
-// A node's published state, and the subscribers that wait for changes.
+// A node's published state, under its own lock, and the subscribers that wait for changes.
 //
 // A change wakes only the subscribers that have read the state since the last one. Nothing is queued for them: they
 // read again, and get the newest state. So a thousand writes a second cost no more wake-ups than the readers have time
@@ -19,7 +19,6 @@ package struct Topics: OptionSet, Sendable {
   package static let log = Topics(rawValue: 8)
 }
 
-/// The published state of one node, under its own lock.
 final class StatePublisher: Sendable {
   private struct State {
     var published: PublishedState
@@ -39,13 +38,13 @@ final class StatePublisher: Sendable {
   var memberChanges: UInt64 { state.withLockedValue { $0.published.memberChanges } }
   var lines: [LogLine] { state.withLockedValue { $0.published.lines } }
 
-  /// Changes the state, and wakes those who wait for this topic.
+  /// Changes the state, and wakes the subscribers to this topic.
   func change(_ topic: Topics, _ body: (inout PublishedState) -> Void = { _ in }) {
     for wakeup in wakeupsAfterChanging(topic, body) { wakeup.yield() }
   }
 
-  /// The same for a caller that holds a lock, and must yield the wakeups after releasing it. Waking a task takes the
-  /// task's own lock, which is also held while the task's cancellation calls the node.
+  /// Changes the state for a caller that holds a lock, and returns the wakeups to yield after releasing it. Waking a
+  /// task takes the task's own lock, which is also held while the task's cancellation calls the node.
   func wakeupsAfterChanging(_ topic: Topics, _ body: (inout PublishedState) -> Void) -> [ChangeSubscription.Wakeup] {
     state.withLockedValue { state in
       body(&state.published)
@@ -56,7 +55,7 @@ final class StatePublisher: Sendable {
     }
   }
 
-  /// The node has ended, so nothing changes any more.
+  /// Ends all subscriptions, once the node has ended.
   func finish() {
     let listeners = state.withLockedValue { state in
       state.isOver = true
@@ -113,7 +112,7 @@ package final class ChangeSubscription {
     return true
   }
 
-  /// The same for an application's task; also false once its service is told to stop, which may be before the node is.
+  /// Waits as `next` does, but also returns false once the caller's service is told to stop, even before the node is.
   func nextUntilShutdown() async -> Bool {
     await withGracefulShutdownHandler {
       await next()
@@ -122,8 +121,7 @@ package final class ChangeSubscription {
     }
   }
 
-  /// Waits until the condition holds.
-  /// - Returns: false if the time is up, or the changes end before that.
+  /// Waits until the condition holds; returns false if the time is up, or the changes end first.
   package func wait(atMost time: Duration, until condition: () -> Bool) async -> Bool {
     await withTaskGroup(of: Void.self) { tasks in
       tasks.addTask { [wakeup] in if (try? await Task.sleep(for: time)) != nil { wakeup.finish() } }
