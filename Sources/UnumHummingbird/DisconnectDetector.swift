@@ -1,8 +1,7 @@
 // Detects that a waiting client has disconnected, in an application's own server. `UnumServer` sees that by itself.
 //
-// Hummingbird does not cancel a handler then. It offers `consumeWithInboundCloseHandler`, after which it serves no more
-// requests on that connection. So the watch begins only when a client has waited for a while, and short waits keep
-// their connections.
+// Hummingbird does not cancel a handler when its client disconnects. It offers `consumeWithInboundCloseHandler`, but
+// then serves no more requests on that connection. So detection starts late, and short waits keep their connections.
 
 import HTTPTypes
 import Hummingbird
@@ -11,9 +10,8 @@ import ServiceLifecycle
 import Unum
 import UnumHTTP
 
-/// Watches the connection of one request.
 struct DisconnectDetector: Sendable {
-  /// Longer than nearly all waits for copies, and short enough that slots of disconnected clients do not pile up.
+  /// The wait before detection starts: longer than most waits for copies, but too short for stale slots to pile up.
   private static let delay: Duration = .seconds(1)
 
   let request: Request
@@ -43,19 +41,18 @@ struct DisconnectDetector: Sendable {
       }, onInboundClosed: client.cancellation.cancel)
   }
 
-  /// Whether to tell the client not to send another request, because the watch has begun or will do so during a stream.
+  /// Whether to send `Connection: close`, because detection has started, or will during a stream.
   func endsConnection(isStream: Bool) -> Bool {
     // HTTP/2 forbids this field. A request does not say its version, but only HTTP/1 has it, or capitals in names.
     let isHTTP1 = request.headers.contains { $0.name == .connection || $0.name.rawName != $0.name.canonicalName }
     return isHTTP1 && (isStream || hasBegun.withLockedValue { $0 })
   }
 
-  /// Whether the body still leads to a connection. It does not in a test of a router, or if a middleware has made a new
-  /// request. Hummingbird requires a connection but has no API to test for one, so we use reflection, and do not watch
-  /// if in doubt.
+  /// Whether the body still leads to a connection; it does not in a router's test, or if a middleware made a new
+  /// request. Hummingbird requires a connection but has no API to test for one, so we reflect, and say no if in doubt.
   private var hasConnection: Bool { DisconnectDetector.holdsConnection(request.body, depth: 4) }
 
-  /// - Parameter depth: four levels are the body's storage, its case's values, an optional, and what that wraps.
+  /// Searches by reflection, four levels deep: the body's storage, its case's values, an optional, and its content.
   private static func holdsConnection(_ value: Any, depth: Int) -> Bool {
     if String(describing: type(of: value)) == "NIOAsyncChannelRequestBody" { return true }
     return depth > 0 && Mirror(reflecting: value).children.contains { holdsConnection($0.value, depth: depth - 1) }

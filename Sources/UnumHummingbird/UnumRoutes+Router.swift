@@ -10,15 +10,15 @@ public import UnumHTTP
 extension UnumRoutes {
   /// Adds the routes to a router, or to a group with a prefix.
   ///
-  /// Limits on connections and on the size of a request's head are your server's business. If your context is a
+  /// Your server must limit connections and the size of a request's head. If your context is a
   /// `RemoteAddressRequestContext`, the routes can tell machines apart: they share the watchers' slots fairly, and show
   /// traces to their own machine.
   /// - Parameters:
-  ///   - router: where they go.
-  ///   - routes: which of them; leave out those whose paths you use yourself. Members look for `notify` at the root of
-  ///     the port that the node's configuration names.
+  ///   - router: the router or group that gets the routes.
+  ///   - routes: the routes to add; leave out those whose paths you use yourself. Members look for `notify` at the root
+  ///     of the port that the node's configuration names.
   public func add(to router: some RouterMethods, only routes: Set<Route> = Set(Route.allCases)) {
-    // We take more methods than we allow, because the router's answer to any other is 404, and ours is 405.
+    // Register more methods than we allow, because the router answers any other with 404, and we answer with 405.
     let methods = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "QUERY"].compactMap(
       HTTPRequest.Method.init(rawValue:))
     for route in routes {

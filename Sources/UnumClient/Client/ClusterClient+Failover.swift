@@ -1,10 +1,9 @@
-// Which node a call uses. A node that is connected to its cluster is preferred, then one that is cut off, and last one
-// that is not ready.
+// Chooses the node for a call: first one that is connected to its cluster, then one that is cut off, then one not
+// ready.
 //
-// Every answer says which of these its node is. So a read is sent directly, and moves on to the next node unless this
-// one is connected. A request that must not be repeated probes `/readyz` first, unless there is only one node or it has
-// just answered. That also detects a hung node, or a proxy in front of a dead one, which would leave a write's outcome
-// unknown.
+// Every answer reports its node's state. So a read is sent directly, and moves on unless the node is connected. A
+// request that must not be repeated probes `/readyz` first, unless there is only one node or it has just answered. That
+// also detects a hung node, or a proxy in front of a dead one, which would leave a write's outcome unknown.
 
 import NIOConcurrencyHelpers
 import NIOCore
@@ -19,9 +18,8 @@ extension ClusterClient {
   /// How long a node's reported state is trusted. A node takes longer than this to notice that it is cut off.
   private static let freshness: Duration = .seconds(1)
 
-  /// The result of the best node, for a request that may be repeated. It stops if a node says that the request is
-  /// wrong.
-  /// - Parameter onCutOff: replaces the client's own.
+  /// Sends a repeatable request to each node in turn, and returns the best node's result. It stops if a node says that
+  /// the request is wrong. `onCutOff` replaces the client's own callback.
   func best<Result>(
     onCutOff: (@Sendable (String) -> Void)? = nil,
     _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, NodeState)
@@ -50,8 +48,8 @@ extension ClusterClient {
     return fallback.result
   }
 
-  /// The result of the best node, for a request that goes to no node while a better one exists.
-  /// - Parameter verdict: what a failure means; nil if the next node may get the request.
+  /// Sends an unrepeatable request to the best node, after probing for it, and returns the result.
+  /// - Parameter verdict: the error for a failure; nil if the next node may get the request.
   func bestAfterProbing<Result>(
     _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, NodeState), verdict: (NodeFailure) -> StoreError?
   ) async throws(StoreError) -> Result {
@@ -74,8 +72,7 @@ extension ClusterClient {
           continue
         }
       } else {
-        // A good node that refuses for now is a reason to try again, and not to write to a cut-off node, where the
-        // write may be lost when the partition heals.
+        // If a ready node refuses for now, the caller should retry. A write to a cut-off node may be lost later.
         guard !lastResorts.isEmpty, !failures.contains(where: { $0.state == .ready }) else { break }
         node = lastResorts.removeFirst().node
       }
@@ -91,7 +88,7 @@ extension ClusterClient {
     throw Task.isCancelled ? .cancelled : StoreError(afterAll: failures)
   }
 
-  /// What a node says about itself. Its status does not matter: one that drains says 503, and serves as before.
+  /// Asks for a node's state. The HTTP status does not matter: a draining node says 503, and serves as before.
   private func probe(_ node: Endpoint) async throws(NodeFailure) -> NodeState {
     do {
       return try await ask(node, ClientRequest("readyz")).head.state
@@ -101,8 +98,8 @@ extension ClusterClient {
     }
   }
 
-  /// Asks without waiting, and calls back if a node that is connected to its cluster answers. It leaves no connection
-  /// open, so that a load balancer chooses anew each time.
+  /// Probes in the background, and calls back if a node that is connected to its cluster answers. The connection is
+  /// closed, so that a load balancer chooses anew each time.
   func probe(_ node: Endpoint, ifReady: @escaping @Sendable () -> Void) {
     var request = ClientRequest("readyz")
     request.closesConnection = true
@@ -113,7 +110,6 @@ extension ClusterClient {
     }
   }
 
-  /// Remembers what a node has said about itself.
   func note(_ head: NodeHeaders, of node: Endpoint) {
     note(cluster: head.cluster, of: node)
     note(head.state, of: node)
@@ -133,17 +129,15 @@ extension ClusterClient {
     preferred.withLockedValue { $0.map { $0.name == node.name && .now - $0.since < Self.freshness } ?? false }
   }
 
-  /// The nodes in the order in which to ask them, so that a dead address costs time only once.
+  /// The nodes in the order in which to ask them: the last good one first, so that a dead address costs time only once.
   func inTurn(_ nodes: [Endpoint]) -> [Endpoint] {
     let name = preferred.withLockedValue { $0?.name }
     let first = nodes.firstIndex { $0.name == name } ?? 0
     return Array(nodes[first...] + nodes[..<first])
   }
 
-  /// The next node that a call has not asked yet; nil if there is none, or if the task is cancelled.
-  ///
-  /// A name without an address keeps its place in the order for a moment. Beyond that, a call waits for a look-up only
-  /// when it has nobody left to ask.
+  /// The next node that a call has not asked yet; nil if there is none, or if the task is cancelled. An unresolved name
+  /// keeps its place in the order for a moment; after that, a call waits for it only if no other node is left.
   private func nextNode(after asked: inout [String]) async -> Endpoint? {
     finder.refresh(afterTrouble: !asked.isEmpty)
     let untried = { [asked] (nodes: [Endpoint]) in self.inTurn(nodes).filter { !asked.contains($0.name) } }

@@ -1,6 +1,6 @@
 // Hedged requests: if a node is slow, the next one is asked beside it (Dean and Barroso, "The Tail at Scale", 2013).
 //
-// It is for work with a deadline, such as the renewal of a lock. Rejected: giving up on a slow node and asking the next.
+// Hedging is for work with a deadline, such as renewing a lock. Rejected: giving up on a slow node and asking the next.
 // If all nodes are slow, because the voters' disks are, no attempt would ever finish.
 
 import NIOConcurrencyHelpers
@@ -23,7 +23,7 @@ extension ClusterClient {
   ///   - interval: all nodes are asked within this time, and within 2 s. A slow node is asked again after this time,
   ///     and one that has failed after this time or 1 s, whichever is less.
   ///   - attempt: asks one node. It is cancelled once another attempt has succeeded.
-  ///   - onFailure: gets the last errors as one, and whether every node has one. It throws to give up.
+  ///   - onFailure: gets the nodes' last errors as one, and whether every node has failed. It throws to give up.
   /// - Returns: the result of the first attempt that succeeds.
   public func hedge<Value: Sendable>(
     every interval: Duration, _ attempt: @escaping @Sendable (any ValueStore) async throws(StoreError) -> Value,
@@ -64,7 +64,7 @@ extension ClusterClient {
     }
   }
 
-  /// Asks all nodes at once which cluster they belong to, unless ``cluster`` is known. Then it only waits for a first address.
+  /// Asks all nodes at once which cluster they belong to; if ``cluster`` is known, only waits for a first address.
   ///
   /// The first address that answers decides, and earlier addresses get 2 s for that. Later ones get 0.3 s, so
   /// ``addressInOtherCluster`` then tells whether the addresses agree. Call it before ``hedge(every:_:onFailure:)``,
@@ -85,7 +85,7 @@ extension ClusterClient {
     if failures.count == finder.nodes.count { throw .unavailable(failures) }
   }
 
-  /// What each node says about itself; nil for those that take too long, once another has answered.
+  /// Probes all nodes at once. A node's result is nil if it takes too long, once another has answered.
   private func survey(_ nodes: [Endpoint]) async -> [Result<NodeHeaders, NodeFailure>?] {
     let answers = NIOLockedValueBox([Result<NodeHeaders, NodeFailure>?](repeating: nil, count: nodes.count))
     let (changes, changed) = AsyncStream.makeStream(of: Void.self)
@@ -117,7 +117,7 @@ extension ClusterClient {
   }
 }
 
-/// Which node a hedged request asks next.
+/// Decides which node a hedged request asks next.
 struct HedgeSchedule {
   private struct Attempts {
     var latest: ContinuousClock.Instant
@@ -126,7 +126,7 @@ struct HedgeSchedule {
     var open = 0
   }
 
-  /// With a long interval, a silent node would otherwise hold up the others for minutes.
+  /// The longest time to ask all nodes once. With a long interval, a silent node could delay them for minutes.
   private static let longestRound: Duration = .seconds(2)
   /// The pause before a node that has failed is asked again, as for a watch.
   private static let longestPause: Duration = .seconds(1)
@@ -143,7 +143,7 @@ struct HedgeSchedule {
     min(min(interval, Self.longestRound) / max(nodes.count, 1), Self.longestPause)
   }
 
-  /// The first node that has not been asked, or else the one that is due for longest; nil if none is due.
+  /// The first node that has not been asked, or else the most overdue one; nil if none is due.
   mutating func next(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
     let usable = nodes.filter { $0.lookup != .pending }
     let due = usable.compactMap { node in
@@ -163,8 +163,8 @@ struct HedgeSchedule {
     attempts[node.name]?.open -= 1
   }
 
-  /// The last errors of these nodes as one; nil if there is none. A refusal counts only if no node of the cluster gives
-  /// reason to hope, because nodes get new tokens at different times.
+  /// The last errors of these nodes as one; nil if there is none. The result is a refusal only if all of the cluster's
+  /// nodes that answered refuse for good, because nodes get new tokens at different times.
   func failure(among nodes: [Endpoint]) -> (error: StoreError, isFromAll: Bool)? {
     let failures = nodes.compactMap { attempts[$0.name]?.error?.failures.last }
     guard !failures.isEmpty else { return nil }

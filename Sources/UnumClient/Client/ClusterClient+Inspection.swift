@@ -9,15 +9,15 @@ import ServiceLifecycle
 extension ClusterClient {
   /// The formats in which a node writes an answer.
   public enum Format: Sendable {
-    /// For people.
+    /// Plain text, for people.
     case text
-    /// For programs.
+    /// JSON, for programs.
     case json
 
     var mediaType: String { self == .json ? "application/json" : "text/plain" }
   }
 
-  /// What the best node knows about the members.
+  /// The best node's member list.
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func members() async throws(StoreError) -> MemberList {
     try await best { node throws(NodeFailure) in
@@ -26,7 +26,7 @@ extension ClusterClient {
     }
   }
 
-  /// The same as the node writes it. It throws as ``members()`` does.
+  /// The best node's member list, as the node writes it. It throws as ``members()`` does.
   public func members(as format: Format) async throws(StoreError) -> String { try await page("members", as: format) }
 
   /// The last values that the best node has held, and who wrote them. It needs the scope `admin` where
@@ -36,7 +36,7 @@ extension ClusterClient {
   /// The metrics of the best node, in Prometheus' text format. It throws as ``members()`` does.
   public func metrics() async throws(StoreError) -> String { try await page("metrics", as: .text) }
 
-  /// Why the best node that is ready says so, in one line.
+  /// The best ready node's reason for being ready, in one line.
   /// - Throws: `unavailable` if none is ready, with each node's reason.
   public func readiness() async throws(StoreError) -> String { try await page("readyz", as: .text) }
 
@@ -54,9 +54,9 @@ extension ClusterClient {
   /// Lines that you have not read yet wait in memory, because a node serves one trace at a time.
   /// - Parameters:
   ///   - last: how far back, in whole milliseconds; ten minutes at most.
-  ///   - member: the name or address of the one member that is of interest.
+  ///   - member: the name or address of a member, to get only the lines about it.
   ///   - format: with JSON, all lines together are one object.
-  /// - Throws: as ``members()`` does. The sequence throws a ``NodeFailure`` if the answer is cut.
+  /// - Throws: as ``members()`` does. The sequence throws a ``NodeFailure`` if the answer is truncated.
   public func trace(
     last: Duration = .seconds(60), about member: String? = nil, as format: Format = .text
   ) async throws(StoreError) -> some AsyncSequence<String, any Error> & Sendable {
@@ -65,7 +65,7 @@ extension ClusterClient {
     request.accept = format.mediaType
     request.isStream = true
     request.limit = .max
-    // A busy node may replay for a long time before it finds a line about that member, so a probe finds a hung one.
+    // A busy node may replay for a long time before its first line, so probe first to detect a hung node.
     let parts = try await bestAfterProbing { node throws(NodeFailure) in
       let (head, parts) = try await open(node, request, within: .seconds(60))
       return (parts, head.state)
@@ -78,8 +78,8 @@ extension ClusterClient {
     }
   }
 
-  /// The events of the best node, until it ends its stream or a better one appears: the value, each member, and their
-  /// changes.
+  /// The best node's events (the value, each member, and their changes), until its stream ends or a better node
+  /// appears.
   ///
   /// This is one node's view, ready or not. To follow the cluster's value, use ``watch()``.
   /// - Parameter includesLog: whether to add the lines of the node's log.
@@ -90,7 +90,7 @@ extension ClusterClient {
     try await eventsOfBestNode(includesLog: includesLog, onCutOff: onCutOff).events
   }
 
-  /// The events of the best node, with a client of that node alone.
+  /// The best node's events, with a client of that node alone.
   /// - Parameters:
   ///   - includesLog: whether the lines of its log are events too.
   ///   - onCutOff: gets the address of the node if it is cut off from the others.
@@ -122,7 +122,7 @@ extension ClusterClient {
     var lastProbe: ContinuousClock.Instant?
     var hasBetter = false
 
-    /// Returns whether the state is new.
+    /// Sets the state, and returns whether it has changed.
     mutating func change(to new: NodeState) -> Bool {
       guard new != state else { return false }
       self = StreamStatus(state: new)
@@ -158,10 +158,9 @@ extension ClusterClient {
 }
 
 extension ClientRequest {
-  /// A node sends a heartbeat every 4 s. A stream that has missed two is dead.
+  /// The silence after which a stream is dead: two missed heartbeats, which a node promises every 4 s.
   static let longestSilence: Duration = .seconds(9)
-  /// How often a stream from a node that is cut off or not ready looks for a better one. Nodes notice a fault no
-  /// sooner.
+  /// How often a stream from a cut-off or unready node looks for a better node. Nodes notice a fault no sooner.
   static let probeInterval: Duration = .seconds(2)
 
   static func events(_ kinds: [String]) -> ClientRequest {
@@ -174,14 +173,14 @@ extension ClientRequest {
 
 /// A server-sent event of `/watch`.
 public struct NodeEvent: Equatable, Sendable {
-  /// Its kind: `value`, `member` or `log`.
+  /// The event's kind: `value`, `member` or `log`.
   public private(set) var name = ""
-  /// Its JSON, as the node sent it.
+  /// The event's JSON, as the node sent it.
   public private(set) var data = ""
 
   /// The node's stamp, if this is a `value`.
   public var stamp: Stamp? { reading?.stamp }
-  /// The same with the time that its timer has left.
+  /// The node's stamp with the time that its timer has left, if this is a `value`.
   public var reading: Reading? { name == "value" ? Reading(json: data) : nil }
   /// The change of the members, if this is a `member`.
   public var member: MemberEvent? {
@@ -192,12 +191,12 @@ public struct NodeEvent: Equatable, Sendable {
   /// The line, if this is a `log`.
   public var logLine: LogLine? { name == "log" ? LogLine(json: data) : nil }
 
-  /// What the node says about itself, if this is a `state`.
+  /// The node's state, if this is a `state`.
   var state: NodeState? { name == "state" ? [String: NodeState](json: data)?["state"] : nil }
 
   /// A line of a node's log.
   public struct LogLine: Decodable, Equatable, Sendable {
-    /// In UTC, as in RFC 3339.
+    /// When the line was logged, in UTC, as in RFC 3339.
     public let time: String
     /// What happened.
     public let message: String
@@ -223,7 +222,7 @@ public struct MemberList: Decodable, Equatable, Sendable {
   public let cluster: String
   /// What is wrong with the node, for people; nil if all is well.
   public let warning: String?
-  /// Where the node speaks TLS; nil if it does not.
+  /// The node's HTTPS port; nil without TLS.
   public let httpsPort: UInt16?
   /// Every member that the node lists, itself included.
   public let members: [Member]
@@ -233,9 +232,9 @@ public struct MemberList: Decodable, Equatable, Sendable {
   public var stamp: Stamp? { reading?.stamp }
   /// How many writes the node has accepted since its start.
   public let sets: UInt64
-  /// How many of them were overwritten by a concurrent write.
+  /// How many of the node's writes were overwritten by a concurrent write.
   public let overwrittenWrites: UInt64
-  /// How many of them may have been overwritten; the node cannot tell.
+  /// How many more of the node's writes may have been overwritten; the node cannot tell.
   public let unknownWrites: UInt64
   /// Lifeguard's local health score; 0 is healthy.
   public let localHealth: Int
@@ -257,7 +256,7 @@ public struct MemberList: Decodable, Equatable, Sendable {
     public let voters: [VoterStatus]
     /// The names that several active members have.
     public let duplicated: [String]
-    /// Who proposes; nil without a quorum, and from a proposer's end until the next write.
+    /// The proposer's name; nil without a quorum, and from a proposer's end until the next write.
     public let proposer: String?
     /// Why the node's writes would fail now, as the `reason` of their 503; nil if it sees no reason.
     public let problem: String?

@@ -1,9 +1,9 @@
 // A client of the HTTP interface, for applications that run no node of their own.
 //
-// It adds three things to plain HTTP. It trusts only a complete answer from a node. It fails over to the next address
-// when that is safe. And it carries the greatest stamp that it has seen from node to node, so that its reads are
-// monotonic. Rejected: repeating a write whose answer was lost. The first one may have arrived, and the second one
-// would then undo whatever others wrote in between, or add twice.
+// The client adds three things to plain HTTP. It trusts only a complete answer from a node. It fails over to the next
+// address when that is safe. And it carries the greatest stamp that it has seen from node to node, so that its reads
+// are monotonic. Rejected: repeating a write whose answer was lost. The first may have arrived, and the second would
+// then undo whatever others wrote in between, or add twice.
 
 public import AsyncHTTPClient
 import NIOConcurrencyHelpers
@@ -21,14 +21,14 @@ import NIOSSL
 /// Each call uses a node that is connected to its cluster, and one that is cut off only if no other answers. Keep a
 /// client for as long as you need one: it holds connections open until it is released.
 public final class ClusterClient: ValueStore {
-  /// The addresses. A call asks them in this order, beginning with the last good one. Errors name them in this form.
+  /// The nodes' addresses, as errors name them. A call asks them in this order, beginning with the last good one.
   public var addresses: [String] { finder.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
   public var cleartextAddresses: [String] { finder.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
-  /// What this client has seen; nil before its first value. Each read and write sends it to the node.
+  /// The greatest stamp that this client has seen; nil before its first value. Reads and writes send it to the node.
   public var session: ClusterSession? { seen.withLockedValue { $0 } }
 
-  /// The cluster that it keeps to: the one that it was given, or else that of the first node that has named its own.
+  /// The name of the client's cluster: the one that it was given, or else the first that a node has reported.
   public var cluster: String? { names.withLockedValue { $0.ours } }
   /// An address at which a node of another cluster has answered, if there was one.
   public var addressInOtherCluster: String? { names.withLockedValue { $0.addressOfOther } }
@@ -37,7 +37,7 @@ public final class ClusterClient: ValueStore {
   let timeout: Duration
   let onCutOff: @Sendable (String) -> Void
   let preferred = NIOLockedValueBox<Preferred?>(nil)
-  /// Where the connections and their timers run.
+  /// The event loop of the connections and their timers.
   public let loop: any EventLoop
   private let connections: ConnectionPool
   private let credentials: NIOLockedValueBox<(token: String?, tls: TLSConfiguration?)>
@@ -46,15 +46,15 @@ public final class ClusterClient: ValueStore {
 
   /// Makes a client. It opens no connection yet.
   /// - Parameters:
-  ///   - addresses: `host` (port 8080), `host:port`, `:port` (this machine), or an `http` or `https` URL, whose path is where the routes are
-  ///     mounted. A name stands for all of its IP addresses, and is looked up again in the background.
+  ///   - addresses: `host` (port 8080), `host:port`, `:port` (this machine), or an `http` or `https` URL with the path
+  ///     of the routes. A name stands for all of its IP addresses, and is looked up again in the background.
   ///   - token: sent with each request, for nodes that want one.
   ///   - authorities: certificates in PEM format, such as that of a private CA. For `https` they are trusted in place
   ///     of the system's. A node's certificate must have the host of its address in any case.
   ///   - cluster: the cluster's name; nodes of other clusters then refuse. Without it, the first answer decides.
   ///   - session: what an earlier client has seen.
-  ///   - timeout: how long one node may take to answer; two fifths of it, or 2 s, to take the connection. A node
-  ///     holds back a write for up to 4 s after its start. The timeout of a call is added to this.
+  ///   - timeout: how long one node may take to answer, plus a call's own timeout. Connecting may take two fifths of
+  ///     it, or 2 s if that is more. A node holds back a write for up to 4 s after its start.
   ///   - httpConfiguration: for a proxy or a client certificate, say. Its timeouts for connecting and reading are
   ///     replaced, no failed connection is retried, and no redirect is followed.
   ///   - eventLoopGroup: runs the connections, and must outlive the client.
@@ -100,7 +100,7 @@ public final class ClusterClient: ValueStore {
   /// A client of one node, with the token, the TLS settings and the connections of another client.
   /// - Parameters:
   ///   - address: the node's, in any form of ``addresses``.
-  ///   - ip: where the address's host is, in place of a look-up.
+  ///   - ip: the IP address of the node's host, in place of a look-up.
   ///   - other: the client to share with.
   public convenience init(of address: String, at ip: String? = nil, like other: ClusterClient) throws(StoreError) {
     let node = try Endpoint(address)
@@ -115,9 +115,9 @@ public final class ClusterClient: ValueStore {
     await finder.settledNodes().map { ClusterClient(of: $0, like: self) }
   }
 
-  /// Whether it sends a token.
+  /// Whether the client sends a token.
   public var hasToken: Bool { credentials.withLockedValue { $0.token != nil } }
-  /// Whether it trusts certificates of its own, in place of the system's.
+  /// Whether the client trusts certificates of its own, in place of the system's.
   public var hasAuthorities: Bool { credentials.withLockedValue { $0.tls != nil } }
 
   /// Sends this token from now on, also when a watch reconnects.
@@ -145,22 +145,21 @@ public final class ClusterClient: ValueStore {
     return tls
   }
 
-  /// Two seconds are enough for one lost SYN, which is sent again after a second. A longer timeout suggests a slower
-  /// network.
+  /// The connect timeout. 2 s cover one lost SYN, which is resent after 1 s; a longer timeout suggests a slow network.
   private static func connectTime(within timeout: Duration) -> Duration { max(.seconds(2), timeout * 0.4) }
 
   /// Reads the value from the best node that is ready.
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func read() async throws(StoreError) -> Stamp { try await readWithTimeLeft().stamp }
 
-  /// The same as ``read()``, with the time that a timed write has left.
+  /// Reads the value as ``read()`` does, with the time that a timed write has left.
   public func readWithTimeLeft() async throws(StoreError) -> Reading {
     let (reading, head): (Reading, NodeHeaders) = try await best { node throws(NodeFailure) in
       let answer = try await ask(node, ClientRequest("get", query: sessionQuery))
       guard answer.head.state != .unready else { throw NodeFailure(node, .unready) }
       return ((try answer.decoded(), answer.head), answer.head.state)
     }
-    // Only now: the session would carry the stamp of a node that is cut off to the next one.
+    // Keep only the chosen stamp, or the session would carry that of a cut-off node to the next node.
     keep(head.session(at: reading.stamp))
     return reading
   }
@@ -173,7 +172,7 @@ public final class ClusterClient: ValueStore {
     try await readLinearizableWithTimeLeft(timeout: timeout).stamp
   }
 
-  /// The same as ``readLinearizable(timeout:)``, with the time that a timed write has left by that node's count.
+  /// Reads as ``readLinearizable(timeout:)`` does, with the time that a timed write has left by that node's count.
   public func readLinearizableWithTimeLeft(timeout: Duration? = nil) async throws(StoreError) -> Reading {
     var request = ClientRequest("get", query: ["linearizable": ""])
     request.query["timeout"] = timeout?.asParameter
@@ -186,9 +185,8 @@ public final class ClusterClient: ValueStore {
     }
   }
 
-  /// Writes to the best node. The write reaches a second node only if the first certainly has not applied it.
-  ///
-  /// Its timeout counts for each node that is asked, in whole milliseconds.
+  /// Writes to the best node. The write reaches a second node only if the first certainly has not applied it. The
+  /// write's timeout counts for each node that is asked, in whole milliseconds.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
     try write.validate()
     return try await bestAfterProbing { node throws(NodeFailure) in
@@ -211,7 +209,7 @@ public final class ClusterClient: ValueStore {
 
   // MARK: The session
 
-  /// Takes the first name that a node gives for the cluster's, and notes a node that has another.
+  /// Adopts the first cluster name that a node reports, and notes a node that reports another.
   func note(cluster name: String?, of node: Endpoint) {
     guard let name else { return }
     names.withLockedValue { names in
@@ -224,7 +222,7 @@ public final class ClusterClient: ValueStore {
     session.map { ["seen": $0.stamp.text, "cluster": $0.cluster] } ?? [:]
   }
 
-  /// Keeps the greater stamp; or this one in any case, if the cluster has started over.
+  /// Adopts this session if its stamp is greater, or if the cluster has started over.
   func keep(_ session: ClusterSession?, isReset: Bool = false) {
     guard let session else { return }
     names.withLockedValue { $0.ours = $0.ours ?? session.cluster }
@@ -235,12 +233,12 @@ public final class ClusterClient: ValueStore {
 
   // MARK: Requests
 
-  /// A node's whole answer.
+  /// Sends a request, and returns the node's whole answer.
   func ask(_ node: Endpoint, _ request: ClientRequest, within time: Duration? = nil) async throws(NodeFailure)
     -> ClientResponse
   {
     let collected = NIOLockedValueBox<(head: NodeHeaders?, lines: [String])>((nil, []))
-    // The caller's task wakes once, when all has come.
+    // The caller's task wakes only once, when the answer is complete.
     let (end, sink) = AsyncStream.makeStream(of: NodeFailure?.self)
     let cancel = start(node, request, within: time ?? timeout) { part in
       switch part {
@@ -263,7 +261,7 @@ public final class ClusterClient: ValueStore {
     return ClientResponse(node: node, head: head, text: lines.joined(separator: "\n"))
   }
 
-  /// The head of a node's answer, and its lines as they come. Dropping them closes the connection.
+  /// Sends a request, and returns the answer's head and a stream of its lines. Dropping that closes the connection.
   func open(
     _ node: Endpoint, _ request: ClientRequest, within time: Duration
   ) async throws(NodeFailure) -> (NodeHeaders, AsyncThrowingStream<Exchange.Part, any Error>) {
@@ -304,7 +302,6 @@ public final class ClusterClient: ValueStore {
 }
 
 extension ClientRequest {
-  /// The request for a change that is valid.
   fileprivate init(_ change: Write.Change, query: [String: String]) {
     switch change {
     case .set(let value): self.init("set/\(value)", query: query, isWrite: true)
@@ -312,14 +309,14 @@ extension ClientRequest {
     case .setBit(let bit, let isOn): self.init("set/bit-\(bit)/\(isOn ? "on" : "off")", query: query, isWrite: true)
     case .setTimed(let value, let duration, let then):
       self.init("set/\(value)", query: query, isWrite: true)
-      // Rounded up, so that it never ends early.
+      // Round up, so that the timer never ends early.
       self.query["for"] = (duration + .nanoseconds(999_999)).asParameter
       self.query["then"] = then.map { "\($0)" }
     }
   }
 }
 
-/// A complete answer of a node, with status 200.
+/// A node's complete answer with status 200.
 struct ClientResponse {
   var node: Endpoint
   var head: NodeHeaders
@@ -334,6 +331,6 @@ struct ClientResponse {
 }
 
 extension Duration {
-  /// As nodes read it in `timeout=` and `last=`.
+  /// The duration as a query parameter, in whole milliseconds.
   var asParameter: String { "\(microseconds / 1000)ms" }
 }

@@ -11,17 +11,17 @@ import NIOCore
 import ServiceLifecycle
 
 extension ClusterClient {
-  /// The values of ``watchWithWarnings(followsReset:)``. It throws as that does.
+  /// The values of ``watchWithWarnings(followsReset:)``, without the warnings. It throws the same errors.
   public func watch() -> StampSequence {
     StampSequence(watchWithWarnings().compactMap { if case .value(let stamp) = $0 { stamp } else { nil } })
   }
 
   /// The present value, each newer one, and warnings while the value may be stale. A slow reader skips to the newest.
   ///
-  /// Each loop over it opens one connection to each address, or two for a name with several nodes, and reconnects
-  /// until the loop ends. A node that is cut off counts only while there is no better one. It throws
-  /// `unavailable` or `refused` if no node accepts it at the start, and the latter
-  /// also if all nodes want a token and it has none, or refuse its token for three minutes; see ``replaceToken(with:)``.
+  /// Each loop over the watch opens one connection to each address, or two for a name with several nodes, and
+  /// reconnects until the loop ends. A cut-off node counts only while there is no better one. The watch throws
+  /// `unavailable` or `refused` if no node accepts it at the start. It also throws `refused` if all nodes want a token
+  /// and the client has none, or if they refuse its token for three minutes; see ``replaceToken(with:)``.
   /// - Parameter followsReset: whether to go back to an older stamp when all ready nodes have been behind for five
   ///   seconds. The cluster may have started over; but a restarted node in a partition looks the same.
   public func watchWithWarnings(followsReset: Bool = false) -> ValueWatch {
@@ -29,8 +29,7 @@ extension ClusterClient {
   }
 }
 
-/// The sequence of ``ClusterClient/watchWithWarnings(followsReset:)``. It ends at a graceful shutdown, or when its task
-/// is cancelled.
+/// The sequence of ``ClusterClient/watchWithWarnings(followsReset:)``. It ends at a graceful shutdown or cancellation.
 public struct ValueWatch: AsyncSequence, Sendable {
   /// What a watch reports.
   public enum Event: Equatable, Sendable {
@@ -38,11 +37,11 @@ public struct ValueWatch: AsyncSequence, Sendable {
     case value(Stamp)
     /// An older stamp, which replaces the last one and the client's session. Only with `followsReset`.
     case reset(Stamp)
-    /// Something has been wrong for two seconds. It is reported once, until it ends and begins again.
+    /// A problem that has lasted two seconds. It is reported once, until it ends and begins again.
     case warning(Warning)
   }
 
-  /// Why the last value may be stale, or an address is of no use.
+  /// Why the last value may be stale, or an address is ignored.
   public enum Warning: Equatable, Sendable, CustomStringConvertible {
     /// No node of the cluster answers; with the failure at each address.
     case noAnswer([NodeFailure])
@@ -102,17 +101,17 @@ public struct ValueWatch: AsyncSequence, Sendable {
 private final class WatchConnections: Sendable {
   private struct State {
     var view: WatchStateMachine
-    /// What ends each node's stream, by its name; nil once the watch is closed.
+    /// The function that cancels each stream, by the node's name; nil once the watch is closed.
     var cancels: [String: @Sendable () -> Void]? = [:]
     var timers: [RepeatedTask] = []
   }
 
-  /// The pause before a node is asked again: quick enough for a restart, and no burden for a node that is full.
+  /// The pause before a node is asked again: short enough for a restart, and no burden for an overloaded node.
   private static let pause: TimeAmount = .seconds(1)
-  /// Warnings depend on time alone, and may be this late.
+  /// How often to check for warnings, which depend on time alone.
   private static let tick: TimeAmount = .milliseconds(250)
 
-  /// Has an element whenever there may be an event.
+  /// Yields whenever there may be an event.
   let wakeups: AsyncStream<Void>
   private let wake: AsyncStream<Void>.Continuation
   private let client: ClusterClient
@@ -172,7 +171,7 @@ private final class WatchConnections: Sendable {
     }
   }
 
-  /// A name may have new addresses, and an address may be that of a load balancer with other nodes behind it.
+  /// Looks for better nodes: a name may have new addresses, and a load balancer may have other nodes behind it.
   private func seekBetterNodes() {
     let (lacksNodes, lastResorts) = state.withLockedValue { ($0.view.lacksNodes, $0.view.lastResorts) }
     if lacksNodes { client.finder.refresh(afterTrouble: true) }
@@ -192,7 +191,7 @@ private final class WatchConnections: Sendable {
     guard !isSpare else { return end(node, with: nil) }
     let cancel = client.start(node, .events(["state"]), within: ClientRequest.longestSilence) { part in
       try self.state.withLockedValue { try $0.view.take(part, from: node) }
-      // Only an empty line completes an event, and to wake the reader for each of the others costs more than the rest.
+      // Only an empty line completes an event. Waking the reader for every line would be most of the cost.
       if case .line(let line) = part, !line.isEmpty { return }
       self.wake.yield()
     } end: { failure in

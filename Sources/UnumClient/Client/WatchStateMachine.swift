@@ -1,12 +1,9 @@
-// Merges the streams of all nodes into the events of a watch. It is a state machine without a clock, so tests need not
-// wait.
-
-/// Takes what each node says, and decides what to report.
+/// Merges the streams of all nodes into the events of a watch. It has no clock of its own, so tests need not wait.
 struct WatchStateMachine {
-  /// What one address says now.
+  /// The state of one node's stream.
   private struct Source {
     let node: Endpoint
-    /// Nil unless a stream is open.
+    /// The stream's headers; nil unless a stream is open.
     var head: NodeHeaders?
     var stamp: Stamp?
     /// Why the last stream ended.
@@ -16,14 +13,13 @@ struct WatchStateMachine {
     var isDue = false
   }
 
-  /// A problem that ends sooner is not worth a warning: a node restarts, or a write is still on its way.
+  /// How long a problem must last before a warning. Shorter ones are a restart, or a write that is still on its way.
   static let warningDelay: Duration = .seconds(2)
-  /// Long enough for a restarted node to hear of the value from any member that it can reach.
+  /// How long all nodes must be behind before a reset: enough for a restarted node to hear the value from any member.
   static let resetDelay: Duration = .seconds(5)
-  /// How long all nodes may refuse the token. They may get a new one first, and Kubernetes takes up to two minutes to
-  /// update a mounted secret.
+  /// How long all nodes may refuse the token. They may get a new one first; Kubernetes takes up to 2 min for a secret.
   static let tokenGracePeriod: Duration = .seconds(180)
-  /// With two, a node that hangs or is cut off costs no time. With all, each watcher would burden every node.
+  /// How many nodes of one name to follow. With two, a hung node costs no time; more would only add load.
   private static let streamsPerName = 2
 
   private var sources: [Source] = []
@@ -34,12 +30,12 @@ struct WatchStateMachine {
   private var wasAnswered = false
   private var problem: (warning: ValueWatch.Warning, since: ContinuousClock.Instant, isReported: Bool)?
   private let followsReset: Bool
-  /// Without a token, it is no use to wait for a new one.
+  /// Whether the client has a token. Without one, it is no use to wait for a new one.
   private let hasToken: Bool
   private var refusedSince: ContinuousClock.Instant?
   private var began: ContinuousClock.Instant
 
-  /// It has no nodes until `update` names them.
+  /// Makes a machine that has no nodes until `update` names them.
   init(cluster: String?, floor: Stamp?, hasToken: Bool = true, followsReset: Bool, at now: ContinuousClock.Instant) {
     self.hasToken = hasToken
     self.cluster = cluster
@@ -50,8 +46,7 @@ struct WatchStateMachine {
 
   var session: ClusterSession? { cluster.flatMap { name in last.map { ClusterSession(stamp: $0, cluster: name) } } }
 
-  /// Takes the nodes that the addresses stand for now, and returns the new ones. One that is no longer among them stays
-  /// for as long as its stream is open.
+  /// Sets the current nodes, and returns the new ones. A node that is gone stays for as long as its stream is open.
   mutating func update(_ nodes: [Endpoint], at now: ContinuousClock.Instant) -> [Endpoint] {
     if sources.allSatisfy({ $0.node.lookup != nil }) { began = now }
     sources.removeAll { source in
@@ -88,7 +83,7 @@ struct WatchStateMachine {
   /// Takes a part of a node's stream, and throws if the stream should end.
   mutating func take(_ part: Exchange.Part, from node: Endpoint) throws(NodeFailure) {
     guard let place = place(of: node), !isSpare(node) else {
-      // From now on it must not make another node look spare.
+      // End the stream here, so that it no longer makes another node look spare.
       _ = end(node, with: nil)
       throw NodeFailure(node, .broken("it is not needed"))
     }
@@ -100,7 +95,7 @@ struct WatchStateMachine {
       guard let event = sources[place].event.add(line) else { return }
       if let stamp = event.stamp { sources[place].stamp = stamp }
       guard let state = event.state else { return }
-      // The stamp that we have is from before it was ready, and a better one may follow or not. A new stream tells.
+      // Our stamp is from before the node was ready, and no newer one may follow. A new stream sends the current one.
       if sources[place].head?.state == .unready, state != .unready {
         sources[place].isDue = true
         throw NodeFailure(node, .unready)
@@ -109,7 +104,7 @@ struct WatchStateMachine {
     }
   }
 
-  /// Notes that a better node has answered at this address, and returns whether to end its stream for that.
+  /// Notes that a better node has answered at this address, and returns whether to end the present stream.
   mutating func foundBetter(at node: Endpoint) -> Bool {
     guard lastResorts.contains(where: { $0.name == node.name }), let place = place(of: node) else { return false }
     sources[place].isDue = true
@@ -149,7 +144,7 @@ struct WatchStateMachine {
     return report(warning(ours: ours, best: best), at: now)
   }
 
-  /// What to report while nobody has written; nil if there is nothing new. Each node has its own initial value, and the
+  /// The stamp to report while nobody has written; nil if it is not new. Each node has its own initial value, and the
   /// greatest may be that of one that lacks the option. So the first address decides, for as long as any node agrees.
   private func initialStamp(among stamps: [Stamp], at now: ContinuousClock.Instant) -> Stamp? {
     if hasReported, let last, stamps.contains(last) { return nil }
@@ -164,7 +159,7 @@ struct WatchStateMachine {
     return ours.filter { $0.head?.state == wanted }.compactMap(\.stamp)
   }
 
-  /// At the start, somebody may have mistyped an address. Later the nodes will come back, but a token may not.
+  /// Throws if all nodes fail at the start, as with a mistyped address, or if they keep refusing the token later.
   private mutating func throwIfUnrecoverable(at now: ContinuousClock.Instant) throws(StoreError) {
     let failures = sources.compactMap(\.failure)
     let haveAllFailed = !sources.isEmpty && failures.count == sources.count

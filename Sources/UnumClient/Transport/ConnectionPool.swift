@@ -1,19 +1,18 @@
-// The HTTP client under a `ClusterClient`, set up so that no failure outlives its request.
+// The HTTP client under a `ClusterClient`, set up so that no failure outlives its request. It closes when released.
 //
-// Rejected: an `HTTPClient` of the caller's, or the shared one. By default it retries a failed connection with a
-// back-off of up to a minute, and later requests wait for that although the node is back.
+// Rejected: the caller's `HTTPClient`, or the shared one. By default it retries a failed connection with a back-off of
+// up to a minute, and later requests wait for that although the node is back.
 
 import AsyncHTTPClient
 import Dispatch
 import NIOCore
 import NIOSSL
 
-/// A pool of connections, which closes when it is released.
 final class ConnectionPool: Sendable {
   let client: HTTPClient
   let configuration: HTTPClient.Configuration
 
-  /// All that a node can sign with. BoringSSL's default leaves out P-521 and Ed25519.
+  /// All signature algorithms that a node can use. BoringSSL's default leaves out P-521 and Ed25519.
   private static let signatures: [SignatureAlgorithm] = [
     .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256, .rsaPssRsaeSha384,
     .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
@@ -22,8 +21,8 @@ final class ConnectionPool: Sendable {
   convenience init(_ given: HTTPClient.Configuration, connectTime: Duration, on group: any EventLoopGroup) {
     var configuration = given
     configuration.connectionPool.retryConnectionEstablishment = false
-    // The next request would wait for an attempt that goes on, while the kernel repeats its SYN at growing intervals.
-    // The margin lets the exchange's own deadline come first.
+    // End a connection attempt with its request, or the next request would wait while the kernel repeats its SYN at
+    // growing intervals. The margin lets the exchange's own deadline come first.
     configuration.timeout.connect = TimeAmount(connectTime) + .milliseconds(250)
     // Each exchange has a deadline of its own.
     configuration.timeout.read = nil

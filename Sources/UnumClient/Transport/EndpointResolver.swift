@@ -1,33 +1,29 @@
-// Resolves a client's addresses to the nodes behind them. A name may stand for many, as that of a headless service does.
+// Resolves a client's addresses to the nodes behind them. A name, as of a headless service, may stand for many.
 //
-// Look-ups run in the background, and requests go to the IP addresses that are known. Rejected: leaving a name to the
-// HTTP client. That looks it up for each new connection and within the connection's time, so a dead name server would
-// make every node look dead.
+// Look-ups run in the background, and requests go to known IP addresses. The HTTP client would look a name up for each
+// new connection, within the connect timeout, so a dead name server would make every node look dead.
 
 import Dispatch
 import NIOConcurrencyHelpers
 import NIOCore
 import UnumFiles
 
-/// Looks up the names among a client's addresses.
 final class EndpointResolver: Sendable {
-  /// One of the client's addresses.
   private struct Entry {
-    /// Until a name has an address, this is one endpoint that says why.
+    /// The nodes behind the address. Until a name is resolved, this is one placeholder that says why.
     var nodes: [Endpoint]
     var isLookingUp = false
     /// When the present look-up began, or the last one ended.
     var since: ContinuousClock.Instant?
   }
 
-  /// How long an address keeps its precedence over later ones while it does not answer. So the choice of a cluster does
-  /// not depend on which node is quicker.
+  /// How long a silent address keeps its precedence over later ones, so that speed does not decide the cluster.
   static let precedence: Duration = .seconds(2)
-  /// How long an answer is used while all goes well. Kubernetes' name server allows the same.
+  /// How long a look-up's result is used while requests succeed. Kubernetes' name server has the same TTL.
   private static let lifetime: Duration = .seconds(5)
   /// The least time between two look-ups of a name. A working name server answers well within it.
   private static let spacing: Duration = .seconds(1)
-  /// The time for a name's first look-up. The resolver gives a dead name server 5 s for each search domain.
+  /// The timeout of a name's first look-up. The resolver gives a dead name server 5 s for each search domain.
   private static let firstLookupTimeout: Duration = .seconds(30)
 
   let given: [Endpoint]
@@ -52,15 +48,14 @@ final class EndpointResolver: Sendable {
   var nodes: [Endpoint] { entries.withLockedValue { $0.flatMap(\.nodes) } }
   /// Whether a look-up has just begun, and is worth waiting for if no known node answers.
   var expectsNews: Bool { hasLookup(youngerThan: Self.spacing) }
-  /// Whether names without an address still have their precedence.
+  /// Whether unresolved names still have their precedence.
   var keepsOrder: Bool { hasLookup(youngerThan: Self.precedence) }
 
   private func hasLookup(youngerThan age: Duration) -> Bool {
     entries.withLockedValue { $0.contains { $0.isLookingUp && $0.since.map { .now - $0 < age } == true } }
   }
 
-  /// Begins the look-ups that are due, and does not wait for them.
-  /// - Parameter afterTrouble: whether a request is slow or has failed, which makes them due sooner.
+  /// Starts the look-ups that are due, without waiting. After a slow or failed request they are due sooner.
   func refresh(afterTrouble: Bool) {
     for (index, address) in given.enumerated() {
       guard let host = address.hostToResolve, address.lookup == nil, connections.resolves(host) else { continue }
@@ -82,7 +77,7 @@ final class EndpointResolver: Sendable {
       loop.scheduleTask(in: TimeAmount(Self.precedence)) { self.notifyObservers() },
       loop.scheduleTask(in: TimeAmount(Self.firstLookupTimeout)) { self.take(.failure(timeout), of: host, at: index) },
     ]
-    // A queue of its own has a thread of its own. The global queue's threads are those of Swift's tasks.
+    // A private queue gets its own thread. The global queue shares its threads with Swift's tasks.
     DispatchQueue(label: "lookup").async { [self] in
       let result = Result { () throws(LookupFailure) in try NameLookup.addresses(of: host) }
       for timer in timers { timer.cancel() }
@@ -90,7 +85,7 @@ final class EndpointResolver: Sendable {
     }
   }
 
-  /// A look-up that fails changes nothing if the name has addresses.
+  /// Records a look-up's result. A failure changes nothing if the name has addresses.
   private func take(_ result: Result<[String], LookupFailure>, of host: String, at index: Int, isLast: Bool = false) {
     entries.withLockedValue { entries in
       let known = entries[index].nodes
@@ -109,8 +104,6 @@ final class EndpointResolver: Sendable {
     notifyObservers()
   }
 
-  // MARK: Waiting
-
   /// Calls back, on any thread, whenever the nodes, ``expectsNews`` or ``keepsOrder`` may have changed.
   func addObserver(_ owner: AnyObject, _ callback: @escaping @Sendable () -> Void) {
     observers.withLockedValue { $0[ObjectIdentifier(owner)] = callback }
@@ -127,7 +120,7 @@ final class EndpointResolver: Sendable {
     await wait { nodes in nodes.contains { $0.lookup == nil } || !nodes.contains { $0.lookup == .pending } }
   }
 
-  /// The nodes, without those of names whose first look-up takes longer than ``precedence`` while others are known.
+  /// Waits for first look-ups, and returns the nodes. Once a node is known, other names get only ``precedence``.
   func settledNodes() async -> [Endpoint] {
     await waitForFirstNode()
     await wait { nodes in !keepsOrder || !nodes.contains { $0.lookup == .pending } }

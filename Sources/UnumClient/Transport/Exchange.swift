@@ -1,8 +1,8 @@
 // One request to one address, and its answer line by line.
 //
-// This is the only place that decides whether an answer is a node's, and whether a request has left. It uses the
-// delegate API of async-http-client. Rejected: its async API, which does not say whether a request was sent, follows
-// redirects as the caller's client is configured, and needs a task for each open stream.
+// This is the only place that decides whether an answer is a node's, and whether a request was sent. It uses the
+// delegate API of async-http-client. Rejected: the async API, which does not say whether a request was sent, follows
+// redirects as the client is configured, and needs a task for each open stream.
 
 import AsyncHTTPClient
 import NIOConcurrencyHelpers
@@ -16,7 +16,7 @@ import NIOSSL
   import Foundation
 #endif
 
-/// Where a node's routes are.
+/// The base URL of a node's routes.
 struct Endpoint: Sendable {
   /// Why a name has no address.
   enum Lookup: Equatable {
@@ -24,20 +24,20 @@ struct Endpoint: Sendable {
     case failed(String)
   }
 
-  /// For messages.
+  /// The name that messages show.
   private(set) var name: String
-  /// The name of the address that the client was given. It differs if that stands for several nodes.
+  /// The address that the client was given. It differs from `name` once a host name is resolved.
   let given: String
   /// The host, unless it is an IP literal or has been resolved.
   private(set) var hostToResolve: String?
-  /// Set if this stands in for the nodes of a name that has no address yet.
+  /// The state of the look-up, if this is a placeholder for an unresolved name.
   var lookup: Lookup?
-  /// Which of the host's addresses this is, and the connections to it.
+  /// The host's IP address that this endpoint uses, and the connections to it.
   private(set) var pin: (ip: String, connections: ConnectionPool)?
   /// Whether connections stay on this machine, as they also do for the unspecified address.
   let isLoopback: Bool
   private let base: URLComponents
-  /// The same as text, without a slash at its end.
+  /// The base URL as text, without a trailing slash.
   private let baseText: String
 
   /// A node's default port. URLs keep the default of their scheme.
@@ -67,7 +67,7 @@ struct Endpoint: Sendable {
     hostToResolve = isNumber ? nil : host
   }
 
-  /// One of the nodes that the host's name stands for.
+  /// The endpoint for one of the host's IP addresses.
   func pinned(to ip: String, with connections: ConnectionPool) -> Endpoint {
     var node = self
     node.name = "\(given) (\(ip))"
@@ -77,7 +77,7 @@ struct Endpoint: Sendable {
     return node
   }
 
-  /// The failure of any request to it, if its name could not be looked up.
+  /// The failure of every request to this endpoint, if its name could not be looked up.
   var lookupFailure: NodeFailure? {
     guard case .failed(let reason) = lookup else { return nil }
     var failure = NodeFailure(self, .unresolved(reason))
@@ -99,7 +99,7 @@ struct Endpoint: Sendable {
     return baseText + "/" + request.path + (query.isEmpty ? "" : "?") + query.joined(separator: "&")
   }
 
-  /// Stamps, and nearly all names, need no encoding, and `URLComponents` takes as long as a node needs to answer.
+  /// Encodes a query value. Nearly all skip `URLComponents`, which takes as long as a node needs to answer.
   private static func percentEncoded(_ value: String) -> String {
     if value.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "." || $0 == "-") }) { return value }
     var url = URLComponents()
@@ -109,7 +109,6 @@ struct Endpoint: Sendable {
   }
 }
 
-/// What to ask of a node.
 struct ClientRequest: Sendable {
   var path: String
   var query: [String: String]
@@ -117,10 +116,10 @@ struct ClientRequest: Sendable {
   /// The stamp for `If-Match`.
   var condition: Stamp?
   var accept = "application/json"
-  /// Whether the time and the limit apply to each line, and not to the whole answer.
+  /// Whether the timeout and the size limit apply to each line, and not to the whole answer.
   var isStream = false
   var closesConnection = false
-  /// In bytes. The members of the largest cluster take a tenth of this.
+  /// The most bytes of an answer. The members of the largest cluster take a tenth of this.
   var limit = 4 << 20
 
   init(_ path: String, query: [String: String] = [:], isWrite: Bool = false) {
@@ -183,9 +182,7 @@ final class Exchange: HTTPClientResponseDelegate {
   private let end: @Sendable (NodeFailure?) -> Void
   private let state = NIOLockedValueBox(State())
 
-  /// - Parameters:
-  ///   - take: may throw to end the exchange.
-  ///   - end: is called once, with nil if the answer was complete.
+  /// `take` may throw to end the exchange. `end` is called once, with nil if the answer was complete.
   init(
     _ node: Endpoint, _ request: ClientRequest, connectTime: Duration, time: Duration,
     take: @escaping @Sendable (Part) throws -> Void,
@@ -199,7 +196,6 @@ final class Exchange: HTTPClientResponseDelegate {
     self.time = time
   }
 
-  /// Sends the request, and returns a function that cancels it.
   func start(token: String?, tls: TLSConfiguration?, with connections: ConnectionPool, on loop: any EventLoop)
     -> @Sendable () -> Void
   {
@@ -212,7 +208,7 @@ final class Exchange: HTTPClientResponseDelegate {
       let request = try HTTPClient.Request(
         url: node.url(of: request), method: request.isWrite ? .POST : .GET, headers: fields, body: nil,
         tlsConfiguration: tls)
-      // The connection shares the timer's loop, so a request cannot leave while we give it up as not sent.
+      // The connection shares the timer's loop, so a request cannot be sent while we report it as not sent.
       let task = connections.client.execute(request: request, delegate: self, eventLoop: .delegateAndChannel(on: loop))
       task.futureResult.whenFailure { self.finish($0) }
       // A stream may outlive its client.
@@ -257,7 +253,7 @@ final class Exchange: HTTPClientResponseDelegate {
     state.withLockedValue { $0.isSent = true }
   }
 
-  /// Unlike `didReceiveHead`, this also sees a redirect, before the client follows it.
+  /// Checks the answer's head. Unlike `didReceiveHead`, this also sees a redirect, before the client follows it.
   func didVisitURL(task: HTTPClient.Task<Void>, _ request: HTTPClient.Request, _ answer: HTTPResponseHead) {
     state.withLockedValue {
       $0.isSent = true

@@ -21,7 +21,7 @@ extension StoreError {
     return StoreError(.unavailable, "no node \(lack) (\(failures.inWords))", causes: failures)
   }
 
-  /// A node's own error, with its code and in its words.
+  /// A node's own error, with its code and its message.
   static func refused(_ failure: NodeFailure) -> StoreError {
     guard let refusal = failure.refusal else { return .unavailable([failure]) }
     let code = refusal.reason.flatMap(Code.init(rawValue:)) ?? .refused
@@ -30,20 +30,20 @@ extension StoreError {
     return StoreError(code, refusal.detail, current: current, receipt: receipt, causes: [failure])
   }
 
-  /// What this failure means for a write; nil if the write certainly was not taken, and the next node may get it.
+  /// The error that ends a write; nil if the write certainly was not taken, and the next node may get it.
   init?(endingWrite failure: NodeFailure) {
     guard failure.wasSent, failure.refusal?.isRetryableElsewhere != true else { return nil }
     self = .refused(failure)
     let isClear =
       code.wasWritten == true ? receipt != nil : failure.refusal.map { $0.isFinal && $0.reason != nil } ?? false
     guard !isClear else { return }
-    // A node's own words end with the same advice.
+    // A node's own `unknown` message already ends with this advice.
     let advice = code == .unknown ? "" : "; sending it again is safe only if it has a condition, and keeps the same one"
     self = StoreError(
       .unknown, "the outcome of the write is unknown (\(failure))\(advice)", receipt: receipt, causes: [failure])
   }
 
-  /// Every address has failed. If every one belongs to another cluster, trying again will not help either.
+  /// The error after every address has failed: a refusal if all belong to another cluster, since no retry would help.
   init(afterAll failures: [NodeFailure]) {
     let foreign = failures.allSatisfy(\.isInOtherCluster) ? failures.first : nil
     self = foreign.map { .refused($0) } ?? .unavailable(failures)
@@ -60,8 +60,7 @@ public struct NodeProblem: Equatable, Sendable {
   public let detail: String
   /// The answer as the node sent it.
   public let body: String
-  /// The stamp in the ETag: that of a write that the node took in spite of the error, or the current one that made it
-  /// fail.
+  /// The stamp in the ETag: that of a write that the node took despite the error, or the one that caused the error.
   var tagged: ClusterSession? { head.tag.flatMap(head.session) }
   let head: NodeHeaders
 
@@ -100,15 +99,15 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     case unready
     /// The node answered with an error.
     case refused(NodeProblem)
-    /// Anything else, such as a cut answer or a certificate that is not trusted, in words.
+    /// Any other failure, in words, such as a truncated answer or an untrusted certificate.
     case broken(String)
   }
 
-  /// One of ``ClusterClient/addresses``. If that is a name, this node's IP address follows in parentheses.
+  /// The failed address, from ``ClusterClient/addresses``. After a name, the node's IP address follows in parentheses.
   public let address: String
   /// What happened.
   public let cause: Cause
-  /// False only if the request certainly never left.
+  /// Whether the request may have been sent.
   var wasSent = true
   /// What may be wrong with the address.
   private var hint: String?
@@ -137,7 +136,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     }
   }
 
-  /// For a failure without any answer. A port that speaks TLS just hangs up on plain HTTP.
+  /// Adds a hint to a failure that had no answer. A TLS port just hangs up on plain HTTP.
   mutating func addHint(about node: Endpoint) {
     switch cause {
     case .nobodyListens, .silence: hint = node.portHint
@@ -146,7 +145,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     }
   }
 
-  /// BoringSSL describes each of these in 250 characters, and has no types for them.
+  /// Short messages for TLS errors, by substring. BoringSSL's own have 250 characters, and no types.
   private static let tlsFaults: KeyValuePairs = [
     "CERTIFICATE_VERIFY_FAILED": "its certificate is not trusted, or has expired",
     "failedToValidateHostname": "its certificate is for another name",
@@ -155,10 +154,10 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
 
   /// The node's own error, if that is the cause.
   public var refusal: NodeProblem? { if case .refused(let refusal) = cause { refusal } else { nil } }
-  /// What a node of our cluster said about itself when it refused.
+  /// The state that a node of our cluster reported with its refusal.
   var state: NodeState? { isInOtherCluster ? nil : refusal?.head.state }
   var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
-  /// Whether a node answered at this address, though not as wanted.
+  /// Whether a node answered at this address, with an error or as not ready.
   public var isFromNode: Bool { refusal != nil || cause == .unready }
 
   /// The address and the cause, for people.

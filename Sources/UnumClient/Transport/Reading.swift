@@ -1,6 +1,4 @@
-// A stamp with the time that its timer has left. That time is not part of the stamp, because it differs with each answer.
-
-/// What a node holds, and for how much longer.
+/// A node's stamp, with the time that its timer has left. That time differs with each answer, so no stamp has it.
 public struct Reading: Equatable, Sendable {
   /// The node's stamp. Its `timer` has the whole duration, and the value that follows.
   public var stamp: Stamp
@@ -24,7 +22,7 @@ extension Reading: Codable {
     self.init(stamp: try Stamp(from: decoder), timeLeft: left.map { .milliseconds($0) })
   }
 
-  /// Writes the answer to `/get`.
+  /// Writes the JSON that `/get` answers with.
   public func encode(to encoder: any Swift.Encoder) throws {
     try stamp.encode(to: encoder)
     var fields = encoder.container(keyedBy: CodingKeys.self)

@@ -1,7 +1,7 @@
 // `/watch`: server-sent events (WHATWG HTML, section 9.2).
 //
-// Nothing is queued for a client. It gets the newest value when that changes, and when it has read what we sent; it
-// never sees values that were replaced in between. So a client that does not read costs no more than one that does.
+// Nothing is queued for a client. It gets the newest value once it has read what we sent, and never sees values that
+// were replaced in between. So a client that does not read costs no more than one that does.
 //
 // Every block has data. Popular clients take a block without any for an empty event, so `retry:` and the heartbeat are
 // single lines, which become part of the next block.
@@ -12,13 +12,11 @@ import Unum
 import UnumCore
 import UnumText
 
-/// The events of one client.
 struct EventStream: Sendable {
   static let mediaType = "text/event-stream"
 
   let node: UnumNode
   let members: SharedMembers
-  /// What the client wants.
   let topics: Topics
   /// Whether the client is an OpenFeature provider, which listens only to events without a name.
   let isForFlags: Bool
@@ -28,8 +26,8 @@ struct EventStream: Sendable {
   var shownMembers: [Member] = []
   var shownLine: UInt64 = 0
 
-  /// The time between two heartbeats. They show the client and every proxy on the way that the connection is alive,
-  /// and show us if it is not. httpx gives up after five seconds, and we promise four.
+  /// The time between heartbeats, which keep proxies from closing the connection and reveal a dead one. httpx gives up
+  /// after five seconds, and we promise four.
   private static let heartbeatInterval: Duration = .seconds(3)
 
   /// Writes events until the wait is cancelled, the client disconnects or the node stops.
@@ -88,7 +86,7 @@ struct EventStream: Sendable {
     return MemberEvent.between(shownMembers, and: now).map { change in
       switch change {
       case .changed(var member):
-        // No event follows when a role changes.
+        // Omit the role, because no event follows when it changes.
         member.role = nil
         if node.lacksValue { member.stamp = nil }
         return event("member", member)
@@ -102,12 +100,11 @@ struct EventStream: Sendable {
   }
 }
 
-/// One copy of the member list for all streams. Making it holds up the protocol, so it is made once for each change,
-/// and not once for each client.
+/// One copy of the member list for all streams, made once per change, because making it holds up the protocol.
 final class SharedMembers: Sendable {
   private let last = NIOLockedValueBox<(changes: UInt64, members: [Member])?>(nil)
 
-  /// - Parameter forcesRefresh: whether RTTs and convergence should be up to date too.
+  /// The members. With `forcesRefresh`, their RTTs and convergence are up to date too.
   func list(of node: UnumNode, forcesRefresh: Bool) -> [Member] {
     last.withLockedValue { last in
       let changes = node.memberChanges
@@ -120,9 +117,8 @@ final class SharedMembers: Sendable {
 }
 
 extension Stamp {
-  /// Whether to show this stamp to a client that has another. No node will ever hold a generation above the ceiling:
-  /// that client has made a mistake, or has a stamp that the cluster has discarded. And each node has its own initial
-  /// value.
+  /// Whether to show this stamp to a client that has `known`: if it is newer; if `known` is another node's initial
+  /// value; or if `known` is above the ceiling, and so a mistake or a stamp that the cluster has discarded.
   func isNews(after known: Stamp) -> Bool {
     self > known || known.generation == 0 && self != known
       || self < known && known.generation > Ceiling(wall: Now.timeOfDay, released: Settings().released).forMembers

@@ -11,7 +11,6 @@ extension JSON {
     func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
   }
 
-  /// The response of `/members`.
   struct Members: Encodable {
     let cluster: String
     let size: Int?
@@ -46,7 +45,6 @@ extension JSON {
     }
   }
 
-  /// The voters, in `/members`.
   struct Consensus: Encodable {
     let voters: [VoterStatus]
     let duplicated: [String]
@@ -67,13 +65,12 @@ extension JSON {
     }
   }
 
-  /// The response of `/readyz` on a ready node.
   struct Ready: Encodable {
     let ready = true
     let reason: String
   }
 
-  /// What follows the lines of a trace.
+  /// The summary that follows the lines of a trace.
   struct TraceEnd: Encodable {
     let events: Int
     let tookMs: Double

@@ -4,10 +4,8 @@ import Unum
 import UnumCore
 import UnumText
 
-/// A node's view of the cluster, written out.
 enum MembersText {
-  /// The cluster's name, a warning, an aligned table, lines on convergence, the timer and the voters, and the last lost
-  /// writes.
+  /// The whole report: the cluster's name, a warning, the table, and lines on convergence, timer, voters, lost writes.
   static func text(_ overview: Overview) -> String {
     let status = overview.status
     let size = overview.size.map { ", of size \($0)" } ?? ""
@@ -53,7 +51,7 @@ enum MembersText {
     return "No majority: \(active.count) of \(all) members \(active.count == 1 ? "is" : "are") active, \(risk)"
   }
 
-  /// Says that the cluster has outgrown its size; nil if it has not.
+  /// A warning that the cluster has outgrown its size; nil if it has not.
   static func sizeWarning(_ status: StatusSnapshot, size: Int?) -> String? {
     let active = status.members.count(where: \.isActive)
     guard let size, active > size else { return nil }
@@ -72,7 +70,7 @@ enum MembersText {
     ]
   }
 
-  /// One line: who holds this node's value.
+  /// One line about how many members hold this node's value.
   static func convergence(_ overview: Overview) -> String {
     guard overview.knowsValue else { return "This node does not know the value yet.\n" }
     let status = overview.status
@@ -141,6 +139,6 @@ extension ConsensusStatus {
 }
 
 extension Member {
-  /// The member's HTTP port; nil if it has none that other machines can reach.
+  /// The member's HTTP port; nil if other machines can reach none.
   var reachedPort: UInt16? { httpPort == 0 ? nil : httpPort }
 }

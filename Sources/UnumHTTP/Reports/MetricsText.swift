@@ -1,13 +1,11 @@
-// `/metrics`: a list of metrics in Prometheus' text format 0.0.4.
-
 import Unum
 import UnumText
 
-/// The page behind `/metrics`.
+/// `/metrics`: a list of metrics in Prometheus' text format 0.0.4.
 enum MetricsText {
   static let mediaType = "text/plain; version=0.0.4; charset=utf-8"
 
-  /// Writes the page. All series of one name go under one heading, in the order of their first appearance.
+  /// Renders the metrics. All series of one name go under one heading, in the order of their first appearance.
   static func render(_ metrics: [Metric]) -> String {
     var families = Dictionary(grouping: metrics, by: \.name)
     return metrics.compactMap { first in

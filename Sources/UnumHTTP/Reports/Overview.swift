@@ -1,13 +1,10 @@
-// What `/members` and the page show of a node.
-
 import Unum
 
-/// A node's status, with what only its configuration and its server know.
+/// What `/members` and the page show: a node's status, with what only its configuration and its server know.
 struct Overview {
   private(set) var status: StatusSnapshot
   let cluster: String
   let size: Int?
-  /// What is wrong with the node, if anything.
   let warning: String?
   /// False while the node has only its initial value, and waits for the cluster's.
   let knowsValue: Bool
@@ -22,6 +19,5 @@ struct Overview {
     for index in status.members.indices { self.status.members[index].stamp = nil }
   }
 
-  /// Nil unless the node knows the value.
   var stamp: Stamp? { knowsValue ? status.stamp : nil }
 }

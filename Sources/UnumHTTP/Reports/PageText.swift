@@ -1,18 +1,15 @@
 // `GET /`: an overview, as a page in a browser and as text in a terminal.
 //
-// The page arrives with the current value, members and log, so it can be read without JavaScript; its script then keeps
-// them up to date. All of it is embedded in the program, and the page talks only to the node that served it. A fresh
-// nonce allows its styles and its script, so untrusted text can never run, even if it got past the
-// escaping. Hashes instead of the nonce would change with every edit of the script.
+// The page arrives with the current value, members and log, so it is readable without JavaScript; its script keeps them
+// current. It is embedded in the program, and talks only to its node. Only styles and scripts with a fresh nonce run,
+// so text that got past the escaping cannot. Hashes instead of the nonce would change with every edit of the script.
 
 import Logging
 import Unum
 import UnumText
 
-/// The page and the summary.
 enum PageText {
-  /// The page.
-  /// - Parameter lines: the last lines of the log, oldest first.
+  /// The page, with the last lines of the log, which are given oldest first.
   static func page(_ overview: Overview, _ lines: [LogLine]) -> RouteResponse {
     let status = overview.status
     let own = status.members.first(where: \.isSelf)
@@ -45,7 +42,7 @@ enum PageText {
     return response
   }
 
-  /// What people see when they `curl` just the address.
+  /// The overview in plain text, which `curl` gets for the bare address.
   static func summary(_ stamp: Stamp?, timeLeft: Duration?, hasVoters: Bool) -> RouteResponse {
     let agreed = """
 
@@ -83,7 +80,7 @@ enum PageText {
       + "img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
   }
 
-  /// 120 bits that nobody can guess.
+  /// 120 random bits in hexadecimal.
   private static func nonce() -> String {
     var system = SystemRandomNumberGenerator()
     return [system.next(), system.next()].map { (number: UInt64) in String(number | 1 << 63, radix: 16).dropFirst() }
@@ -106,7 +103,6 @@ enum PageText {
     return "<li class=\"\(line.level.rawValue)\"><time>\(time)</time>\(escaped(line.message))"
   }
 
-  /// Escapes text for the page, so that an untrusted name cannot become a tag.
   static func escaped(_ text: String) -> String {
     var result = ""
     for scalar in text.unicodeScalars {
@@ -125,7 +121,6 @@ enum PageText {
   static let template = Template(text(PackageResources.page_html))
   private static let style = text(PackageResources.page_css)
   private static let script = text(PackageResources.page_js)
-  /// The description of the HTTP interface (OpenAPI 3.1).
   static let openapi = text(PackageResources.openapi_json)
 
   private static func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }

@@ -1,23 +1,19 @@
-// Counts answered requests, by route and status, and open connections.
-//
-// One lock takes tens of nanoseconds of a request's ten microseconds.
-
 import NIOConcurrencyHelpers
 import Unum
 import UnumCore
 
-/// The counters of one node's HTTP interface.
+/// Counts responses, by route and status, and open connections. The lock takes under 1 % of a request's time.
 final class RequestCounts: Sendable {
-  /// What `UnumServer` knows of its connections. Unknown in an application's own server.
+  /// The connection counts of `UnumServer`. They are unknown in an application's own server.
   struct Connections {
-    /// All of them, including those that wait for a change.
+    /// All open connections, including watchers.
     var open = 0
     var limit = 0
     var refused = 0
   }
 
   private struct Tally {
-    /// Nil is for requests that matched no route, or were refused before that.
+    /// The route; nil for requests that matched none, or were refused before matching.
     let route: Route?
     var statuses: [(status: Int, count: UInt64)] = []
     var times = TimeHistogram()
@@ -32,12 +28,11 @@ final class RequestCounts: Sendable {
     }
   }
 
-  /// With dictionaries, counting took a twentieth of a read's instructions.
+  /// One tally per route, in an array: dictionaries would take a twentieth of a read's instructions.
   private let tallies = NIOLockedValueBox((Route.allCases + [nil]).map { Tally(route: $0) })
   let connections = NIOLockedValueBox<Connections?>(nil)
 
-  /// Counts a response.
-  /// - Parameter time: from the complete request to its response; nil if the client asked to wait.
+  /// Counts a response. `time` runs from the complete request to its response; nil if the client asked to wait.
   func count(_ route: Route?, status: Int, after time: Duration?) {
     tallies.withLockedValue { tallies in
       if let index = tallies.firstIndex(where: { $0.route == route }) {
@@ -46,8 +41,7 @@ final class RequestCounts: Sendable {
     }
   }
 
-  /// The counters for `/metrics`. A series appears with its first response, because a hundred series of zeros would
-  /// tell nobody anything.
+  /// The counters for `/metrics`. A series appears only with its first response, to avoid a hundred series of zeros.
   func metrics(watchers: Int, of limit: Int) -> [Metric] {
     var metrics = [
       Metric.gauge("unum_http_watchers", "Open HTTP connections that wait for a change.", watchers),

@@ -1,5 +1,3 @@
-// A text with placeholders.
-
 /// A text in which each `{{name}}` is a placeholder. One page does not justify a template library.
 struct Template {
   private var pieces: [(text: String, place: String)] = []

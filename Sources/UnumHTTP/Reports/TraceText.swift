@@ -1,9 +1,7 @@
-// `/trace`: what a node did lately, and why. A busy node's trace has a hundred megabytes, so it is a stream.
-
 import Unum
 import UnumText
 
-/// Writes traces out.
+/// `/trace`: what a node did lately, and why. A busy node's trace has a hundred megabytes, so it is streamed.
 enum TraceText {
   static func response(_ trace: Trace, about member: String?, _ format: Format) -> RouteResponse {
     var response = RouteResponse(type: format == .text ? RouteResponse.plainText : "application/json")
@@ -39,7 +37,7 @@ enum TraceText {
       "\n\(summary.events) events, replayed in \(summary.time.inMilliseconds) ms; the replay \(end).\n")
   }
 
-  /// One object, put together from its pieces: the lines without their brackets, and the end without its first brace.
+  /// Writes one JSON object in pieces: the lines without their brackets, and the summary without its first brace.
   @concurrent private static func writeJSON(of trace: Trace, with write: RouteResponse.Writer) async throws {
     try await write(#"{"lines":["#)
     var comma = ""

@@ -1,12 +1,11 @@
 // The clients that wait: for a change, with a long poll or a stream, or for the copies of their write.
 //
-// They have a limit of their own, so that they cannot crowd out ordinary requests. A cancelled wait is answered at
+// Watchers have a limit of their own, so that they cannot crowd out ordinary requests. A cancelled wait is answered at
 // once: a poll gets its answer, a stream ends, and a write gets the receipt so far.
 
 import NIOConcurrencyHelpers
 import Unum
 
-/// The slots of one node.
 final class WatcherRegistry: Sendable {
   private struct Entry {
     let client: Client
@@ -16,7 +15,7 @@ final class WatcherRegistry: Sendable {
   }
 
   private struct State {
-    /// By the number of the slot, which rises.
+    /// The taken slots by number; older slots have lower numbers.
     var entries: [Int: Entry] = [:]
     var machines: [Address: Int] = [:]
     var last = 0
@@ -44,9 +43,8 @@ final class WatcherRegistry: Sendable {
 
   /// One client's slot. It is freed when the wait ends, or on deinit.
   final class Slot: Sendable {
-    /// Cancelled when the client is to get its response now.
+    /// Ends the wait: when it is cancelled, the client gets its response.
     let cancellation: Cancellation
-    /// Frees the slot.
     let leave: @Sendable () -> Void
 
     fileprivate init(cancellation: Cancellation, leave: @escaping @Sendable () -> Void) {
@@ -68,7 +66,7 @@ final class WatcherRegistry: Sendable {
 
   var count: Int { state.withLockedValue { $0.entries.count } }
 
-  /// Finds a slot, if there is one.
+  /// Takes a slot, if need be from another machine, or throws `overloaded`.
   func enter(_ client: Client, hasWritten: Bool = false) throws(HTTPProblem) -> Slot {
     let entry = Entry(
       client: client, machine: Client.machine(at: client.address), hasWritten: hasWritten, cancellation: Cancellation())
@@ -93,8 +91,7 @@ final class WatcherRegistry: Sendable {
     }
   }
 
-  /// Cancels the waits for a change, so that those clients authenticate again. Waits for copies continue: their writes
-  /// were authorized.
+  /// Cancels the waits for a change, so that those clients authenticate again. Waits for copies stay authorized.
   func cancelReaders() {
     for entry in state.withLockedValue({ Array($0.entries.values) }) where !entry.hasWritten {
       entry.cancellation.cancel()

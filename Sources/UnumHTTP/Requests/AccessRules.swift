@@ -1,8 +1,7 @@
 // Which requests a client may make: tokens, each with a scope.
 //
-// A client sends its token with each request (RFC 6750), and the node compares it with those that it knows. Without any
-// tokens, everybody may do everything, which suits a trusted network. Rejected: passwords (a slow hash would cost as
-// much as a thousand writes), and sessions (nodes keep no client state, and clients often switch nodes).
+// A client sends its token with each request (RFC 6750). Without any tokens, everybody may do everything. There are no
+// passwords, whose slow hash would cost a thousand writes, and no sessions, since clients often switch nodes.
 
 import HTTPTypes
 import Unum
@@ -17,7 +16,6 @@ extension AccessScope {
   }
 }
 
-/// What a client may do.
 struct AccessRights: OptionSet, Equatable, Sendable {
   let rawValue: UInt8
 
@@ -29,7 +27,6 @@ struct AccessRights: OptionSet, Equatable, Sendable {
 }
 
 extension Route {
-  /// The rights that a request to this route needs.
   var needed: AccessRights {
     switch self {
     case .get, .check, .watch, .members, .metrics, .summary, .flags: .read
@@ -48,9 +45,7 @@ struct AccessRules: Equatable, Sendable {
   private let opensNotify: Bool
   private let open: AccessRights
 
-  /// - Parameters:
-  ///   - tokens: the tokens that the node accepts; nil if it requires none.
-  ///   - opensNotify: whether anybody may post a stamp to this node, as nodes without tokens do.
+  /// Without `tokens` everything is open. `opensNotify` lets anybody post a stamp, as nodes without tokens do.
   init(tokens: AccessTokens?, opensNotify: Bool) {
     self.tokens = tokens?.all ?? []
     self.opensNotify = opensNotify
@@ -59,11 +54,8 @@ struct AccessRules: Equatable, Sendable {
     open = tokens == nil ? .all : reading.union(opensNotify ? .notify : [])
   }
 
-  /// What a client may do.
-  /// - Parameters:
-  ///   - fields: the values of its Authorization fields.
-  ///   - isEncrypted: whether members must sign their notifies. Then anybody else's need a token, even if writes need
-  ///     none.
+  /// The rights of a client with these Authorization values. If `isEncrypted`, members must sign their notifies, and
+  /// anybody else's need a token, even if writes need none.
   func rights(_ fields: [String] = [], isEncrypted: Bool = false) -> AccessRights {
     open.subtracting(isEncrypted && !opensNotify ? .notify : []).union(rightsOfToken(in: fields))
   }
@@ -81,8 +73,7 @@ struct AccessRules: Equatable, Sendable {
     return tokens.first { $0.name != nil && AccessRules.isEqual($0.bytes, token) }?.name
   }
 
-  /// The error for a client that lacks a right.
-  /// - Parameter fields: the values of its Authorization fields.
+  /// The error for a client with these Authorization values that lacks a right.
   func problem(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> HTTPProblem {
     let scope = (AccessScope.allCases.first { $0.rights.contains(needed) } ?? .admin).rawValue
     let example = fields.contains { Self.token(in: $0) != nil } ? "" : ", as in curl -H 'Authorization: Bearer <token>'"

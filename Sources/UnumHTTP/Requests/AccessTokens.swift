@@ -7,11 +7,10 @@ package enum AccessScope: String, CaseIterable, Sendable {
   case read, write, admin
 }
 
-/// A token, with what it allows.
 package struct AccessToken: Equatable, Sendable {
   package var scope: AccessScope
   package var bytes: [UInt8]
-  /// Its owner, as shown in the history.
+  /// The name of the token's owner, as shown in the history.
   package var name: String?
 
   package init(_ scope: AccessScope, _ bytes: [UInt8], name: String? = nil) {
@@ -24,11 +23,11 @@ package struct AccessToken: Equatable, Sendable {
   static let shortestSecret = 16
   /// The length of the shortest secret in base64.
   package static let shortest = 22
-  /// The longest token. Longer ones would only make requests longer.
+  /// The length of the longest token. Longer ones would only make requests longer.
   package static let longest = 256
 }
 
-/// Printing a configuration must not reveal the tokens.
+/// Hides the token's bytes, so that printing a configuration does not reveal them.
 extension AccessToken: CustomReflectable {
   package var customMirror: Mirror { Mirror(self, children: ["scope": scope]) }
 }
@@ -37,7 +36,7 @@ extension AccessToken: CustomReflectable {
 public struct AccessTokens: Sendable {
   package let all: [AccessToken]
 
-  /// The length of the shortest token. A shorter text is no secret of this kind, so an error may quote it.
+  /// The length of the shortest token. A shorter text cannot be a token, so an error may quote it.
   public static let minimumLength = AccessToken.shortest
 
   /// Reads the text of a token file.
@@ -55,7 +54,6 @@ public struct AccessTokens: Sendable {
 
   private static let remedy = "write a scope (read, write or admin), a token and perhaps a name on each line"
 
-  /// The tokens in the text, in order.
   package static func tokens(in text: [UInt8]) throws(SecretProblem) -> [AccessToken] {
     var tokens: [AccessToken] = []
     for (number, words) in SecretText.lines(in: text) {
@@ -87,7 +85,7 @@ public struct AccessTokens: Sendable {
     return tokens
   }
 
-  /// A name is shorter than any token, so that a second token in its place is never shown.
+  /// Parses a token's name. It must be shorter than any token, so that a second token in its place is never shown.
   private static func name(_ word: ArraySlice<UInt8>, in line: Int) throws(SecretProblem) -> String {
     guard word.count < AccessToken.shortest, word.allSatisfy({ isPossible($0) || $0 == UInt8(ascii: "@") }) else {
       throw SecretProblem(

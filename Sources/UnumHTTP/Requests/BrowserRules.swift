@@ -1,16 +1,14 @@
 // Protection against cross-site request forgery (CSRF) and DNS rebinding, and the CORS rules.
 //
-// A browser sends whatever a page tells it to send: `<img src="http://127.0.0.1:8080/set/666">` is a write, and so is a
+// A browser sends whatever a page tells it to: `<img src="http://127.0.0.1:8080/set/666">` is a write, and so is a
 // prefetched link. A page may also point its own host name at a node's address, which makes the node part of its site.
 // Browsers say where a request comes from, in fields that no page can forge, but only to addresses that they trust:
-// `localhost`, 127.0.0.1, and anything reached over HTTPS. To other addresses they send a GET without those fields,
-// whether a user typed it or an image on another site asked for it. There a browser, which we recognise by its
-// User-Agent, may write only with POST, which always has an Origin. Other clients have no such User-Agent, so curl,
-// probes, services and peers never notice these rules.
+// `localhost`, 127.0.0.1, and anything over HTTPS. To other addresses they send a GET without those fields, whether a
+// user typed it or another site's image asked for it. There a browser, which we recognise by its User-Agent, may write
+// only with POST, which always has an Origin. curl, probes, services and peers never notice these rules.
 //
-// In Firefox and Safari a page can change the User-Agent of its own requests. But it cannot keep the browser from
-// sending Accept-Language. So a request that has this field may come from a page, and must not use a host name that may
-// belong to that page.
+// In Firefox and Safari a page can change its User-Agent, but it cannot suppress Accept-Language. So a request with
+// that field may come from a page, and must not use a host name that the page may own.
 //
 // Rejected: refusing GET for writes, which the interface is known for, and CORS alone, because a browser checks it only
 // after it has sent a simple request.
@@ -46,7 +44,6 @@ private struct BrowserFields {
   /// Whether the request has a field that only browsers send.
   var isCertain: Bool { site != nil || origin != nil || isPrefetch }
 
-  /// Whether a browser sent this.
   var isBrowser: Bool { isCertain || isNamed }
 
   /// Whether a page may have sent this with a false User-Agent. Node.js sends Accept-Language too, but with
@@ -54,21 +51,18 @@ private struct BrowserFields {
   var mayBeBrowser: Bool { isBrowser || hasLanguageButNoMode }
 }
 
-/// The rules of one node.
 struct BrowserRules: Sendable {
   private let names: [String]
   private let origins: [Origin]
 
-  /// - Parameters:
-  ///   - names: the names under which browsers may ask this node, besides its IP addresses and `localhost`.
-  ///   - origins: the other sites whose pages may read.
+  /// `names` are allowed besides IP addresses and `localhost`; `origins` are the other sites whose pages may read.
   init(names: [String], origins: [String]) {
     self.names = names.map { $0.lowercased() }
     self.origins = origins.compactMap(Origin.init)
   }
 
-  /// The CORS headers that let an allowed origin read a response. They grant nothing else: `check` refuses that
-  /// page's writes like any other's. Rejected: Hummingbird's middleware, which would cover an application's own routes.
+  /// The CORS headers that let an allowed origin read a response; `check` still refuses that page's writes.
+  /// Hummingbird's CORS middleware is not used, because it would cover an application's own routes too.
   func grants(for request: RouteRequest) -> ResponseFields {
     guard !origins.isEmpty, [.get, .watch, .flags].contains(request.route) else { return ResponseFields() }
     guard let origin = request.fields["origin"], Origin(origin).map(origins.contains) == true else {
@@ -80,8 +74,8 @@ struct BrowserRules: Sendable {
         "Access-Control-Expose-Headers": "ETag, Retry-After, Unum-Cluster, Unum-State, Unum-Then, Unum-Time-Left",
       ]
     }
-    // A page may send any fields, such as those of its tracing. Rejected: `*`, which does not cover Authorization.
-    // GET and POST need no grant. Ten minutes save nearly all preflights; each response needs its own grant anyway.
+    // A page may send any fields, as for tracing. We echo them, because `*` does not cover Authorization. GET and POST
+    // need no grant. Ten minutes save nearly all preflights; each response needs its own grant anyway.
     return [
       "Vary": "Origin, Access-Control-Request-Headers", "Access-Control-Allow-Origin": origin,
       "Access-Control-Allow-Headers": request.fields["access-control-request-headers"] ?? "",
@@ -107,8 +101,7 @@ struct BrowserRules: Sendable {
     throw HTTPProblem(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
   }
 
-  /// Whether browsers may use this host name. Without this check, the owner of any name could point it here, and their
-  /// page would have the same origin.
+  /// Whether browsers may use this host name. Otherwise anyone could point a name here, and share our origin.
   private func isOurs(_ host: Authority) -> Bool {
     host.isNumeric || host.host == "localhost" || host.host.hasSuffix(".localhost") || names.contains(host.host)
   }
@@ -127,7 +120,7 @@ struct BrowserRules: Sendable {
     return nil
   }
 
-  /// Whether an origin is this host. A proxy in front may speak HTTPS for us.
+  /// Whether an origin is this host, in either scheme: a proxy in front may terminate TLS.
   private static func isSame(_ origin: String, _ host: Authority) -> Bool {
     Origin(origin).map { $0.host == host.host && $0.port == host.port ?? $0.usualPort } ?? false
   }

@@ -7,17 +7,16 @@ import UnumCore
 import UnumText
 
 extension RouteRequest {
-  /// What a member, or anybody else, tells this node.
+  /// The content of a notify, from a member or anybody else.
   typealias Notify = (stamp: Stamp, lineage: Lineage, notifier: String)
 
   private static let integer = "an integer from \(Int64.min) to \(Int64.max)"
   private static let valueForms = "\(integer), or up to 64 bits after 0x or 0b"
-  /// Room for 64 binary digits, and for the whitespace around them.
+  /// The most bytes of a body with a value: room for 64 binary digits, and for the whitespace around them.
   private static let longestBody = 80
 
-  /// The write that `/set` or `/add` asks for.
   func write(hasVoters: Bool) throws(HTTPProblem) -> Write {
-    // A client that sends this believes that it may try again, and would add twice.
+    // A client that sends this header believes that retries are safe, and would add twice.
     guard !hasVoters || fields["idempotency-key"] == nil else {
       throw HTTPProblem(
         .badRequest, "idempotency_key",
@@ -49,7 +48,7 @@ extension RouteRequest {
     return duration.map { .setTimed(value, for: $0, then: then) } ?? .set(value)
   }
 
-  /// What `/check` asks of the value.
+  /// The condition that `/check` tests.
   func expectation() throws(HTTPProblem) -> @Sendable (Int64) -> Bool {
     if arguments.first?.hasPrefix("bit-") == true {
       let (bit, isOn) = try bitState()
@@ -60,7 +59,7 @@ extension RouteRequest {
     return { $0 == expected }
   }
 
-  /// `bit-3/on` or `bit-3/off`, with the names that the flags have.
+  /// Parses `bit-3/on` or `bit-3/off`. Bits are named as their flags are.
   private func bitState() throws(HTTPProblem) -> (bit: Int, isOn: Bool) {
     guard arguments.count == 2, case .bit(let bit) = Flag.named(arguments[0]), ["on", "off"].contains(arguments[1])
     else {
@@ -71,7 +70,7 @@ extension RouteRequest {
     return (bit, arguments[1] == "on")
   }
 
-  /// `for=` and `then=`. The second needs the first.
+  /// Parses `for=` and `then=`. The second needs the first.
   private func timer() throws(HTTPProblem) -> (duration: Duration?, then: Int64?) {
     let duration = try parameter("for", is: "a time from 1s to 30d in whole ms, s, m, h and d, as in 1h30m") { text in
       let allowed = Stamp.Timer.durations
@@ -143,12 +142,12 @@ extension RouteRequest {
     }
     // People and the Go tutorial send no lineage.
     let lineage = try parameter("lineage", is: "32 hexadecimal digits") { Lineage(text: $0) } ?? .unknown
-    // We cut a long name instead of refusing it: a name is no reason to lose the value that comes with it.
+    // Truncate a long name instead of refusing it, so that the value that comes with it is not lost.
     let notifier = UntrustedText.prefix(self["notifier"] ?? "", bytes: Wire.maximumName)
     return (Stamp(generation: generation, value: value, timer: try notifiedTimer()), lineage, notifier)
   }
 
-  /// A notify names a whole stamp, so what follows has no default.
+  /// The timer of a notify. A notify names a whole stamp, so `then=` has no default.
   private func notifiedTimer() throws(HTTPProblem) -> Stamp.Timer? {
     let (duration, then) = try timer()
     guard let duration else { return nil }
@@ -156,8 +155,7 @@ extension RouteRequest {
     return Stamp.Timer(duration: duration, then: then)
   }
 
-  /// How long the node may wait for other nodes, which are the voters and then the holders of copies; nil if the client
-  /// does not say.
+  /// How long the node may wait for the voters and then for copies; nil if the client does not say.
   func timeout(hasVoters: Bool) throws(HTTPProblem) -> Duration? {
     guard let time = try time("timeout", longest: hasVoters ? Settings.longestConsensusTimeout : WaitTime.longest)
     else { return nil }
@@ -173,7 +171,6 @@ extension RouteRequest {
     return time
   }
 
-  /// Whether the client wants a linearizable read.
   func isLinearizable() throws(HTTPProblem) -> Bool {
     try parameter("linearizable", is: "true, false or empty") { $0.isEmpty ? true : Bool($0) } ?? false
   }

@@ -1,5 +1,3 @@
-// One request, with the checks common to all routes and the parsers for its parameters.
-
 import HTTPTypes
 import NIOCore
 import NIOHTTP1
@@ -7,7 +5,7 @@ import Unum
 import UnumCore
 import UnumText
 
-/// A complete request for a route.
+/// A complete request, with the checks common to all routes and the parsers for its parameters.
 final class RouteRequest: Sendable {
   let route: Route
   let method: HTTPMethod
@@ -20,7 +18,6 @@ final class RouteRequest: Sendable {
   let format: Format
   let began = Instant.sinceBoot
 
-  /// - Parameter argumentCount: how many segments of the path follow the route's own.
   init(
     _ route: Route, _ method: HTTPMethod, _ target: RequestTarget, argumentCount: Int, fields: RequestFields,
     body: ByteBuffer?, client: Client
@@ -38,7 +35,6 @@ final class RouteRequest: Sendable {
   var isHead: Bool { method == .HEAD }
   private var parameters: [(name: String, value: String)] { target.parameters }
 
-  /// The parameter with this name.
   subscript(name: String) -> String? { parameters.first { $0.name == name }?.value }
 
   /// Whether the client wants the page: every browser accepts `text/html` when it opens an address.
@@ -47,9 +43,9 @@ final class RouteRequest: Sendable {
   }
 
   /// Refuses a request that is meant for another cluster. This comes before any check of tokens, because a notifier
-  /// takes 401 as a sign that its member is alive. So anybody may get the error, and it does not say what our name is.
+  /// takes 401 as a sign that its member is alive. So anybody may get the error, which therefore omits our name.
   func checkCluster(_ cluster: String) throws(HTTPProblem) {
-    // This compares bytes, as the hash in a datagram does.
+    // Compare bytes, as the cluster's hash in a datagram does.
     guard let other = parameters.first(where: { $0.name == "cluster" && !$0.value.utf8.elementsEqual(cluster.utf8) })
     else { return }
     throw HTTPProblem(
@@ -63,7 +59,6 @@ final class RouteRequest: Sendable {
     guard fields.values("authorization").allSatisfy({ AccessRules.token(in: $0) == nil }) else { throw .tokenInClear }
   }
 
-  /// Refuses a method that the route does not take.
   func checkMethod() throws(HTTPProblem) {
     guard !route.allows(method, hasArguments: !arguments.isEmpty) else { return }
     let detail =
@@ -74,14 +69,12 @@ final class RouteRequest: Sendable {
     throw problem
   }
 
-  /// The value of `Allow`.
   var allowedMethods: String {
     [HTTPMethod.GET, .HEAD, .POST, .PUT, .OPTIONS].filter { route.allows($0, hasArguments: !arguments.isEmpty) }
       .map(\.rawValue).joined(separator: ", ")
   }
 
-  /// Refuses unknown and repeated parameters: a request may ask for a guarantee, and a typing error must not
-  /// take that away.
+  /// Refuses unknown and repeated parameters, so that a typo cannot drop a guarantee that the client asked for.
   func checkParameters() throws(HTTPProblem) {
     try refuseParametersInBody()
     guard !parameters.isEmpty, let own = route.parameters else { return }
@@ -100,8 +93,7 @@ final class RouteRequest: Sendable {
     _ = try parameter("format", is: "json or text", Format.init(rawValue:))
   }
 
-  /// `curl -d for=30m` would otherwise write for ever. Other bodies beside a value in the path, such as a webhook's, are
-  /// not meant for us.
+  /// Refuses a parameter in the body, or `curl -d for=30m` would write for ever. Other bodies, as of webhooks, pass.
   private func refuseParametersInBody() throws(HTTPProblem) {
     guard let bytes = body?.readableBytesView, !bytes.isEmpty,
       let name = route.parameters?.first(where: { bytes.starts(with: "\($0)=".utf8) })
@@ -109,8 +101,7 @@ final class RouteRequest: Sendable {
     throw .badRequest("Nothing was done: \(name)= belongs in the query, after a ? in the address, and not in the body.")
   }
 
-  /// A parameter as `read` understands it; nil if it is not there.
-  /// - Parameter expected: what it should be, in words.
+  /// Parses a parameter with `read`; nil if it is absent. `expected` describes a valid value, for the error.
   func parameter<Value>(_ name: String, is expected: @autoclosure () -> String, _ read: (String) -> Value?)
     throws(HTTPProblem) -> Value?
   {
@@ -121,7 +112,6 @@ final class RouteRequest: Sendable {
     return value
   }
 
-  /// A stamp that the client knows.
   func stamp(_ name: String) throws(HTTPProblem) -> Stamp? {
     try parameter(name, is: "<generation>.<value>, as in the ETag of an answer") { Stamp(text: $0) }
   }

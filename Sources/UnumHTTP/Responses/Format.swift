@@ -1,10 +1,8 @@
-// Content negotiation: the format of a response (RFC 9110, section 12.5.1).
-
-/// Text for people, JSON for programs.
+/// A response's format: text for people, JSON for programs.
 enum Format: String, Sendable {
   case text, json
 
-  /// What `format=` says. Otherwise JSON if Accept names it, and else text, which is what curl (`*/*`) should see.
+  /// Negotiates the format (RFC 9110, section 12.5.1): `format=`, else JSON if Accept names it, else text, as for curl.
   init(of target: RequestTarget, _ fields: RequestFields) {
     let named = target.parameters.first { $0.name == "format" }.flatMap { Format(rawValue: $0.value) }
     self =

@@ -1,13 +1,12 @@
 // An HTTP error: plain text, or problem details (RFC 9457).
 //
-// Its status says whether anything was written: after a 503, and after any 4xx but `overwritten`, nothing was, and the
+// The status says whether anything was written: after a 503, and after any 4xx but `overwritten`, nothing was, and the
 // client may try another node. After a 504, something was or may have been.
 
 import HTTPTypes
 import Unum
 import UnumText
 
-/// A refused request, and why.
 struct HTTPProblem: Error, Sendable {
   var status: HTTPResponse.Status
   /// A word in snake_case, by which programs tell errors of one status apart. Unlike `detail`, it never changes.
@@ -17,9 +16,9 @@ struct HTTPProblem: Error, Sendable {
   /// The settings that the detail advises to change. The routes append their names.
   var settings: [ConfigurationKey]
   var fields = ResponseFields()
-  /// What is known of a write that waited for copies.
+  /// The receipt of a write that waited for copies.
   var receipt: Receipt?
-  /// The current stamp, if it is the reason.
+  /// The current stamp, if it caused the error.
   var current: Stamp?
 
   init(_ status: HTTPResponse.Status, _ reason: String, _ detail: String, about settings: [ConfigurationKey] = []) {
@@ -40,14 +39,14 @@ struct HTTPProblem: Error, Sendable {
     return problem
   }
 
-  /// It does not repeat the target, which might contain a token.
+  /// The error for an unknown path. It does not repeat the target, which might contain a token.
   static let noSuchPath = HTTPProblem(
     .notFound, "not_found",
     "There is no such path here; the paths are /get, /check/<n>, /set/<n>, /add/<n>, /watch, /members, /livez, "
       + "/readyz, /metrics, /history, /trace, /notify/<value>/<generation>, "
       + "/ofrep/v1/evaluate/flags, /openapi.json and /.")
 
-  /// This token is already exposed, but refusing it makes sure that the client's configuration gets fixed.
+  /// The error for a token in cleartext. The token is already exposed, but the refusal gets the client fixed.
   static let tokenInClear = HTTPProblem(
     .forbidden, "tls_needed",
     "Nothing was done: from other machines, this node takes tokens only over https://. This one was not encrypted, so "
@@ -86,7 +85,7 @@ extension StoreError.Code {
 extension HTTPProblem: Encodable {
   private enum CodingKeys: CodingKey { case type, title, status, detail, reason }
 
-  /// Problem details. `about:blank` means that the status says it all (RFC 9457, section 4.2.1).
+  /// Encodes problem details. The type `about:blank` adds nothing to the status (RFC 9457, section 4.2.1).
   func encode(to encoder: any Encoder) throws {
     try receipt?.encode(to: encoder)
     try current?.encode(to: encoder)
@@ -100,8 +99,6 @@ extension HTTPProblem: Encodable {
 }
 
 extension RouteResponse {
-  /// An error as plain text, or as problem details (RFC 9457).
-  /// - Parameter timeLeft: that of the stamp in the error, if it has one.
   init(_ problem: HTTPProblem, _ format: Format, timeLeft: Duration? = nil) {
     switch format {
     case .text: self.init(problem.detail + "\n", type: RouteResponse.plainText)

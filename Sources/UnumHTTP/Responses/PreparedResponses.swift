@@ -1,12 +1,10 @@
-// A cache of the responses that depend only on the stamp and the node's state. Each is made for the first client that
-// asks, and not when the stamp arrives: of a thousand writes a second, most are never read on this node.
-
 import NIOConcurrencyHelpers
 import Unum
 import UnumCore
 import UnumText
 
-/// The responses for the current stamp and state.
+/// A cache of the responses that depend only on the stamp and the node's state. Each is made for the first client that
+/// asks, and not when the stamp arrives: of a thousand writes a second, most are never read on this node.
 final class PreparedResponses: Sendable {
   enum Kind: Equatable {
     case value(isJSON: Bool)
@@ -19,17 +17,16 @@ final class PreparedResponses: Sendable {
   private struct Prepared {
     var stamp = Stamp.initial
     var state = NodeState.starting
-    /// Clients ask for few kinds, so a search is quicker than hashing.
+    /// The cached responses. Clients ask for few kinds, so a search is quicker than hashing.
     var responses: [(kind: Kind, response: RouteResponse)] = []
   }
 
-  /// There are some 80 kinds. Only a mount under a path with a wildcard could make more.
+  /// The most responses to cache. There are some 80 kinds; only a mount under a wildcard path could make more.
   private static let limit = 128
 
   private let prepared = NIOLockedValueBox(Prepared())
   private let common = NIOLockedValueBox((second: UInt64.zero, state: NodeState.starting, fields: ResponseFields()))
 
-  /// - Parameter state: the node's, as in `Unum-State`.
   func response(_ kind: Kind, at stamp: Stamp, in state: NodeState, otherwise make: () -> RouteResponse)
     -> RouteResponse
   {
@@ -45,9 +42,8 @@ final class PreparedResponses: Sendable {
     return response
   }
 
-  /// The headers of every response. `Unum-State` lets a client tell a ready node's response from anything else, and RFC
-  /// 9110 (section 6.6.1) requires the date. The other two keep browsers from treating a response as a script, and from
-  /// giving it to a page of another site.
+  /// The headers of every response. `Unum-State` lets a client recognise a ready node, and RFC 9110 (section 6.6.1)
+  /// requires the date. The next two keep browsers from running a response as a script, or giving it to another site.
   ///
   /// No cache may store a response. A stamp's ETag is the same for text and JSON, and while a timer runs down, so a
   /// `304` would let a cache reuse the wrong body.

@@ -1,10 +1,8 @@
-// A response as a plain value. `UnumServer` writes its bytes, and `UnumHummingbird` converts it for a router.
-
 package import HTTPTypes
 import Unum
 import UnumText
 
-/// A response that is not yet tied to a connection.
+/// A response as a plain value. `UnumServer` writes its bytes, and `UnumHummingbird` converts it for a router.
 package struct RouteResponse: Sendable {
   /// Sends a piece of a stream, and returns when the connection has room for more.
   package typealias Writer = @concurrent (String) async throws -> Void
@@ -15,7 +13,7 @@ package struct RouteResponse: Sendable {
   /// The headers shared by all responses, cached for a second.
   var commonFields = ResponseFields()
   package var body = ""
-  /// Writes a body whose length nobody knows yet, in place of `body`.
+  /// Writes a body of unknown length, in place of `body`.
   package var stream: Stream?
 
   static let plainText = "text/plain; charset=utf-8"
@@ -28,7 +26,7 @@ package struct RouteResponse: Sendable {
     fields = type.map { ["Content-Type": $0] } ?? ResponseFields()
   }
 
-  /// Text for people or JSON for programs. Sentences end with a newline.
+  /// A response in text or JSON. The caller ends its sentences with a newline.
   init(_ format: Format, text: @autoclosure () -> String, json: @autoclosure () -> some Encodable) {
     switch format {
     case .text: self.init(text(), type: RouteResponse.plainText)
@@ -36,8 +34,8 @@ package struct RouteResponse: Sendable {
     }
   }
 
-  /// A stamp. As text it is the bare value, as in the Go tutorial. Without a timer we write its JSON by hand,
-  /// because `Codable` would take longer than the whole write.
+  /// A response with a stamp. As text it is the bare value, as in the Go tutorial. Without a timer we write the JSON by
+  /// hand, because `Codable` would take longer than the whole write.
   init(_ stamp: Stamp, _ format: Format, timeLeft: Duration? = nil) {
     let value = String(stamp.value)
     fields = format == .text ? Self.plainTextFields : Self.jsonFields
@@ -49,11 +47,10 @@ package struct RouteResponse: Sendable {
       }
   }
 
-  /// All header fields, but those that frame the body.
+  /// All header fields except those that frame the body.
   package var headerFields: HTTPFields { fields.parsed + commonFields.parsed }
 
-  /// Appends the response as HTTP/1.1; of a stream, only the head. Rejected: NIO's encoder, which costs a read a third of
-  /// its throughput.
+  /// Appends the response as HTTP/1.1; of a stream, only the head. NIO's encoder would cut read throughput by a third.
   func write(to bytes: inout [UInt8], isHead: Bool) {
     bytes.add(status.code == 200 ? "HTTP/1.1 200 OK\r\n" : "HTTP/1.1 \(status.code) \(status.reasonPhrase)\r\n")
     bytes += fields.bytes
@@ -66,7 +63,7 @@ package struct RouteResponse: Sendable {
 }
 
 extension [UInt8] {
-  /// Appending `text.utf8`, or writing to a `ByteBuffer`, takes several times as long.
+  /// Appends UTF-8 text. Appending `text.utf8`, or writing to a `ByteBuffer`, takes several times as long.
   fileprivate mutating func add(_ text: consuming String) { text.withUTF8 { unsafe append(contentsOf: $0) } }
 
   fileprivate mutating func add(_ name: String, _ value: String) {
@@ -77,14 +74,14 @@ extension [UInt8] {
   }
 }
 
-/// The header fields of a response, as the lines that HTTP/1.1 sends. So prepared fields cost one copy.
+/// The header fields of a response, stored as HTTP/1.1 lines, so that sending prepared fields costs one copy.
 struct ResponseFields: Sendable {
   private(set) var bytes: [UInt8] = []
 
-  /// The headers of a typical response fit into this many bytes.
+  /// Bytes to reserve: enough for the headers of a typical response.
   private static let usualSize = 192
 
-  /// - Parameter value: must not contain CR or LF. Values taken from a request never do.
+  /// Appends a field. The value must not contain CR or LF; values taken from a request never do.
   mutating func add(_ name: String, _ value: String) {
     if bytes.capacity < Self.usualSize { bytes.reserveCapacity(Self.usualSize) }
     bytes.add(name, value)

@@ -1,7 +1,7 @@
 // OpenFeature's remote evaluation protocol (OFREP 0.3), so that stock SDKs read the value in any language.
 //
-// After any error an SDK gives its application the default that the application named. So a node that does not know the
-// value answers with an error, and never with its initial value.
+// After any error an SDK returns the application's default. So a node that does not know the value answers with an
+// error, and never with its initial value.
 
 import HTTPTypes
 import NIOCore
@@ -9,7 +9,6 @@ import Unum
 import UnumText
 
 extension UnumRoutes {
-  /// The response to a bulk evaluation.
   private struct Evaluations: Encodable {
     struct Stream: Encodable {
       let type = "sse"
@@ -65,7 +64,7 @@ extension UnumRoutes {
     return answer
   }
 
-  /// Where a browser learns of changes; nil if that needs a token, which an EventSource cannot send.
+  /// The path at which a browser learns of changes; nil if that needs a token, which an EventSource cannot send.
   private func streamPath(for request: RouteRequest) -> String? {
     guard allows(Route.watch.needed) else { return nil }
     // An application may have mounted the routes under a prefix.

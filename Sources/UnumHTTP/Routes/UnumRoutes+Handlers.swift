@@ -32,8 +32,7 @@ extension UnumRoutes {
     }
   }
 
-  /// A response about the node's whole state. It takes time in proportion to the members, which no other client should
-  /// have to wait for.
+  /// Makes a response from the node's status, in a task: that takes time for each member, and must not delay others.
   private func report(_ make: @escaping @Sendable (StatusSnapshot) -> RouteResponse) -> RouteResult {
     .task { [node] () async throws(HTTPProblem) in
       await node.waitBrieflyForStart()
@@ -67,7 +66,7 @@ extension UnumRoutes {
   }
 
   func warning(_ status: StatusSnapshot) -> String? {
-    // Draining does not make the value less reliable, so use the state from before.
+    // Draining does not make the value less reliable, so use the state from before the drain.
     let readiness = node.readiness == .leaving ? node.serving.map { .ready($0) } ?? .leaving : node.readiness
     let size = node.configuration.size
     let own = [
@@ -88,7 +87,7 @@ extension UnumRoutes {
     return RouteResponse(format, text: HistoryEntry.table(history.entries), json: history)
   }
 
-  /// Anybody may ask, but only a reader learns the cluster's name. Clients choose their cluster by it.
+  /// Answers `/readyz`. Anybody may ask, but only a reader learns the cluster's name, by which clients choose.
   private func readiness(_ request: RouteRequest) -> RouteResponse {
     let (state, format) = (node.readiness, request.format)
     let reason =
@@ -102,8 +101,8 @@ extension UnumRoutes {
     return response
   }
 
-  /// Submits an operation to the node, and continues with its result. An application's services start together, so a
-  /// request may come a moment before the node runs.
+  /// Submits an operation to the node, and continues with its result. It waits briefly for the node to start, because
+  /// an application's services start together.
   private func ask(
     _ start: @escaping @Sendable (@escaping WriteCompletion) -> Void, then next: @escaping RouteResult.Step
   )
@@ -120,7 +119,7 @@ extension UnumRoutes {
   /// Makes this node at least as current as the request demands (`seen=` or `linearizable`). With voters, clients
   /// cannot supply a stamp, so a node that is behind does a linearizable read, after which it holds the result. Writes
   /// need no such read, because consensus orders them after every stamp that was seen.
-  /// - Parameter next: gets the voters' answer, if they were asked.
+  /// - Parameter next: gets the stamp of the linearizable read, if there was one.
   private func catchUp(
     for request: RouteRequest, then next: @escaping @Sendable (_ agreed: Stamp?) throws(HTTPProblem) -> RouteResult
   ) throws(HTTPProblem) -> RouteResult {
@@ -139,8 +138,7 @@ extension UnumRoutes {
     return try merge(seen: newer, for: request) { () throws(HTTPProblem) in try next(nil) }
   }
 
-  /// Merges the last stamp that the client knows of, perhaps from another node. So the client never goes back in time,
-  /// and its write comes after what it has seen.
+  /// Merges the client's last stamp, so that its reads are monotonic and its write comes after what it has seen.
   private func merge(
     seen: Stamp, for request: RouteRequest, then next: @escaping @Sendable () throws(HTTPProblem) -> RouteResult
   ) throws(HTTPProblem)
@@ -157,15 +155,14 @@ extension UnumRoutes {
     } then: { result throws(HTTPProblem) in
       guard case .failure(let error) = result else { return try next() }
       guard let ceiling = error.ceiling else { throw HTTPProblem(error) }
-      // If members hold it, this node will have it in a moment.
+      // If members hold the stamp, this node will have it in a moment.
       throw .notNow(
         "above_ceiling",
         "\(lacks), and nobody outside the cluster may supply one above \(ceiling): try again, or leave out seen=.")
     }
   }
 
-  /// Takes a watcher's slot, and authorizes again: a change of tokens before this point would not have cancelled the
-  /// slot.
+  /// Takes a watcher's slot, and authorizes again, because an earlier change of tokens would not have cancelled it.
   private func slot(for request: RouteRequest) throws(HTTPProblem) -> WatcherRegistry.Slot {
     let slot = try watchers.enter(request.client, hasWritten: request.route.isWrite)
     try authorize(request)
@@ -176,7 +173,7 @@ extension UnumRoutes {
 // MARK: Reading
 
 extension UnumRoutes {
-  /// A read: at once, or when there is something new.
+  /// Answers `/get`: at once, or when the value changes.
   private func get(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
     let after = try request.stamp("after")
     let wait = try request.time("wait")
@@ -195,8 +192,8 @@ extension UnumRoutes {
     }
   }
 
-  /// Continues with the voters' stamp, or else with the node's. A node that does not know the value yet waits as it
-  /// does for a write, and then refuses: pollers would take its initial value for the cluster's.
+  /// Continues with the linearizable read's stamp, or else the node's. A node that does not know the value yet waits as
+  /// it does for a write, and then refuses: pollers would take its initial value for the cluster's.
   private func withStamp(
     _ agreed: Stamp? = nil, then next: @escaping @Sendable (Stamp) throws(HTTPProblem) -> RouteResult
   )
@@ -224,7 +221,7 @@ extension UnumRoutes {
     return .ready(isKnown == true ? unchanged(after: stamp, .notModified) : value(stamp, request.format))
   }
 
-  /// A status for probes and proxies. A proxy may pass the response on to its own client, so that omits the value.
+  /// Answers `/check`, for probes and proxies. The response omits the value, because a proxy may pass it on.
   private func check(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
     let isExpected = try request.expectation()
     let status = try request.parameter("else", is: "a status from 400 to 499, or 503") { text in
@@ -241,12 +238,11 @@ extension UnumRoutes {
     }
   }
 
-  /// The response to a read.
   private func value(_ stamp: Stamp, _ format: Format) -> RouteResponse {
     func make() -> RouteResponse {
       response(about: stamp) { RouteResponse(stamp, format, timeLeft: $0) }
     }
-    // The time that is left differs for each client.
+    // A timed value is not cached, because the time left differs for each client.
     guard stamp.timer == nil else { return make() }
     return prepared.response(.value(isJSON: format == .json), at: stamp, in: node.servingState, otherwise: make)
   }
@@ -255,14 +251,13 @@ extension UnumRoutes {
     response(about: stamp) { _ in RouteResponse(status: status) }
   }
 
-  /// The value, once it is newer than what the client knows. If this node is behind, we withhold its value, or the
-  /// client would go back in time.
+  /// A long poll: answers once the value is news to the client. A node that is behind withholds its own.
   private func poll(_ request: RouteRequest, after known: Stamp, for time: Duration) throws(HTTPProblem) -> RouteResult
   {
     let answer: @Sendable () -> RouteResult = { [self] in
       let stamp = node.current
       if stamp.isNews(after: known) { return .ready(value(stamp, request.format)) }
-      // Caches take a 304 to a request without a condition for an error.
+      // Caches treat a 304 to an unconditional request as an error.
       return .ready(unchanged(after: known, request.fields["if-none-match"] == nil ? .noContent : .notModified))
     }
     guard time > .zero, !request.isHead, !node.current.isNews(after: known) else { return answer() }
@@ -284,7 +279,7 @@ extension UnumRoutes {
     }
     if request["flags"] != nil { topics.insert(.readiness) }
     let after = try request.stamp("after")
-    // A browser that reconnects says in this field how far it got, and repeats the target unchanged. A provider
+    // A browser that reconnects repeats the target unchanged, and says in this field how far it got. A flag provider
     // shows whatever this node holds, so it must hear of each change even if the cluster has started over.
     let last = request["flags"] != nil ? nil : request.fields["last-event-id"].flatMap { Stamp(text: $0) }
     let stream = EventStream(
@@ -304,8 +299,8 @@ extension UnumRoutes {
     }
   }
 
-  /// Traces show who said what to whom, so they are for the node's operators. A proxy on the node's machine connects
-  /// from loopback for everybody, and usually says so.
+  /// Answers `/trace`, by default only on the node's machine, because traces show all messages. A local proxy connects
+  /// from loopback for everybody, but usually adds a header that says so.
   private func trace(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
     let isForwarded = request.fields.all.contains { name, _ in
       ["forwarded", "via", "x-real-ip"].contains { name.matches($0) } || name.matches("x-forwarded-", asPrefix: true)
@@ -346,7 +341,7 @@ extension UnumRoutes {
     return try catchUp(for: request) { [self] _ in submit(write, for: request, waitingIn: slot) }
   }
 
-  /// - Parameter slot: for a write that waits for copies. In JSON its response has the receipt, also if it is an error.
+  /// Submits a write. With a slot it waits for copies, and its JSON response has the receipt, even in an error.
   private func submit(_ write: Write, for request: RouteRequest, waitingIn slot: WatcherRegistry.Slot?) -> RouteResult {
     ask { [self] completion in
       let writer = History.Source.client(writer(of: request))
@@ -366,14 +361,14 @@ extension UnumRoutes {
     }
   }
 
-  /// The body is empty: only then can the Go tutorial's clients reuse a connection.
+  /// Merges a notify. The response has no body: only then can the Go tutorial's clients reuse a connection.
   private func notify(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
     let (stamp, lineage, notifier) = try request.notify()
     return ask { [self] in
       node.merge(stamp, lineage, from: notifier, via: writer(of: request), completion: $0)
     } then: { [self] result throws(HTTPProblem) in
       guard case .failure(let error) = result else { return .ready(RouteResponse()) }
-      // Whether a stamp is ahead of the voters' would let a client find the value by guessing.
+      // Hide this error from non-readers: whether a stamp is ahead of the voters' would let them guess the value.
       if error.current != nil, !allows(.read, in: request) { return .ready(RouteResponse()) }
       guard let ceiling = error.ceiling else { throw HTTPProblem(error) }
       throw HTTPProblem(

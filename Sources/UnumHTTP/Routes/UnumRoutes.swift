@@ -10,8 +10,7 @@ public import Unum
 import UnumCore
 import UnumText
 
-/// A node's HTTP interface. ``UnumServer`` runs it on a port by itself, and the library `UnumHummingbird` mounts it in a
-/// router of your own.
+/// A node's HTTP interface. ``UnumServer`` serves it on a port of its own; `UnumHummingbird` mounts it in your router.
 public final class UnumRoutes: Sendable {
   /// Access control and limits.
   public struct Configuration: Sendable {
@@ -21,13 +20,11 @@ public final class UnumRoutes: Sendable {
     public var opensNotify = false
     /// Host names that browsers may use, besides IP addresses, `localhost`, the node's name and that of its machine.
     public var allowedHosts: [String] = []
-    /// Sites whose pages may read flags, `/get` and `/watch`, each as in `https://shop.example.com:8443`. They can
-    /// never write.
+    /// Sites whose pages may read flags, `/get` and `/watch`, but never write, as in `https://shop.example.com:8443`.
     public var allowedOrigins: [String] = []
     /// Whether other machines, and requests that a proxy forwards, may ask for traces.
     public var showsTraces = false
-    /// How many clients may wait at once, for a change or for copies. Each takes 20 KB, or up to 90 with a huge
-    /// request.
+    /// How many clients may wait at once, for a change or copies. Each takes 20 KB, or up to 90 with a huge request.
     public var watchers = 1024
     /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all. A proxy
     /// counts as one machine.
@@ -58,7 +55,7 @@ public final class UnumRoutes: Sendable {
   private let browsers: BrowserRules
   private let access: NIOLockedValueBox<AccessRules>
   let clusterField: ResponseFields
-  /// Where the server of these routes speaks TLS, if it does.
+  /// The port at which the server of these routes serves TLS, if it does.
   let securePort = NIOLockedValueBox<UInt16?>(nil)
 
   /// Makes the routes of a node, which you run as a service of its own.
@@ -92,15 +89,14 @@ public final class UnumRoutes: Sendable {
     )
   }
 
-  /// What is wrong with the node, for people, as `/members` and the page show it; nil if all is well. It takes time in
-  /// proportion to the members.
+  /// What is wrong with the node, as `/members` and the page show it; nil if nothing is. It scans all members.
   public var warning: String? { node.status().flatMap(warning) }
 }
 
 // MARK: From a request to its response
 
 extension UnumRoutes {
-  /// Checks what is the same for all routes, and then lets the route answer.
+  /// Runs the checks that all routes share, and then the route's handler.
   func handle(_ request: RouteRequest) -> RouteResult {
     do {
       try request.checkCluster(node.configuration.cluster)
@@ -112,7 +108,7 @@ extension UnumRoutes {
         response.fields.add("Allow", request.allowedMethods)
         return .ready(response)
       }
-      // The page asks for the token.
+      // The page's script asks the user for a token.
       if request.wantsPage, !allows(.read, in: request) { return .ready(PageText.lockedPage) }
       try authorize(request)
       try request.checkParameters()
@@ -122,9 +118,8 @@ extension UnumRoutes {
     }
   }
 
-  /// Takes the next step with a request that has waited. An error becomes its response.
-  ///
-  /// The tokens may have changed meanwhile, so a read is authorized again, after the step has read the value.
+  /// Runs the next step of a request that has waited, and turns an error into its response. The tokens may have changed
+  /// meanwhile, so a read is authorized again, after the step has read the value.
   func resume(_ request: RouteRequest, with step: () throws(HTTPProblem) -> RouteResult) -> RouteResult {
     let result = Result(catching: step)
     do {
@@ -135,7 +130,7 @@ extension UnumRoutes {
     }
   }
 
-  /// The same for a step that needs a task.
+  /// Resumes a request with a step that needs a task.
   @concurrent func resume(_ request: RouteRequest, after work: RouteResult.Work) async -> RouteResult {
     do {
       let result = try await work()
@@ -145,7 +140,7 @@ extension UnumRoutes {
     }
   }
 
-  /// An error, with the ETag of the current stamp if that is the reason, or of a write that was applied anyway.
+  /// Makes an error's response, with the ETag of the stamp that caused it, or of a write that was applied anyway.
   private func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> RouteResult {
     var problem = problem
     if problem.reason == StoreError.Code.notReady.rawValue { problem.settings += node.readiness.settings }
@@ -164,10 +159,8 @@ extension UnumRoutes {
     return .ready(response(about: stamp) { RouteResponse(problem, request.format, timeLeft: $0) })
   }
 
-  /// Answers a request that another server has read, in that server's task.
-  /// - Parameters:
-  ///   - argumentCount: how many segments of the path follow the route's own.
-  ///   - body: nil if it is longer than the route allows.
+  /// Answers a request that another server has read, in that server's task. `argumentCount` counts the path's segments
+  /// after the route's own, and `body` is nil if it is longer than the route allows.
   package func response(
     to head: HTTPRequestHead, for route: Route, argumentCount: Int, body: ByteBuffer?, from client: Client
   ) async -> RouteResponse {
@@ -194,8 +187,7 @@ extension UnumRoutes {
     return finished(response, of: request.route, after: hasWaited ? nil : .sinceBoot - request.began)
   }
 
-  /// The same for any response, also one that no route has made.
-  /// - Parameter time: since the request was complete; nil if the client asked to wait.
+  /// Adds the common fields to any response, and counts it. `time` is its latency; nil if the client asked to wait.
   func finished(_ response: consuming RouteResponse, of route: Route?, after time: Duration?) -> RouteResponse {
     response.commonFields = prepared.commonFields(in: node.servingState)
     counts.count(route, status: response.status.code, after: time)
@@ -218,7 +210,6 @@ extension UnumRoutes {
 // MARK: Access
 
 extension UnumRoutes {
-  /// Whether a client with these Authorization fields has these rights.
   func allows(_ needed: AccessRights, with authorization: [String] = []) -> Bool {
     let isEncrypted = needed.contains(.notify) && node.signatures?.areRequired == true
     return access.withLockedValue { $0.rights(authorization, isEncrypted: isEncrypted) }.contains(needed)
@@ -240,7 +231,7 @@ extension UnumRoutes {
       .problem(for: request.route.needed, request.fields.values("authorization"), hasKeys: node.signatures != nil)
   }
 
-  /// Who writes, for the history.
+  /// The client's address and the name of its token, for the history.
   func writer(of request: RouteRequest) -> History.Client {
     let authorization = request.fields.values("authorization")
     let name = authorization.isEmpty ? nil : access.withLockedValue { $0.nameOfToken(in: authorization) }

@@ -1,17 +1,15 @@
-// Inspects the bytes that go into NIO's decoder, which does not report a partial head, skips padding without a limit,
-// and reads `RTSP/1.0` as `HTTP/1.0`.
-
 import NIOCore
 
-/// The part of `HTTPConnection` that sits in front of the decoder.
+/// Inspects a connection's bytes in front of NIO's decoder, which does not report a partial head, skips padding without
+/// a limit, and reads `RTSP/1.0` as `HTTP/1.0`.
 final class ByteMeter: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
 
   /// The bytes since the read in which the last request was complete. `HTTPConnection` resets it.
   var pending = 0
-  /// Whether input still matters. After the last request it is thrown away here, so that the decoder cannot keep any.
+  /// Whether to pass input on. After the last request it is discarded here, so that the decoder cannot keep any.
   var takesMore = true
-  /// Whether the last read ended as a head does.
+  /// Whether the last read ended with an empty line, as a request's head does.
   private(set) var endsWithEmptyLine = true
   /// The last bytes of the connection's first line, which name the protocol.
   private var lineEnd: [UInt8] = []

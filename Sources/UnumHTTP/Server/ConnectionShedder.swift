@@ -2,16 +2,15 @@
 //
 // At the connection limit, each new connection evicts another, and clients that connect meanwhile wait in the listen
 // backlog. 10,000 clients that all retry after a second would keep the backlog full. So we rate-limit machines that
-// have more than their share, and close their excess connections at once, which costs less. But an orchestrator's
-// probes may come from the same address, through the same gateway, and it would kill a node that does not answer them.
-// So we look at the first bytes: a request for /livez or /readyz gets in, unless it comes late.
+// have more than their share, and close their excess connections at once, which costs less. An orchestrator's probes
+// may come through the same gateway, so a connection whose first bytes ask for /livez or /readyz in time still gets in.
 
 import NIOCore
 import NIOPosix
 import Unum
 import UnumCore
 
-/// Belongs to the listener's channel, on the same loop as the connections.
+/// A handler of the listener's channel, on the same loop as the connections.
 final class ConnectionShedder: ChannelInboundHandler {
   typealias InboundIn = any Channel
   typealias InboundOut = any Channel
@@ -23,9 +22,8 @@ final class ConnectionShedder: ChannelInboundHandler {
   private var undecided: Int
 
   private static let probes = [Array("GET /livez".utf8), Array("GET /readyz".utf8)]
-  /// How long to wait for the first bytes; a real client sends its request at once. With a longer wait, 10,000 clients,
-  /// a third of them silent, use up `undecided`, and probes are refused: one in a thousand with 20 ms, one in two
-  /// hundred with 50 ms, and none of 5,800 with this.
+  /// How long to wait for the first bytes; a real client sends them at once. With longer waits, 10,000 clients (a third
+  /// silent) use up `undecided`, and probes are refused: 0.1 % at 20 ms, 0.5 % at 50 ms, and none of 5,800 at 5 ms.
   private static let firstBytes: TimeAmount = .milliseconds(5)
 
   init(table: ConnectionTable, limits: HTTPLimits) {
@@ -53,11 +51,11 @@ final class ConnectionShedder: ChannelInboundHandler {
     }
   }
 
-  /// Pauses when there is no file descriptor for the next connection. It stays in the backlog, so the loop would be
-  /// woken for it again and again, and spend a whole core on failures. Rejected: NIO's `AcceptBackoffHandler`, which
-  /// delays the next read that somebody requests, and after a failed accept nobody requests one.
+  /// Pauses accepting when no file descriptor is left. The next connection stays in the backlog, so the loop would
+  /// spend a whole core on failures. Rejected: NIO's `AcceptBackoffHandler`, which delays the next read that somebody
+  /// requests, and after a failed accept nobody requests one.
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
-    // On macOS, a client that has closed at once.
+    // On macOS, this error means that a client closed at once.
     if error is NIOFcntlFailedError { return }
     guard error is IOError, let options = context.channel.syncOptions else { return context.fireErrorCaught(error) }
     // These fail only if the channel is closed, and then there is nothing to pause.
@@ -72,7 +70,7 @@ final class ConnectionShedder: ChannelInboundHandler {
     connection.close(promise: nil)
   }
 
-  /// Whether a connection begins with a request for the node's health; nil if it has not begun yet.
+  /// Whether a connection begins with a health probe; nil if no bytes have arrived yet.
   private static func isProbe(_ connection: any Channel) -> Bool? {
     guard let bytes = connection.withSocket({ SocketCalls.peek(16, on: $0) }) else { return false }
     return bytes.map { bytes in probes.contains { bytes.starts(with: $0) } }

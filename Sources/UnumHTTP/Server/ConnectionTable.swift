@@ -1,8 +1,7 @@
 // Tracks open connections, flushes them together, and chooses which to evict at the limit.
 //
-// A new connection is always admitted, if need be in place of another. Rejected: refusing the new one. Then
-// a thousand silent connections would keep out the probes of an orchestrator, which would kill the process, and the
-// value with it.
+// A new connection is always admitted, if need be in place of another. If it were refused, a thousand silent
+// connections would keep out the probes of an orchestrator, which would kill the process, and the value with it.
 //
 // Time is counted in sweeps, one a second, so serving a request sets no timer.
 
@@ -13,23 +12,23 @@ import UnumCore
 
 /// The connections of one server, and what they share. Used only on their loop.
 final class ConnectionTable {
-  /// Work that waits or streams, for a task of the server's.
+  /// Work that waits or streams, and so runs in one of the server's tasks.
   typealias Job = @concurrent @Sendable () async -> Void
 
-  /// A machine's connections are counted, so that one with many cannot crowd out the others.
+  /// What one machine uses, so that it cannot crowd out the others.
   private final class Share {
     var connections = 0
-    /// The memory of its large bodies.
+    /// The memory of the machine's large bodies.
     var bodyBytes = 0
   }
 
   let routes: UnumRoutes
   let loop: any EventLoop
-  /// The server runs these jobs, and returns when they are finished.
+  /// The queue of jobs. The server runs them, and returns when the queue is finished.
   let jobs: AsyncThrowingStream<Job, any Error>.Continuation
   /// Whether connections end with their next response.
   private(set) var isDraining = false
-  /// Space in which to encode a response, so that none needs an allocation.
+  /// A shared buffer for encoding responses without an allocation.
   var scratch: [UInt8] = []
   private var listeners: [any Channel] = []
   private var unflushed: [HTTPConnection] = []
@@ -46,15 +45,14 @@ final class ConnectionTable {
   private var peak = 0
   /// The number of connections at the last sweep.
   private var before = 0
-  /// When the last sweep ran.
   private var swept = Instant.sinceBoot
   /// When the loop will have caught up after a stall.
   private var caughtUp = Instant(microseconds: 0)
 
-  /// A longer gap between sweeps is a stall: the loop stood still for at least a second, and few clients give up
+  /// The gap between sweeps that counts as a stall: the loop stood still for at least a second, and few clients give up
   /// sooner. It takes about as long to read the backlog afterwards.
   private static let stall: Duration = .seconds(2)
-  /// This many connections take some megabytes, which are worth releasing once they are gone.
+  /// How many connections must close before free memory is released. This many take some megabytes.
   private static let releaseThreshold = 256
 
   init(
@@ -67,14 +65,14 @@ final class ConnectionTable {
     routes.counts.connections.withLockedValue { $0 = RequestCounts.Connections(limit: limits.connections) }
   }
 
-  /// Whether the process or its machine has just been stopped. Input that we read now may have waited just as long.
+  /// Whether the process or its machine has just stalled. Input that we read now may have waited as long.
   var hasStalled: Bool {
     let now = Instant.sinceBoot
     return now < caughtUp || now - swept > ConnectionTable.stall
   }
 
-  /// Flushes the connection at the end of the loop's turn, with all others that have output, as Redis does. Answers that
-  /// go out one by one each wake their client, which doubles the kernel's time for a request.
+  /// Flushes the connection at the end of the loop's turn, with all others that have output, as Redis does. Answers
+  /// sent one by one each wake their client, which doubles the kernel's time for a request.
   func flushLater(_ connection: HTTPConnection) {
     unflushed.append(connection)
     guard unflushed.count == 1 else { return }
@@ -104,7 +102,7 @@ final class ConnectionTable {
     before = connections.count
   }
 
-  /// The connections besides watchers, which have a limit of their own.
+  /// The number of connections besides watchers, which have a limit of their own.
   private var ordinary: Int { connections.count - routes.watchers.count }
 
   /// Whether there is no room, and the machine at this address has more than its share.
@@ -112,7 +110,6 @@ final class ConnectionTable {
     ordinary >= limits.connections && machines[Client.machine(at: address)]?.connections ?? 0 > limits.share
   }
 
-  /// Counts that a connection was closed or refused for lack of room.
   func noteRefusal() { routes.counts.connections.withLockedValue { $0?.refused += 1 } }
 
   func add(_ connection: HTTPConnection) {
@@ -152,8 +149,7 @@ final class ConnectionTable {
     connection.evict()
   }
 
-  /// Notes the memory that a connection's large body takes now. If all take too much, the machine with the most loses
-  /// its largest unfinished ones.
+  /// Records the memory of a large body. Over the limit, the machine with the most loses its largest unfinished ones.
   func charge(_ connection: HTTPConnection, forBody bytes: Int) {
     releaseBody(of: connection)
     guard let share = connections[ObjectIdentifier(connection)]?.share else { return }
@@ -169,7 +165,7 @@ final class ConnectionTable {
     bodyBytes -= bytes
   }
 
-  /// The connection whose body goes first; of equal ones, the oldest.
+  /// The connection whose body to drop first; among equals, the oldest.
   private var greediest: HTTPConnection? {
     let ranked = bodies.compactMap { key, bytes -> (rank: (Int, Int, Int), guard: HTTPConnection)? in
       guard let entry = connections[key], entry.guard.isReceivingBody else { return nil }
@@ -182,7 +178,7 @@ final class ConnectionTable {
 // MARK: Stopping
 
 extension ConnectionTable {
-  /// Keeps a listening socket until the server stops. If the system takes it away, the server fails.
+  /// Keeps a listening socket until the server stops. If the system closes the socket, the server fails.
   func add(listener: any Channel) {
     guard !isDraining else { return listener.close(promise: nil) }
     listeners.append(listener)

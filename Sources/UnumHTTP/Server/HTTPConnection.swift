@@ -1,9 +1,9 @@
 // Lets the routes answer a connection's requests on the event loop, and bounds what the connection may cost.
 //
-// It takes one complete request at a time, and reads no further while another one waits. So a request has a deadline,
-// responses keep their order, and a client that pipelines without reading makes us hold one
-// read and one socket buffer of responses. Rejected: NIO's pipelining handler, which cannot take a response as bytes
-// and does not notice that a watcher has gone; and an idle timeout, which a client resets with each byte that it drips.
+// The handler takes one complete request at a time, and reads no further while another waits. So a request has a
+// deadline, responses keep their order, and a client that pipelines without reading makes us hold only one read and one
+// socket buffer of responses. Rejected: NIO's pipelining handler, which cannot take a response as bytes and does not
+// notice that a watcher has gone; and an idle timeout, which a client resets with each byte that it drips.
 
 import HTTPTypes
 import NIOCore
@@ -23,23 +23,23 @@ final class HTTPConnection: ChannelInboundHandler {
     case closing(isFlushed: Bool)
   }
 
-  /// What the decoder has delivered, and we have not started yet.
+  /// A decoded request or failure that waits for its turn.
   private enum Entry {
     case request(IncomingRequest)
     indirect case failure(HTTPProblem)
   }
 
-  /// What a connection is doing, and the sweep at which it began that. The lowest is evicted first.
+  /// What a connection is doing, and since which sweep. The lowest is evicted first.
   enum Activity: Comparable {
-    /// Its last response is written, and the client has not closed it yet.
+    /// The last response is written, and the client has not closed the connection yet.
     case answered(since: Int)
-    /// It is between two requests.
+    /// The connection is between two requests.
     case idle(since: Int)
     /// A request has begun to arrive, or the first one is on its way.
     case unfinished(since: Int)
     /// The client does not read its responses.
     case blocked(since: Int)
-    /// The client waits for us.
+    /// The client waits for a response.
     case busy(since: Int)
   }
 
@@ -48,33 +48,32 @@ final class HTTPConnection: ChannelInboundHandler {
   private let table: ConnectionTable
   private var context: ChannelHandlerContext?
   private var phase = Phase.reading
-  /// Whether the request that is being answered speaks HTTP/1.0, and whether the connection ends with its response.
+  /// Whether the current request uses HTTP/1.0, and whether the connection ends with its response.
   private var isHTTP10 = false
   private var isLast = false
   private var arriving: IncomingRequest?
   private var queue = CircularBuffer<Entry>(initialCapacity: 2)
   private var knownHost = ""
-  /// The channel does not read by itself: we ask for each read, which also saves a trip through all handlers.
+  /// Whether to request the next read. Reading by hand also saves a trip through all handlers.
   private var isReadDue = false
   private var isWritable = true
   private var isFlushDue = false
   /// The buffer of the last response, which the next one reuses once it is sent.
   private var output = ByteBuffer()
-  /// What a stream waits for while the connection is not writable.
+  /// The promise that a stream waits for while the connection is not writable.
   private var room: EventLoopPromise<Void>?
   private var inputEnded = false
-  /// Whether any request has been complete.
+  /// Whether any complete request has arrived.
   private var isUsed = false
   /// Whether the last complete request had a body.
   private var hadBody = false
-  /// `advance` is running, so code that it calls need not call it.
+  /// Whether `advance` is running; it must not be re-entered.
   private var isAdvancing = false
   /// The sweep at which the current request began to arrive; nil between requests.
   private var requestBegan: Int?
-  /// The sweep after which something last happened.
   private var lastActive: Int
 
-  /// A larger buffer is not kept for the next response. Values and flags fit, and pages do not.
+  /// The largest output buffer, in bytes, that is kept for the next response. Values and flags fit, and pages do not.
   private static let keptOutput = 1024
 
   init(client: Client, table: ConnectionTable) {
@@ -171,7 +170,7 @@ final class HTTPConnection: ChannelInboundHandler {
     case .request(let request):
       meter.takesMore = !request.isLast
       hadBody = request.body != nil
-    // Nobody knows where the next request would begin.
+    // After a failure we cannot tell where the next request would begin.
     case .failure:
       meter.takesMore = false
       arriving = nil
@@ -186,8 +185,7 @@ final class HTTPConnection: ChannelInboundHandler {
 
   // MARK: One request after another
 
-  /// Starts queued requests, closes the connection if it is done, and resumes reading. Called after every change of
-  /// state.
+  /// Starts queued requests, closes the connection if it is done, and resumes reading. Called after every state change.
   private func advance() {
     guard !isAdvancing, let context else { return }
     isAdvancing = true
@@ -224,8 +222,8 @@ final class HTTPConnection: ChannelInboundHandler {
       route, request.method, request.target, argumentCount: request.target.segments.count - route.depth,
       fields: request.fields, body: request.body, client: client)
     guard request.route.isWrite, table.hasStalled else { return proceed(request, with: table.routes.handle(request)) }
-    // The client of a write that we read late may have given up, and written something else on another node. Then the
-    // old write would come last and win. Its close is queued behind its request, so give the loop time to see that.
+    // After a stall, the client may have given up and written something else on another node. Then the old write would
+    // come last and win. The client's close is queued behind its request, so give the loop time to see it.
     table.loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
       guard context != nil, case .answering = phase else { return }
       if inputEnded { refuse(.stalled) } else { proceed(request, with: table.routes.handle(request)) }
@@ -253,7 +251,7 @@ final class HTTPConnection: ChannelInboundHandler {
     advance()
   }
 
-  /// This connection, for code on other threads.
+  /// A handle to this connection, for code on other threads.
   private var handle: NIOLoopBound<HTTPConnection> { NIOLoopBound(self, eventLoop: table.loop) }
 
   // MARK: To the client
@@ -269,8 +267,7 @@ final class HTTPConnection: ChannelInboundHandler {
   }
 
   private func begin(_ stream: @escaping RouteResponse.Stream) {
-    // This limits the buffers of a client that does not read to about a hundred events. The usual buffers would grow to
-    // megabytes of values that were replaced long ago.
+    // Limit the buffers of a client that does not read to about a hundred events, and not megabytes of stale values.
     try? context?.channel.syncOptions?.setOption(.socketOption(.so_sndbuf), value: 16_384)
     try? context?.channel.syncOptions?.setOption(.writeBufferWaterMark, value: .init(low: 512, high: 1024))
     table.jobs.yield { [handle] in
@@ -283,7 +280,7 @@ final class HTTPConnection: ChannelInboundHandler {
     }
   }
 
-  /// - Returns: a future that succeeds once the connection has room for more.
+  /// Sends a piece of a stream. The future succeeds once the connection has room for more.
   private func send(piece text: String) -> EventLoopFuture<Void> {
     guard context != nil else { return table.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
     // An empty chunk would end the stream (RFC 9112, section 7.1).
@@ -344,8 +341,7 @@ final class HTTPConnection: ChannelInboundHandler {
     closeAfterWrites()
   }
 
-  /// We close our side once the last response is written; the other side closes when the client does, or after a
-  /// moment.
+  /// Closes our side once the last response is written. The rest closes when the client does, or after the linger time.
   private func closeAfterWrites() {
     guard let context else { return }
     phase = .closing(isFlushed: false)
@@ -396,7 +392,7 @@ extension HTTPConnection {
     abort()
   }
 
-  /// Whether a request has its head here, and not yet all of its body.
+  /// Whether a request's head has arrived, but not yet all of its body.
   var isReceivingBody: Bool { arriving != nil }
 
   /// Refuses the request that is arriving, to make room for the bodies of others.
@@ -411,7 +407,7 @@ extension HTTPConnection {
     advance()
   }
 
-  /// Closes at once. A response that waits for the end of the loop's turn goes out first: its write has taken effect.
+  /// Closes at once, but first flushes a pending response, because its write has taken effect.
   func abort() {
     phase = .closing(isFlushed: false)
     flush()
@@ -420,7 +416,7 @@ extension HTTPConnection {
 }
 
 extension NIOLoopBound<HTTPConnection> {
-  /// Calls the connection on its loop: at once, if this is that loop.
+  /// Runs the body on the connection's loop: at once, if the caller is on that loop.
   fileprivate func run(_ body: @escaping @Sendable (HTTPConnection) -> Void) {
     if eventLoop.inEventLoop { body(value) } else { eventLoop.execute { body(value) } }
   }

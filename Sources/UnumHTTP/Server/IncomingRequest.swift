@@ -1,15 +1,12 @@
-// A request between NIO's decoder and the routes, with the checks that the decoder leaves to a server.
-
 import HTTPTypes
 import NIOCore
 import NIOHTTP1
 import Unum
 
-/// A request whose head has arrived, and as much of its body as has.
+/// A request between NIO's decoder and the routes: its head, and the part of its body that has arrived.
 final class IncomingRequest {
   let method: HTTPMethod
   let target: RequestTarget
-  /// Nil if no route matches the path.
   let route: Route?
   let fields: RequestFields
   let isHTTP10: Bool
@@ -19,7 +16,7 @@ final class IncomingRequest {
   /// Whether the client waits for `100 Continue` before it sends the body.
   var awaitsContinue: Bool
 
-  /// Validates the head, whatever its route.
+  /// Validates the head with the checks that the decoder leaves to a server.
   /// - Parameter knownHost: the last host that this connection named, which need not be checked again.
   init(_ head: HTTPRequestHead, isSecure: Bool, knownHost: inout String) throws(HTTPProblem) {
     guard head.version.major == 1 else { throw .otherProtocol }
@@ -34,7 +31,7 @@ final class IncomingRequest {
       throw HTTPProblem(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")
     }
     awaitsContinue = expect != nil && !isHTTP10
-    // The decoder reads no request after an offer of another protocol.
+    // The decoder reads no more requests after an Upgrade field.
     isLast = fields["upgrade"] != nil || (isHTTP10 || fields["connection"] != nil) && !head.isKeepAlive
     target = RequestTarget(try IncomingRequest.pathAndQuery(of: head, isSecure: isSecure, &fields))
     route = Route(matching: target.segments)
@@ -43,19 +40,18 @@ final class IncomingRequest {
     guard length <= route?.bodyLimit ?? HTTPLimits.body else { throw .bodyTooLong }
   }
 
-  /// The checked value of the Host field.
   private static func host(in fields: RequestFields, isHTTP10: Bool) throws(HTTPProblem) -> String {
     let hosts = fields.values("host")
     // With several hosts, or none in HTTP/1.1, the target is ambiguous (RFC 9112, section 3.2).
     guard hosts.count == 1 || hosts.isEmpty && isHTTP10 else {
       throw .badRequest("A request has exactly one Host field, and this one has \(hosts.count).")
     }
-    // Some probes send an empty one, which is a valid value (RFC 9110, section 7.2).
+    // Some probes send an empty Host, which is valid (RFC 9110, section 7.2).
     guard let host = hosts.first, !host.isEmpty else { return "" }
     return try checked(host: host)
   }
 
-  /// The error does not repeat the host, because a token may precede it, as passwords do in a URL.
+  /// Validates a host. The error does not repeat it, because a token may precede it, as passwords do in a URL.
   private static func checked(host: String) throws(HTTPProblem) -> String {
     guard Authority(host) != nil else {
       throw .badRequest("A request names its host as in node1:8080 or [fd00::1]:8080, and this one does not.")
@@ -63,7 +59,7 @@ final class IncomingRequest {
     return host
   }
 
-  /// Leaves only a path and a query, in ASCII. A server must take `http://host/get` too, whose host counts instead of
+  /// Reduces the target to a path and a query, in ASCII. A server must take `http://host/get` too, whose host overrides
   /// the field (RFC 9112, section 3.2.2), and `OPTIONS *`.
   private static func pathAndQuery(of head: HTTPRequestHead, isSecure: Bool, _ fields: inout RequestFields)
     throws(HTTPProblem)

@@ -1,8 +1,3 @@
-// The server's TLS certificate.
-//
-// It is checked when it is made, so that a mistake is one line at the start or at a reload, and not a handshake that
-// fails for every client.
-
 import NIOCore
 import NIOSSL
 import Unum
@@ -10,24 +5,25 @@ import UnumCore
 import UnumText
 
 /// A certificate with its chain and its private key, for ``UnumServer/Configuration/certificate``.
+/// It is checked when it is made, so that a mistake is one error, and not a failed handshake for every client.
 public struct ServerCertificate: Sendable {
   /// Why a chain and a key cannot be used.
   public struct Problem: Error, Equatable, Sendable, CustomStringConvertible {
-    /// Whether the key is to blame, and not the chain.
+    /// Whether the problem is with the key, and not the chain.
     public let isOfKey: Bool
-    /// What is wrong. It never quotes the key.
+    /// What is wrong. The text never quotes the key.
     public let problem: String
     /// What to do about it.
     public let remedy: String
 
-    /// Both in one line.
+    /// The problem and the remedy in one line.
     public var description: String { "\(problem); \(remedy)" }
   }
 
-  /// The end of its validity, in UTC, as in RFC 3339.
+  /// The end of the certificate's validity, in UTC, as in RFC 3339.
   public let expiry: String
   let context: NIOSSLContext
-  /// Both ends of its validity. An alert needs the start too, because some certificates last hours and others years.
+  /// Gauges for the start and end of validity. Alerts need both, because some certificates last hours and others years.
   let metrics: [Metric]
 
   /// Checks that the certificate is valid now, and that the key belongs to it.
@@ -53,8 +49,7 @@ public struct ServerCertificate: Sendable {
     // RFC 8996 forbids the older versions.
     configuration.minimumTLSVersion = .tlsv12
     configuration.applicationProtocols = ["http/1.1"]
-    // `HTTPConnection` decides how long a client has to close. One that is evicted must not keep its socket any
-    // longer.
+    // `HTTPConnection` decides how long a client has to close, and an evicted one must lose its socket at once.
     configuration.shutdownTimeout = .zero
     do {
       context = try NIOSSLContext(configuration: configuration)

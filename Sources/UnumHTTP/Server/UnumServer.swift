@@ -16,11 +16,11 @@ public import Unum
 public final class UnumServer: Service {
   /// Where and how to serve.
   public struct Configuration: Sendable {
-    /// The address to listen on: `ip`, `ip:port`, `[ipv6]:port` or `:port`. Port 0 takes any free one. On loopback it
-    /// serves only this machine, and members elsewhere learn no port.
+    /// The address to listen on: `ip`, `ip:port`, `[ipv6]:port` or `:port`. Port 0 takes any free one. On loopback the
+    /// server serves only this machine, and members elsewhere learn no port.
     public var address: String
-    /// A second address, in the same form, that speaks TLS and needs a ``certificate``. Both share the limits. With it,
-    /// ``address`` refuses tokens from other machines.
+    /// A second address, in the same form, that serves TLS and needs a ``certificate``. Both addresses share the
+    /// limits. If this one is set, ``address`` refuses tokens from other machines.
     public var secureAddress: String?
     /// The certificate that ``secureAddress`` presents, until ``UnumServer/replaceCertificate(with:)``.
     public var certificate: ServerCertificate?
@@ -43,16 +43,16 @@ public final class UnumServer: Service {
       try Address(listening: address, defaultPort: DefaultPort.http, for: .http)
     }
 
-    /// The same for ``secureAddress``; nil if there is none. Its port is 8443, unless it names one.
+    /// The address that the server will bind for ``secureAddress``, by default with port 8443; nil if there is none.
     public func secureBindAddress() throws(StartError) -> Address? {
       guard let secureAddress else { return nil }
       return try Address(listening: secureAddress, defaultPort: 8443, for: .https)
     }
   }
 
-  /// The node that it runs.
+  /// The node that the server runs.
   public let node: UnumNode
-  /// Its routes, whose tokens can be replaced while it runs.
+  /// The server's routes, whose tokens can be replaced while it runs.
   public let routes: UnumRoutes
   private let configuration: Configuration
   private let limits: HTTPLimits
@@ -61,7 +61,7 @@ public final class UnumServer: Service {
   private let bound = NIOLockedValueBox<[ConfigurationKey: Address]>([:])
   private let certificate: NIOLockedValueBox<ServerCertificate?>
 
-  /// The limit for requests in progress at a stop. Two seconds is ample for any request of ours.
+  /// How long requests in progress may take at a stop. Two seconds is ample for any request of ours.
   private static let finishingTime: Duration = .seconds(2)
 
   /// Makes a server, without any I/O.
@@ -90,10 +90,10 @@ public final class UnumServer: Service {
     routes = UnumRoutes(node: node, configuration: access)
   }
 
-  /// The address at which it listens, with the real port; nil until the node has started.
+  /// The address at which the server listens, with the real port; nil until the node has started.
   public var address: Address? { bound.withLockedValue { $0[.http] } }
 
-  /// The same for TLS; also nil if it speaks none.
+  /// The address at which the server listens for TLS; nil until the node has started, and without TLS.
   public var secureAddress: Address? { bound.withLockedValue { $0[.https] } }
 
   /// Uses this certificate for new connections. Open ones are unaffected. A server without TLS ignores it.
@@ -148,8 +148,7 @@ public final class UnumServer: Service {
     }
   }
 
-  /// Starts to accept connections, until the table closes the socket.
-  /// - Returns: the bound address, with the real port.
+  /// Accepts connections until the table closes the socket. Returns the bound address, with the real port.
   private func listen(at address: Address, isSecure: Bool, _ table: NIOLoopBound<ConnectionTable>) async throws
     -> Address
   {
@@ -195,7 +194,7 @@ public final class UnumServer: Service {
     try? await loop.submit { table.value.closeAll() }.get()
   }
 
-  /// Lets the node begin. It waits for all listeners, so that a node that cannot bind its ports never joins.
+  /// Starts the node. Called once all listeners are open, so that a node that cannot bind its ports never joins.
   private func begin() {
     let isOpen = routes.allows(.write) || routes.allows(.notify)
     routes.securePort.withLockedValue { [port = secureAddress?.port] in $0 = port }

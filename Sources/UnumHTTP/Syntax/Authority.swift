@@ -1,14 +1,9 @@
-// The host and port that a request is for, as its Host field or its target names them.
-//
-// A proxy in front may use this text to decide whom a request is for, so we refuse a text that two parsers might read
-// differently (RFC 9112, section 3.2). Every name leads to the same value, but `BrowserRules` depends on the host, so
-// it must be unambiguous.
-
 import Unum
 
-/// A host, and a port if there is one.
+/// The host and optional port in a request's Host field or target. Text that two parsers might read differently is
+/// refused (RFC 9112, section 3.2), because a proxy in front may route by it, and `BrowserRules` depends on the host.
 struct Authority: Equatable {
-  /// In lower case; an IPv6 address has its brackets.
+  /// The host in lower case; an IPv6 address keeps its brackets.
   let host: String
   let port: UInt16?
 
@@ -18,7 +13,6 @@ struct Authority: Equatable {
     let host: Substring
     if text.hasPrefix("["), let end = text.utf8.firstIndex(of: UInt8(ascii: "]")) {
       host = text[...end]
-      // An IPv4 address has no brackets.
       guard host.contains(":"), Address(ip: String(host), port: 1) != nil else { return nil }
     } else {
       host = text.prefix { $0 != ":" }
@@ -32,7 +26,7 @@ struct Authority: Equatable {
     }
     let digits = rest.dropFirst()
     guard rest.hasPrefix(":"), digits.utf8.allSatisfy(Authority.isDigit) else { return nil }
-    // `host:` without a port means the usual one (RFC 3986, section 3.2.3).
+    // `host:` without a port means the default port (RFC 3986, section 3.2.3).
     guard !digits.isEmpty else {
       port = nil
       return

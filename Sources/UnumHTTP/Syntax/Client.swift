@@ -1,26 +1,23 @@
-// What the routes know of a client's connection.
-
 import NIOConcurrencyHelpers
 package import Unum
 
-/// The other end of a connection. `UnumServer` keeps one for as long as the connection lasts; in an application's own
-/// server it stands for one request.
+/// The client at the other end of a connection. `UnumServer` keeps one for as long as the connection lasts; in an
+/// application's own server each request has its own.
 package final class Client: Sendable {
-  /// Nil if the server does not say.
+  /// The client's address; nil if the server does not report it.
   let address: Address?
   /// Ends the client's waits. It is cancelled once the client has closed its side, or the server stops.
   package let cancellation = Cancellation()
-  /// How many slots it has in the `WatcherRegistry`: one while it waits.
+  /// How many slots the client has in the `WatcherRegistry`: one while it waits.
   let slots = NIOLockedValueBox(0)
-  /// Whether it speaks TLS with `UnumServer`.
+  /// Whether the client uses TLS with `UnumServer`.
   let isSecure: Bool
-  /// Whether it is on the node's own machine.
+  /// Whether the client is on the node's own machine.
   let isLocal: Bool
-  /// Whether its tokens are refused: it is on another machine, and does not use the TLS that the server offers.
+  /// Whether the client is on another machine and does not use the server's TLS. Its tokens are then refused.
   let avoidsTLS: Bool
 
-  /// - Parameter server: the address that it has connected to. A client that asks an address of its own machine comes
-  ///   from that address.
+  /// Makes a client of the address `server`. A local client connects from that same address.
   package init(address: Address?, of server: Address? = nil, isSecure: Bool = false, isOfferedTLS: Bool = false) {
     isLocal = address.map { $0.isLoopback || $0 == server?.with(port: $0.port) } ?? false
     self.address = address
@@ -28,7 +25,6 @@ package final class Client: Sendable {
     avoidsTLS = isOfferedTLS && !isSecure && !isLocal
   }
 
-  /// Whether it has a watcher's slot.
   package var isWaiting: Bool { slots.withLockedValue { $0 > 0 } }
 
   /// The machine behind an address. As in the core's rate limits, an IPv6 /64 counts as one machine.

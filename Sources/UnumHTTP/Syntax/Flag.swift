@@ -5,7 +5,6 @@ import NIOCore
 import Unum
 import UnumText
 
-/// A feature flag.
 enum Flag: Hashable, Sendable {
   case value, text, on, rollout
   case bit(Int)
@@ -25,8 +24,7 @@ enum Flag: Hashable, Sendable {
     }
   }
 
-  /// The flag's value, or why it has none.
-  /// - Parameter body: that of the request. Only a rollout to some users reads it, so it can fail no other flag.
+  /// Returns the flag's value, or why it has none. Only a partial rollout reads the request's body.
   func evaluate(_ integer: Int64, for body: ByteBuffer?) -> Evaluation {
     switch self {
     case .value: return Evaluation(key: key, value: .integer(integer), variant: String(integer), reason: "STATIC")
@@ -55,30 +53,29 @@ enum Flag: Hashable, Sendable {
     return Evaluation(key, isOn: Flag.bucket(of: target) < percentage, reason: "SPLIT")
   }
 
-  /// From 0 to 99: the first four bytes of the key's SHA-256, big-endian, modulo 100. The guide promises this, and any
-  /// change would move users between the groups. There are faster hashes, but every language has this one.
+  /// A user's rollout bucket: the first four bytes of the key's SHA-256, big-endian, modulo 100. The guide promises
+  /// this, and a change would move users between groups. There are faster hashes, but every language has this one.
   private static func bucket(of target: String) -> Int64 {
     SHA256.hash(data: Array(target.utf8)).prefix(4).reduce(0) { $0 << 8 | Int64($1) } % 100
   }
 }
 
-/// What a rollout needs of a request. A context may have any other attributes.
+/// The part of a request that a rollout needs. A context may have any other attributes.
 private struct EvaluationRequest: Decodable {
   struct Context: Decodable { var targetingKey: String? }
   var context: Context?
 }
 
-/// Any JSON at all.
 private struct AnyJSON: Decodable { init(from decoder: any Decoder) {} }
 
-/// How far an application can trust a flag. SDKs pass this on, unlike response headers.
+/// Tells an application how far it can trust a flag. SDKs pass metadata on, unlike response headers.
 struct FlagMetadata: Encodable {
-  /// As in `Unum-State`.
+  /// The node's state, as in `Unum-State`.
   let state: NodeState
   let generation: UInt64
 }
 
-/// What OFREP says about one flag: a value or an error.
+/// OFREP's result for one flag: a value or an error.
 struct Evaluation: Encodable {
   enum Value: Encodable {
     case integer(Int64)
@@ -94,10 +91,10 @@ struct Evaluation: Encodable {
     }
   }
 
-  /// Nil for an error that concerns all flags.
+  /// The flag's key; nil for an error that concerns all flags.
   var key: String?
   var value: Value?
-  /// The protocol calls it optional, but Python's provider needs it.
+  /// The name of the value. The protocol calls it optional, but Python's provider needs it.
   var variant: String?
   var reason: String?
   var errorCode: String?
@@ -106,7 +103,7 @@ struct Evaluation: Encodable {
 }
 
 extension Evaluation {
-  /// The variant or the error. With the flag and the stamp, it decides all the rest.
+  /// The variant or the error code. Together with the flag and the stamp, it determines the whole response.
   var outcome: String { variant ?? errorCode ?? "" }
 
   func with(_ metadata: FlagMetadata) -> Evaluation {
@@ -119,7 +116,7 @@ extension Evaluation {
     self.init(key: key, value: .boolean(isOn), variant: isOn ? "on" : "off", reason: reason)
   }
 
-  /// - Parameter error: one of OpenFeature's codes.
+  /// A failed evaluation, with one of OpenFeature's error codes.
   init(_ key: String?, error: String, _ details: String) {
     self.init(key: key, errorCode: error, errorDetails: details)
   }

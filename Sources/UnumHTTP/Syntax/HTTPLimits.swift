@@ -1,12 +1,8 @@
-// The limits on what a client may cost, each with its reason.
-//
-// A node's HTTP port is open to anyone who can reach it, and it shares the machine's memory with others. Each limit has
-// an error response that names it, because a closed connection would not tell the client why.
-
-/// The bounds of `UnumServer`.
+/// The limits on what a client may cost `UnumServer`. Anyone who can reach the port can use it, and the node shares the
+/// machine's memory. Each limit has an error response that names it; a closed connection would not say why.
 struct HTTPLimits: Sendable {
-  /// Bytes of a target. Our longest, a notify with fully encoded names, has 500. This is half of what RFC 9112 (section
-  /// 3) recommends, because our targets are numbers.
+  /// Bytes of a target. Our longest, a notify with fully encoded names, has 500. The limit is half of what RFC 9112
+  /// (section 3) recommends, because our targets are numbers.
   static let target = 4096
   /// Bytes of the target and all fields. Browsers send 1 to 2 KiB, or up to 8 with cookies for other ports of the host.
   static let head = 16_384
@@ -14,16 +10,15 @@ struct HTTPLimits: Sendable {
   static let fieldCount = 100
   /// Bytes of a body. `/set` needs twenty. Clients may send one anywhere, but a larger one is a mistake.
   static let body = 4096
-  /// Bytes of the body that asks for flags. An application has one context for all of its flags, perhaps with hundreds
-  /// of a user's groups.
+  /// Bytes of a flag evaluation's body. An application has one context for all flags, perhaps with hundreds of groups.
   static let context = 65_536
-  /// Bytes of memory for all bodies above `body`: one of 8 KiB on every connection, or 128 of the largest. Without
-  /// this bound, clients that never finish theirs would take 64 MiB, which is a third of what the manifests allow a node.
+  /// Bytes of memory for all bodies above `body`: one of 8 KiB on every connection, or 128 of the largest. Without this
+  /// bound, unfinished bodies could take 64 MiB, a third of what the manifests allow a node.
   static let largeBodies = 8 << 20
   /// Bytes of a request besides its body, including blanks and the framing of chunks, which no other limit counts.
   static let request = 32_768
-  /// Bytes of one read, after which the other connections get their turn. They hold 70 requests at most, which take the
-  /// loop less than a millisecond, and which we keep while the first of them waits.
+  /// Bytes of one read, after which other connections get their turn. A read holds at most 70 requests, which take the
+  /// loop less than a millisecond, and stay in memory while the first of them waits.
   static let read = 2048
   /// Seconds within which a request must have arrived in full. Slow radio links need two. An attacker who drips bytes
   /// can hold each connection for this long.
@@ -38,10 +33,10 @@ struct HTTPLimits: Sendable {
   /// flood delays all other clients; with fewer, a proxy that leaves its connections open cannot serve its clients.
   static let replacementsPerSecond = 1000
 
-  /// Open connections, besides those that wait. A cluster of a hundred nodes and its monitors opens a few hundred. With
+  /// Open connections, excluding watchers. A cluster of a hundred nodes and its monitors opens a few hundred. With
   /// more, one careless client could take the memory that the machine's other work needs.
   let connections: Int
-  /// More connections, for when no greedy machine has one to give up. Health probes must get through under load.
+  /// Extra connections for when no machine over its share has one to evict, so that health probes get through.
   let spare: Int
   /// Connections that wait for a change or for copies.
   let watchers: Int

@@ -1,8 +1,6 @@
-// A site, as a browser names it in the field Origin (RFC 6454).
-
-/// A scheme, a host and a port.
+/// A site as a browser names it in the Origin field (RFC 6454): a scheme, a host and a port.
 package struct Origin: Equatable, Sendable {
-  /// The port of its scheme: 80 or 443.
+  /// The scheme's default port: 80 or 443.
   let usualPort: UInt16
   let host: String
   let port: UInt16

@@ -1,11 +1,9 @@
-// A request's header fields. Routes ask for a dozen that are nearly always absent, so that has to be cheap.
-
 import NIOHTTP1
 
-/// Finds header fields by name. All names are given in lower case.
+/// A request's header fields, by lower-case name. Routes ask for a dozen that are usually absent, so a miss is cheap.
 struct RequestFields: Sendable {
   let all: HTTPHeaders
-  /// One bit for each length that a name has, modulo 64.
+  /// A filter with one bit set for the length of each field's name, modulo 64.
   private let lengths: UInt64
 
   init(_ headers: HTTPHeaders) {
@@ -16,10 +14,10 @@ struct RequestFields: Sendable {
   /// The values of the fields with this name, without trailing whitespace (RFC 9110, section 5.5).
   @inline(__always) func values(_ name: String) -> [String] { mayHave(name) ? search(name) : [] }
 
-  /// The same, joined by commas (RFC 9110, section 5.3); nil if there is none.
+  /// The values of the fields with this name, joined by commas (RFC 9110, section 5.3); nil if there is none.
   @inline(__always) subscript(name: String) -> String? { mayHave(name) ? joined(name) : nil }
 
-  /// False for nearly all absent fields. Inlined with a literal name, it takes two instructions.
+  /// Whether the field may be present; false for nearly all absent ones. With a literal name it takes two instructions.
   @inline(__always) func mayHave(_ name: String) -> Bool { lengths & 1 &<< UInt64(name.utf8.count) != 0 }
 
   private func search(_ name: String) -> [String] { all.compactMap { $0.matches(name) ? Self.trimmed($1) : nil } }

@@ -1,6 +1,4 @@
-// The path and the query of a request (RFC 9112, section 3.2).
-
-/// A parsed request target.
+/// The path and the query of a request (RFC 9112, section 3.2).
 struct RequestTarget: Sendable {
   /// The segments of the path as they were sent, without empty ones.
   private(set) var segments: [String] = []
@@ -21,14 +19,13 @@ struct RequestTarget: Sendable {
     }
   }
 
-  /// Forms, and most clients' libraries, write a space as a plus.
+  /// Decodes a parameter's name or value. Forms, and most client libraries, write a space as a plus.
   private static func decoded(form bytes: some Collection<UInt8>) -> String {
     let text = String(decoding: bytes, as: UTF8.self)
     return decoded(bytes.contains(UInt8(ascii: "+")) ? text.replacing("+", with: " ") : text)
   }
 
-  /// Undoes percent-encoding (RFC 3986, section 2.1). A text with a broken escape stays as it is. Foundation's decoder
-  /// is not among its essentials.
+  /// Undoes percent-encoding (RFC 3986, section 2.1), unless an escape is broken. FoundationEssentials has no decoder.
   static func decoded(_ text: String) -> String {
     guard text.utf8.contains(UInt8(ascii: "%")) else { return text }
     let parts = Array(text.utf8).split(separator: UInt8(ascii: "%"), omittingEmptySubsequences: false)
@@ -43,7 +40,7 @@ struct RequestTarget: Sendable {
 }
 
 extension Collection<UInt8> where Index == Int {
-  /// As `split`, without the array that it would allocate.
+  /// Visits each part that `split` would return, without allocating an array.
   fileprivate func forEachPart(between separator: Unicode.Scalar, _ take: (SubSequence) -> Void) {
     var start = startIndex
     while start < endIndex {

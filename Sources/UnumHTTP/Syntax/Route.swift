@@ -1,12 +1,10 @@
-// All paths, and the methods that each takes. Metrics count requests by route.
-
 import NIOHTTP1
 
-/// A part of the HTTP interface.
+/// A route of the HTTP interface. Metrics count requests by route.
 public enum Route: CaseIterable, Sendable {
   /// `/get`: the value, at once or when it changes.
   case get
-  /// `/check/<n>`, and `/check/bit-<n>/on` or `off`: a status that says whether the value is so.
+  /// `/check/<n>`, and `/check/bit-<n>/on` or `off`: a status that says whether the value matches.
   case check
   /// `/set/<n>`, `/set` with the value as its body, and `/set/bit-<n>/on` or `off`.
   case set
@@ -20,13 +18,13 @@ public enum Route: CaseIterable, Sendable {
   case watch
   /// `/livez`: whether the process runs.
   case livez
-  /// `/readyz`: whether the node has the cluster's value and, if it votes, has got its seat.
+  /// `/readyz`: whether the node has the cluster's value and, if it is a voter, its seat.
   case readyz
   /// `/metrics`: metrics for Prometheus.
   case metrics
   /// `/`: a page in a browser, and an overview in a terminal.
   case summary
-  /// `/openapi.json`: this interface, for tools.
+  /// `/openapi.json`: the description of this interface, for tools.
   case openapi
   /// `/trace`: what the node did lately.
   case trace
@@ -42,7 +40,6 @@ extension Route {
     (route: $0, segments: $0.path.split(separator: "/").map(String.init))
   }
 
-  /// The route of a path; nil if there is none.
   init?(matching segments: [String]) {
     let match = Route.prefixes.firstIndex { route, prefix in
       (segments.count == prefix.count || route.takesArguments) && segments.starts(with: prefix)
@@ -51,10 +48,9 @@ extension Route {
     self = Route.prefixes[match].route
   }
 
-  /// Its name in metrics.
   var name: String { String(describing: self) }
 
-  /// How the path begins.
+  /// The route's path without arguments.
   package var path: String {
     switch self {
     case .summary: "/"
@@ -67,20 +63,16 @@ extension Route {
   /// How many segments ``path`` has.
   var depth: Int { self == .summary ? 0 : self == .flags ? 4 : 1 }
 
-  /// The most bytes of a body. Only flags take a large one: they are answered at once, so we never keep it for long.
+  /// The body limit in bytes. Only flags take a large body: they are answered at once, so we never keep it for long.
   package var bodyLimit: Int { self == .flags ? HTTPLimits.context : HTTPLimits.body }
 
-  /// Whether more segments may follow.
   package var takesArguments: Bool { isWrite || self == .notify || self == .flags || self == .check }
 
-  /// Whether it makes a new stamp.
+  /// Whether the route makes a new stamp.
   var isWrite: Bool { self == .set || self == .add }
 
-  /// Whether it takes this method.
-  ///
-  /// GET writes because it does in the Go tutorial, whose readers expect it. HEAD never writes, because
-  /// crawlers and monitors send it in the belief that it is harmless. Only POST adds, because proxies may send a GET or
-  /// a PUT twice.
+  /// Whether the route takes this method. GET writes because it does in the Go tutorial. HEAD never writes, because
+  /// crawlers and monitors assume that it is harmless. Only POST adds, because proxies may send a GET or a PUT twice.
   func allows(_ method: HTTPMethod, hasArguments: Bool) -> Bool {
     switch method {
     case .OPTIONS: true
@@ -92,8 +84,8 @@ extension Route {
     }
   }
 
-  /// Its parameters besides `format` and `cluster`; nil if it ignores unknown ones. Members of a later version may add
-  /// some to their notifies.
+  /// The route's parameters besides `format` and `cluster`; nil if it ignores unknown ones. Members of a later version
+  /// may add some to their notifies.
   var parameters: [String]? {
     switch self {
     case .get: ["seen", "after", "wait", "linearizable", "timeout"]

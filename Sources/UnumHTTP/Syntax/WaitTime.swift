@@ -1,10 +1,8 @@
-// How long a client is willing to wait for an answer.
-
 import UnumCore
 
 /// The times that the routes take in `?wait=`, `?timeout=`, `?last=` and `Prefer: wait=`.
 public enum WaitTime {
-  /// The longest wait: more than proxies allow by default (a minute), but not so long that nobody remembers who asked.
+  /// The longest wait: more than proxies allow by default (a minute), but short enough that abandoned waits end.
   public static let longest: Duration = .seconds(300)
   /// The longest `?timeout=` in a cluster with voters.
   public static let longestForVoters = Settings.longestConsensusTimeout
@@ -15,8 +13,7 @@ public enum WaitTime {
     ("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000),
   ]
 
-  /// `30s`, `500ms`, `2m`, `7d`, `1h30m`, or seconds without a unit, which is how `Prefer` gives them. Nil for anything
-  /// else, and for more than `longest`.
+  /// Parses `30s`, `500ms`, `2m`, `7d`, `1h30m`, or seconds without a unit; nil for anything else, or above `longest`.
   static func parse(_ text: String, longest: Duration = longest) -> Duration? {
     let isDigit = { (byte: UInt8) in (0x30...0x39).contains(byte) }
     var (rest, time) = (text.utf8.allSatisfy(isDigit) ? (text + "s").utf8[...] : text.utf8[...], Duration.zero)
