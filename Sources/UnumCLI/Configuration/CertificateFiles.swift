@@ -2,18 +2,17 @@
 
 import UnumHTTP
 
-/// Where a node finds its certificate and its private key.
 struct CertificateFiles: Sendable {
   var chain: SecretFile?
   var key: SecretFile?
 
-  /// The content of the chain's file and then of the key's; nil if there are none.
+  /// Reads the chain's file and the key's, in that order; nil if there are none.
   func read() throws(ConfigurationError) -> [SecretFile.Content]? {
     guard let chain, let key else { return nil }
     return [try chain.read(), try key.read()]
   }
 
-  /// The certificate in what `read` has returned.
+  /// Parses the two files that `read` has returned.
   static func parse(_ pair: [SecretFile.Content]) throws(ConfigurationError) -> ServerCertificate {
     do {
       return try ServerCertificate(chain: pair[0].text, key: pair[1].text)
@@ -25,7 +24,7 @@ struct CertificateFiles: Sendable {
 }
 
 extension GivenOptions {
-  /// Requires all TLS options or none. A directory of secrets stands in for the two files.
+  /// Requires all TLS options or none. `--secrets-dir` stands in for the two files.
   func checkTLS(among settings: [Setting]) throws(ConfigurationError) {
     let options = settings.filter { Setting.tls.map(\.name).contains($0.name) }
     let hasDirectory = given(Setting.named("secrets-dir")) != nil

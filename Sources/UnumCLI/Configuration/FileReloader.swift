@@ -1,8 +1,7 @@
 // Reloads tokens, keys and certificates when their files change.
 //
-// It opens the files by name every few seconds and compares their content, so it needs no signal, and works however
-// they are replaced: in place, by a rename, or by swapping a link as Kubernetes does. Rejected: inotify and
-// modification times, each of which misses one of these ways.
+// It polls the files by name and compares their content, so it works however they are replaced: in place, by a rename,
+// or by swapping a link as Kubernetes does. inotify and modification times each miss one of these ways.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -16,7 +15,7 @@ struct FileReloader: Sendable {
 
   /// What the files hold, for messages.
   let name: String
-  /// Whether the files as they are now have been refused, so that their old content is still in use.
+  /// Whether the files' current content was refused, so that the old content is still in use.
   let isRefused = NIOLockedValueBox(false)
   private let apply: @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
   private var inUse: [SecretFile.Content]
@@ -24,22 +23,19 @@ struct FileReloader: Sendable {
   /// The reading that the last error message was about.
   private var refused: Reading?
 
-  /// A change takes effect after one or two intervals. No program pauses that long in the middle of writing a small
-  /// file.
+  /// The poll interval. A change must last this long to take effect, and no writer of a small file pauses that long.
   private static let interval: Duration = .seconds(2)
-  /// The least time between two readings, and all that we wait after SIGHUP, whose sender has finished writing.
+  /// The least time between two readings. After SIGHUP it is the only wait, because the sender has finished writing.
   private static let shortInterval: Duration = .milliseconds(100)
-  /// A network file system may block a read for minutes, and that must not hold up other tasks.
+  /// The thread that reads the files. A network file system may block for minutes, which must not hold up other tasks.
   private static let thread = {
     let pool = NIOThreadPool(numberOfThreads: 1)
     pool.start()
     return pool
   }()
 
-  /// - Parameters:
-  ///   - name: what the files hold, for messages.
-  ///   - inUse: the files as the process read them at its start.
-  ///   - apply: puts the files' new content to use, in the same order. If it throws, it must have changed nothing.
+  /// Makes a reloader for files that the process has read at its start.
+  /// - Parameter apply: puts the files' new content to use, in the same order. If it throws, it must change nothing.
   init(
     _ name: String, inUse: [SecretFile.Content],
     apply: @escaping @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
@@ -50,8 +46,7 @@ struct FileReloader: Sendable {
     previous = .success(inUse)
   }
 
-  /// Polls the files until the task is cancelled.
-  /// - Parameter hangUps: each element makes the next two readings come sooner.
+  /// Polls the files until the task is cancelled. Each element of `hangUps` triggers two quick readings.
   static func follow(_ all: [FileReloader], hangUps: AsyncStream<Void>? = nil, report: Report) async {
     guard !all.isEmpty else { return }
     let (rounds, next) = AsyncStream.makeStream(of: [Duration].self, bufferingPolicy: .bufferingOldest(2))
@@ -76,7 +71,7 @@ struct FileReloader: Sendable {
     }
     guard reading == previous, reading != .success(inUse) || refused != nil else { return }
     do throws(ConfigurationError) {
-      // What was refused is tried again, because a certificate may have become valid meanwhile.
+      // Refused content is tried again, because a certificate may have become valid meanwhile.
       let contents = try reading.get()
       if contents != inUse { try apply(contents) }
       inUse = contents

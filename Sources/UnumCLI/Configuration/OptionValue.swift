@@ -16,14 +16,14 @@ struct OptionValue {
   /// Whether messages leave out the text.
   let isHidden: Bool
 
-  /// Longer values are cut in messages, so that the line fits a screen.
+  /// The most characters of a value that a message shows, so that the line fits a screen.
   private static let shownLength = 80
-  /// A day. Nobody wants log lines less often than that, or waits longer for a stop.
+  /// The limit on options in seconds: a day. Nobody wants log lines less often than that, or waits longer for a stop.
   private static let maximumSeconds = 86_400
-  /// More memory than anybody would spend on one integer.
+  /// The limit on options in megabytes, far above any real need.
   private static let maximumMegabytes = 4096
 
-  /// - Parameter mayBeSecret: whether errors must leave out a text that looks like a token or a key.
+  /// With `mayBeSecret`, errors leave out a text that looks like a token or a key.
   init(_ text: String, from source: Source, mayBeSecret: Bool) {
     self.text = text
     self.source = source
@@ -31,7 +31,7 @@ struct OptionValue {
     isHidden = mayBeSecret && text.utf8.count >= AccessTokens.minimumLength && !looksLikePath
   }
 
-  /// `--bind 10.0.0.300` or `BIND_ADDR=10.0.0.300`.
+  /// The option as given, for messages: `--bind 10.0.0.300` or `BIND_ADDR=10.0.0.300`.
   var description: String {
     let cut = text.count > OptionValue.shownLength ? String(text.prefix(OptionValue.shownLength)) + "…" : text
     let shown = isHidden ? "…" : cut
@@ -47,11 +47,9 @@ struct OptionValue {
 
   // MARK: Lists
 
-  /// A comma-separated list of hosts, trimmed, in order. The word `none` is an empty list, so that a flag can override
-  /// the environment with it; write a host of that name as `none:7946`.
-  ///
-  /// An empty flag does not mean "none". It comes from `--join "$SEEDS"` where nobody has set `SEEDS`, and would start
-  /// a cluster of one beside the real one. The same goes for a list of nothing but commas.
+  /// Parses a comma-separated list of hosts. The word `none` is an empty list, so that a flag can override the
+  /// environment; write a host of that name as `none:7946`. A flag that is empty or has only commas is an error:
+  /// `--join "$SEEDS"` with `SEEDS` unset would start a cluster of one beside the real one.
   func hosts() throws(ConfigurationError) -> [String] {
     guard try !isNone() else { return [] }
     let hosts = OptionValue.items(text)
@@ -62,7 +60,7 @@ struct OptionValue {
     return hosts
   }
 
-  /// Whether a list was given as `none`, in any case.
+  /// Whether the list is the word `none`, in upper or lower case.
   func isNone() throws(ConfigurationError) -> Bool {
     let items = OptionValue.items(text.lowercased())
     guard items.contains("none") else { return false }
@@ -72,7 +70,7 @@ struct OptionValue {
     return true
   }
 
-  /// Names that browsers may use, without ports, because a browser may come through any port.
+  /// Parses the host names that browsers may use. They have no ports, because a browser may come through any port.
   func hostNames() throws(ConfigurationError) -> [String] {
     let names = try hosts()
     for name in names where !UnumRoutes.Configuration.isValid(host: name) {
@@ -82,7 +80,7 @@ struct OptionValue {
     return names
   }
 
-  /// Web origins (RFC 6454). A path or a wildcard would match nothing, and nobody would learn why.
+  /// Parses web origins (RFC 6454). Paths and wildcards are refused, because they would silently match nothing.
   func origins() throws(ConfigurationError) -> [String] {
     let origins = try hosts()
     for origin in origins where !UnumRoutes.Configuration.isValid(origin: origin) {
@@ -121,7 +119,7 @@ struct OptionValue {
     return SecretFile(kind: kind, given: description, path: text)
   }
 
-  /// One of the cases of an enumeration. Case does not matter: LOG_LEVEL=INFO is as common as info.
+  /// Parses a case of an enumeration, in upper or lower case: LOG_LEVEL=INFO is as common as info.
   func choice<Choice: CaseIterable & RawRepresentable<String>>(of type: Choice.Type) throws(ConfigurationError)
     -> Choice
   {
@@ -136,7 +134,7 @@ struct OptionValue {
     return try choice(of: YesOrNo.self) == .yes
   }
 
-  /// A value, which has generation 0; or with voters also `<generation>.<value>`.
+  /// Parses the initial stamp: a value, which gets generation 0, or with voters also `<generation>.<value>`.
   func initial(hasVoters: Bool) throws(ConfigurationError) -> Stamp {
     if let value = Int64(valueText: text) { return Stamp(generation: 0, value: value) }
     let remedy = "give a whole number from \(Int64.min) to \(Int64.max)"
@@ -152,7 +150,7 @@ struct OptionValue {
     return stamp
   }
 
-  /// A limit of at least one.
+  /// Parses a count of at least one.
   func count() throws(ConfigurationError) -> Int {
     guard let count = Int(text), count > 0 else {
       throw error("not a number above 0", remedy: "give a whole number, 1 or more")
@@ -164,7 +162,7 @@ struct OptionValue {
     .seconds(try number(of: "seconds", OptionValue.maximumSeconds))
   }
 
-  /// A number of bytes, given in megabytes of 2^20.
+  /// Parses megabytes of 2^20 bytes, and returns bytes.
   func megabytes() throws(ConfigurationError) -> Int { try number(of: "MB", OptionValue.maximumMegabytes) << 20 }
 
   private func number(of unit: String, _ most: Int) throws(ConfigurationError) -> Int {

@@ -5,19 +5,17 @@ import Unum
 import UnumFiles
 import UnumHTTP
 
-/// A file of secrets, and where its name came from.
 struct SecretFile: Equatable, Sendable {
-  /// What it holds.
   enum Kind: String, Sendable {
     case tokens, keys, certificates
     case privateKeys = "private keys"
   }
 
   let kind: Kind
-  /// As it was given, for messages: `--token-file /etc/unum/tokens`.
+  /// The option as given, for messages: `--token-file /etc/unum/tokens`.
   let given: String
   let path: String
-  /// Where such a file comes from, if the user did not choose its name and so cannot name another.
+  /// Advice on how to get the file, if its name is fixed and so the user cannot name another.
   var origin: String?
 
   /// What a file held at one moment.
@@ -41,7 +39,6 @@ struct SecretFile: Equatable, Sendable {
   /// The size limit in bytes: room for far more than a hundred tokens or keys, or four times a system's CA bundle.
   private var longest: Int { kind == .certificates ? 1 << 20 : 65_536 }
 
-  /// Reads the file as it is now.
   func read() throws(ConfigurationError) -> Content {
     let file: Stat
     let text: [UInt8]
@@ -51,7 +48,7 @@ struct SecretFile: Equatable, Sendable {
       file = try stored.stat()
       text = file.type == .regular ? try stored.content(limit: longest) : []
     } catch {
-      // A path that `given` hides may be a secret, and then so are its parts.
+      // If `given` hides the path, the path may be a secret, so the reason must not quote its parts.
       let reason = given.hasSuffix(path) ? FilePath(path).explanation(of: error) : "\(error)"
       throw ConfigurationError(
         given: given, problem: "cannot be read (\(reason))", remedy: origin ?? "name a file of \(kind.rawValue)")
@@ -75,7 +72,7 @@ struct SecretFile: Equatable, Sendable {
   }
 }
 
-/// What a node keeps in such files.
+/// The options that name a node's secret files, and its encryption mode.
 struct SecretSettings: Sendable {
   var directory: SecretsDirectory?
   var tokens: SecretFile?

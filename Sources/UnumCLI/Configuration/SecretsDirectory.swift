@@ -1,15 +1,14 @@
-// The directory that `unum keygen` fills and `--secrets-dir` names. It only gives the files' options their defaults, so
-// nothing else differs: the same checks apply, and the files are followed in the same way.
+// The directory of keys, tokens and certificates that `unum keygen` fills and `--secrets-dir` names. It only gives the
+// files' options their defaults, so the same checks and the same reloading apply.
 //
-// Rejected: turning on whatever has a file there. A node whose key or certificate was not copied would then run
-// unprotected. So keys and tokens must exist, and `--https` turns TLS on.
+// Keys and tokens must exist, and `--https` turns TLS on. If a file's presence turned its feature on, a node whose key
+// or certificate was not copied would run unprotected.
 
 import SystemPackage
 import UnumText
 
-/// A directory with a cluster's keys, tokens and certificates.
 struct SecretsDirectory: Equatable, Sendable {
-  /// The names in it. Those for TLS are the ones in a Kubernetes secret.
+  /// The file names in the directory. Those for TLS are the ones in a Kubernetes secret.
   enum Entry: String {
     case keys, tokens
     case certificate = "tls.crt"
@@ -18,7 +17,7 @@ struct SecretsDirectory: Equatable, Sendable {
   }
 
   let path: String
-  /// As it was given, for messages: `--secrets-dir /etc/unum`.
+  /// The option as given, for messages: `--secrets-dir /etc/unum`.
   let given: String
 
   init(_ value: OptionValue) throws(ConfigurationError) {
@@ -26,7 +25,7 @@ struct SecretsDirectory: Equatable, Sendable {
       throw value.error("names no directory", remedy: "give the path of one, or leave it out")
     }
     let exists = (try? FilePath(value.text).stat()) != nil
-    // The errors about its files would show the text.
+    // Refuse a hidden text now, because later errors about the files would show it in their paths.
     guard exists || !value.isHidden else {
       throw value.error("there is no such directory", remedy: "give the path of one, and not a secret itself")
     }
@@ -50,9 +49,9 @@ struct SecretsDirectory: Equatable, Sendable {
     return SecretFile(kind: kind, given: "\(given): \(path(of: entry))", path: path(of: entry), origin: origin)
   }
 
-  /// What a client trusts for https: the authority, or else a certificate that has signed itself. Nil without either.
+  /// The file that a client trusts for https: the CA's, or else a self-signed certificate. Nil if neither exists.
   func trustedFile() -> SecretFile? { [Entry.authority, .certificate].first(where: has).map(file) }
 
-  /// A link that leads nowhere counts, so that it is reported.
+  /// Whether the entry exists. A dangling link counts, so that it is reported.
   func has(_ entry: Entry) -> Bool { (try? FilePath(path(of: entry)).stat(followTargetSymlink: false)) != nil }
 }

@@ -179,7 +179,6 @@ extension Setting {
   ) { $0.log.format = try $1.choice(of: LogFormat.self) }
 }
 
-/// Which clients may do something.
 private enum Clients: String, CaseIterable {
   case loopback, any
 }

@@ -1,22 +1,22 @@
-// What an option of a node is, and how flags and environment become a configuration.
+// The definition of a node's option, and how flags and environment become a configuration.
 //
-// Nothing here opens anything, so all options are tested as a table. The libraries validate their own settings, and we
-// add the option's name to their errors. Rejected: ArgumentParser's own defaults. It silently swallows a bad
-// environment value that is used as one, and a flag that repeats the default could not win over the environment.
+// Nothing here does I/O, so all options are tested as a table. The libraries validate their own settings, and we add
+// the option's name to their errors. The environment is not used as ArgumentParser's defaults: a bad value would be
+// swallowed silently, and a flag that repeats the default could not override the environment.
 
 import Unum
 import UnumHTTP
 
 /// One option of a node, with its environment variable.
 struct Setting: Sendable {
-  /// What follows the flag. The texts say what it looks like, for the help.
+  /// The kind of value that follows the flag. The strings are placeholders for the help.
   enum Value: Equatable, Sendable {
-    /// Nothing. The variable takes yes or no.
+    /// No value. The variable takes yes or no.
     case flag
     case text(String)
-    /// It may begin with a minus, as options do.
+    /// An integer, which may begin with a minus as options do.
     case integer
-    /// The flag may be repeated, and then its values add up.
+    /// A list. The flag may be repeated, and its values add up.
     case list(String)
     case words(String, [String])
     case file
@@ -41,11 +41,11 @@ struct Setting: Sendable {
   let name: String
   let value: Value
   let variable: String
-  /// What applies if neither flag nor variable is given, in words for the help.
+  /// The default, in words for the help.
   let defaultText: String
-  /// Whether somebody may give a secret by mistake, in place of the name of its file. Errors end up in logs.
+  /// Whether a user may give a secret by mistake, in place of its file's name. Errors must then hide the value.
   let mayGetSecret: Bool
-  /// One sentence of at most 74 characters, to fit a terminal.
+  /// The help text: one sentence of at most 74 characters, to fit a terminal.
   let help: String
   /// Stores a value in the configuration, or throws a `ConfigurationError`.
   let apply: @Sendable (inout ServeConfiguration, OptionValue) throws -> Void
@@ -69,8 +69,7 @@ struct Setting: Sendable {
     return setting
   }
 
-  /// The setting that a user probably means by a word such as `seeds` or `CLUSTER_ADDR`: its name, its variable, or
-  /// what other programs call it.
+  /// The setting that a word such as `seeds` or `CLUSTER_ADDR` probably means: by name, variable or common synonym.
   static func called(_ word: some StringProtocol) -> Setting? {
     let word = word.lowercased().replacing("_", with: "-")
     return switch word {
@@ -105,18 +104,17 @@ struct Setting: Sendable {
 
   var isList: Bool { if case .list = value { true } else { false } }
 
-  /// How it is typed, with what its value looks like.
+  /// The flag with its placeholder, such as `--bind <ip:port>`.
   var usage: String { value.placeholder.map { "\(flag) <\($0)>" } ?? flag }
 }
 
-/// Flags, by their names without dashes, and the environment.
+/// The options as given: flags by their names without dashes, and the environment.
 struct GivenOptions {
   var flags: [String: String] = [:]
   var environment: [String: String] = [:]
 
-  /// The value that applies, if any was given; a flag wins. Only an empty variable counts as unset: somebody who types
-  /// an option and leaves its value empty has made a mistake, but compose files and manifests set empty variables all
-  /// the time.
+  /// The value given for a setting, if any; a flag wins over its variable. An empty variable counts as unset, because
+  /// compose files and manifests often set them. An empty flag is a mistake, and counts as given.
   func given(_ setting: Setting) -> OptionValue? {
     if let text = flags[setting.name] {
       return OptionValue(text, from: .flag(setting.flag), mayBeSecret: setting.mayGetSecret)
@@ -127,8 +125,7 @@ struct GivenOptions {
     return OptionValue(text, from: .variable(setting.variable), mayBeSecret: setting.mayGetSecret)
   }
 
-  /// Applies what was given for these settings, and checks the result.
-  /// - Throws: a `ConfigurationError`.
+  /// Applies what was given for these settings, and validates the result. Throws a `ConfigurationError`.
   func resolve(_ settings: [Setting] = Setting.all, onto defaults: ServeConfiguration = ServeConfiguration()) throws
     -> ServeConfiguration
   {
@@ -151,7 +148,7 @@ struct GivenOptions {
 }
 
 extension GivenOptions {
-  /// These flags, and the environment of this process.
+  /// The options of this process: these flags, and its environment.
   static func ofProcess(_ flags: [String: String?]) -> GivenOptions {
     var options = GivenOptions(flags: flags.compactMapValues { $0 })
     for setting in Setting.all { options.environment[setting.variable] = CurrentProcess.variable(setting.variable) }

@@ -1,7 +1,5 @@
-// Warns of environment variables that begin with `UNUM_` and have no effect.
-//
-// They are not errors, because scripts and orchestrators may use the prefix for their own purposes. No warning shows a
-// value, which may be a secret.
+// Warns of environment variables that begin with `UNUM_` and have no effect. They are not errors, because scripts and
+// orchestrators may use the prefix too. No warning shows a value, which may be a secret.
 
 import Logging
 import UnumText
@@ -12,7 +10,6 @@ import UnumText
   import Foundation
 #endif
 
-/// Finds the variables with Unum's prefix that a command does not read.
 enum UnknownVariables {
   private static let prefix = "UNUM_"
   /// The variables that clients read.
@@ -20,17 +17,15 @@ enum UnknownVariables {
   /// The variables that `unum watch` and `unum lock` set for a command, which may run a client in turn.
   private static let set = ["UNUM_VALUE", "UNUM_GENERATION", "UNUM_PREVIOUS", "UNUM_FENCING_TOKEN"]
 
-  /// The warnings of a client, one for each such variable.
+  /// The warnings of a client command, one for each unknown variable.
   static var clientWarnings: [String] {
     given.filter { !(read + set).contains($0) }.map {
       "\($0) is ignored: there is no such variable; clients read \(read.joined(separator: ", "))"
     }
   }
 
-  /// Logs the warnings of a command that runs nodes with these options.
-  ///
-  /// One environment may serve a node and its clients, so a client's variable is no mistake by itself. But nobody must
-  /// believe that UNUM_TOKEN_FILE protects the node.
+  /// Logs the warnings of a command that runs nodes. One environment may serve a node and its clients, so a client's
+  /// variable is reported only if the node's matching option is unset: UNUM_TOKEN_FILE does not protect the node.
   static func warn(_ logger: Logger, options: GivenOptions) {
     for name in given {
       let meant = Setting.called(name.dropFirst(prefix.count))
@@ -48,8 +43,8 @@ enum UnknownVariables {
     }.keys.sorted()
   }
 
-  /// Kubernetes describes a service such as `unum-peers` in `UNUM_PEERS_SERVICE_HOST`, `UNUM_PEERS_SERVICE_PORT_HTTP`,
-  /// `UNUM_PEERS_PORT=tcp://…`, `UNUM_PEERS_PORT_80_TCP_ADDR` and their like.
+  /// Whether Kubernetes set the variable to describe a service. For `unum-peers` it sets `UNUM_PEERS_SERVICE_HOST`,
+  /// `UNUM_PEERS_SERVICE_PORT_HTTP`, `UNUM_PEERS_PORT=tcp://…`, `UNUM_PEERS_PORT_80_TCP_ADDR` and their like.
   private static func isFromKubernetes(_ name: String, _ value: String) -> Bool {
     let words = name.split(separator: "_")
     if words.last == "PORT", value.contains("://") { return true }

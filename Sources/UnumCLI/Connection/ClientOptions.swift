@@ -1,7 +1,6 @@
 // Options and error handling shared by the client commands, which wrap `UnumClient` for the shell.
 //
-// There is no default session file: through it, a new cluster at the same address would inherit the value of the old
-// one.
+// There is no default session file, or a new cluster at the same address would inherit the old cluster's value.
 
 import ArgumentParser
 import AsyncHTTPClient
@@ -34,7 +33,7 @@ struct ClientOptions: ParsableArguments {
     (session ?? CurrentProcess.variable("UNUM_SESSION")).flatMap { $0.isEmpty ? nil : SessionFile(path: $0) }
   }
 
-  /// Runs a command with a client that continues the session. If the file cannot be used, no node is asked.
+  /// Runs a command with a client that continues the session. If the session file is unusable, no node is asked.
   func withClient(_ addresses: [String], _ command: (ClusterClient) async throws -> Void) async throws {
     let session = try sessionFile?.merge(nil)
     if let file = sessionFile, let session, session.cluster != trust.cluster ?? session.cluster {
@@ -51,19 +50,17 @@ struct ClientOptions: ParsableArguments {
     }
   }
 
-  /// Refuses `--etag` beside `--json`.
   func check(etag: Bool) throws(ConfigurationError) {
     guard etag, json else { return }
     throw ConfigurationError(given: "--etag", problem: "the JSON has the stamp too", remedy: "give --etag or --json")
   }
 
-  /// The value, or with `--json` all that the node said about it.
+  /// The line to print: the value, or with `--json` the node's whole answer.
   func line(_ stamp: Stamp, _ answer: some Encodable) -> String { json ? JSON.text(answer) : "\(stamp.value)" }
 }
 
 extension ClusterClient {
   /// Runs a command with a client for these addresses, and turns its errors into a line and an exit status.
-  /// - Parameter given: the addresses as typed; if there are none, `UNUM_ADDR`, or else this machine.
   static func run(
     _ given: [String], trust: TrustOptions, session: ClusterSession? = nil, json: Bool = false,
     _ command: (ClusterClient) async throws -> Void
@@ -83,7 +80,7 @@ extension ClusterClient {
         try await command(client)
       }
     } catch let error as StoreError where error.code == .invalid && error.refusal == nil {
-      // A URL may have a token in front of its host, or in its query.
+      // A URL may have a token before its host or in its query, so hide both places.
       let hidden = { (text: String) in text.replacing(/[^\/ ',]*@/, with: "…@").replacing(/[?#][^ ',]*/, with: "?…") }
       throw ConfigurationError(
         given: hidden(given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " ")),
@@ -115,7 +112,7 @@ extension MultiThreadedEventLoopGroup {
   /// The event loop of all clients. It is never shut down, because exiting the process is quicker.
   static let ofClients = Result {
     try OpenFiles.raiseForClient()
-    // Not NIO's shared loops: there is one for each processor, and each takes three file descriptors.
+    // NIO's shared group has a loop for each processor, and each loop takes three file descriptors.
     return MultiThreadedEventLoopGroup(numberOfThreads: 1)
   }
 }
@@ -152,7 +149,7 @@ extension StoreError {
 }
 
 extension Quantity {
-  /// Parses a duration option. As on a node, a bare number means seconds.
+  /// Parses a duration option. As in the HTTP API, a bare number means seconds.
   static func time(_ flag: String, _ text: String, atMost longest: Duration) throws(ConfigurationError) -> Duration {
     guard let time = time(!text.contains(where: \.isLetter) ? text + "s" : text, atMost: longest) else {
       throw ConfigurationError(
@@ -162,7 +159,7 @@ extension Quantity {
     return time
   }
 
-  /// The duration of a timed write.
+  /// Parses the duration of a timed write.
   static func timeOfTimer(_ flag: String, _ text: String) throws(ConfigurationError) -> Duration {
     let range = Stamp.Timer.durations
     guard let time = try? time(flag, text, atMost: range.upperBound), range.contains(time) else {
@@ -174,7 +171,7 @@ extension Quantity {
     return time
   }
 
-  /// The `--timeout` of an operation that waits only for the voters.
+  /// Parses the `--timeout` of an operation that waits only for the voters.
   static func timeForVoters(_ text: String) throws(ConfigurationError) -> Duration {
     let time = try time("--timeout", text, atMost: WaitTime.longestForVoters)
     guard time >= .milliseconds(1) else {

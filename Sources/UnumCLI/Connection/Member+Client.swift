@@ -1,18 +1,18 @@
-// The way to a member that the user has not named. Some things are known only to each node, such as who wrote there.
+// Reaches a member whose address the user did not give, for data that only that member has, such as its history.
 
 import UnumClient
 
 extension Member {
   /// Clients that may reach this member as safely as `client` reaches its own nodes, the most likely first.
   ///
-  /// Over TLS, the member's certificate may have its IP address or its name. The name counts only with an authority of
-  /// the user's: a member chooses its own name, and anybody gets a public certificate for some name.
-  /// - Parameter securePort: the port at which another node speaks TLS; nil if that does not.
+  /// Over TLS, the member's certificate may have its IP address or its name. The name is trusted only under the user's
+  /// own CA: a member chooses its name, and anybody can get a public certificate for some name.
+  /// - Parameter securePort: another node's HTTPS port; nil if that node has no TLS.
   func clients(like client: ClusterClient, securePort: UInt16?) -> [ClusterClient] {
     var target = address
     target.port = securePort ?? httpPort
     guard let securePort else {
-      // Behind a proxy that ends TLS, no way to a member keeps the token secret.
+      // Behind a proxy that terminates TLS, a direct connection to a member would expose the token.
       let expectsTLS = client.hasAuthorities || client.addresses.contains { $0.hasPrefix("https://") }
       return httpPort == 0 || expectsTLS ? [] : [try? ClusterClient(of: "\(target)", like: client)].compactMap(\.self)
     }

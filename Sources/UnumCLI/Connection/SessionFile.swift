@@ -1,4 +1,4 @@
-// The greatest stamp that a user's commands have seen, and the name of its cluster, in a file that they share.
+// The session file: a `ClusterSession` as JSON, with the greatest stamp that a user's commands have seen.
 //
 // Commands may run at the same time, such as `unum watch` beside `unum set`. So each compares and writes under a lock.
 // With an atomic rename alone, the slower command could restore an older stamp.
@@ -20,22 +20,19 @@ import UnumText
   import Musl
 #endif
 
-/// A file that holds a `ClusterSession` as JSON. An empty one has seen nothing yet.
 struct SessionFile {
-  /// The file cannot be used with this cluster.
+  /// The error for a file that cannot be used with this cluster.
   struct Mismatch: Error, CustomStringConvertible {
     var description: String
   }
 
   let path: String
 
-  /// In bytes. A stamp and a cluster's name fit many times.
+  /// The file's size limit in bytes, far above a stamp and a cluster's name.
   private static let longest = 4096
 
-  /// Keeps the greater of this session and the file's, and returns it. Creates the file if there is none.
-  /// - Parameter isReset: whether to keep this session even if it is older.
-  /// - Throws: `OutputFailure` if the file cannot be written, `ConfigurationError` if it holds something else, and
-  ///   `Mismatch`.
+  /// Stores and returns the greater of this session and the file's, or with `isReset` this session even if it is older.
+  /// - Throws: `Mismatch`, `OutputFailure` if the file cannot be written, `ConfigurationError` if it holds other data.
   @discardableResult
   func merge(_ session: ClusterSession?, isReset: Bool = false) throws -> ClusterSession? {
     try locked { file in
@@ -46,14 +43,14 @@ struct SessionFile {
       if let held, held.cluster != session.cluster { throw belongs(to: held.cluster) }
       if let held, held.stamp >= session.stamp, !isReset { return held }
       let line = Array((JSON.text(session) + "\n").utf8)
-      // Empty lines cover the rest of a longer session, in case this process ends before it shortens the file.
+      // Newlines cover the rest of a longer session, in case this process dies before it truncates the file.
       try file.writeAll(toAbsoluteOffset: 0, line + repeatElement(UInt8(ascii: "\n"), count: max(size - line.count, 0)))
       try file.resize(to: Int64(line.count))
       return session
     }
   }
 
-  /// Opens the file, and holds an exclusive lock on it during `use`.
+  /// Opens or creates the file, and holds an exclusive lock on it during `use`.
   func locked<Result>(_ use: (FileDescriptor) throws -> Result) throws -> Result {
     do {
       try Directory.createParents(of: FilePath(path))

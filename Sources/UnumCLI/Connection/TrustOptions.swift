@@ -1,4 +1,4 @@
-// Whom a client command trusts, and its own credentials: the cluster's name, the CA certificates for https, and a token.
+// Whom a client command trusts, and its credentials: the cluster's name, the CA certificates for https, and a token.
 
 import ArgumentParser
 import UnumClient
@@ -30,12 +30,12 @@ struct TrustOptions: ParsableArguments {
     Self.given(secretsDir, "--secrets-dir", or: "UNUM_SECRETS_DIR")
   }
 
-  /// Loads the files only if an option names one, for a request that needs no token. Variables may be for other nodes.
+  /// Loads the files only if a flag names one, for a request that needs no token. Variables may be for other nodes.
   func loadIfTyped(into client: ClusterClient) throws(ConfigurationError) {
     if (secretsDir ?? tokenFile ?? caFile) != nil { _ = try load(into: client) }
   }
 
-  /// Loads the files into a client of these addresses, and returns their reloaders.
+  /// Loads the token and the CA certificates into the client, and returns the reloaders of their files.
   func load(into client: ClusterClient) throws(ConfigurationError) -> [FileReloader] {
     let directory = try givenDirectory.map(SecretsDirectory.init)
     let trusted = directory?.trustedFile()
@@ -48,14 +48,12 @@ struct TrustOptions: ParsableArguments {
     return followed
   }
 
-  /// What was given for a single file. Its variable does not count beside a typed `--secrets-dir`: it may be left over
-  /// from another cluster.
+  /// The flag or variable for one file. A typed `--secrets-dir` overrides the variable, which may be a leftover.
   private func single(_ path: String?, _ flag: String, or variable: String) -> OptionValue? {
     path == nil && secretsDir != nil ? nil : Self.given(path, flag, or: variable)
   }
 
-  /// A user who has a certificate to trust expects TLS. A forgotten `https://` must not send the token in cleartext.
-  /// Loopback is an exception, as it is for the node.
+  /// Refuses cleartext except on loopback: a user with a CA expects TLS, and a forgotten `https://` exposes the token.
   private static func requireTLS(of client: ClusterClient, given: String) throws(ConfigurationError) {
     guard let plain = client.cleartextAddresses.first else { return }
     throw ConfigurationError(

@@ -1,7 +1,6 @@
 import ArgumentParser
 
 extension CompletionKind {
-  /// For arguments that no shell can guess, such as the address of a node. Without any kind, zsh would show a message
-  /// instead of completing an option that the user has begun.
+  /// Offers no completions, as for a node's address. Without a kind, zsh would show a message and not complete options.
   static var nothing: CompletionKind { .shellCommand("true") }
 }

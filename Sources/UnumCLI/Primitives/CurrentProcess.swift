@@ -1,4 +1,4 @@
-// The environment of the process, and what the system allows it.
+// The arguments, environment, descriptors, signals and limits of this process.
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials
@@ -14,15 +14,12 @@
 #endif
 
 enum CurrentProcess {
-  /// An environment variable; nil if it is not set.
   static func variable(_ name: String) -> String? {
     unsafe getenv(name).map { unsafe String(cString: $0) }
   }
 
-  /// Whether the process has the right to run this file.
   static func mayExecute(_ path: String) -> Bool { unsafe access(path, X_OK) == 0 }
 
-  /// The process ID.
   static var identifier: Int { Int(getpid()) }
 
   /// The bytes of each argument, beginning with the program's name.
@@ -43,7 +40,7 @@ enum CurrentProcess {
     return all
   }
 
-  /// The descriptors that are open, and the one with which they were listed.
+  /// The open descriptors, including the one that was used to list them.
   static var openDescriptors: Set<Int32> {
     Set(((try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []).compactMap { Int32($0) })
   }
@@ -56,20 +53,18 @@ enum CurrentProcess {
     return unsafe withUnsafeBytes(of: &action) { unsafe $0.load(as: Int.self) } == 1
   }
 
-  /// Whether the process should end when its terminal closes.
+  /// Whether the process should end when its terminal closes: it has a terminal, and does not ignore SIGHUP.
   static var endsWithItsTerminal: Bool {
     guard !ignoresHangUps else { return false }
-    // The standard streams may lead elsewhere, or to somebody else's terminal. `/dev/tty` is the process's own
-    // terminal, and cannot be opened if it has none.
+    // The standard streams may be redirected. `/dev/tty` is the controlling terminal, and does not open without one.
     let terminal = unsafe open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC)
     guard terminal >= 0 else { return false }
     close(terminal)
     return true
   }
 
-  /// Opens `/dev/null` at each of the three standard descriptors that is closed (`unum >&-`). Otherwise the first
-  /// socket or timer would get that number, and the log would be written into it. Reads find nothing there, writes fail,
-  /// and a command that we start finds the descriptor closed.
+  /// Opens `/dev/null` at each standard descriptor that is closed (`unum >&-`), or the first socket or timer would get
+  /// that number and receive the log. Reads find nothing, writes fail, and child processes find the descriptor closed.
   static func occupyStandardDescriptors() {
     for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
       // `open` returns the lowest free descriptor, which is this one.
@@ -77,8 +72,7 @@ enum CurrentProcess {
     }
   }
 
-  /// Ignores SIGPIPE, so that when a client closes its connection or a log reader goes away, one write fails and the
-  /// process lives on.
+  /// Ignores SIGPIPE, so that a closed connection or pipe fails one write and does not kill the process.
   static func ignoreBrokenPipes() { _ = signal(SIGPIPE, SIG_IGN) }
 
   /// Ends the process after running its exit handlers.
@@ -87,22 +81,19 @@ enum CurrentProcess {
   /// Ends the process at once, even if something hangs.
   static func endAtOnce(_ status: Int32) -> Never { _exit(status) }
 
-  /// Raises the soft limit on open files to the hard one, and returns the new limit.
-  ///
-  /// The usual soft limit of 1,024 is there for programs that call `select`, which nothing here does. Connections alone
-  /// may reach that number.
+  /// Raises the soft limit on open files to the hard one, and returns the new limit. The usual soft limit of 1,024 only
+  /// protects programs that call `select`, and connections alone may reach it.
   static func raiseOpenFiles() -> Int {
     changeOpenFilesLimit { max($0.rlim_cur, min($0.rlim_max, mostOpenFiles)) }
     return Int(clamping: openFilesLimit)
   }
 
-  /// The soft limit on open files.
   static var openFilesLimit: rlim_t {
     var limit = rlimit()
     return unsafe getrlimit(openFiles, &limit) == 0 ? limit.rlim_cur : usualOpenFiles
   }
 
-  /// Runs the body under another soft limit on open files. It holds for all threads meanwhile.
+  /// Runs the body under another soft limit on open files, which applies to all threads meanwhile.
   static func withOpenFilesLimit<Value>(_ limit: rlim_t, _ body: () -> Value) -> Value {
     let before = openFilesLimit
     changeOpenFilesLimit { _ in limit }
@@ -123,7 +114,7 @@ enum CurrentProcess {
     private static let openFiles = RLIMIT_NOFILE
   #endif
 
-  /// The kernel's own maximum. On Darwin the hard limit is unlimited, but this is not.
+  /// The kernel's own limit on open files. Darwin has one even if the hard limit is unlimited.
   private static var mostOpenFiles: rlim_t {
     #if canImport(Darwin)
       rlim_t(OPEN_MAX)
@@ -132,6 +123,6 @@ enum CurrentProcess {
     #endif
   }
 
-  /// The default on Linux.
+  /// The default soft limit on Linux.
   private static let usualOpenFiles: rlim_t = 1024
 }

@@ -1,7 +1,5 @@
-// Writes text to files, pipes and terminals.
-//
-// These are plain `write`s of the whole text. `print` to a pipe is buffered until the process ends, and the C library's
-// `stderr` is a global variable that Swift's concurrency rules reject.
+// Writes text to files, pipes and terminals with plain `write` calls. `print` to a pipe is buffered until the process
+// ends, and the C library's `stderr` is a global variable that Swift's concurrency rules reject.
 
 import SystemPackage
 
@@ -16,28 +14,27 @@ import SystemPackage
 extension FileDescriptor {
   var isTerminal: Bool { isatty(rawValue) == 1 }
 
-  /// Whether it is the stream with this name, a device and an inode in the format of `JOURNAL_STREAM`. The variable
-  /// alone proves nothing: a program that inherits it may write elsewhere.
+  /// Whether this descriptor has the device and inode in `name`, which has the format of `JOURNAL_STREAM`. That
+  /// variable alone proves nothing: a program that inherits it may write elsewhere.
   func isStream(_ name: String) -> Bool {
     (try? stat()).map { name == "\($0.deviceID.rawValue):\($0.inode.rawValue)" } ?? false
   }
 
-  /// Whether a short text can be written at once. Also true if a write would fail at once.
+  /// Whether a short write would return at once, even if with an error.
   var hasRoom: Bool { waitForRoom(milliseconds: 0) }
 
-  /// - Parameter milliseconds: -1 for no limit.
+  /// Waits until a write would not block, and returns false on timeout. -1 means no limit.
   private func waitForRoom(milliseconds: CInt) -> Bool {
     var room = pollfd(fd: rawValue, events: Int16(POLLOUT), revents: 0)
     return unsafe poll(&room, 1, milliseconds) != 0
   }
 
-  /// Writes all bytes; a pipe takes them in pieces.
+  /// Writes the whole text, in pieces if necessary.
   func put(_ text: String) throws(Errno) {
     if let error = putAsMuchAsFits(text).error { throw error }
   }
 
-  /// The same, for callers that must know how much was written: a disk may fill up in the middle of a text.
-  /// - Returns: the bytes written, and the error that stopped the write, if any.
+  /// Writes until the text ends or an error occurs, such as a full disk. Returns the bytes written, and the error.
   func putAsMuchAsFits(_ text: String) -> (written: Int, error: Errno?) {
     let bytes = Array(text.utf8)
     var written = 0

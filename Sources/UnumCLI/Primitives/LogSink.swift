@@ -1,10 +1,9 @@
-// Writes the log to standard error without ever waiting for it.
+// Formats the log as text or JSON, and writes it to standard error without blocking.
 //
-// The reader of a program's standard error may stop reading: a pager, a full disk, a stuck container engine. Then a
-// write blocks, and a node that logs from its protocol's loop falls silent and is declared dead. So lines go into a
-// bounded queue, which a separate thread writes out. Lines for which the queue has no room, or that could not be
-// written, are counted, and the count is logged before the next line that fits. swift-log's own stream handler writes
-// on the caller's thread, and O_NONBLOCK would affect every other process on the same terminal.
+// The reader may stop reading: a pager, a full disk, a stuck container engine. A blocking write would then silence the
+// protocol's loop, and the node would be declared dead. So lines go through a `LogWriter`, and the number of lost lines
+// is logged before the next line that fits. swift-log's own stream handler writes on the caller's thread, and
+// O_NONBLOCK would affect every other process on the same terminal.
 
 import Logging
 import SystemPackage
@@ -17,7 +16,6 @@ import UnumText
   import Foundation
 #endif
 
-/// Writes the events of all loggers that share its `writer`.
 struct LogSink: LogHandler {
   var logLevel: Logger.Level = .info
   var metadata: Logger.Metadata = [:]
@@ -26,8 +24,7 @@ struct LogSink: LogHandler {
   private let writer: LogWriter
   private let now: @Sendable () -> UInt64
 
-  /// - Parameters:
-  ///   - now: the wall clock, microseconds since 1970.
+  /// Takes the wall clock as `now`, in microseconds since 1970.
   init(
     format: LogFormat, writer: LogWriter = .standardError,
     now: @escaping @Sendable () -> UInt64 = { UInt64(max(Date().timeIntervalSince1970, 0) * 1_000_000) }
@@ -72,7 +69,7 @@ struct LogSink: LogHandler {
       writer.write(LogSink.object(time: time, level: level, message: message, pairs), reporting: loss)
     case .text:
       for line in message.split(separator: "\n", omittingEmptySubsequences: false) {
-        // The journal adds a time of its own.
+        // The journal adds its own timestamp.
         let start = writer.isJournal ? writer.mark(level) : "\(time) "
         writer.write(start + LogSink.line(level: level, message: String(line), pairs), reporting: loss)
       }
@@ -81,7 +78,7 @@ struct LogSink: LogHandler {
 
   private static func line(level: Logger.Level, message: String, _ pairs: [(String, String)]) -> String {
     let suffix = pairs.map { " \(UntrustedText.host($0.0))=\(UntrustedText.name($0.1))" }.joined()
-    // The last defence: whatever a message contains, it cannot end its line or control a terminal.
+    // Escape the message, so that no content can end the line or control a terminal.
     return "\(level.rawValue) \(LogSink.sanitized(message))\(suffix)\n"
   }
 
@@ -97,8 +94,8 @@ struct LogSink: LogHandler {
     return "{" + fields.map { "\(json($0.0)):\(json($0.1))" }.joined(separator: ",") + "}\n"
   }
 
-  /// The text as a JSON string. Some control characters and line separators are legal there, but would control a
-  /// terminal, or end a line for some readers.
+  /// Encodes the text as a JSON string. Also escapes the control characters and line separators that JSON allows,
+  /// because they would control a terminal or end a line for some readers.
   private static func json(_ text: String) -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = .withoutEscapingSlashes
@@ -117,7 +114,7 @@ extension LogWriter {
 }
 
 extension Logger.Level {
-  /// The priority in the system's log, where 0 is the most urgent.
+  /// The syslog priority, where 0 is the most urgent.
   fileprivate var priority: Int {
     switch self {
     case .trace, .debug: 7
@@ -130,13 +127,11 @@ extension Logger.Level {
   }
 }
 
-/// How the log is written.
 struct LogSettings: Equatable, Sendable {
   var level = Logger.Level.info
   var format = LogFormat.text
 }
 
-/// How lines are written.
 enum LogFormat: String, CaseIterable, Sendable {
   /// `2026-11-21T04:37:52.123Z info message key=value`, for people.
   case text
@@ -144,7 +139,7 @@ enum LogFormat: String, CaseIterable, Sendable {
   case json
 }
 
-/// The program's log, on standard error.
+/// Makes the program's logger, which writes to standard error.
 func makeLogger(_ settings: LogSettings) -> Logger {
   var logger = Logger(label: "unum") { _ in LogSink(format: settings.format) }
   logger.logLevel = settings.level

@@ -1,26 +1,24 @@
-// The queue between the code that logs and a descriptor that may block, or fail.
+// A bounded queue of log lines, which its own thread writes in order to a descriptor that may block or fail.
 //
-// Lines that the descriptor did not take are counted like those for which the queue had no room, because a silent gap
-// is worse than a reported one. They are not retried: a disk stays full for hours, and old lines would crowd out new
-// ones.
+// Lines that do not fit the queue or fail to be written are dropped and counted, so that the gap can be reported.
+// Failed writes are not retried: a disk stays full for hours, and old lines would crowd out new ones.
 
 import NIOConcurrencyHelpers
 import NIOPosix
 import SystemPackage
 import Unum
 
-/// Writes lines to a descriptor in order, from its own thread, and drops what does not fit.
 final class LogWriter: Sendable {
   /// Lines that are missing from the log, for one reason.
   struct Loss: Equatable {
     var lines: UInt64
-    /// Why they could not be written; nil if the queue was full, because nobody read it.
+    /// Why the lines could not be written; nil if the queue was full, because nobody read the log.
     var error: Errno?
   }
 
   private struct Line {
     var text: String
-    /// The loss that this line reports. If the line gets lost too, we must report that again.
+    /// The loss that this line reports. If the line is lost too, the loss must be reported again.
     var reportedLoss: Loss?
   }
 
@@ -32,11 +30,10 @@ final class LogWriter: Sendable {
     var dropped: UInt64 = 0
     /// Losses that no line has reported yet, by reason.
     var unreported: [Loss] = []
-    /// Whether the last line in the file is unterminated, because the disk filled up in the middle of it. The next one
-    /// must not continue it.
+    /// Whether the file's last line is unterminated, because the disk filled up. The next line must not continue it.
     var isTorn = false
 
-    /// Accounts for lines of which only this many bytes were written, including the end of a torn line before them.
+    /// Accounts for a batch after its write. `written` counts bytes, including the newline that ends a torn line.
     mutating func settle(_ batch: [Line], written: Int, because error: Errno?) {
       var end = isTorn ? 1 : 0
       // A write of nothing leaves the file as it was.
@@ -68,17 +65,12 @@ final class LogWriter: Sendable {
   private let state = NIOLockedValueBox(State())
   private let thread = NIOThreadPool(numberOfThreads: 1)
 
-  /// The most bytes that may wait: some 8,000 lines, five hours of a quiet node. A larger queue would only keep more of
-  /// the hours that nobody watched, and cost memory.
+  /// The queue's default size in bytes: some 8,000 lines, or five hours of a quiet node. More would only cost memory.
   private static let standardCapacity = 1 << 20
 
-  /// Standard error, for the whole program.
   static let standardError = LogWriter(descriptor: .standardError)
 
-  /// - Parameters:
-  ///   - descriptor: the caller keeps it open and closes it.
-  ///   - capacity: bytes that may wait; a megabyte by default.
-  ///   - journal: the stream that leads to systemd's journal, if this process has one.
+  /// Starts the writing thread. The caller owns the descriptor, and `capacity` is in bytes.
   init(
     descriptor: FileDescriptor, capacity: Int? = nil, journal: String? = CurrentProcess.variable("JOURNAL_STREAM")
   ) {
@@ -88,13 +80,12 @@ final class LogWriter: Sendable {
     thread.start()
   }
 
-  /// Lines dropped since the start.
   var dropped: UInt64 { state.withLockedValue { $0.dropped } }
 
-  /// Queues a line with its newline. It never waits.
+  /// Queues a line, which must include its newline. Never blocks.
   func write(_ line: String) { write(line, reporting: nil) }
 
-  /// The same for a line that reports lost ones.
+  /// Queues a line that may report lost lines.
   func write(_ text: String, reporting reportedLoss: Loss?) {
     let line = Line(text: text, reportedLoss: reportedLoss)
     let mustStart = state.withLockedValue { state -> Bool in
@@ -113,7 +104,7 @@ final class LogWriter: Sendable {
     }
   }
 
-  /// The lines lost since the last call, once there is room to say so. Report each with `write(_:reporting:)`.
+  /// Takes the losses since the last call, once there is room to report them. Report each with `write(_:reporting:)`.
   func takeUnreported() -> [Loss] {
     state.withLockedValue { state in
       guard !state.unreported.isEmpty, state.bytes <= capacity / 2 else { return [] }
@@ -122,9 +113,8 @@ final class LogWriter: Sendable {
     }
   }
 
-  /// Waits until all lines queued before this call are written, but no longer than the limit: a stuck reader must not
-  /// keep the program from exiting.
-  /// - Returns: whether everything was written.
+  /// Waits until all lines queued so far are written, and returns whether they were. The limit keeps a stuck reader
+  /// from blocking the program's exit.
   @discardableResult
   func flush(within limit: Duration) -> Bool {
     // The thread runs its jobs in order, so this one comes after everything in the queue.
@@ -141,7 +131,6 @@ final class LogWriter: Sendable {
   /// Ends the thread after its current write, for writers that do not live as long as the program.
   func close() { thread.shutdownGracefully { _ in } }
 
-  /// Writes out the queue. Runs on the writing thread.
   private func drain() {
     while let (batch, isTorn) = takeBatch() {
       let text = (isTorn ? "\n" : "") + batch.map(\.text).joined()

@@ -1,10 +1,9 @@
-// The thread on which `unum watch` acts.
+// Runs the tasks of `unum watch` on the event loop that receives the values.
 //
-// A change is a dozen small steps. Swift's own pool wakes another thread for each, which costs more than the steps do.
+// A change takes a dozen small steps. Swift's own pool wakes another thread for each, which costs more than the step.
 
 import NIOCore
 
-/// Runs tasks on the event loop that receives the values.
 final class LoopExecutor: TaskExecutor {
   private let loop: any EventLoop
 

@@ -1,10 +1,9 @@
-// Keeps a token that the user has put into the wrong argument or variable out of messages and the log.
+// Keeps a token that the user has put into the wrong argument or variable out of everything on standard error.
 //
-// Names may look like tokens too, as a UUID does. So a word is hidden only if this process was given it, and not as a name.
+// Names such as UUIDs look like tokens too. So a word is hidden only if this process was given it, and not as a name.
 
 import UnumText
 
-/// The filter for all that the program writes to standard error.
 enum MisplacedSecrets {
   /// The text, with the secrets among the process's arguments and variables cut to their first characters.
   static func removed(from text: String) -> String {
@@ -19,7 +18,7 @@ enum MisplacedSecrets {
     "--name", "NODE_NAME", "--cluster", "CLUSTER_NAME", "--voter", "--voters", "VOTERS", "--data", "DATA_DIR",
   ]
 
-  /// Each variable and each argument, with what stands before it: `NODE_NAME=a`, `--name=a`.
+  /// Each variable and argument, joined to its name or option: `NODE_NAME=a`, `--name=a`.
   private static let given: [String] = {
     let arguments = CommandLine.arguments
     return CurrentProcess.environment.map { String(decoding: $0, as: UTF8.self) }

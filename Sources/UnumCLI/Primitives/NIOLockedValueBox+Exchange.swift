@@ -1,7 +1,7 @@
 import NIOConcurrencyHelpers
 
 extension NIOLockedValueBox {
-  /// Stores a value, and returns the one before.
+  /// Stores a value, and returns the previous one.
   func exchange(_ new: Value) -> Value {
     withLockedValue { value in
       defer { value = new }

@@ -1,6 +1,5 @@
-// Times as people type them, such as `400ms`. Digits are read as integers, so 0.7 s is exactly 700,000 µs.
+// Parses and formats durations such as `400ms`. Digits are read as integers, so 0.7 s is exactly 700,000 µs.
 
-/// Reads quantities. Invalid text gives nil.
 enum Quantity {
   /// The units of times and their microseconds. Longer names come first, or the `s` of `ms` would match alone.
   private static let units: [(name: String, microseconds: Int64)] = [
@@ -8,7 +7,7 @@ enum Quantity {
     ("d", 86_400_000_000),
   ]
 
-  /// `400ms`, `1.5s`, `300us`, `1m`, `1h30m`; and `0`, which needs no unit. Few options take more than an hour.
+  /// Parses `400ms`, `1.5s`, `300us`, `1m`, `1h30m` or a bare `0`. Nil if the text is invalid or above `longest`.
   static func time(_ text: String, atMost longest: Duration = .seconds(3600)) -> Duration? {
     if text == "0" { return .zero }
     guard text.utf8.count <= 64 else { return nil }
@@ -25,7 +24,7 @@ enum Quantity {
     return .microseconds(product / 1_000_000)
   }
 
-  /// A decimal number times a million. It is not negative and has six places at most.
+  /// Parses a non-negative decimal number of at most six places, and returns it times a million.
   private static func millionths(_ text: Substring) -> Int64? {
     let parts = text.split(separator: ".", omittingEmptySubsequences: false)
     guard (1...2).contains(parts.count), parts.allSatisfy({ !$0.isEmpty && $0.utf8.allSatisfy(isDigit) }) else {
@@ -39,7 +38,7 @@ enum Quantity {
 
   private static func isDigit(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) }
 
-  /// `5 s` or `1.4 s`: to a tenth of a second, for a sentence.
+  /// Formats a duration for a message, to a tenth of a second: `5 s` or `1.4 s`.
   static func seconds(_ duration: Duration) -> String {
     let tenths = Int64((duration / .milliseconds(100)).rounded())
     return tenths % 10 == 0 ? "\(tenths / 10) s" : "\(tenths / 10).\(tenths % 10) s"

@@ -1,6 +1,4 @@
-// Columns whose width is known in advance.
-
 extension String {
-  /// The text with spaces after it up to this width, and at least one.
+  /// Pads the text to the width of a fixed column, with at least one space.
   func padded(to width: Int) -> String { self + String(repeating: " ", count: Swift.max(width - count, 1)) }
 }

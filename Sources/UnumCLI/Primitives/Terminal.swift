@@ -1,11 +1,11 @@
-// What the program itself prints for people: help on standard output, one-line errors on standard error.
+// Prints the program's own output: results and help on standard output, one-line errors on standard error.
 
 import Logging
 import SystemPackage
 import Unum
 import UnumText
 
-/// An output that cannot be written, and the reason.
+/// The error for an output that cannot be written.
 struct OutputFailure: Error, CustomStringConvertible {
   /// The file with the option that named it, or "standard output".
   var output: String
@@ -14,13 +14,11 @@ struct OutputFailure: Error, CustomStringConvertible {
   var description: String { "\(output): cannot be written: \(reason)" }
 }
 
-/// The two output streams that people read.
 enum Terminal {
   /// Writes to standard output. Errors are ignored.
   static func say(_ text: String) { try? FileDescriptor.standardOutput.put(text + "\n") }
 
-  /// Writes a result to standard output. A full disk must not look like success, but a closed pipe is no error.
-  /// - Returns: false if the reader has closed the pipe.
+  /// Writes a result to standard output. Returns false if the pipe is closed. Other errors, like a full disk, throw.
   @discardableResult
   static func answer(_ text: String) throws(OutputFailure) -> Bool {
     do throws(Errno) {
@@ -33,11 +31,8 @@ enum Terminal {
     }
   }
 
-  /// Writes exactly one line to standard error, whatever the text contains, after everything that was logged.
-  ///
-  /// This is often the last output of a process that has to exit. The log's thread writes it, because a write to a pipe
-  /// that nobody reads may never return.
-  /// - Parameter level: the line's priority in systemd's journal.
+  /// Writes exactly one line to standard error, after everything that was logged. `level` is its journal priority. The
+  /// log's thread writes the line, because a pipe that nobody reads would keep the process from exiting.
   static func printError(_ text: String, level: Logger.Level = .error) {
     let log = LogWriter.standardError
     log.write(

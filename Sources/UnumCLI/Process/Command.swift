@@ -9,8 +9,8 @@ struct Command: Sendable {
   /// The program, for messages.
   var name: String { String(decoding: words.first ?? [], as: UTF8.self) }
 
-  /// The words after the first of our own arguments that meets the condition; nil if they name no program.
-  /// In a word such as `--exec=reload`, the command begins after the equals sign.
+  /// The command that follows the first separator among this process's arguments; nil if no program follows. In a word
+  /// such as `--exec=reload`, the command begins after the equals sign.
   static func after(_ isSeparator: (String) -> Bool) -> Command? {
     guard let index = CommandLine.arguments.firstIndex(where: isSeparator) else { return nil }
     let rest = CurrentProcess.arguments[index...]
@@ -21,7 +21,7 @@ struct Command: Sendable {
     return command.name.isEmpty ? nil : command
   }
 
-  /// Why the program did not start. The system says "no such file" also of scripts that are there, so we check.
+  /// Why the program did not start. The system also says "no such file" if only a script's interpreter is missing.
   func explanation(of error: Errno) -> (cause: String, remedy: String) {
     let usual = "name a program and its arguments, or give a shell's line to sh -c"
     guard error == .noSuchFileOrDirectory || error == .permissionDenied else { return (error.description, usual) }

@@ -11,19 +11,18 @@
   import Darwin
 #endif
 
-/// The controlling terminal.
 struct JobControl {
-  /// Nothing tells us that a grandchild has stopped, so we look. A person at a prompt does not notice this time.
+  /// How often to poll for stopped processes. No signal reports a stopped grandchild, and users do not notice 100 ms.
   private static let interval: Duration = .milliseconds(100)
 
   private static var ownGroup: ProcessGroup { ProcessGroup(identifiers: [getpgrp()]) }
 
-  /// It stays open until the process ends.
+  /// The controlling terminal's descriptor, which stays open until the process ends.
   private let terminal = unsafe open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC)
   /// Whether no script or pipeline shares our process group, and with it our claim to the terminal.
   private let isAlone: Bool
 
-  /// From now on, no terminal stops this process. Nil if there is none.
+  /// Ignores the terminal's stop signals from now on. Nil if there is no terminal.
   /// - Parameter group: gets the terminal at once if we are alone in the foreground.
   init?(lendingTo group: Int32) {
     for number in [SIGTSTP, SIGTTIN, SIGTTOU] { _ = signal(number, SIG_IGN) }
@@ -32,9 +31,8 @@ struct JobControl {
     if isAlone, tcgetpgrp(terminal) == getpgrp() { tcsetpgrp(terminal, group) }
   }
 
-  /// Puts the command in the foreground whenever we are there and one of its processes has been stopped for using the
-  /// terminal, as for a password. Until then the terminal stays with the script or the pipeline around us, and these get
-  /// it back in the same way.
+  /// Gives the command the terminal whenever we have it and one of the command's processes has stopped for using it, as
+  /// for a password. Until then it stays with the script or pipeline around us, which gets it back in the same way.
   func lendWhenNeeded(to command: () -> ProcessGroup) async throws {
     while true {
       try await Task.sleep(for: Self.interval)
@@ -54,8 +52,7 @@ struct JobControl {
     }
   }
 
-  /// Ctrl-C has reached only the command while that had the terminal, so the script around us gets it now.
-  /// - Parameter isInterrupted: whether SIGINT has ended the command.
+  /// Takes the terminal back. If Ctrl-C ended the command, passes it on to the script around us, which missed it.
   func takeBack(from group: ProcessGroup, isInterrupted: Bool) {
     guard group.identifiers.contains(tcgetpgrp(terminal)) else { return }
     tcsetpgrp(terminal, getpgrp())
@@ -63,7 +60,7 @@ struct JobControl {
     if isInterrupted { kill(0, SIGINT) }
   }
 
-  /// Ends this process as Ctrl-C would. It returns in the first process of a container, which no such signal ends.
+  /// Ends this process as Ctrl-C would. Returns only in PID 1 of a container, which ignores the signal.
   static func endByInterrupt() {
     var all = sigset_t()
     _ = unsafe sigfillset(&all)

@@ -1,8 +1,8 @@
-// Starts child processes, and waits for them.
+// Starts child processes and waits for them, one at a time, on a dedicated thread.
 //
-// A command gets what our own caller gave us: descriptors, limits, priority, and the bytes of the variables. Rejected:
-// swift-subprocess. It closes all descriptors but three, passes the variables through Swift's strings, and starts the
-// child from a thread whose priority is not the caller's.
+// A command inherits what our caller gave us: descriptors, limits, priority, and the bytes of the variables.
+// swift-subprocess cannot do that: it closes all descriptors but three, passes the variables through Swift's strings,
+// and starts the child from a thread whose priority is not the caller's.
 
 import NIOConcurrencyHelpers
 import NIOPosix
@@ -16,14 +16,12 @@ import SystemPackage
   import Darwin
 #endif
 
-/// The parent of all child processes. It runs one at a time, on a thread of its own.
 final class Launcher: Sendable {
-  /// How a process has ended.
   enum Termination: Equatable {
     case exited(Int32)
     case signaled(Int32)
 
-    /// The number that a shell would report.
+    /// The exit status that a shell would report.
     var status: Int32 {
       switch self {
       case .exited(let status): status
@@ -32,7 +30,6 @@ final class Launcher: Sendable {
     }
   }
 
-  /// Where a child runs.
   enum Placement {
     /// In a new session, with `/dev/null` as its input.
     case ownSession
@@ -42,13 +39,13 @@ final class Launcher: Sendable {
     case isolated(input: FileDescriptor, output: FileDescriptor)
   }
 
-  /// Its first use records the caller's descriptors, limit and priority. So that must be on the main thread, before any
-  /// socket is open: Swift gives its own threads other priorities.
+  /// The only launcher. Its first use records the caller's descriptors, limit and priority, so it must come before any
+  /// socket is open, and on the main thread: Swift gives its own threads other priorities.
   static let shared = Launcher()
 
   /// `POSIX_SPAWN_SETSID`, which glibc's headers hide from Swift.
   private static let newSessionFlag: Int32 = 0x80
-  /// How many connections another thread might open while a child starts. They get the lowest free descriptors.
+  /// How many free descriptors a child closes too, because another thread may open connections while the child starts.
   private static let spareDescriptors: Int32 = 64
 
   private let thread = NIOThreadPool(numberOfThreads: 1)
@@ -62,10 +59,7 @@ final class Launcher: Sendable {
     thread.start()
   }
 
-  /// Runs a command to its end, even if the task is cancelled.
-  /// - Parameters:
-  ///   - variables: they are added to ours.
-  ///   - started: gets the process ID.
+  /// Runs a command to its end, even if the task is cancelled. Calls `started` with the process ID.
   /// - Throws: only if the command has not started.
   func run(
     _ command: Command, in placement: Placement, adding variables: [String: String] = [:],
@@ -81,8 +75,7 @@ final class Launcher: Sendable {
     return try result.get()
   }
 
-  /// Collects the exit statuses of orphans, once no command runs. The first process of a container, or a subreaper,
-  /// becomes their parent, and they would stay as zombies.
+  /// Reaps orphans once no command runs. PID 1 of a container or a subreaper adopts them, and they would stay zombies.
   func reapOrphans() {
     guard !isReapingDue.exchange(true) else { return }
     thread.submit { [isReapingDue] _ in
@@ -91,13 +84,13 @@ final class Launcher: Sendable {
     }
   }
 
-  /// Waits for this child, and collects orphans meanwhile.
+  /// Waits for this child, and reaps orphans meanwhile.
   private static func wait(for child: Int32) -> Termination {
     var status: Int32 = 0
     while case let ended = unsafe waitpid(-1, &status, 0), ended != child {
       precondition(ended > 0 || errno == EINTR, "another thread took the status")
     }
-    // `WTERMSIG` and `WEXITSTATUS`, which are macros.
+    // This is `WTERMSIG` and `WEXITSTATUS`, which are macros that Swift cannot import.
     return status & 0x7F == 0 ? .exited(status >> 8 & 0xFF) : .signaled(status & 0x7F)
   }
 
@@ -120,7 +113,7 @@ final class Launcher: Sendable {
       }
     unsafe chooseDescriptors(for: placement, below: limit, &actions)
     Self.chooseGroupAndSignals(for: placement, &attributes)
-    // There is no attribute for a limit, so we take the child's for a moment.
+    // `posix_spawn` has no attribute for a limit, so this process takes the child's limit for a moment.
     let error = CurrentProcess.withOpenFilesLimit(limit) {
       unsafe Self.withCStrings(words) { arguments in
         unsafe Self.withCStrings(environment) { variables in
@@ -136,7 +129,7 @@ final class Launcher: Sendable {
     return child
   }
 
-  /// Closes all descriptors that we have opened ourselves. NIO's do not close at `exec`.
+  /// Makes the child close all descriptors that we opened ourselves. NIO's lack close-on-exec.
   private func chooseDescriptors(
     for placement: Placement, below limit: rlim_t, _ actions: inout posix_spawn_file_actions_t
   ) {
@@ -153,7 +146,7 @@ final class Launcher: Sendable {
     let open = CurrentProcess.openDescriptors
     for descriptor in open.union(0..<Int32(open.count) + Self.spareDescriptors).subtracting(kept)
     where descriptor > STDERR_FILENO {
-      // To close a free descriptor above the child's limit would be an error.
+      // Closing a free descriptor above the child's limit would be an error.
       if descriptor < limit {
         unsafe posix_spawn_file_actions_addclose(&actions, descriptor)
       } else if !inherited.contains(descriptor) {
@@ -162,7 +155,7 @@ final class Launcher: Sendable {
     }
   }
 
-  /// No signal is blocked, and none is ignored, except SIGHUP under `nohup`.
+  /// Sets the child's process group and signals. No signal is blocked, and none is ignored except SIGHUP under `nohup`.
   private static func chooseGroupAndSignals(for placement: Placement, _ attributes: inout posix_spawnattr_t) {
     var (blocked, reset) = (sigset_t(), sigset_t())
     // `sigfillset` leaves out two signals of glibc's own, and `posix_spawn` would then make the child ignore them.

@@ -1,22 +1,20 @@
-// How many file descriptors the process needs, and the errors if its limit is lower.
+// Raises the limit on open files as far as it goes, and checks that it is enough for a node or a client.
 
 import Unum
 
-/// Raises the limit of open files as far as it goes, and checks it.
 enum OpenFiles {
-  /// A node's sockets, event loops, log and DNS lookups take about 20, and clients take the rest. With a dozen the
-  /// event loops trap, and with a few more, sockets fail in misleading ways.
+  /// The lowest limit for a node. Sockets, event loops, log and DNS lookups take about 20, and clients the rest. With a
+  /// dozen the event loops trap, and with a few more, sockets fail in misleading ways.
   private static let leastForNode = 64
-  /// A client's loop, timer and connection take eight besides the three standard ones, and the loop traps without them.
+  /// The lowest limit for a client: three standard descriptors, and eight without which its event loop traps.
   private static let leastForClient = 12
 
-  /// The process may not open enough files to ask a node.
+  /// The error for a limit that is too low for a client.
   struct TooFew: Error, CustomStringConvertible {
     let allowed: Int
     var description: String { "this process may open \(allowed) files, and needs \(leastForClient) to ask" }
   }
 
-  /// - Returns: the new limit.
   static func raiseForNode() throws(StartError) -> Int {
     let allowed = CurrentProcess.raiseOpenFiles()
     guard allowed >= leastForNode else {

@@ -16,19 +16,19 @@ import UnumFiles
 
 /// A process group. Its description names the processes that run in it, such as `sh (71), sleep (72)`.
 struct ProcessGroup: CustomStringConvertible {
-  /// A process that has not ended. Zombies do not count: their parent may never collect them.
+  /// A process that has not ended. Zombies do not count: their parent may never reap them.
   struct Member {
     var identifier: Int32
     var name: String
     var isStopped: Bool
   }
 
-  /// The group's ID. A command that has joined a watchdog's group may make one of its own, and then both count.
+  /// The group IDs: one, or two if a command that joined a watchdog's group has made its own group.
   let identifiers: [Int32]
-  /// The process ID of that watchdog, which is no member.
+  /// The watchdog's process ID. The watchdog does not count as a member.
   var watchdog: Int32?
 
-  /// In bytes: the fields that we read from a process's `stat` are among the first five.
+  /// How many bytes of a process's `stat` to read. The fields that we need are among the first five.
   private static let statPrefix = 256
 
   var isEmpty: Bool { members.isEmpty }
@@ -41,19 +41,19 @@ struct ProcessGroup: CustomStringConvertible {
 
   var description: String { members.map { "\($0.name) (\($0.identifier))" }.joined(separator: ", ") }
 
-  /// Passes on a signal to all, or only to one process. Stopped processes would not act on it, so they are continued.
+  /// Forwards a signal to the group or to one process, and continues stopped processes so that they can act on it.
   func forward(_ signal: Int32, onlyTo process: Int32? = nil) {
     for target in process.map({ [$0] }) ?? identifiers.map({ -$0 }) { kill(target, signal) }
     if members.contains(where: \.isStopped) { send(SIGCONT) }
   }
 
-  /// Sends SIGTERM to all, and then SIGCONT. It reads no file, so nothing can delay it.
+  /// Sends SIGTERM and then SIGCONT to the group. It reads no file, so nothing can delay it.
   func terminate() {
     send(SIGTERM)
     send(SIGCONT)
   }
 
-  /// Sends SIGKILL to all, and to the watchdog.
+  /// Sends SIGKILL to the group, including the watchdog.
   func killAll() { send(SIGKILL) }
 
   func send(_ signal: Int32) {
@@ -66,7 +66,7 @@ struct ProcessGroup: CustomStringConvertible {
     guard let file = try? FileDescriptor.reading("/proc/\(process)/stat"),
       let bytes = try? file.closeAfter({ try file.content(limit: statPrefix) })
     else { return nil }
-    // 72 (sleep) S 71 …, and the name may have parentheses of its own.
+    // The format is `72 (sleep) S 71 …`, and the name may contain parentheses.
     let text = String(decoding: bytes, as: UTF8.self)
     guard let open = text.firstIndex(of: "("), let close = text.lastIndex(of: ")"), !text[close...].hasPrefix(") Z")
     else { return nil }

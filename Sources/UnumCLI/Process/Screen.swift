@@ -1,9 +1,7 @@
-// An interactive terminal, for a program that draws on the whole screen and reads keys.
+// The interactive terminal on standard input and output, for drawing on the whole screen and reading keys.
 //
-// A program that dies while it has the terminal leaves its user without a cursor, and without an echo of what they
-// type. So before it takes the screen, the caller traps the signals that would end the process, and gives the screen
-// back when one arrives. Rejected: giving it back in a signal handler, which may call next to nothing, and would need
-// the old mode in a global variable.
+// A program that dies while it has the terminal leaves its user without cursor and echo. So the caller traps fatal
+// signals before `take`, and calls `restore` when one arrives. A signal handler could call almost nothing.
 
 import SystemPackage
 
@@ -15,11 +13,10 @@ import SystemPackage
   import Darwin
 #endif
 
-/// The terminal on standard input and output.
 struct Screen: Sendable {
   private let before: termios
 
-  /// Changes nothing yet. Nil if there is no terminal.
+  /// Records the terminal's mode without changing it. Nil if there is no terminal.
   init?() {
     var mode = termios()
     guard FileDescriptor.standardOutput.isTerminal, unsafe tcgetattr(STDIN_FILENO, &mode) == 0 else { return nil }
@@ -33,7 +30,7 @@ struct Screen: Sendable {
     mode.c_lflag &= ~tcflag_t(ICANON | ECHO | ISIG)
     mode.c_iflag &= ~tcflag_t(IXON)
     _ = unsafe tcsetattr(STDIN_FILENO, TCSANOW, &mode)
-    // The alternate screen, without a cursor. A character that is wider than we think must not wrap the line.
+    // Switch to the alternate screen, hide the cursor, and turn wrapping off, for unexpectedly wide characters.
     try? FileDescriptor.standardOutput.put("\u{1B}[?1049h\u{1B}[?25l\u{1B}[?7l")
   }
 

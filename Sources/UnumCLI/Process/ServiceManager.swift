@@ -1,11 +1,9 @@
-// Tells systemd that the node has started, that it still works, what its status is, and that it is stopping.
+// Tells systemd that the node has started, that it still works, what its status is, and that it is stopping. The
+// messages are lines of text in datagrams to a socket that systemd names in the environment (see `man sd_notify`).
 //
-// These are lines of text in datagrams to a socket that systemd names in the environment (see `man sd_notify`).
-//
-// A node has started once it has found out whether it knows the cluster's value: then units that are ordered after it
-// can read that value. This takes milliseconds in a running cluster, and three seconds at most even if no other node is
-// there, so the first start of a cluster waits for nobody. Rejected: waiting until `/readyz` says yes. A node that
-// cannot understand its seeds may wait for days, and systemd would kill it after a minute and a half, again and again.
+// A node has started once it has found out whether it knows the cluster's value, so units that are ordered after it can
+// read that value. This takes milliseconds in a running cluster, and three seconds at most without other nodes. Waiting
+// for `/readyz` could take days with incompatible seeds, and systemd would kill the node every 90 s.
 
 import Logging
 import SystemPackage
@@ -13,18 +11,14 @@ import Unum
 import UnumHTTP
 import UnumText
 
-/// The service manager that started this process and expects notifications.
 struct ServiceManager: Equatable, Sendable {
-  /// A path, or `@` and an abstract name.
+  /// The notification socket: a path, or `@` and an abstract name.
   let socket: String
   /// The time between two watchdog pings; nil if the service manager wants none.
   let watchdogInterval: Duration?
 
-  /// - Parameters:
-  ///   - socket: `NOTIFY_SOCKET`; nil or empty if no notifications are expected.
-  ///   - interval: `WATCHDOG_USEC`, the microseconds after which the manager ends a silent process.
-  ///   - watched: `WATCHDOG_PID`, the process that this is about; a child of it inherits the variables.
-  ///   - process: this process.
+  /// Takes the values of `NOTIFY_SOCKET`, `WATCHDOG_USEC` and `WATCHDOG_PID`, and this process's ID; nil without a
+  /// socket. The IDs are compared because children of the watched process inherit the variables.
   init?(socket: String?, interval: String?, watched: String?, process: Int) {
     guard let socket, socket.hasPrefix("/") || socket.hasPrefix("@") else { return nil }
     self.socket = socket
@@ -34,17 +28,16 @@ struct ServiceManager: Equatable, Sendable {
     watchdogInterval = isOurs && microseconds > 0 ? .microseconds(microseconds) : nil
   }
 
-  /// The service manager of this process; nil if there is none.
+  /// The service manager that started this process; nil if none expects notifications.
   static var current: ServiceManager? {
     ServiceManager(
       socket: CurrentProcess.variable("NOTIFY_SOCKET"), interval: CurrentProcess.variable("WATCHDOG_USEC"),
       watched: CurrentProcess.variable("WATCHDOG_PID"), process: CurrentProcess.identifier)
   }
 
-  /// The message to send when the node stops. If the node keeps serving for a while, the manager must wait longer than
-  /// it is configured to.
+  /// The message to send when the node stops. If the node keeps serving for a while, it extends the manager's timeout.
   static func stoppingMessage(serving: Duration) -> String {
-    // Otherwise `systemctl status` would show the last state of a stopped node as if it still held.
+    // Clear the status, or `systemctl status` would show a stopped node's last state as if it still held.
     let message = "STOPPING=1\nSTATUS="
     guard serving > .zero else { return message }
     // The rest of a stop may take five seconds, and a busy machine gets five more.
@@ -53,8 +46,7 @@ struct ServiceManager: Equatable, Sendable {
 }
 
 extension ServiceManager {
-  /// Reports on a node until it stops or the task is cancelled.
-  /// - Parameter serving: how long it keeps serving once it stops.
+  /// Reports on a node until it stops or the task is cancelled. `serving` is the node's drain time.
   func report(on server: UnumServer, serving: Duration, logger: Logger) async {
     await withTaskGroup(of: Void.self) { tasks in
       if let watchdogInterval { tasks.addTask { await pingWatchdog(every: watchdogInterval, server, logger) } }
@@ -70,7 +62,7 @@ extension ServiceManager {
     }
   }
 
-  /// The message with what `systemctl status` shows; that is nothing for a node that stops.
+  /// The message with the text that `systemctl status` shows, which is empty for a node that is leaving.
   private static func status(of server: UnumServer) -> String {
     let (node, stamp) = (server.node, server.node.current)
     guard node.state != .leaving else { return "STATUS=" }
@@ -80,7 +72,7 @@ extension ServiceManager {
       + (server.routes.warning.map { ". \(UntrustedText.visible($0, limit: .max))" } ?? "")
   }
 
-  /// Sends the status whenever it has changed. It looks twice a second, so a flood of writes costs systemd nothing.
+  /// Sends the status whenever it has changed. Polls twice a second, so a flood of writes costs systemd nothing.
   private func reportStatus(of server: UnumServer, _ logger: Logger) async {
     var last: String?
     while (try? await Task.sleep(for: .milliseconds(500))) != nil {
@@ -99,8 +91,7 @@ extension ServiceManager {
     }
   }
 
-  /// Sends one message, and repeats it while the manager is too busy to take it, because one lost `READY=1` would end
-  /// the node.
+  /// Sends one message, and retries while the manager is busy: a lost `READY=1` would get the node killed.
   func send(_ message: String, _ logger: Logger) async {
     while true {
       do throws(Errno) {

@@ -1,9 +1,8 @@
 // Graceful shutdown on a signal, for every subcommand that runs nodes.
 //
 // The first SIGTERM or SIGINT asks all services to stop: they drain their connections, announce that they are leaving
-// and return. The second ends the process at once, and so does a stop that takes too long. Docker sends SIGKILL after
-// 10 s, so we exit earlier with a message of our own. Rejected: the service group's own signal handling, which ignores
-// a second signal.
+// and return. A second signal, which `ServiceGroup`'s own handling would ignore, ends the process at once. So does a
+// stop that takes too long: Docker sends SIGKILL after 10 s, so we exit earlier with our own message.
 
 import Logging
 import ServiceLifecycle
@@ -14,15 +13,13 @@ import Unum
 /// announce that it is leaving, 1 s for the disk), and we promise five.
 private let timeLimit: Duration = .milliseconds(4500)
 
-/// The signals that ask for a stop, trapped as soon as this exists.
+/// The signals that ask for a stop. They are trapped from `init` on.
 struct StopSignals: Sendable {
-  /// A repeat of a signal within this time does not count. `timeout` sends its signal twice, and nobody presses Ctrl-C
-  /// twice that fast.
+  /// The time within which a repeated signal counts as one. `timeout` sends twice; nobody presses Ctrl-C that fast.
   static let sameSignal: Duration = .milliseconds(100)
 
   fileprivate let all: UnixSignalsSequence
-  /// Whether SIGHUP is one of them. It is if the process ends with its terminal; otherwise SIGHUP asks the service to
-  /// reload its files, and must not end it.
+  /// Whether SIGHUP stops the process, as it does in a terminal. Otherwise SIGHUP reloads the service's files.
   fileprivate let includeHangUp: Bool
 
   init() async {
@@ -32,12 +29,8 @@ struct StopSignals: Sendable {
   }
 }
 
-/// Runs a service until it fails, or until a signal has asked it to stop and it has stopped.
-///
-/// - Parameters:
-///   - signals: the caller traps them before it binds or starts anything.
-///   - serving: how long the service's nodes keep serving after the first signal.
-///   - reload: is called on SIGHUP.
+/// Runs a service until it fails or a signal has stopped it. Calls `reload` on a SIGHUP that is not a stop signal.
+/// - Parameter serving: how long the service's nodes keep serving after the first signal.
 func supervise(
   _ service: any Service, until signals: StopSignals, serving: Duration = .zero, logger: Logger,
   reload: @escaping @Sendable () -> Void
@@ -58,8 +51,7 @@ func supervise(
 /// Discards the service group's own log. Its failures are also thrown.
 private let quiet = Logger(label: "services") { _ in SwiftLogNoOpLogHandler() }
 
-/// Waits for the first signal and stops the group. Ends the process at the second signal, or when the time limit is
-/// over.
+/// Stops the group at the first signal. Ends the process at the second signal, or when the time limit is over.
 private func handleSignals(
   _ signals: StopSignals, stopping group: ServiceGroup, within limit: Duration, logger: Logger,
   _ reload: @Sendable () -> Void
@@ -97,6 +89,6 @@ extension UnixSignal {
   /// The usual name, such as `SIGTERM`.
   fileprivate var name: String { self == .sigint ? "SIGINT" : self == .sighup ? "SIGHUP" : "SIGTERM" }
 
-  /// If a signal ended a process, shells report status 128 plus this number.
+  /// The signal's number. Shells report status 128 plus this number for a process that the signal ended.
   fileprivate var number: Int32 { self == .sigint ? 2 : 15 }
 }

@@ -1,17 +1,14 @@
-// Runs a user's command, and cleans up every process that it starts.
+// Runs a user's command, one run at a time, and cleans up every process that it starts.
 //
-// What is still in the command's process group at its end gets SIGTERM, and later SIGKILL. Rejected: ending the group at
-// the moment when the command exits. A daemon forks first and makes its own session afterwards, so it would be caught
-// in between.
+// Processes that remain in the command's group get time to leave it, then SIGTERM, and later SIGKILL. Ending the group
+// as soon as the command exits would catch a daemon between its fork and its `setsid`.
 
 import NIOConcurrencyHelpers
 import NIOCore
 import SystemPackage
 import UnixSignals
 
-/// Runs one command at a time.
 final class Supervisor: Sendable {
-  /// Where the present run is.
   enum Phase: Equatable {
     case notStarted
     case running(process: Int32)
@@ -24,17 +21,15 @@ final class Supervisor: Sendable {
   private static let settleTime: Duration = .seconds(2)
   /// The time between SIGTERM and SIGKILL: enough to clean up. Both times together are less than Docker's 10 s.
   private static let grace: Duration = .seconds(5)
-  /// Nothing reports that a process group is empty, so we poll. Each poll may read all of /proc.
+  /// How often to check whether a process group is empty, which nothing reports. Each check may read all of /proc.
   private static let pollInterval: Duration = .milliseconds(50)
 
   private let loop: any EventLoop
   private let watchdog: Watchdog?
   private let state = NIOLockedValueBox((phase: Phase.notStarted, stopSignal: UnixSignal.sigterm, isPatient: false))
 
-  /// - Parameters:
-  ///   - loop: for timers, which must also run in a task that is cancelled.
-  ///   - watchdog: with one, a run joins its group, and has our input and our terminal. Without one, a run has a
-  ///     session of its own, so that Ctrl-C does not reach it twice.
+  /// Makes a supervisor. Its timers run on `loop`, because they must also fire in a cancelled task. With a watchdog, a
+  /// run joins that group and has our input and terminal. Otherwise it has its own session, so Ctrl-C reaches it once.
   init(on loop: any EventLoop, watchdog: Watchdog? = nil) {
     self.loop = loop
     self.watchdog = watchdog
@@ -51,8 +46,7 @@ final class Supervisor: Sendable {
   /// Chooses the first signal that a run gets when its task is cancelled.
   func stop(with signal: UnixSignal) { state.withLockedValue { $0.stopSignal = signal } }
 
-  /// Runs a command, and returns when its process group is empty.
-  /// - Returns: how the command ended, and whether it ran for longer than `timeout`.
+  /// Runs a command until its process group is empty. Returns how it ended, and whether it ran longer than `timeout`.
   /// - Throws: only if the command has not started.
   func run(_ command: Command, adding variables: [String: String], timeout: Duration? = nil) async throws(Errno)
     -> (termination: Launcher.Termination, isLate: Bool)
@@ -82,7 +76,7 @@ final class Supervisor: Sendable {
     return (termination, await isLate)
   }
 
-  /// Ends what is left of a run, and reports what did not end by itself.
+  /// Ends the processes that are left of a run, and reports those that did not end by themselves.
   private func end(_ group: ProcessGroup, of program: String, isLate: Bool) async {
     let signal = isLate ? .sigterm : Task.isCancelled ? state.withLockedValue { $0.stopSignal } : nil
     if signal != .sigterm {
@@ -100,7 +94,7 @@ final class Supervisor: Sendable {
       group.killAll()
       Terminal.printError("killed \(killed), still running \(Quantity.seconds(Self.grace)) after SIGTERM")
     }
-    // A process may outlast SIGKILL, as in a write to a slow disk. A lock must not be released before it is gone.
+    // A process may outlast SIGKILL, as in a write to a slow disk. The lock must not be released before it is gone.
     while watchdog != nil, !(await empties(group, within: Self.grace)) {}
   }
 

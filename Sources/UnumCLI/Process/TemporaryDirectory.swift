@@ -1,4 +1,4 @@
-// A directory that lasts as long as one command, for the disks of `unum local`.
+// A private directory in `TMPDIR` or `/tmp` that lasts as long as one command, for the disks of `unum local`.
 
 import SystemPackage
 import Unum
@@ -15,13 +15,12 @@ import UnumFiles
   import Musl
 #endif
 
-/// A new directory in `TMPDIR`, or else in `/tmp`, that only this user may enter.
 struct TemporaryDirectory: Sendable {
   let path: FilePath
 
   init() throws(OutputFailure) {
     let parent = CurrentProcess.variable("TMPDIR").flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
-    // The system replaces these six letters.
+    // `mkdtemp` replaces these six letters.
     let template = "unum-" + String(repeating: "X", count: 6)
     var name = Array(FilePath(parent).appending(template).string.utf8CString)
     guard unsafe mkdtemp(&name) != nil else {
@@ -33,7 +32,7 @@ struct TemporaryDirectory: Sendable {
     path = FilePath(String(decoding: name.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self))
   }
 
-  /// Removes it with all that it holds, or says that it could not.
+  /// Removes the directory and its content, or prints an error.
   func remove() {
     do {
       try FileManager.default.removeItem(atPath: path.string)

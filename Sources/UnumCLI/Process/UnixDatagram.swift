@@ -13,8 +13,7 @@ import UnumFiles
 #endif
 
 enum UnixDatagram {
-  /// Sends a text, without waiting.
-  /// - Parameter path: the socket's file, or `@` and a name that needs no file (Linux calls that abstract).
+  /// Sends a text without blocking. `path` is the socket's file, or `@` and a name in Linux's abstract namespace.
   static func send(_ text: String, to path: String) throws(Errno) {
     var address = sockaddr_un()
     address.sun_family = sa_family_t(AF_UNIX)

@@ -1,5 +1,5 @@
-// The file of `unum watch --file`. A new file is renamed over the old one, so a reader finds a whole value at any time.
-// Where that is impossible, or would change the owner, the file is written in place.
+// The file of `unum watch --file`, with the value on one line. A new file is renamed over the old one, so readers
+// always find a whole value. Where that is impossible, or would change the owner, the file is written in place.
 //
 // Foundation's atomic write would fsync each time, which is needless: after a power cut, the next watch writes the file
 // again. The file is polled, because inotify misses a moved directory and changes on a network file system.
@@ -17,18 +17,17 @@ import UnumFiles
   import Darwin
 #endif
 
-/// A file with the value on one line.
 final class ValueFile: Sendable {
   private struct State {
     var value: Int64?
-    /// The file as it was last seen with the right content, or at the start, for its owner and mode.
+    /// The owner and mode to keep: those of the file when it was last seen with the right content, or at the start.
     var original: Stat?
     var hasWarned = false
   }
 
-  /// In bytes: more than the longest value with its newline.
+  /// The most bytes to read: more than the longest value with its newline.
   private static let longest = 32
-  /// The errors of a replacement that leave a chance to write in place, and what they mean.
+  /// The errors of an atomic replacement after which writing in place may still work, and what they mean.
   private static let obstacles: [Errno: String] = [
     .resourceBusy: "it is a mount; mount its directory instead",
     .readOnlyFileSystem: "its directory is read-only",
@@ -38,7 +37,7 @@ final class ValueFile: Sendable {
   ]
 
   private let path: FilePath
-  /// Beside the file, because a rename cannot leave its file system.
+  /// The temporary file. It is in the same directory, because a rename cannot cross file systems.
   private let temporary: FilePath
   private let state = NIOLockedValueBox(State())
 
@@ -53,8 +52,7 @@ final class ValueFile: Sendable {
     temporary = path.removingLastComponent().appending(".\(name).\(CurrentProcess.identifier)")
   }
 
-  /// Writes the value, unless it is the one that was written last.
-  /// - Throws: `OutputFailure`.
+  /// Writes the value, unless it is the one that was written last. Throws `OutputFailure`.
   func write(_ value: Int64) throws {
     try state.withLockedValue { state in
       guard value != state.value else { return }
@@ -64,8 +62,7 @@ final class ValueFile: Sendable {
     }
   }
 
-  /// Writes the last value again if somebody has removed or changed the file.
-  /// - Throws: `OutputFailure`.
+  /// Writes the last value again if somebody has removed or changed the file. Throws `OutputFailure`.
   func repair() throws {
     try state.withLockedValue { state in
       guard let value = state.value else { return }
@@ -79,7 +76,7 @@ final class ValueFile: Sendable {
     (try? path.stat(followTargetSymlink: false)).flatMap { $0.type == .regular ? $0 : nil }
   }
 
-  /// False for a file that we may not read: rewriting it would not change that.
+  /// Whether the file holds anything but this value. False for an unreadable file, since rewriting would not help.
   private func isWrong(for value: Int64?) -> Bool {
     guard let value, let file = try? FileDescriptor.reading(path.string) else { return false }
     return (try? file.closeAfter { try file.content(limit: Self.longest) }) != Array("\(value)\n".utf8)
@@ -100,7 +97,7 @@ final class ValueFile: Sendable {
     }
   }
 
-  /// Writes in the best way that works, and returns a warning if that is not the usual one.
+  /// Replaces the file atomically if possible. Otherwise uses a fallback, and returns a warning about it.
   private func store(_ text: String, like original: Stat?) throws -> String? {
     do {
       try replace(with: text, like: original, keepsOwner: true)
@@ -138,7 +135,7 @@ final class ValueFile: Sendable {
 
   private static func copyAccess(of original: Stat, to file: FileDescriptor, withOwner: Bool) throws {
     let own = try file.stat()
-    // Without the set-user-ID bit and its like, which a file of data does not need.
+    // Drop the set-user-ID, set-group-ID and sticky bits, which a data file does not need.
     guard fchmod(file.rawValue, original.permissions.rawValue & 0o777) == 0 || !withOwner else { throw Errno.last }
     guard own.userID != original.userID || own.groupID != original.groupID else { return }
     let owner = withOwner ? original.userID : own.userID
@@ -148,7 +145,7 @@ final class ValueFile: Sendable {
   private func overwrite(with text: String) throws {
     let file = try FileDescriptor.open(path, .writeOnly, options: [.noFollow, .nonBlocking, .closeOnExec])
     try file.closeAfter {
-      // Empty lines cover the rest of a longer value until the file is cut, so it is never empty or a mix of two.
+      // Newlines cover the rest of a longer value until the file is truncated, so it is never empty or a mix of two.
       let rest = min(Int(try file.stat().size), Self.longest) - text.utf8.count
       try file.put(text + String(repeating: "\n", count: max(rest, 0)))
       try file.resize(to: Int64(text.utf8.count))

@@ -1,16 +1,16 @@
 // A small process that kills a command's process group when its supervisor is gone, even after SIGKILL.
 //
-// It waits for the end of a pipe that only the supervisor writes to. It is there first, in the group that the command
-// joins, so the command never runs unguarded. Its parent exits at once, because process managers kill a process together
-// with its children. It is a shell, which starts in a millisecond and is not hit by `pkill unum`. Rejected: Linux's
-// parent-death signal, which reaches the command but not its children.
+// The watchdog waits for the end of a pipe that only the supervisor writes to. It starts first, in the group that the
+// command joins, so the command never runs unguarded. Its parent exits at once, because process managers kill a process
+// together with its children. It is a shell, which starts in a millisecond and is not hit by `pkill unum`. Linux's
+// parent-death signal would reach the command but not its children.
 
 import NIOConcurrencyHelpers
 import SystemPackage
 
 final class Watchdog: Sendable {
-  /// A command such as `timeout` makes a group of its own, so the watchdog is told that one too. The shell forks the
-  /// watchdog, prints its process ID, and exits.
+  /// The shell script, which forks the watchdog, prints its process ID, and exits. The watchdog also kills the last
+  /// group that it has read from the pipe, because a command such as `timeout` makes its own group.
   private static let script = """
     trap '' HUP INT QUIT TERM USR1 USR2 ALRM PIPE TSTP TTIN TTOU; exec 3<&0
     { while read -r line; do other=$line; done; kill -s KILL -- ${other:+"-$other"} 0; } <&3 > /dev/null &
@@ -23,7 +23,6 @@ final class Watchdog: Sendable {
   private let pipe: FileDescriptor
   private let command = NIOLockedValueBox<Int32?>(nil)
 
-  /// Starts a watchdog.
   init() async throws {
     let (input, output) = (try FileDescriptor.pipe(), try FileDescriptor.pipe())
     let leader = NIOLockedValueBox<Int32>(0)
@@ -42,22 +41,21 @@ final class Watchdog: Sendable {
     (groupID, processID, pipe) = (leader.withLockedValue { $0 }, process, input.writeEnd)
   }
 
-  /// False if somebody has killed it.
+  /// Whether the watchdog still runs; somebody may have killed it.
   var isAlive: Bool { ProcessGroup.runs(processID, in: groupID) }
 
-  /// The processes that it guards.
   var group: ProcessGroup {
     ProcessGroup(identifiers: [groupID] + [command.withLockedValue { $0 }].compactMap { $0 }, watchdog: processID)
   }
 
-  /// Forgets the command's process ID after its end, unless a group still has that ID. Another process may get it.
+  /// Forgets the ended command's process ID, which may be reused, unless a group still has that ID.
   func commandEnded() {
     guard let process = command.withLockedValue({ $0 }), ProcessGroup(identifiers: [process]).isEmpty else { return }
     command.withLockedValue { $0 = nil }
     try? pipe.put("\n")
   }
 
-  /// Tells it the process ID of the command.
+  /// Tells the watchdog the command's process ID.
   func follow(_ process: Int32) {
     command.withLockedValue { $0 = process }
     guard (try? pipe.put("\(process)\n")) == nil else { return }

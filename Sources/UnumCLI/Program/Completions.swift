@@ -1,11 +1,10 @@
-// What shells offer when somebody presses Tab. ArgumentParser writes the scripts; this file adds what it does not know.
+// Amends the shell completion scripts that ArgumentParser generates.
 //
-// `unum --join a` means `unum serve --join a`, but those scripts offer the options of `serve` only after that word. So
-// each script gets a line that adds the word if the first one is an option. Hand-written scripts would need an edit for
-// every new option.
+// `unum --join a` means `unum serve --join a`, but the scripts offer the options of `serve` only after that word. So
+// each script gets a line that inserts `serve` if the first argument is an option.
 
 enum Completions {
-  /// For each shell, a line that only its script has, and what comes after it.
+  /// For each shell, a line that only its script has, and the text to insert after that line.
   private static var additions: [(line: String, next: String)] {
     [
       (
@@ -26,7 +25,7 @@ enum Completions {
     ]
   }
 
-  /// The text with its addition, if it is one of the scripts; otherwise unchanged.
+  /// Inserts the matching addition into a completion script. Returns any other text unchanged.
   static func completed(_ text: String) -> String {
     for (line, next) in additions {
       guard let end = text.firstRange(of: line + "\n")?.upperBound else { continue }

@@ -1,15 +1,14 @@
 // The entry point, and the mapping from errors to exit statuses.
 //
 // ArgumentParser's own entry point reports a wrong option in three or four lines. Here every error is one line that
-// says what is wrong, with which value, and what to do. So people who start a node from a unit file or a manifest see
-// all of it in a log that shows one line per event.
+// says what is wrong, with which value, and what to do, so a log that shows one line per event shows all of it.
 
 import ArgumentParser
 import Unum
 
 @main
 enum Program {
-  /// The start failed for a reason other than the options, such as a port in use.
+  /// The status of a failure that is not the options' fault, such as a port in use.
   private static let failure: Int32 = 1
   /// `EX_USAGE` of sysexits: the options are wrong, and starting again will not help.
   private static let usage: Int32 = 64
@@ -40,13 +39,13 @@ enum Program {
       }
       flushLog()
     } catch {
-      // The log comes out before the error that ended the process, because it happened first.
+      // Print the log before the error that ended the process, to keep their order.
       flushLog()
       CurrentProcess.end(status(after: error))
     }
   }
 
-  /// The arguments before a user's command. ArgumentParser would take seconds for a few thousand file names.
+  /// The arguments that precede the user's command. ArgumentParser would take seconds for a few thousand file names.
   private static var ownArguments: [String] {
     let all = CommandLine.arguments.dropFirst()
     return switch all.first {
@@ -56,7 +55,6 @@ enum Program {
     }
   }
 
-  /// Prints what happened, and returns the status to end with.
   private static func status(after error: any Error) -> Int32 {
     switch error {
     case let error as ConfigurationError:
@@ -76,7 +74,7 @@ enum Program {
     }
   }
 
-  /// Help and version arrive as errors too, but the user asked for them: they go to standard output.
+  /// Prints ArgumentParser's error and returns its status. Help and version are errors too, but go to standard output.
   private static func status(afterParsing error: any Error) -> Int32 {
     let code = RootCommand.exitCode(for: error)
     let message = RootCommand.message(for: error)
@@ -91,11 +89,10 @@ enum Program {
   }
 }
 
-/// The root of all subcommands.
 struct RootCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "unum",
-    // With a line for each command, the help is exactly a screen of 24 lines. A line of usage would not fit.
+    // With a line for each command, the help fills a screen of 24 lines exactly. A usage line would not fit.
     abstract: "Many nodes, one value: a database that gossips one integer.",
     usage: "",
     discussion: "Try `unum local --nodes 5`. Without a subcommand, `unum` means `unum serve`.",
@@ -108,7 +105,7 @@ struct RootCommand: ParsableCommand {
     ],
     defaultSubcommand: ServeCommand.self)
 
-  /// Takes the empty line before the discussion out of this command's help, which would not fit a screen with it.
+  /// Removes the empty line before the discussion from this command's help, so that the help fits a screen.
   static func shortened(_ text: String) -> String {
     text.replacing("\n\n" + configuration.discussion, with: "\n" + configuration.discussion)
   }

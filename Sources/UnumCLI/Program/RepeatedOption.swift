@@ -1,11 +1,10 @@
-// Refuses an option that is given twice, whatever the subcommand.
+// Refuses an option that is given twice. ArgumentParser would silently keep the last value.
 //
-// ArgumentParser keeps the last value and drops the others silently. Once it has accepted a command line, every
-// word that begins with two dashes is an option: it takes no such word as a value, except after `--` or `--exec`. So
-// counting those words covers all options, including future ones.
+// In a command line that ArgumentParser has accepted, every word that begins with two dashes is an option, except after
+// `--` or `--exec`. So counting those words covers all options of all subcommands, including future ones.
 
 enum RepeatedOption {
-  /// - Parameter arguments: a command line that ArgumentParser has accepted, without the program's name.
+  /// Checks a command line that ArgumentParser has accepted, given without the program's name.
   static func refuseAny(in arguments: some Collection<String>) throws(ConfigurationError) {
     // The `--voters` of `local` is a number.
     let lists = arguments.first == "local" ? [] : Setting.all.filter(\.isList).map(\.flag)

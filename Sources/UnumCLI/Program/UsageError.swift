@@ -1,18 +1,17 @@
-// The line for a command or an option that does not exist.
+// Error messages for a command or an option that does not exist.
 //
 // ArgumentParser suggests the closest spelling of an option, and that is usually right. But it answers `--port` with
-// `--join`, so a few words that other programs use have an answer of their own here.
+// `--join`, so a few options that are common in other programs get their own advice here.
 
 import ArgumentParser
 import Unum
 
-/// Advice for a command line that cannot be parsed.
 enum UsageError {
   private static var commands: [String] {
     RootCommand.configuration.subcommands.compactMap { $0.configuration.commandName }
   }
 
-  /// Refuses a word that stands where a command should. ArgumentParser would take it for an argument of `serve`.
+  /// Refuses an unknown subcommand, which ArgumentParser would take for an argument of `serve`.
   static func refuseUnknownCommand(in arguments: some Collection<String>) throws(ConfigurationError) {
     guard let word = arguments.first(where: { $0 != "help" }), !word.hasPrefix("-"), !commands.contains(word) else {
       return
@@ -21,7 +20,7 @@ enum UsageError {
       given: word, problem: "no such command", remedy: "give --version, or one of \(commands.joined(separator: ", "))")
   }
 
-  /// ArgumentParser's message, or better advice for a known word, and where to find help.
+  /// The line to print: ArgumentParser's message or our advice for a common option, and where to find help.
   static func line(for message: String, arguments: some Collection<String>) -> String {
     let command = arguments.first.flatMap { commands.contains($0) ? $0 : nil } ?? "serve"
     let options = arguments.map { $0.prefix { $0 != "=" } }

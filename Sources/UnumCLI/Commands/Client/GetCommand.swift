@@ -1,9 +1,8 @@
-// `unum get`: a read from a shell.
+// `unum get`: reads and prints the value.
 
 import ArgumentParser
 import UnumClient
 
-/// Prints the value.
 struct GetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "get", abstract: "Print the value of a running node.", discussion: ClientOptions.statuses)

@@ -1,8 +1,7 @@
-// `unum health`: asks the node on this machine or in this container whether it is ready. The exit status is the answer.
+// `unum health`: asks the local node's `/readyz`, or runs a `VoterCheck`. The exit status is the answer.
 //
-// It is for anything that runs commands as health checks, such as Docker: the image then needs no other HTTP client. It
-// asks over HTTP as any client would, so it also catches a node whose server hangs. A marker file would not do: the
-// image is read-only, and a hung node would leave the file in place.
+// It is for health checks that run a command, such as Docker's, so the image needs no other HTTP client. Asking over
+// HTTP also catches a hung server. A marker file would outlast a hang, and the image is read-only.
 
 import ArgumentParser
 import AsyncHTTPClient
@@ -12,7 +11,6 @@ import UnumClient
 import UnumHTTP
 import UnumText
 
-/// Asks the local node's `/readyz`, or runs a `VoterCheck`.
 struct HealthCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "health",
@@ -25,7 +23,7 @@ struct HealthCommand: AsyncParsableCommand {
       tokens then work as for unum get.
       """)
 
-  /// Named like the node's own option, so that one environment serves both.
+  /// The node's HTTP address. The option is named like the node's own, so that one environment serves both.
   @Option(
     help: ArgumentHelp(
       "Where the node serves HTTP [HTTP_ADDR; default: \(Setting.named("http").defaultText)]", valueName: "ip:port"))
@@ -79,10 +77,10 @@ struct HealthCommand: AsyncParsableCommand {
 
   private static func say(_ line: String) { Terminal.say(UntrustedText.visible(line, limit: .max)) }
 
-  /// An answer takes a millisecond. Docker's check allows three seconds, and we should report before it kills us.
+  /// The request's timeout: below the 3 s after which Docker kills its check. An answer takes a millisecond.
   private static let timeLimit: Duration = .seconds(2)
 
-  /// The address at which its own machine reaches a node with these options.
+  /// The address at which a node with these options is reached from its own machine.
   static func target(_ options: GivenOptions) throws -> Address {
     let http = Setting.named("http")
     let bound = try options.resolve([http]).server.bindAddress()

@@ -7,7 +7,6 @@ import Unum
 import UnumClient
 import UnumText
 
-/// Prints the members' histories as one list.
 struct HistoryCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "history", abstract: "Print who wrote what, and what was overwritten.",
@@ -23,8 +22,7 @@ struct HistoryCommand: AsyncParsableCommand {
   @Flag(help: "Print the list as JSON.") var json = false
   @OptionGroup var trust: TrustOptions
 
-  /// How many nodes are asked at once. Each takes a file descriptor, and one that hangs delays its batch for five
-  /// seconds.
+  /// How many nodes are asked at once. Each takes a file descriptor, and one that hangs delays its batch by 5 s.
   private static let batchSize = 32
 
   func run() async throws {
@@ -32,7 +30,7 @@ struct HistoryCommand: AsyncParsableCommand {
       let members = try await client.members().members.filter(\.isActive)
       let named = await client.clientsOfEachNode()
       var answers = await ask(named)
-      // If all that the user named refuse, so would the others.
+      // If all the nodes that the user named refuse, the other members would too.
       if answers.histories.isEmpty, let error = named.compactMap({ answers.errors[$0.addresses[0]] }).first {
         throw error
       }
@@ -54,7 +52,7 @@ struct HistoryCommand: AsyncParsableCommand {
     }
   }
 
-  /// Histories by the address at which their node gossips, and errors by the address that was asked.
+  /// Histories by their node's gossip address, and errors by the address that was asked.
   private struct Answers {
     var histories: [String: NodeHistory] = [:]
     var errors: [String: any Error] = [:]

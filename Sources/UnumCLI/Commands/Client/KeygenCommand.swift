@@ -1,6 +1,6 @@
-// `unum keygen`: a new key for a cluster, or a directory with a key and tokens.
+// `unum keygen`: prints a new cluster key, or writes a key and tokens into a directory for `--secrets-dir`.
 //
-// It makes no certificate. That needs the nodes' names and has to be renewed, which is the work of a CA or of openssl.
+// It makes no certificate: that needs the nodes' names and has to be renewed, which is a job for a CA or for openssl.
 
 import ArgumentParser
 import SystemPackage
@@ -8,7 +8,6 @@ import Unum
 import UnumFiles
 import UnumText
 
-/// Prints a new key, or fills a directory for `--secrets-dir`.
 struct KeygenCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "keygen", abstract: "Print a new key, or write a key and tokens.",
@@ -33,7 +32,7 @@ struct KeygenCommand: ParsableCommand {
     }
   }
 
-  /// Writes both files, or neither.
+  /// Writes the files of keys and tokens: both, or neither.
   private static func fill(_ secrets: SecretsDirectory) throws(OutputFailure) {
     let tokens = [("read", "reader"), ("write", "writer"), ("admin", "admin")].map { "\($0) \(token()) \($1)\n" }
     let files = [
@@ -44,7 +43,7 @@ struct KeygenCommand: ParsableCommand {
     do {
       try Directory.createParents(of: FilePath(secrets.path))
       _ = try Directory.create(secrets.path)
-      // As in the package's /etc/unum, whose files get the service's group.
+      // In a set-group-ID directory, such as the package's /etc/unum, the service's group may read the files.
       let isForGroup = try FilePath(secrets.path).stat().permissions.contains(.setGroupID)
       for (path, text) in files {
         current = path
@@ -65,7 +64,7 @@ struct KeygenCommand: ParsableCommand {
     }
   }
 
-  /// 192 bits from the system's random generator. A multiple of three bytes needs no padding in base64.
+  /// A token of 192 bits from the system's random generator. A multiple of three bytes needs no padding in base64.
   private static func token() -> String { Base64.text((0..<24).map { _ in UInt8.random(in: 0...255) }) }
 
   private static func nextSteps(with secrets: SecretsDirectory) -> String {

@@ -1,11 +1,10 @@
-// `unum keys`: who uses which key, so that an operator knows when a rotation may go on.
+// `unum keys`: prints the key with which each member encrypts, so that an operator knows when a rotation may go on.
 
 import ArgumentParser
 import Unum
 import UnumClient
 import UnumText
 
-/// Prints the key with which each member encrypts.
 struct KeysCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "keys", abstract: "Print which key each member encrypts with.",
@@ -25,7 +24,7 @@ struct KeysCommand: AsyncParsableCommand {
     }
   }
 
-  /// The active members and their keys, and how many use each.
+  /// A table of the active members and their keys, and how many members use each key.
   private static func text(members: [Member]) -> String {
     func name(_ member: Member) -> String { UntrustedText.name(member.name) }
     let active = members.filter(\.isActive)

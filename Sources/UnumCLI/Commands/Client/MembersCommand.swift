@@ -1,11 +1,10 @@
-// `unum members`: the member list once, or each change of it.
+// `unum members`: prints the member list once, or each change to it.
 
 import ArgumentParser
 import Unum
 import UnumClient
 import UnumText
 
-/// Prints the members.
 struct MembersCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "members", abstract: "Print what a running node knows about the members.",
@@ -30,7 +29,7 @@ struct MembersCommand: AsyncParsableCommand {
     }
   }
 
-  /// Prints the changes for as long as somebody reads them. If a stream ends, the best node continues.
+  /// Prints changes until the reader closes the pipe. When a stream ends, reconnects to the best node.
   private func follow(_ client: ClusterClient) async throws {
     var wasAnswered = false
     var isRefused = false
@@ -44,7 +43,7 @@ struct MembersCommand: AsyncParsableCommand {
           guard try Terminal.answer(options.json ? event.data : Self.line(change)) else { return }
         }
       } catch let error as StoreError where wasAnswered && error.code == .unavailable {
-        // At the start, somebody may have mistyped the address. Later, the nodes will come back.
+        // Retry, because the nodes will come back. Only before the first answer may the address be a typing error.
       } catch let error as StoreError where wasAnswered && error.refusal?.status == 401 {
         // The nodes may get new tokens before we do.
         if !isRefused { Terminal.printError("the node no longer takes the token; trying again") }

@@ -1,10 +1,9 @@
-// A node's statistics for `unum top`, as on the web page: RTT, ping loss, local health and datagram rates.
+// A node's statistics for `unum top`, from `/members` and `/metrics`: RTT, ping loss, local health and datagram rates.
 
 import UnumClient
 
-/// What `/members` and `/metrics` say about the node that answers.
 struct NodeStatistics: Sendable {
-  /// Counters at one time.
+  /// The datagram counters at one time.
   private struct Sample {
     var time: ContinuousClock.Instant
     var sent = 0.0
@@ -45,7 +44,7 @@ struct NodeStatistics: Sendable {
     samples = (samples + [sample]).suffix(NodeStatistics.kept)
   }
 
-  /// Three lines, in two columns.
+  /// The statistics as three lines of two columns.
   var lines: [String] {
     let trips =
       roundTrips.last.map { maximum in
@@ -80,7 +79,7 @@ struct NodeStatistics: Sendable {
       + "\(NodeStatistics.tenths((last.received - before.received) / seconds)) received"
   }
 
-  /// `0.4 ms`, `120 ms`.
+  /// Formats a time as `0.4 ms` or `120 ms`.
   static func inMilliseconds(_ time: Duration) -> String {
     let count = time / .milliseconds(1)
     return count < 10 ? "\(tenths(count)) ms" : "\(rounded(count)) ms"
@@ -91,6 +90,6 @@ struct NodeStatistics: Sendable {
     return "\(tenths / 10).\(tenths % 10)"
   }
 
-  /// None of these numbers is negative.
+  /// Rounds a number that is not negative.
   private static func rounded(_ number: Double) -> UInt64 { UInt64(exactly: number.rounded()) ?? 0 }
 }

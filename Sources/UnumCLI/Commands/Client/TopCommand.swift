@@ -1,8 +1,7 @@
-// `unum top`: the cluster in a terminal, kept up to date.
+// `unum top`: a live view of the cluster in a terminal (`TopView`). Without a terminal it prints the members once.
 //
-// It shows what the page shows (`TopView`), and learns it in the same way: `/watch` says when the value or a
-// member changes, and sends the log. RTTs, convergence and statistics change too often for events, so we poll them.
-// Without a terminal it prints the members once.
+// Like the web page, it gets values, member changes and the log from `/watch`. RTTs, convergence and statistics change
+// too often for events, so it polls them.
 
 import ArgumentParser
 import NIOConcurrencyHelpers
@@ -10,7 +9,6 @@ import UnixSignals
 import Unum
 import UnumClient
 
-/// Fills the terminal with what a node knows.
 struct TopCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "top", abstract: "Show a cluster in the terminal, live, until q.", discussion: ClientOptions.statuses
@@ -28,14 +26,14 @@ struct TopCommand: AsyncParsableCommand {
         try Terminal.answer(text)
         return
       }
-      // Trap the signals first: one that ended the process later would leave the terminal without a cursor.
+      // Trap the signals first: dying of a signal after `take` would leave the terminal without a cursor.
       let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm, .sighup)
       screen.take()
       await show(client, on: screen, until: signals)
     }
   }
 
-  /// Draws until somebody types q, or a signal comes.
+  /// Draws until the user types q or a signal arrives.
   private func show(_ client: ClusterClient, on screen: Screen, until signals: UnixSignalsSequence) async {
     let picture = Shared(TopView(of: client.addresses[0], at: .now))
     let shown = ShownNode(nil)
@@ -46,14 +44,13 @@ struct TopCommand: AsyncParsableCommand {
       tasks.addTask {
         for await _ in signals {
           isOver.withLockedValue { $0 = true }
-          // Let the drawing task end first, or a last picture would land on the normal screen. But it may hang in a
-          // write.
+          // Let the drawing task end first, or a last frame would land on the normal screen. But that task may hang.
           try? await Task.sleep(for: .seconds(1))
           return
         }
       }
       tasks.addTask { await TopCommand.draw(picture, on: screen, until: isOver) }
-      // Only the last two return.
+      // Only the last two tasks ever return.
       await tasks.next()
       screen.restore()
       // The drawing task may hang in a write, and a user who sent a signal does not want to wait for it.
@@ -62,10 +59,10 @@ struct TopCommand: AsyncParsableCommand {
   }
 
   private typealias Shared = NIOLockedValueBox<TopView>
-  /// A picture is one node's view, so that node has a client of its own.
+  /// A client of the displayed node alone, because the picture is one node's view.
   private typealias ShownNode = NIOLockedValueBox<ClusterClient?>
 
-  /// Follows the events of the best node, and chooses again whenever they end.
+  /// Follows the events of the best node, and chooses a node again whenever the stream ends.
   private static func follow(_ client: ClusterClient, _ shown: ShownNode, _ picture: Shared) async {
     while !Task.isCancelled {
       try? await followOnce(client, shown, picture)
@@ -74,9 +71,9 @@ struct TopCommand: AsyncParsableCommand {
   }
 
   private static func followOnce(_ client: ClusterClient, _ shown: ShownNode, _ picture: Shared) async throws {
-    // A warning would land in the middle of the picture, which shows a node that is cut off anyway.
+    // A cut-off warning would land in the middle of the picture, which shows that state anyway.
     let (node, events) = try await client.eventsOfBestNode(includesLog: true, onCutOff: { _ in })
-    // Until another node answers, the old picture is better than none.
+    // Replace the picture only now that a node answers: an old picture is better than none.
     picture.withLockedValue { $0 = TopView(of: node.addresses[0], at: .now) }
     shown.withLockedValue { $0 = node }
     for try await event in events { picture.withLockedValue { $0.take(event, at: .now) } }
@@ -118,6 +115,6 @@ struct TopCommand: AsyncParsableCommand {
 
   /// The longest delay for key presses and updates. Redrawing more often would look like flicker.
   private static let tick: Duration = .milliseconds(100)
-  /// The page measures rates over the same time.
+  /// How often `/metrics` is polled. The web page measures rates over the same interval.
   private static let timeBetweenFigures: Duration = .seconds(5)
 }

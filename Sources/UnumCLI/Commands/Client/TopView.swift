@@ -1,14 +1,12 @@
-// What a node knows of its cluster, as lines for a terminal of any size.
+// What `unum top` shows: a node's view of its cluster, as lines for a terminal of any size.
 //
-// It is a value type that turns responses and events into lines, so tests need no terminal. Even the smallest terminal
-// shows what people look for first: the value, unhealthy members, and the end of the log. Truncating the table of
-// /members instead would lose the columns that change.
+// This value type turns responses and events into lines, so tests need no terminal. Even the smallest terminal shows
+// what people look for first: the value, unhealthy members, and the end of the log.
 
 import Unum
 import UnumClient
 import UnumText
 
-/// What `unum top` shows.
 struct TopView: Sendable {
   private static let titles = ["NAME", "ADDRESS", "STATUS", "VALUE", "GENERATION", "RTT", "COPY"]
   /// The columns that a narrow terminal drops, in this order. The rest show a member's health.
@@ -16,21 +14,21 @@ struct TopView: Sendable {
   /// The number of log lines that always get room.
   private static let leastLog = 5
 
-  /// Where the node serves HTTP.
+  /// The node's HTTP address.
   let node: String
   private var cluster: String?
   private var warning: String?
   private var figures = NodeStatistics()
   private var stamp: Stamp?
-  /// When the stamp's timer runs out, by the node's last answer.
+  /// When the stamp's timer runs out, according to the node's last answer.
   private var end: ContinuousClock.Instant?
   private var members: [Member] = []
-  /// Only with voters. Events say nothing about them, so these two come from the last answer alone.
+  /// The voters' states and the members' roles, if there are voters. Only `/members` has them; events do not.
   private var consensus: MemberList.Consensus?
   private var roles: [Address: Member.Role] = [:]
   /// The log's last lines, newest first.
   private var log: [(time: String, message: String)] = []
-  /// When the last value came.
+  /// When the stamp last changed.
   private var changed: ContinuousClock.Instant?
   /// When the node last answered.
   private var answered: ContinuousClock.Instant
@@ -40,8 +38,7 @@ struct TopView: Sendable {
     answered = now
   }
 
-  /// How long to wait before `/members` is asked again: hardly at all while a value spreads, so that the user can
-  /// watch; otherwise a second, or more for a long answer.
+  /// The pause between polls of `/members`: none while a value spreads, else a second, or more in a large cluster.
   func pause(at now: ContinuousClock.Instant) -> Duration {
     if let changed, holders < active, now - changed < .seconds(5) { return .zero }
     return .milliseconds(max(1000, members.count * 5))
@@ -76,7 +73,6 @@ struct TopView: Sendable {
     figures.take(list)
   }
 
-  /// Takes the answer to `/metrics`.
   mutating func take(metrics text: String, at now: ContinuousClock.Instant) { figures.take(metrics: text, at: now) }
 
   private mutating func take(_ reading: Reading?, at now: ContinuousClock.Instant) {
@@ -89,7 +85,7 @@ struct TopView: Sendable {
 
   // MARK: Lines
 
-  /// The lines, one fewer than the terminal has.
+  /// The lines to draw: at most one fewer than the terminal's rows.
   func lines(rows: Int, columns: Int, at now: ContinuousClock.Instant) -> [String] {
     let summary = [title(at: now), warning, valueLine, timerLine(at: now), holdersLine].compactMap(\.self)
     let head = summary + (consensus?.lines ?? []) + [""] + figures.lines + [""]
@@ -117,7 +113,7 @@ struct TopView: Sendable {
     return "Value \(stamp.value), generation \(stamp.generation)\(origin(of: stamp))"
   }
 
-  /// The countdown of a timed write, in seconds that are rounded up.
+  /// The countdown of a timed write, rounded up to seconds.
   private func timerLine(at now: ContinuousClock.Instant) -> String? {
     guard let timer = stamp?.timer, let end else { return nil }
     let left = Int(((end - now) / .seconds(1)).rounded(.up))
@@ -150,7 +146,7 @@ struct TopView: Sendable {
     return "\(holders) of \(active) active members hold it"
   }
 
-  /// The members, in as many lines as there is room for. If they do not all fit, the unhealthy ones come first.
+  /// The table of members, in at most this many rows. If not all members fit, the unhealthy ones come first.
   private func table(rows: Int, columns: Int) -> [String] {
     var shown = members
     var rest: [String] = []
@@ -168,7 +164,6 @@ struct TopView: Sendable {
       guard let column = cells[0].firstIndex(of: title) else { continue }
       for row in cells.indices { cells[row].remove(at: column) }
     }
-    // If the table is still too wide, truncate the names.
     let excess = TopView.width(of: cells) - columns
     if excess > 0 {
       let room = max((cells.map { $0[0].count }.max() ?? 0) - excess, 8)
@@ -185,7 +180,7 @@ struct TopView: Sendable {
     text.count <= columns ? text : text.prefix(max(columns - 1, 0)) + "…"
   }
 
-  /// Breaks a line between words. We do not truncate, because the reasons are at the end, and people want to read them.
+  /// Wraps a log line between words. Truncating would cut off the reason, which comes last.
   static func wrapped(_ text: String, columns: Int, indent: Int) -> [String] {
     var lines: [String] = []
     var line = ""
@@ -202,7 +197,7 @@ struct TopView: Sendable {
 }
 
 extension MemberList.Consensus {
-  /// Who can vote and who proposes, and in a second line what is wrong, if anything is.
+  /// A line with the voters' states and the proposer, and a second line with any problems.
   fileprivate var lines: [String] {
     let states = voters.map { voter in
       let isProposer = voter.name == proposer && voter.state == .voting
@@ -217,14 +212,12 @@ extension MemberList.Consensus {
 }
 
 extension VoterState {
-  /// The state for display.
   var inWords: String { rawValue.replacing("_", with: " ") }
 }
 
 extension Member {
   fileprivate var isNoteworthy: Bool { status != .alive || convergence == .behind }
 
-  /// The cells of its line.
   fileprivate var cells: [String] {
     [
       UntrustedText.name(name), address.description, status.rawValue, stamp.map { "\($0.value)" } ?? "-",

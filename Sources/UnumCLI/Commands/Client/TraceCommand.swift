@@ -1,10 +1,9 @@
-// `unum trace`: what a node did lately, and why.
+// `unum trace`: prints a node's recent datagrams and decisions.
 
 import ArgumentParser
 import UnumClient
 import UnumHTTP
 
-/// Prints a node's recent trace.
 struct TraceCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "trace",

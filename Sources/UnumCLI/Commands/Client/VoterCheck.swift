@@ -8,7 +8,6 @@ import Unum
 import UnumClient
 import UnumText
 
-/// One check of one voter.
 struct VoterCheck {
   let name: String
   /// A client of the nodes that the user has named.
@@ -20,7 +19,7 @@ struct VoterCheck {
 
   private var shownName: String { UntrustedText.name(name) }
 
-  /// Why the voter does not hold its seat, or why nobody can tell; nil if it does.
+  /// Why the voter does not hold its seat, or why that is unknown; nil if it holds its seat.
   /// - Throws: a `StoreError` if a node refuses the request itself, for example without a token.
   func problem() async throws -> String? {
     do {
@@ -33,7 +32,7 @@ struct VoterCheck {
     }
   }
 
-  /// A client of the voter itself: one of the given nodes, or else the active member with its name.
+  /// Returns a client of the voter itself: one of the given nodes, or else the active member with the voter's name.
   private func find() async throws -> ClusterClient {
     for one in await client.clientsOfEachNode() {
       if let list = try? await one.members(), isOwn(list) { return one }

@@ -1,10 +1,9 @@
-// `unum set` and `unum add`: a write from a shell, which may have a condition, and may wait for copies.
+// `unum set` and `unum add`: writes that may have a condition, and may wait for copies.
 
 import ArgumentParser
 import UnumClient
 import UnumHTTP
 
-/// Writes a value.
 struct SetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "set", abstract: "Write a value to a running node.",
@@ -19,7 +18,7 @@ struct SetCommand: AsyncParsableCommand {
       3 instead, and 4 means that the condition does not hold, or that --bit has met a timer.
       """)
 
-  // A negative number looks like an option.
+  // ArgumentParser would take a negative number for an option, so collect all unrecognised words.
   @Argument(
     parsing: .allUnrecognized, help: ArgumentHelp("The value, and nodes to ask.", valueName: "value address"),
     completion: .nothing)
@@ -38,7 +37,7 @@ struct SetCommand: AsyncParsableCommand {
 
   func run() async throws { try await options.run(words, change: change) }
 
-  /// What the options and the first word ask for.
+  /// The change that the options and the first word ask for.
   func change(_ word: String) throws(ConfigurationError) -> Write.Change {
     if let then, duration == nil {
       throw ConfigurationError(given: "--then \(then)", problem: "the write does not end", remedy: "add --for")
@@ -70,7 +69,6 @@ struct SetCommand: AsyncParsableCommand {
   }
 }
 
-/// Adds to the value.
 struct AddCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "add", abstract: "Add to the value and print the sum; needs voters.",
@@ -94,7 +92,7 @@ struct AddCommand: AsyncParsableCommand {
   }
 }
 
-/// What the two commands share.
+/// The options and the logic that `unum set` and `unum add` share.
 struct WriteOptions: ParsableArguments {
   @Option(
     name: .customLong("if"),
@@ -119,9 +117,7 @@ struct WriteOptions: ParsableArguments {
     return value
   }
 
-  /// - Parameters:
-  ///   - words: the value, and then addresses.
-  ///   - parse: makes the change from the first word.
+  /// Sends the change that `parse` makes of the first word. The other words are addresses.
   func run(_ words: [String], change parse: (String) throws -> Write.Change) async throws {
     try Self.refuseOptions(among: words)
     let words = words.filter { $0 != "--" }
@@ -133,7 +129,7 @@ struct WriteOptions: ParsableArguments {
       do {
         line = try await send(write, with: client)
       } catch {
-        // Even if too few members hold the write, it is written.
+        // Update the session anyway: a write that too few members confirm is still written.
         try finish(write, with: client, printing: nil)
         throw error
       }
@@ -168,7 +164,7 @@ struct WriteOptions: ParsableArguments {
     return goal
   }
 
-  /// Only the node knows whether it has voters, and it refuses a time that does not suit it.
+  /// Parses `--timeout`. The node checks it again, because only the node knows whether there are voters.
   private func time() throws(ConfigurationError) -> Duration? {
     guard let timeout else { return nil }
     return try wait == nil

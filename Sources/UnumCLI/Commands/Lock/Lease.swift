@@ -1,15 +1,14 @@
-// The lock of `unum lock`, as a lease: a timed write that its holder renews. It knows nothing of processes.
+// The lock of `unum lock`, as a lease: a timed write that its holder renews. The lease knows nothing of processes.
 //
-// Every write has a condition, and copies of it go to one node after the other until the voters answer. So at most one
-// copy is ever applied, however late it arrives, and the stamp in a refusal shows whether one was. Rejected: a read
-// after a lost answer. The write could still arrive after that read.
+// Every write is conditional, and copies of it go to one node after another until the voters answer. So at most one
+// copy is ever applied, however late it arrives, and the stamp in a refusal shows whether one was. A read after a lost
+// answer would not show that, because the write could still arrive after the read.
 
 import NIOConcurrencyHelpers
 import UnumClient
 
-/// What a lease needs of a `ClusterClient`, so that tests can decide what becomes of each write.
+/// The part of `ClusterClient` that a lease needs, so that tests can decide what happens to each write.
 protocol LeaseStore: Sendable {
-  /// As `ClusterClient.hedge(every:_:onFailure:)`.
   func hedge<Value: Sendable>(
     every interval: Duration, _ attempt: @escaping @Sendable (any ValueStore) async throws(StoreError) -> Value,
     onFailure: (_ error: StoreError, _ isFromAll: Bool) throws -> Void
@@ -26,41 +25,40 @@ final class Lease: Sendable {
   enum Standing { case mayRun, mustStop, mustBeKilled }
 
   private struct State {
-    /// The stamps that a release may replace: the one that we hold, or the condition and the result of an open write.
+    /// The stamps that a release may replace: the one we hold, or the condition and the result of a pending write.
     var stamps: [Stamp] = []
     /// When we learnt that the lock was ours.
     var taken: Instant?
-    /// No later than the sending of our last write that was applied. The voters began to count after it.
+    /// When our last applied write was sent, or earlier. The voters started its timer after this time.
     var sent: Instant?
-    /// Somebody else's stamp, which our last write has found.
+    /// Somebody else's stamp, if our last write found one.
     var other: Stamp?
-    /// Set once the lease is lost, which is final.
+    /// When to kill the command. Set once the lease is lost, which is final.
     var killTime: Instant?
     var lastFailure: String?
   }
 
-  /// What the voters have said to a conditional write.
+  /// The voters' answer to a conditional write.
   private struct Verdict {
-    /// The present stamp.
     var stamp: Stamp
-    /// When the copy was sent that got this verdict, if that copy was applied.
+    /// When the answered copy was sent; nil unless that copy was applied.
     var sent: Instant?
     /// Whether there were other copies, one of which may have been applied.
     var hasOtherCopies = false
   }
 
-  /// Shares of the duration, counted from `State.sent`. The kill leaves a tenth for a busy machine before the nine
-  /// tenths that we promise. The last tenth is for clocks that drift.
+  /// The lease's deadlines, as fractions of the duration after `State.sent`. We promise that the command is gone by
+  /// 0.9: the tenth before that is for a busy machine, and the tenth after it for clock drift.
   private static let renewal = 0.2
   private static let latestStart = 0.4
   private static let notice = 0.6
   private static let kill = 0.8
-  /// The share in which all nodes get a copy. If one of them answers within two tenths, a write takes three tenths at
-  /// most, and so two writes in a row end before the notice.
+  /// The fraction of the duration within which every node gets a copy of a write. If one node answers within 0.2, a
+  /// write takes 0.3 at most, so two writes in a row end before `notice`.
   private static let round = 0.1
-  /// The longest time for which a node waits for the voters.
+  /// The longest timeout that a node accepts for waiting for the voters.
   private static let longestTimeout: Duration = .seconds(120)
-  /// The longest round of taking the lock, and the longest wait for a release. People and standbys wait for both.
+  /// The limit on a round of taking the lock, and on the wait for a release. Users and standbys wait for both.
   private static let longestWait: Duration = .seconds(10)
 
   let duration: Duration
@@ -69,9 +67,7 @@ final class Lease: Sendable {
   private let report: @Sendable (String) -> Void
   private let state = NIOLockedValueBox(State())
 
-  /// - Parameters:
-  ///   - duration: whole milliseconds.
-  ///   - now: a clock that also runs in suspend.
+  /// Takes a duration of whole milliseconds, and a clock that also runs during suspend.
   init(
     for duration: Duration, in store: any LeaseStore, now: @escaping @Sendable () -> Instant = { .now },
     report: @escaping @Sendable (String) -> Void
@@ -82,10 +78,8 @@ final class Lease: Sendable {
     self.report = report
   }
 
-  /// Tries to take the lock. Call `release` afterwards in any case, because a copy may be on its way.
-  /// - Parameter free: a stamp with the value 0.
-  /// - Returns: the present stamp. If that is ours, enough of its time is left to start a command, and its generation
-  ///   is the fencing token.
+  /// Tries to take the lock, given a stamp with the value 0. Always call `release` afterwards: a copy may be in flight.
+  /// - Returns: the current stamp. If ours, there is time to start a command, and its generation is the fencing token.
   func take(on free: Stamp) async throws -> (stamp: Stamp, isOurs: Bool) {
     let value = Int64.random(in: 1...Int64.max)
     let (round, timeout) = (min(duration * Self.round, Self.longestWait), duration * Self.latestStart)
@@ -103,7 +97,7 @@ final class Lease: Sendable {
     }
   }
 
-  /// Renews until the lock is lost, or the task is cancelled.
+  /// Keeps renewing the lease until the lock is lost or the task is cancelled.
   func keep() async throws {
     while standing() == .mayRun, let sent = state.withLockedValue({ $0.sent }) {
       try await Task.sleep(for: max(sent + duration * Self.renewal - now(), .zero))
@@ -111,7 +105,7 @@ final class Lease: Sendable {
     }
   }
 
-  /// Returns once the voters have said whether the lock is still ours.
+  /// Renews the lease once, and returns when the voters have said whether the lock is still ours.
   func renew() async throws {
     guard let (held, sent) = state.withLockedValue({ state in state.stamps.first.map { ($0, state.sent) } }), let sent
     else { return }
@@ -121,7 +115,7 @@ final class Lease: Sendable {
     }
   }
 
-  /// It depends only on the clock and on past answers, and never waits.
+  /// What the command may do now. This depends only on the clock and on past answers, and never waits.
   func standing() -> Standing {
     let time = now()
     return state.withLockedValue { state in
@@ -133,7 +127,7 @@ final class Lease: Sendable {
     }
   }
 
-  /// Why the lock was lost, for people.
+  /// Why the lock was lost, for messages.
   var causeOfLoss: String {
     state.withLockedValue { state in
       state.other.map { "the value has become \($0.value)" }
@@ -141,7 +135,7 @@ final class Lease: Sendable {
     }
   }
 
-  /// Frees the lock if it is ours. If a write is open, this either comes first and voids it, or finds its result.
+  /// Frees the lock if it is ours. The release either precedes a pending write and voids it, or finds its result.
   /// - Parameter least: the lock stays taken until this time has passed since `take`.
   /// - Returns: somebody else's stamp, if that has certainly replaced ours since the last renewal.
   @discardableResult
@@ -172,7 +166,7 @@ final class Lease: Sendable {
     return now() >= sent + duration * Self.latestStart
   }
 
-  /// Writes the value with a new timer, notes whether that was applied, and returns the present stamp.
+  /// Writes the value with a new timer, records whether the write was applied, and returns the current stamp.
   private func claim(
     _ value: Int64, on condition: Stamp, every round: Duration, outlastsRefusals: Bool,
     timeout: @escaping @Sendable () -> Duration
@@ -194,10 +188,8 @@ final class Lease: Sendable {
     return verdict.stamp
   }
 
-  /// Sends copies of a conditional write until the voters apply or refuse one.
-  /// - Parameters:
-  ///   - outlastsRefusals: whether to go on after an error such as a wrong token, whose file may be replaced.
-  ///   - timeout: how long a copy that is sent now may wait for the voters.
+  /// Sends copies of a conditional write until the voters apply or refuse one. Each copy waits for `timeout()`.
+  /// - Parameter outlastsRefusals: whether to retry after errors such as a wrong token, whose file may be replaced.
   private func send(
     _ change: Write.Change, on condition: Stamp, every round: Duration, outlastsRefusals: Bool,
     timeout: @escaping @Sendable () -> Duration
@@ -216,7 +208,7 @@ final class Lease: Sendable {
       }
     } onFailure: { error, isFromAll in
       state.withLockedValue { $0.lastFailure = error.description }
-      // One or two nodes that fail are routine.
+      // Failures of single nodes are routine.
       guard isFromAll else { return }
       guard outlastsRefusals || error.code.isRetryable else { throw error }
       if !hasReported { report("\(error); still trying") }
@@ -227,7 +219,7 @@ final class Lease: Sendable {
   }
 }
 
-/// The result of the work; nil if it had to be cancelled after this time.
+/// Runs the work and returns its result, or cancels it after this time and returns nil.
 func withTimeout<Value: Sendable>(_ time: Duration?, _ work: @escaping @Sendable () async throws -> Value) async throws
   -> Value?
 {

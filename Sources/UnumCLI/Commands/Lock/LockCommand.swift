@@ -1,11 +1,10 @@
-// `unum lock`: runs a command on one machine at a time. This file has the options, the order of the steps and the exit statuses.
+// `unum lock`: runs a command on one machine at a time. Here are its options, its steps and its exit statuses.
 
 import ArgumentParser
 import NIOCore
 import UnixSignals
 import UnumClient
 
-/// Runs a command while it holds the cluster's value as a lock.
 struct LockCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "lock", abstract: "Run a command on one machine at a time; needs voters.",
@@ -20,7 +19,7 @@ struct LockCommand: AsyncParsableCommand {
       64 if an option is wrong.
       """)
 
-  /// `EX_UNAVAILABLE`, `EX_TEMPFAIL` and `EX_PROTOCOL` of sysexits, which few commands use, and a rule of shells.
+  /// Exit statuses: `EX_UNAVAILABLE`, `EX_TEMPFAIL` and `EX_PROTOCOL`, which few commands use, and the shells' 127.
   enum Status {
     static let unavailable: Int32 = 69
     static let notAcquired: Int32 = 75
@@ -28,7 +27,7 @@ struct LockCommand: AsyncParsableCommand {
     static let notStarted: Int32 = 127
   }
 
-  /// A signal has ended the wait.
+  /// Thrown when a signal ends the wait for the lock.
   private struct Interruption: Error {
     let signal: UnixSignal
   }
@@ -49,7 +48,7 @@ struct LockCommand: AsyncParsableCommand {
   @Flag(help: "Say nothing if another command holds the lock.") var quiet = false
   @OptionGroup var trust: TrustOptions
 
-  /// A holder that dies blocks all others for the whole duration, so more than this is a mistake.
+  /// The longest lease or wait. A holder that dies blocks all others for the whole lease, so more is a mistake.
   private static let longest: Duration = .seconds(3600)
   /// How long `--no-wait` tries to get an answer: enough to get past a silent node.
   private static let answerLimit: Duration = .seconds(15)
@@ -66,7 +65,7 @@ struct LockCommand: AsyncParsableCommand {
     try await ClusterClient.run(addresses, trust: trust) { client in
       let lease = Lease(for: duration, in: client) { Terminal.printError($0) }
       let outcome = await takeTurn(running: command, under: lease, with: client, within: limit, atLeast: least)
-      // A shell goes on with its script after Ctrl-C, unless the program that it waits for dies of the signal.
+      // After Ctrl-C a shell continues its script, unless the program that it waits for dies of the signal.
       if outcome.isInterrupted { JobControl.endByInterrupt() }
       switch outcome {
       case .ended(let termination): if termination.status != 0 { throw ExitCode(termination.status) }
@@ -97,7 +96,6 @@ struct LockCommand: AsyncParsableCommand {
     return time
   }
 
-  /// Waits, runs the command, and releases the lock.
   private func takeTurn(
     running command: Command, under lease: Lease, with client: ClusterClient, within limit: Duration?,
     atLeast least: Duration
@@ -127,7 +125,7 @@ struct LockCommand: AsyncParsableCommand {
     }
   }
 
-  /// Traps the signals. Both streams get each one, so that none is lost between the wait and the command's start.
+  /// Traps the signals. Both streams get each signal, so that none is lost between the wait and the command's start.
   private func withSignals(_ body: (AsyncStream<UnixSignal>, AsyncStream<UnixSignal>) async -> LockHolder.Outcome) async
     -> LockHolder.Outcome
   {
@@ -153,7 +151,7 @@ struct LockCommand: AsyncParsableCommand {
     }
   }
 
-  /// Returns the fencing token.
+  /// Waits for the lock until a signal arrives, and returns the fencing token.
   private func acquire(with waiter: LockWaiter, within limit: Duration?, until signals: AsyncStream<UnixSignal>)
     async throws -> UInt64
   {

@@ -1,20 +1,18 @@
-// The command of `unum lock`, from its start until its process group is empty.
+// Runs the command of `unum lock` while the lease lasts, from its start until its process group is empty.
 //
-// A timer on the event loop ends the group when the lease says so. It waits for no request and prints nothing, so
-// neither the network nor a full pipe can delay it. It looks often instead of sleeping until the deadline, because the
-// loop's clock stands still in suspend.
+// A timer on the event loop ends the group when the lease is lost. The timer waits for no request and prints nothing,
+// so neither the network nor a full pipe can delay it. It polls, because the loop's clock stops during suspend.
 
 import NIOConcurrencyHelpers
 import NIOCore
 import SystemPackage
 import UnixSignals
 
-/// Runs a command for as long as a lease allows.
 final class LockHolder: Sendable {
   enum Outcome {
-    /// The command has run to its end under the lock, as far as the holder knows.
+    /// The command ran to its end under the lock, as far as the holder knows.
     case ended(Launcher.Termination)
-    /// The command has not started, or was ended because the lock was lost. The reason is printed.
+    /// The command did not start, or was ended because the lock was lost. The reason has been printed.
     case failed(status: Int32)
   }
 
@@ -33,10 +31,10 @@ final class LockHolder: Sendable {
     supervisor = Supervisor(on: loop, watchdog: watchdog)
   }
 
-  /// A small part of the tenth that the lease leaves for the kill.
+  /// How often the lease is checked: well within the tenth of its duration that is left for the kill.
   private var checkInterval: TimeAmount { TimeAmount(min(lease.duration / 50, .milliseconds(100))) }
 
-  /// Returns once nothing of the command is left.
+  /// Runs the command, and returns once all its processes are gone.
   func run(token: UInt64, forwarding signals: AsyncStream<UnixSignal>) async -> Outcome {
     guard lease.standing() == .mayRun else {
       Terminal.printError("lost the lock before \(command.name) could start: \(lease.causeOfLoss)")
@@ -52,13 +50,13 @@ final class LockHolder: Sendable {
       defer { tasks.cancelAll() }
       return await runCommand(token: token)
     }
-    // The check before this may have come before a pause, in which the command ran on without the lock.
+    // Check once more: this process may have been paused since the last check, while the command ran without the lock.
     enforceLease()
     let stopped = loop.makePromise(of: Void.self)
     timer.cancel(promise: stopped)
     try? await stopped.futureResult.get()
     terminal?.takeBack(from: watchdog.group, isInterrupted: outcome.isInterrupted)
-    // This ends the watchdog, and any process that was forked while the supervisor looked for the last ones.
+    // This ends the watchdog, and any process that was forked during the supervisor's last scan.
     watchdog.group.killAll()
     guard case .ended = outcome, isLost.withLockedValue({ $0 }) else { return outcome }
     Terminal.printError("lost the lock, and ended \(command.name): \(lease.causeOfLoss)")
@@ -82,8 +80,8 @@ final class LockHolder: Sendable {
     if standing == .mustBeKilled { watchdog.group.killAll() }
   }
 
-  /// Sends each signal to where it would go without the lock: those of a terminal's keys to the group, and the others
-  /// to the command, which decides what they mean for its workers.
+  /// Forwards each signal to where it would go without the lock: SIGINT and SIGQUIT to the whole group, as a terminal
+  /// does, and the others to the command, which decides what they mean for its workers.
   private func forward(_ signals: AsyncStream<UnixSignal>) async throws {
     var askedToStop: ContinuousClock.Instant?
     for await signal in signals {
@@ -104,6 +102,6 @@ final class LockHolder: Sendable {
 }
 
 extension LockHolder.Outcome {
-  /// Whether SIGINT has ended the command, or the wait for the lock.
+  /// Whether SIGINT ended the command or the wait for the lock.
   var isInterrupted: Bool { if case .ended(.signaled(UnixSignal.sigint.rawValue)) = self { true } else { false } }
 }

@@ -1,17 +1,15 @@
-// The wait for a free lock.
+// Waits until the lock is free, and takes it.
 //
-// A watch tells of a release within milliseconds, but is only a hint: the nodes that it follows may be cut off, and it
-// ignores a cluster that has started over. So the waiter also asks the voters from time to time, and what they say counts.
+// A watch reports a release within milliseconds, but is only a hint: the nodes that it follows may be cut off, and it
+// ignores a cluster that has started over. So the waiter also polls the voters, whose answer is authoritative.
 
 import NIOConcurrencyHelpers
 import UnumClient
 
-/// Waits until a lease can be taken, and takes it.
 final class LockWaiter: Sendable {
-  /// The longest time between two questions to the voters. A free lock is then taken within 15 s, even if a connection
-  /// has gone silent.
+  /// The longest time between polls of the voters. A free lock is then taken within 15 s, even if a connection hangs.
   private static let pollInterval: Duration = .seconds(5)
-  /// When a silent node is asked again.
+  /// The time after which a silent node is asked again.
   private static let readRound: Duration = .seconds(3)
   /// How long a node waits for the voters. On disks that sync for seconds, a read may need two syncs.
   private static let readTimeout: Duration = .seconds(8)
@@ -30,7 +28,6 @@ final class LockWaiter: Sendable {
     case timer(then: Int64)
   }
 
-  /// - Parameter isQuiet: whether to keep silent about another command that holds the lock.
   init(for lease: Lease, with client: ClusterClient, waits: Bool, isQuiet: Bool) {
     self.client = client
     self.lease = lease
@@ -39,10 +36,10 @@ final class LockWaiter: Sendable {
     isClusterStated = client.cluster != nil
   }
 
-  /// Takes the lock, and returns the fencing token. Release the lease afterwards in any case.
-  /// - Returns: nil if the time is up, or if the lock is not free and `waits` is false. The reason is printed.
+  /// Takes the lock, and returns the fencing token. Always release the lease afterwards.
+  /// - Returns: nil if the time is up, or if the lock is not free and `waits` is false. The reason has been printed.
   func acquire(within limit: Duration?) async throws -> UInt64? {
-    // The limit of `--no-wait` is for the nodes. A first look-up has a time of its own.
+    // The limit of `--no-wait` applies to the nodes. The first DNS lookup has its own timeout.
     if !waits { try await client.chooseCluster() }
     let deadline = limit.map { ContinuousClock.now + $0 }
     let token = try await withTimeout(limit) { try await self.contend() } ?? nil
@@ -75,7 +72,7 @@ final class LockWaiter: Sendable {
     }
   }
 
-  /// Takes the lock if this stamp says that it is free. If the stamp is out of date, the refusal has the present one.
+  /// Takes the lock if this stamp says that it is free. If the stamp is stale, the refusal carries the current one.
   private func attempt(on stamp: Stamp) async throws -> UInt64? {
     if !isClusterStated, let address = client.addressInOtherCluster {
       throw StoreError(
@@ -103,7 +100,7 @@ final class LockWaiter: Sendable {
     if new != .holder || !isQuiet { Terminal.printError(text + (waits ? "; waiting" : "")) }
   }
 
-  /// Passes on what the nodes announce. Its errors are ignored, because the polls report them.
+  /// Passes on the stamps that the nodes announce. Errors are ignored, because the polls report them.
   private func watch(_ take: (Stamp) -> Void) async throws {
     while true {
       let events = client.watchWithWarnings(followsReset: true).makeAsyncIterator()
@@ -117,22 +114,21 @@ final class LockWaiter: Sendable {
     }
   }
 
-  /// Asks the voters regularly, and when the timer that they have shown must have ended.
+  /// Reads the voters' stamp regularly, and also when its timer should have ended.
   private func poll(after first: Stamp, _ take: (Stamp) -> Void) async throws {
     var (stamp, since) = (first, ContinuousClock.now)
     while true {
       let timeLeft = stamp.timer.map { since + $0.duration - .now } ?? Self.pollInterval
       // The end of a timer is a write, and the voters may take a moment for it.
       try await Task.sleep(for: min(max(timeLeft, .milliseconds(250)), Self.pollInterval))
-      // The nodes will come back, and may get a new token before we do.
+      // Keep trying: the nodes will come back, and they may get a new token before we do.
       let present = try await read { $0.code.isRetryable || [401, 403].contains($0.refusal?.status) }
       if present != stamp { (stamp, since) = (present, .now) }
       take(present)
     }
   }
 
-  /// Asks the voters for their stamp. That also shows whether the cluster has voters.
-  /// - Parameter goesOn: whether to try again after all nodes have failed like this.
+  /// Reads the voters' stamp, which also shows whether there are voters. Retries after errors that satisfy `goesOn`.
   private func read(goesOn: (StoreError) -> Bool) async throws -> Stamp {
     var hasReported = false
     return try await client.hedge(every: Self.readRound) { node throws(StoreError) in

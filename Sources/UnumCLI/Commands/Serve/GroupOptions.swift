@@ -1,17 +1,15 @@
-// The list of settings as ArgumentParser sees it: plain optional strings.
+// Presents the settings to ArgumentParser as options with plain optional strings.
 //
-// ArgumentParser finds a type's options in its mirror, and hands over their values through `Decodable`. Both are
-// usually made by the compiler, from properties. Here they are made from the lists of settings, so a new setting needs
-// no line in this file.
+// ArgumentParser finds a type's options in its mirror, and hands over their values through `Decodable`. The compiler
+// usually derives both from properties. Here both come from the lists of settings, so a new setting needs no line here.
 
 import ArgumentParser
 
-/// Some settings as a type, because ArgumentParser tells groups apart by their types.
+/// A list of settings as a type, because ArgumentParser tells groups apart by their types.
 protocol SettingGroup: SendableMetatype {
   static var settings: [Setting] { get }
 }
 
-/// The options of one group.
 struct GroupOptions<Group: SettingGroup>: ParsableArguments, CustomReflectable {
   /// The flags that were given, by name.
   private(set) var flags: [String: String] = [:]
@@ -33,8 +31,7 @@ struct GroupOptions<Group: SettingGroup>: ParsableArguments, CustomReflectable {
     }
   }
 
-  /// The values of a repeated option as one list. A value that names no host is a mistake, which the others must not
-  /// hide, so it takes their place and is refused later.
+  /// Joins the values of a repeated option. An empty value is a mistake, so it replaces the list, to be refused later.
   private static func joined(_ values: [String]) -> String? {
     values.isEmpty ? nil : values.first { OptionValue.items($0).isEmpty } ?? values.joined(separator: ",")
   }
@@ -49,7 +46,7 @@ struct GroupOptions<Group: SettingGroup>: ParsableArguments, CustomReflectable {
 }
 
 extension Setting {
-  /// What `@Option` or `@Flag` would make of it.
+  /// The `@Option` or `@Flag` wrapper that declares this setting.
   fileprivate var declaration: Any {
     switch value {
     case .flag: Flag(wrappedValue: false, name: .customLong(name), help: argumentHelp())
@@ -60,7 +57,7 @@ extension Setting {
     }
   }
 
-  /// - Parameter defaultText: for a subcommand that has a default of its own.
+  /// The setting's help text. A subcommand that has its own default passes it.
   func argumentHelp(default defaultText: String? = nil) -> ArgumentHelp {
     ArgumentHelp("\(help) [\(variable); default: \(defaultText ?? self.defaultText)]", valueName: value.placeholder)
   }

@@ -1,8 +1,7 @@
 // `unum local`: a whole cluster in one process, to try things out and to develop against. No Docker, no configuration.
 //
-// The nodes are real: each has its own sockets, finds the others by gossip and answers over HTTP. You can try
-// everything except a crash, which would end them all. Child processes would need supervising and
-// would outlive a parent that is killed.
+// The nodes are real: each has its own sockets, gossips and answers over HTTP. Only a crash cannot be tried, since it
+// would end them all. Child processes would need supervising, and would outlive a parent that is killed.
 
 import ArgumentParser
 import Logging
@@ -11,20 +10,19 @@ import SystemPackage
 import Unum
 import UnumHTTP
 
-/// Runs several nodes in this process.
 struct LocalCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "local",
     abstract: "Run a whole cluster in this process, on loopback.",
     discussion: "Ctrl-C ends it.")
 
-  /// More than 100 nodes would still run well, but nobody could read the output.
+  /// The allowed number of nodes. More would still run well, but nobody could read the output.
   private static let limits = 1...100
 
   @Option(help: ArgumentHelp("Number of nodes, 1 to 100.", valueName: "count")) var nodes = 5
   @Option(help: ArgumentHelp("How many of them vote: 1, 3 or 5. Their disks are temporary.", valueName: "count"))
   var voters: String?
-  /// The default is where the other commands look for a node.
+  /// The first node's HTTP port. The default is where the other commands look for a node.
   @Option(
     help: ArgumentHelp("HTTP port of the first node; the others count up. 0 picks free ports.", valueName: "port"))
   var httpPort = Int(DefaultPort.http)
@@ -52,7 +50,6 @@ struct LocalCommand: AsyncParsableCommand {
     }
   }
 
-  /// Checks the ranges of the numbers, which ArgumentParser cannot do.
   private func check() throws(ConfigurationError) {
     guard LocalCommand.limits.contains(nodes) else {
       throw ConfigurationError(given: "--nodes \(nodes)", problem: "out of range", remedy: "give 1 to 100")
@@ -78,7 +75,7 @@ struct LocalCommand: AsyncParsableCommand {
   }
 }
 
-/// An HTTP port is taken. The error names this subcommand's option.
+/// The error for an HTTP port that is in use. It names this subcommand's option.
 struct LocalPortInUse: Error, CustomStringConvertible {
   var problem: String
   var description: String { "\(problem); stop it or choose other ports with --http-port (0 picks free ones)" }
@@ -87,7 +84,7 @@ struct LocalPortInUse: Error, CustomStringConvertible {
 /// The nodes of `unum local`. They are one service, so that they all leave at once and not one after another.
 private struct LocalCluster: Service {
   let nodes: Int
-  /// The first nodes vote, this many.
+  /// How many nodes vote. The voters are the first nodes.
   let voters: Int
   let disks: TemporaryDirectory?
   let httpPort: Int
@@ -110,7 +107,7 @@ private struct LocalCluster: Service {
         }
         started.append(server)
       }
-      // Write this on a separate thread: even if nobody reads it, we must still handle signals.
+      // Write on a separate thread, so that signals are handled even if nobody reads the output.
       LogWriter(descriptor: .standardOutput).write(welcome(started) + "\n")
       try await tasks.waitForAll()
     }
@@ -134,7 +131,7 @@ private struct LocalCluster: Service {
 
   private static func name(_ index: Int) -> String { "node\(index + 1)" }
 
-  /// Each node's addresses, and what to type next.
+  /// The welcome text: each node's addresses, and what to type next.
   private func welcome(_ servers: [UnumServer]) -> String {
     let urls = servers.map { "http://\($0.address?.description ?? "")" }
     let list = zip(servers.map(\.node), urls).map { node, url in

@@ -1,11 +1,11 @@
-// A node's tokens, keys and certificate: from their files into its configuration, and later into the running node.
+// Loads a node's tokens, keys and certificate from their files: into its configuration, later into the running node.
 
 import Logging
 import NIOConcurrencyHelpers
 import Unum
 import UnumHTTP
 
-/// What a node's files of secrets held at its start.
+/// The content of a node's secret files at its start.
 struct NodeSecrets {
   private let tokens: SecretFile.Content?
   private let keys: SecretFile.Content?
@@ -23,7 +23,7 @@ struct NodeSecrets {
     configuration.server.certificate = try certificate.map(CertificateFiles.parse)
   }
 
-  /// Shows in the metrics and the warnings of the routes which files have been refused. The log says why.
+  /// Adds metrics and warnings to the routes that show which files have been refused. The log says why.
   static func showRefusals(of files: NIOLockedValueBox<[FileReloader]>, in routes: inout UnumRoutes.Configuration) {
     let states: @Sendable () -> [(name: String, isRefused: Bool)] = {
       files.withLockedValue { $0 }.map { ($0.name, $0.isRefused.withLockedValue { $0 }) }
@@ -44,7 +44,7 @@ struct NodeSecrets {
     }
   }
 
-  /// None of the three depends on another: a certificate that has expired must not keep a stolen token valid.
+  /// Makes an independent reloader for each secret: an expired certificate must not keep a stolen token valid.
   func followed(by server: UnumServer, logger: Logger) -> [FileReloader] {
     let tokens = tokens.map {
       FileReloader("tokens", inUse: [$0]) { new throws(ConfigurationError) in

@@ -1,4 +1,7 @@
-// The event loops and the thread pool that the program gives its nodes.
+// The event loops and the thread pool that the program gives its nodes. They end with the process.
+//
+// NIO's shared groups have a thread for each processor. On a large machine that is more than a service may have
+// (`TasksMax`), and a process that cannot start a thread dies.
 
 import Logging
 import NIOCore
@@ -6,20 +9,15 @@ import NIOPosix
 import Unum
 import UnumHTTP
 
-/// The threads that nodes run on. They end with the process.
-///
-/// Rejected: NIO's shared ones, of which there is one for each processor. On a large machine that is more than a
-/// service may have (`TasksMax`), and a process that cannot start a thread dies.
 struct NodeThreads: Sendable {
-  /// The protocol has a loop of its own, because a busy HTTP loop must not delay an ack.
+  /// The protocol's event loop. It is separate, because a busy HTTP loop must not delay an ack.
   private let protocols = MultiThreadedEventLoopGroup(numberOfThreads: 1)
   private let http = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-  /// A DNS lookup may hang for half a minute, and names that hang usually hang together.
+  /// The threads for DNS lookups. A lookup may hang for half a minute, and several names usually hang together.
   private let lookUps = NIOThreadPool(numberOfThreads: 8)
 
   init() { lookUps.start() }
 
-  /// A node and its server.
   func server(_ node: UnumNode.Configuration, _ server: UnumServer.Configuration, logger: Logger) -> UnumServer {
     var server = server
     // The log belongs to the process, and so does this metric: every node of `unum local` shows it.

@@ -1,4 +1,4 @@
-// `unum serve`: one node of a cluster, until somebody stops it.
+// `unum serve`: runs one node of a cluster until it is stopped.
 
 import ArgumentParser
 import Logging
@@ -7,7 +7,6 @@ import ServiceLifecycle
 import Unum
 import UnumHTTP
 
-/// Runs one node.
 struct ServeCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "serve",
@@ -24,8 +23,8 @@ struct ServeCommand: AsyncParsableCommand {
       value on disk is damaged or belongs to another cluster, and 130 or 143 after a second signal.
       """)
 
-  // Rejected: one group around these. A debug build of ArgumentParser checks each level of groups four times over, and
-  // a node would take four times as long to start in tests.
+  // The groups are not nested in one: a debug build of ArgumentParser checks each level of groups four times over, so a
+  // node would take four times as long to start in tests.
   @OptionGroup(title: "Network") private var network: GroupOptions<Network>
   @OptionGroup(title: "Cluster") private var cluster: GroupOptions<Cluster>
   @OptionGroup(title: "Security") private var security: GroupOptions<Security>
@@ -59,7 +58,7 @@ struct ServeCommand: AsyncParsableCommand {
       logger.warning(
         "\(directory.path(of: .certificate)) is not used, so tokens travel in cleartext: add --https :8443")
     }
-    // This comes before anything is bound, so that we do not miss a signal during the start.
+    // Trap signals before anything is bound, so that none is missed during the start.
     let signals = await StopSignals()
     let (hangUps, hangUp) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     let files = NIOLockedValueBox<[FileReloader]>([])
@@ -77,7 +76,7 @@ struct ServeCommand: AsyncParsableCommand {
   }
 }
 
-/// One node, with what the program adds: secrets that are read again, and reports to systemd.
+/// One node, with what the program adds: reloading of secrets, and reports to systemd.
 private struct ServedNode: Service {
   let server: UnumServer
   let drainTime: Duration

@@ -1,6 +1,6 @@
-// The command of `unum watch --exec`, and when it runs.
+// Runs the command of `unum watch --exec` whenever the value changes, one run at a time.
 //
-// It runs until a run with the newest value has succeeded. Rejected: a queue of changes. A slow command would fall ever
+// The command runs until a run with the newest value succeeds. Changes are not queued: a slow command would fall ever
 // further behind, and act on values that were replaced long ago.
 
 import Logging
@@ -8,24 +8,22 @@ import NIOConcurrencyHelpers
 import SystemPackage
 import Unum
 
-/// Runs a program whenever the value changes, one run at a time.
 final class ExecRunner: Sendable {
-  /// The last run did not succeed.
+  /// The last run's failure, and when to retry.
   private struct Failure {
     var value: Int64
     var pause: Duration
     var retry: ContinuousClock.Instant
   }
 
-  /// The bounds of the exponential backoff between retries. A transient failure then costs a second, and a permanent
-  /// one logs two lines a minute.
+  /// The bounds of the backoff between retries: a transient failure costs 1 s, a lasting one logs two lines a minute.
   private static let pauses = Duration.seconds(1)...Duration.seconds(30)
 
   private let command: Command
   private let timeout: Duration
   private let supervisor: Supervisor
   private let newest = NIOLockedValueBox<Stamp?>(nil)
-  /// Has an element whenever a run may be due.
+  /// Signals that a run may be due.
   private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
   init(_ command: Command, timeout: Duration, supervisor: Supervisor) {
@@ -40,7 +38,6 @@ final class ExecRunner: Sendable {
   }
 
   /// Runs the command as often as needed, until the task is cancelled.
-  /// - Parameter afterSuccess: is called after each run that succeeds.
   /// - Throws: a `ConfigurationError` if the first run cannot even start, which is usually a typing error.
   func run(afterSuccess: () async -> Void) async throws {
     try await withThrowingDiscardingTaskGroup { timers in

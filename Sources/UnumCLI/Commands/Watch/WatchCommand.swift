@@ -1,11 +1,10 @@
-// `unum watch`: each new value, from whichever node has it first. It is printed, kept in a file, or given to a command.
+// `unum watch`: prints each new value, keeps it in a file, or passes it to a command, as soon as any node has it.
 
 import ArgumentParser
 import NIOConcurrencyHelpers
 import UnixSignals
 import UnumClient
 
-/// Follows the value.
 struct WatchCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "watch", abstract: "Print the value and each new one, or act on them.",
@@ -29,14 +28,14 @@ struct WatchCommand: AsyncParsableCommand {
   var file: String?
   @Option(help: ArgumentHelp("How long one run of the command may take; 60s if unset.", valueName: "time"))
   var timeout: String?
-  // Only for the help: `Command` reads these words.
+  // Declared only for the help: `Command.after` reads these words.
   @Option(
     parsing: .remaining,
     help: ArgumentHelp(
       "Run the rest of the line at the start, and whenever the value changes.", valueName: "command"))
   var exec: [String] = []
 
-  /// How often the file is checked and zombies are collected. It takes a few system calls, so a second costs nothing.
+  /// How often the file is checked and zombies are reaped. That takes only a few system calls.
   private static let upkeepInterval: Duration = .seconds(1)
 
   /// Whether the words after this one belong to the user's command.
@@ -75,7 +74,7 @@ struct WatchCommand: AsyncParsableCommand {
 
   private func printValues(of client: ClusterClient) async throws {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
-      // The first process of a container ignores the signals that it does not trap.
+      // PID 1 of a container ignores the signals that it does not trap.
       if CurrentProcess.identifier == 1 {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         tasks.addTask { for await _ in signals { return } }
@@ -93,8 +92,7 @@ struct WatchCommand: AsyncParsableCommand {
     }
   }
 
-  /// Acts until a signal comes. It traps them even without a command: the first process of a container ignores all
-  /// others.
+  /// Updates the file and runs the command until a signal arrives. Always traps signals: PID 1 ignores untrapped ones.
   private func act(
     on client: ClusterClient, keeping file: ValueFile?, running command: ExecRunner?, under supervisor: Supervisor
   ) async throws {
@@ -127,7 +125,7 @@ struct WatchCommand: AsyncParsableCommand {
 
   private static let hasReportedReady = NIOLockedValueBox(false)
 
-  /// Tells systemd, the first time, that the watch has acted on the value. Units that are ordered after it start then.
+  /// Tells systemd, once, that the watch has acted on the value. Units that are ordered after it start then.
   private static func reportReady() async {
     guard !hasReportedReady.exchange(true) else { return }
     await ServiceManager.current?.send("READY=1", makeLogger(LogSettings()))
