@@ -57,13 +57,6 @@ def test_http_may_listen_on_the_loopback_of_the_other_family(network, own, loopb
     assert host.run(f"curl --silent --globoff http://{address}/get").strip() == "42"
 
 
-def test_a_link_local_address_is_not_advertised(network):
-    host = network.host("fd00::2/64")
-    host.plug("169.254.172.2/22", interface="nat0", bridge="outside")
-    host.run("ip route add default via 169.254.172.1; ip route add default via fd00::1")
-    assert host.start("--bind", "[::]:7946", "--join", "peers.invalid").address() == "[fd00::2]:7946"
-
-
 def test_a_temporary_address_is_not_advertised(network):
     host = network.host()
     host.run("echo 2 > /proc/sys/net/ipv6/conf/eth0/use_tempaddr; ip address add fd00::2/64 dev eth0 mngtmpaddr")

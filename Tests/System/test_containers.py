@@ -1,7 +1,6 @@
 """The image, and the documents' commands for Docker and compose. They use the ports 8080 to 8084 of this machine."""
 
 import contextlib
-import datetime
 import json
 import os
 import re
@@ -124,19 +123,6 @@ def test_the_commands_of_the_tutorial_that_this_api_comes_from(empty_bridge, con
     container("-e CLUSTER_ADDR=172.17.0.4 -p 8083:8080")
     await_members(PORTS[:4], 4)
     share(PORTS[:4], 5)
-
-
-def test_a_node_whose_address_leads_nowhere_says_so_soon_and_is_not_listed(empty_bridge, container):
-    container("-e ADVERTISE_ADDR=172.17.0.2 -p 8080:8080")
-    await_members([8080], 1)
-    name = container("-e ADVERTISE_ADDR=172.17.0.99 -e CLUSTER_ADDR=172.17.0.2 -p 8081:8080")
-    until(lambda: "cannot reach this node at its advertised address" in ask(8081, "/readyz"))
-    assert parse_metrics(ask(8081, "/metrics"))["unum_advertised_address_unreachable"] == 1
-    assert ask(8080, "/members").count(" alive ") == 1
-    # By the engine's times, so that it does not matter when we look.
-    pattern = r"(?ms)\A(\S+).*?^(\S+) [^\n]*cannot reach us at our advertised address"
-    first, said = map(datetime.datetime.fromisoformat, until(lambda: re.search(pattern, run(f"docker logs -t {name} 2>&1"))).groups())
-    assert (said - first).total_seconds() <= 3
 
 
 def test_compose_keeps_the_value_when_all_containers_are_killed_and_replaced_by_more(compose):

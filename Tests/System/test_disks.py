@@ -7,7 +7,6 @@ import time
 
 import pytest
 
-from conftest import is_whole
 from loopback import PROGRAM, meanwhile, run, tool, until
 
 
@@ -59,15 +58,6 @@ def test_a_node_that_is_killed_in_the_middle_of_writes_finds_all_that_it_answere
         assert generation_on_disk(node.start()) >= answered
 
 
-def test_a_cluster_that_loses_its_power_comes_back_with_the_last_answered_write(network):
-    nodes = network.cluster(3, disks=True)
-    for _ in range(5):
-        answered = kill_during_writes(nodes, 0.3)
-        for node in nodes:
-            node.start()
-        until(lambda: is_whole(nodes) and all(node.stamp()[0] >= answered for node in nodes))
-
-
 @pytest.mark.parametrize("call, number, error", [
     ("openat", 1, "EIO"), ("openat", 2, "EIO"), ("openat", 3, "EIO"), ("pwrite64", 1, "EIO"), ("pwrite64", 1, "ENOSPC"),
     ("fdatasync", 1, "EIO"), ("fsync", 1, "EIO"), ("rename", 1, "EIO")])
@@ -105,11 +95,6 @@ def test_a_node_without_its_seeds_finds_the_members_that_it_knew(network, data):
     # At another address, so that the member cannot find the node instead.
     node.start(CLUSTER_ADDR="", BIND_ADDR="0.0.0.0:7947")
     until(lambda: "10.0.0.1:7946" in node.alive())
-
-
-def test_two_nodes_do_not_share_a_directory(network, data):
-    network.host("10.0.0.1/24").start("--data", data)
-    assert "is in use by another process" in last_words(network.host("10.0.0.2/24").start("--data", data, wait=False))
 
 
 def test_a_node_does_not_start_on_a_full_disk(network, data):

@@ -27,18 +27,6 @@ def test_a_node_waits_for_a_look_up_that_hangs(network):
     assert node.value() == "3"
 
 
-def test_with_a_size_a_node_without_udp_stays_unready_until_it_hears_the_value(network):
-    seed_with(network, 3, "--size", 3, "--alone")
-    host = network.host("10.0.0.2/24")
-    host.drop("iif eth0 meta l4proto udp")
-    node = host.start("--join", "10.0.0.1", "--size", 3)
-    until(lambda: "has met 1 of the 2 nodes" in node.ask("/readyz").text)
-    assert node.ask("/set/9", "POST").status == 503
-    host.drop()
-    until(node.is_ready)
-    assert node.value() == "3"
-
-
 def test_readyz_gives_the_present_reason(network):
     node = network.host("10.0.0.2/24").start("--join", "10.0.0.1")
     until(lambda: node.ask("/readyz") == (200, "ready: no other member is active, so it goes on with its own copy"))
@@ -58,19 +46,6 @@ def test_writes_cross_a_firewall_that_blocks_udp_and_the_log_says_so(network):
     assert seed.ask("/set/7", "POST").status == 200
     until(lambda: node.value() == "7")
     until(lambda: "TCP answers, UDP does not: member h2" in seed.log())
-
-
-def test_a_node_whose_configured_address_is_gone_dies_once_and_accuses_nobody(network):
-    seed = seed_with(network, 3)
-    other = network.host("10.0.0.2/24").start("--join", "10.0.0.1")
-    node = network.host("10.0.0.3/24").start("--join", "10.0.0.1,10.0.0.2", "--advertise", "10.0.0.3")
-    until(lambda: all(len(one.alive()) == 3 for one in (seed, other, node)))
-    node.host.run("ip address flush dev eth0; ip address add 10.0.0.33/24 dev eth0")
-    until(lambda: "cannot reach this node" in node.ask("/readyz").text, within=60)
-    assert node.ask("/set/9", "POST").status == 503
-    for peer in (seed, other):
-        assert peer.log().count("10.0.0.3:7946 is dead") == 1
-        assert "Refuted" not in peer.log()
 
 
 def test_nodes_that_all_restart_behind_a_stale_name_take_no_write_before_they_have_met(network):

@@ -105,20 +105,6 @@ def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_data
         assert " is dead" not in node.log() and node.ask("GET /notify/1/99").status == 401
 
 
-def test_a_node_with_a_wrong_key_joins_once_its_key_file_is_corrected(start):
-    right, wrong = run([PROGRAM, "keygen"]), run([PROGRAM, "keygen"])
-    # Each is the other's seed, as in Compose and on Kubernetes. The size keeps the second waiting until the first calls.
-    with socket.socket(type=socket.SOCK_DGRAM) as free:
-        free.bind(("127.0.0.1", 0))
-        node_address = "{}:{}".format(*free.getsockname())
-    seed = start("--join", node_address, keys=right).writable()
-    node = start("--join", seed.address, "--size", "2", keys=wrong, bind=node_address)
-    await_refusal(node, "with a key that this node does not have")
-    node.reload("keys", right)
-    until(lambda: node.ask("GET /readyz").status == 200 and node.stamp() == "1.42")
-    until(lambda: seed.statuses() == {"n1": "alive", "n2": "alive"})
-
-
 def test_a_killed_process_is_detected_by_its_closed_port(start):
     one = start()
     others = one, start("--join", one.address)

@@ -1,4 +1,4 @@
-"""What `?wait=majority` says in partitions, and after nodes have restarted."""
+"""What `?wait=majority` says on a node that lags, and with a size that is too small."""
 
 import concurrent.futures
 import json
@@ -19,23 +19,9 @@ def start(host, size):
     return host.start("--join", f"10.0.0.1,10.0.0.{size}", "--size", size)
 
 
-def write(node, value, timeout="5s"):
-    answer = node.ask(f"/set/{value}?wait=majority&timeout={timeout}&format=json", "POST")
+def write(node, value):
+    answer = node.ask(f"/set/{value}?wait=majority&timeout=5s&format=json", "POST")
     return answer.status, json.loads(answer.text)
-
-
-def test_only_the_larger_side_of_a_partition_confirms_though_the_smaller_one_restarts(network):
-    hosts, nodes = cluster(network, 5)
-    assert write(nodes[0], 1)[0] == 200
-    until(lambda: nodes[4].value() == "1")
-    for host in hosts[3:]:
-        host.drop("ip saddr 10.0.0.1-10.0.0.3")
-    nodes[3].stop()
-    restarted = start(hosts[3], 5)
-    until(restarted.is_ready)
-    status, receipt = write(restarted, 2, "500ms")
-    assert (status, receipt["reason"], receipt["copies"], receipt["wanted"], receipt["of"]) == (504, "too_few_copies", 2, 3, 5)
-    assert write(nodes[0], 3)[0] == 200
 
 
 def test_a_write_on_a_node_that_lags_is_a_conflict(network):

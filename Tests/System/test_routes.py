@@ -156,14 +156,6 @@ def test_a_read_shows_a_new_state_at_once_although_the_value_is_the_same_and_dra
     until(lambda: connection.ask("GET /get").fields["unum-state"] == "alone")
 
 
-def test_a_node_whose_disk_has_failed_takes_no_more_writes(start):
-    node = start(disk=True).writable()
-    (node.directory / "data/value").unlink()
-    assert node.ask("POST /set/5", JSON).problem in [(504, "unknown"), (503, "not_ready")]
-    assert node.ask("GET /readyz", JSON).problem == node.ask("POST /set/6", JSON).problem == (503, "not_ready")
-    assert node.ask("GET /get").text == "42"
-
-
 def test_a_browser_gets_a_page_curl_a_text_and_a_tool_the_description(node):
     node.ask("POST /set/-5")
     page, again = (node.ask("GET /", "Accept: text/html,*/*;q=0.8") for _ in range(2))

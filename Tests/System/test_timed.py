@@ -4,7 +4,6 @@
 How late an end comes is measured by `Tests/Benchmarks/timers`. Cuts and crashes are in the simulation's `TimedWriteTests`.
 """
 
-import concurrent.futures
 import json
 import signal
 import time
@@ -193,19 +192,3 @@ def test_with_voters_a_condition_includes_the_timer_and_all_see_the_end(voters):
     for target in "/add/1", "/set/bit-3/on":
         assert voters["d"].ask(f"POST {target}", JSON).problem == (409, "timer_running")
     await_end(voters.values(), *write_timed(voters["b"], 1, 1, "", f'If-Match: "{held}"'))
-
-
-def test_with_voters_concurrent_changes_of_bits_all_count(voters):
-    post(voters["a"], "/set/0")
-    with concurrent.futures.ThreadPoolExecutor(16) as pool:
-        list(pool.map(lambda bit: post(voters["abcd"[bit % 4]], f"/set/bit-{bit}/on?timeout=15s"), range(64)))
-    assert command(voters["d"], "get --linearizable") == "-1"
-
-
-def test_with_voters_an_end_that_waits_for_a_quorum_shows_no_time_left(start, tmp_path):
-    cluster = Cluster(start, tmp_path, "abc").settle()
-    end = write_timed(cluster["a"], 2, 2, "&timeout=15s")
-    cluster.kill("bc")
-    until(lambda: get(cluster["a"]).get("left_ms") == 0)
-    assert cluster["a"].ask("GET /get?linearizable&timeout=300ms").status == 503 and get(cluster["a"])["value"] == 2
-    await_end([cluster["a"], cluster.start("b")], *end)

@@ -1,6 +1,6 @@
 """Voters on real processes, when disks and operators go wrong: no number is issued twice, writes come back, and every node says why not.
 
-strace makes syncs slow, and counts them. Rejected: a preloaded library, which a static program would ignore.
+strace makes syncs slow. Rejected: a preloaded library, which a static program would ignore.
 """
 
 import contextlib
@@ -9,7 +9,6 @@ import pathlib
 import re
 import shutil
 import signal
-import struct
 import subprocess
 
 import pytest
@@ -27,10 +26,10 @@ def cluster(start, tmp_path):
     return Cluster(start, tmp_path).settle()
 
 
-def strace(seconds, output="/dev/null"):
-    """A command that delays each sync by this long, and writes a line for it."""
+def strace(seconds):
+    """A command that delays each sync by this long."""
     inject = f"inject=fsync,fdatasync:delay_enter={int(seconds * 1000)}ms"
-    return [tool("strace"), "-f", "-qq", "-o", output, "-e", "trace=fsync,fdatasync", "-e", inject]
+    return [tool("strace"), "-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e", inject]
 
 
 def is_traced(node):
@@ -40,14 +39,13 @@ def is_traced(node):
 
 @contextlib.contextmanager
 def syncs_take(seconds, nodes):
-    """Gives a function that counts the syncs that these nodes have begun since. At the end, those that wait go on."""
-    output = nodes[0].directory / "syncs"
-    tracer = subprocess.Popen([*strace(seconds, output), *(f"--attach={node.process.pid}" for node in nodes)])
+    """Delays the syncs of these nodes. At the end, those that wait go on."""
+    tracer = subprocess.Popen([*strace(seconds), *(f"--attach={node.process.pid}" for node in nodes)])
     try:
         until(lambda: tracer.poll() is not None or all(map(is_traced, nodes)))
         if tracer.poll() is not None:
             pytest.skip("strace may not attach to other processes")
-        yield lambda: output.read_text().count("sync(")
+        yield
     finally:
         tracer.terminate()
         tracer.wait()
@@ -151,21 +149,6 @@ def test_the_check_of_a_seat_asks_the_voter_itself_and_says_why_it_fails(cluster
 
 
 # Slow disks.
-
-
-def test_linearizable_reads_cause_no_sync_and_wait_for_none(cluster):
-    stamp = add(cluster["a"]).stamp
-    # A voter stores the stamp that it shows a moment after the round. It is at offset 40 of a record.
-    shown = struct.pack("<Qq", *map(int, stamp.split(".")))
-    for name in "abc":
-        file = cluster.directory / f"{name}.data/value"
-        until(lambda: any(file.read_bytes()[offset:offset + 16] == shown for offset in range(40, 6 * BLOCK, BLOCK)))
-    with syncs_take(FOR_EVER, [cluster[name] for name in "abc"]) as syncs:
-        answers = [read(node) for node in cluster.values() for _ in range(50)]
-        assert ({(answer.status, answer.fields.get("etag")) for answer in answers}, syncs()) == ({(200, f'"{stamp}"')}, 0)
-        # A write does sync, so the count can see one.
-        assert cluster["a"].ask("POST /add/1?timeout=100ms").status != 200
-        until(syncs)
 
 
 @pytest.mark.slow

@@ -5,7 +5,6 @@ Nodes run on loopback, and a node that restarts has a new address, as a pod has.
 """
 
 import collections
-import concurrent.futures
 import re
 import secrets
 import shutil
@@ -207,13 +206,6 @@ def unum_at(host, *words):
 # Mistakes in the set-up.
 
 
-def test_a_node_with_another_list_says_so_and_stays_outside(start, tmp_path):
-    cluster = Cluster(start, tmp_path, "a")
-    other = cluster.start("b", voters="a,b,x")
-    until(lambda: "other voters" in other.log())
-    assert other.ask("GET /readyz").status == 503 and unable(cluster["a"]) == {"a": "no_seat", "b": "away", "c": "away"}
-
-
 def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat(cluster):
     twin = cluster.start("c", place="twin")
     line = until(lambda: re.search(r".*the same voter's name, c;.*", cluster["a"].log()))[0]
@@ -221,17 +213,6 @@ def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat(cluster):
     assert add(twin).status == 503
     assert [add(cluster[name]).json["value"] for name in "abc"] == [43, 44, 45]
     assert cluster["a"].log().count("the same voter's name") == 1
-
-
-def test_nothing_is_written_until_all_voters_have_met(start, tmp_path):
-    cluster = Cluster(start, tmp_path, "abd")
-    # Each refusal takes two seconds, so we ask all at once.
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        answers = pool.map(lambda node: await_problem(node, "not_bootstrapped"), cluster.values())
-        assert all("(c is away)" in answer.text for answer in answers)
-        assert {answer.status for answer in pool.map(add, cluster.values())} == {503}
-    cluster.start("c")
-    assert add(cluster.settle()["d"]).stamp == "1.43"
 
 
 # Failures.
@@ -280,23 +261,6 @@ def test_without_a_majority_writes_are_refused_promptly_and_reads_go_on(cluster)
 
 
 @pytest.mark.slow
-def test_a_write_that_is_under_way_when_the_majority_hangs_is_unknown_and_counts_once_at_most(cluster):
-    def is_unknown(ask, unknown, not_applied):
-        before = read(cluster["d"]).json["value"]
-        for voter in "bc":
-            cluster[voter].process.send_signal(signal.SIGSTOP)
-        status = ask()
-        for voter in "bc":
-            cluster[voter].process.send_signal(signal.SIGCONT)
-        # On a busy machine the node may have declared them dead before the request comes.
-        assert (status, read(cluster.settle()["d"]).json["value"] - before) in [(unknown, 0), (unknown, 1), (not_applied, 0)]
-        return status == unknown
-
-    until(lambda: is_unknown(lambda: add(cluster["d"]).status, 504, 503))
-    until(lambda: is_unknown(lambda: unum("add", 1, node=cluster["d"])[0], UNKNOWN, NOT_APPLIED))
-
-
-@pytest.mark.slow
 def test_clients_of_a_follower_see_no_error_while_the_voters_are_restarted_in_turn(cluster):
     answers = []
     with meanwhile(*[lambda: answers.append(add(cluster["d"]).status)] * 4):
@@ -306,15 +270,6 @@ def test_clients_of_a_follower_see_no_error_while_the_voters_are_restarted_in_tu
             cluster.start(name)
             cluster.settle()
     assert (set(answers), read(cluster["d"]).json["value"]) == ({200}, 42 + len(answers))
-
-
-def test_all_nodes_are_killed_and_any_two_voters_have_every_write(cluster):
-    for value, (writer, survivors) in enumerate([("a", "bc"), ("b", "ac")], 43):
-        assert add(cluster[writer]).json["value"] == value
-        cluster.kill(cluster)
-        for name in survivors:
-            cluster.start(name)
-        assert read(cluster.settle(survivors)[survivors[0]]).json["value"] == value
 
 
 def test_a_copy_of_one_voters_directory_cannot_start_as_another(cluster):

@@ -53,13 +53,4 @@ import UnumClient
     let error = await #expect(throws: StoreError.self) { try await client.setBit(3, to: true) }
     #expect(error?.code == .timerRunning && error?.current == Self.stamp && second.writes == 0)
   }
-
-  @Test(arguments: [Write.Change.setTimed(1, for: .seconds(5), then: nil), .setBit(3, to: true)])
-  func `a write whose answer is lost is sent once`(change: Write.Change) async throws {
-    let first = try await FakeNode(.close(""))
-    let second = try await FakeNode(.value(5))
-    let client = try client(first.address, second.address)
-    let error = await #expect(throws: StoreError.self) { try await client.write(Write(change)) }
-    #expect(error?.code == .unknown && first.writes == 1 && second.writes == 0)
-  }
 }

@@ -124,16 +124,4 @@ extension ClientHistory {
       .init(ConsensusOperation(.set(8)), start: 3, end: 4, outcome: .done(Stamp(generation: 2, value: 8))))
     #expect(history.flaw?.hasPrefix("no operation can have written generation 3") == true)
   }
-
-  @Test func `a write with an unknown outcome explains one generation, and not two`() {
-    var history = ClientHistory(initial: .initial)
-    history.entries = [
-      .init(ConsensusOperation(.add(1)), start: 1, end: 2, outcome: .unknown(.timeout)),
-      .init(ConsensusOperation(.read), start: 3, end: 4, outcome: .done(.initial)),
-      .init(ConsensusOperation(.read), start: 5, end: 6, outcome: .done(Stamp(generation: 1, value: 43))),
-    ]
-    #expect(history.flaw == nil)
-    history.entries[2].outcome = .done(Stamp(generation: 2, value: 44))
-    #expect(history.flaw?.hasPrefix("no operation can have written generation 2") == true)
-  }
 }

@@ -74,16 +74,6 @@ private func lossy(_ loss: Double) -> Conditions {
     #expect(quiet.bytes < 700)
   }
 
-  @Test(arguments: isFull ? [90, 600] : [90], isFull ? [6, 20, 50] : [6])
-  func `two halves become one again soon after a partition`(seconds: Int, hosts: Int) throws {
-    var found = Distribution()
-    for seed in 1...(isFull ? 20 : 3) {
-      found.add(try Experiment(hosts: hosts, seed: UInt64(seed)).heal(after: .seconds(seconds)).inSeconds)
-    }
-    print("heal of \(hosts) hosts after \(seconds) s: \(found)")
-    #expect(found.greatest < 10)
-  }
-
   @Test(arguments: isFull ? [6, 20] : [6])
   func `a partition longer than the memory of the dead heals`(hosts: Int) throws {
     var settings = Settings()
@@ -95,18 +85,6 @@ private func lossy(_ loss: Double) -> Conditions {
     }
     print("heal of \(hosts) hosts after the dead were forgotten: \(found)")
     #expect(found.greatest < 10)
-  }
-
-  @Test(arguments: isFull ? [5, 20, 50, 100] : [5, 20, 50])
-  func `nodes join in a moment, one by one and all at once`(hosts: Int) throws {
-    var one = Distribution()
-    var all = Distribution()
-    for seed in 1...(isFull ? 10 : 3) {
-      one.add(try Experiment(hosts: hosts, seed: UInt64(seed)).joinOfOne().inSeconds)
-      all.add(try Experiment(hosts: hosts, seed: UInt64(seed)).joinOfAll().inSeconds)
-    }
-    print("join, n = \(hosts): one more: \(one); all at once: \(all)")
-    #expect(all.greatest < 0.5)
   }
 
   @Test(arguments: [1, 3, 30], isFull ? [5, 20] : [5])

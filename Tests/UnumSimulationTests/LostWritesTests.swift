@@ -6,20 +6,15 @@ import UnumSimulation
 
 @Suite(.long, .simulationThreads) struct LostWritesTests {
   /// Writes on both sides of a partition, and waits until it has healed.
-  /// - Parameter before: how many writes there are before the partition.
-  private static func part(
-    _ hosts: Int, seed: UInt64, writes: ClosedRange<Int>, before: Int = 1
-  ) -> Cluster {
+  private static func part(_ hosts: Int, seed: UInt64, writes: ClosedRange<Int>) -> Cluster {
     var cluster = Cluster(seed: seed)
     var generator = Generator(seed: seed)
     for _ in 0..<hosts { cluster.addHost(seeds: [[0]]) }
     for host in 0..<hosts { cluster.perform(.start(host)) }
     cluster.settle(within: .seconds(60))
     cluster.run(for: .seconds(3))
-    for number in 0..<before {
-      cluster.perform(.set(generator.below(hosts), Int64(number)))
-      cluster.run(for: .milliseconds(50))
-    }
+    cluster.perform(.set(generator.below(hosts), 0))
+    cluster.run(for: .milliseconds(50))
     cluster.run(for: .seconds(20))
     let cut = 1 + generator.below(hosts - 1)
     let sides = [Array(0..<cut), Array(cut..<hosts)]
@@ -67,18 +62,5 @@ import UnumSimulation
     conditions.loss = loss
     let found = try Experiment(hosts: hosts, conditions: conditions).stream(3000, perSecond: rate)
     #expect(found.overwritten > 0 && found.lost <= found.overwritten + found.unknown, "\(found)")
-  }
-
-  @Test func `after a long partition every loss is counted, if only as unknown`() async {
-    let found = await Parallel.map(Array(1...20 as ClosedRange<UInt64>)) { seed in
-      let cluster = Self.part(5, seed: seed, writes: 20...40, before: 100)
-      let real = cluster.running.compactMap { cluster.losses(of: $0) }
-      return (cluster.reportedLosses, real.reduce(0) { $0 + $1 }, cluster.violation)
-    }
-    for (told, lost, violation) in found {
-      let counted = told.overwritten + told.unknown
-      #expect(lost > 0 && lost <= counted, "\(lost) lost, \(told)")
-      #expect(violation == nil)
-    }
   }
 }

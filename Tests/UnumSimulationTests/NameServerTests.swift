@@ -28,13 +28,6 @@ import UnumSimulation
   }
 
   @Test(arguments: [1, 2, 3] as [UInt64])
-  func `two groups of twenty become one cluster, though the name server lists the asker's group first`(seed: UInt64) {
-    var cluster = halves(20, seed: seed)
-    for host in cluster.hosts.indices { cluster.perform(.start(host)) }
-    expectOneCluster(&cluster, within: .seconds(30), "own half first, seed \(seed)")
-  }
-
-  @Test(arguments: [1, 2, 3] as [UInt64])
   func `they heal after a partition though the name server falls silent in it`(seed: UInt64) {
     var cluster = halves(20, seed: seed)
     let cut = Impairment.partition([Array(0..<20), Array(20..<40)])

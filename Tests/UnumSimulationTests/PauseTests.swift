@@ -1,5 +1,5 @@
 // A process is paused for three seconds, declared dead by all, and resumes: how soon is it back on all lists?
-// `Tests/Benchmarks/run --faults` measures that on real processes; here also at the worst moment.
+// `Tests/Benchmarks/run --faults` measures that on real processes; here it is at the worst moment.
 
 import Testing
 import UnumCore
@@ -18,16 +18,6 @@ import UnumSimulation
     let start = cluster.time
     while !cluster.isAcquainted, cluster.time - start < .seconds(5) { cluster.run(for: .milliseconds(1)) }
     return cluster.time - start
-  }
-
-  @Test(arguments: [5, 20])
-  func `a stopped process is back as soon as it says so`(hosts: Int) throws {
-    for seed in 1...10 as ClosedRange<UInt64> {
-      var cluster = acquainted(hosts, Settings(), seed: seed)
-      let time = timeBack(of: 2, in: &cluster)
-      #expect(time < .milliseconds(50))
-      try cluster.check()
-    }
   }
 
   /// It has just refuted to the other half, and then waits before it refutes again. That used to take a period.

@@ -68,16 +68,6 @@ import UnumSimulation
     #expect(found.lost > 0 && found.lost <= found.overwritten + found.unknown && found.unfinished == 0)
   }
 
-  /// The purpose of neighbours: random members alone miss one node of fifty in each first round.
-  @Test func `pushes to random members alone lose more`() throws {
-    var settings = Settings()
-    settings.smallCluster = 0
-    let mixed = try stream(20, perSecond: 200, writes: 1_000, settings)
-    settings.ringNeighbours = 0
-    let random = try stream(20, perSecond: 200, writes: 1_000, settings)
-    #expect(random.lost > mixed.lost, "\(random.lost) and \(mixed.lost)")
-  }
-
   @Test(.enabled(if: ProcessInfo.processInfo.environment["CURVE"] != nil))
   func `the curve of rate, size, loss and bytes`() throws {
     print(

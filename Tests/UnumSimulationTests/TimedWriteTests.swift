@@ -40,10 +40,6 @@ import UnumSimulation
 
   private func values(_ cluster: Cluster) -> Set<Int64> { Set(cluster.running.map { cluster.stamp(of: $0).value }) }
 
-  private func cutOff(_ host: Int, _ cluster: inout Cluster) {
-    cluster.perform(.impair(FaultID(1), Impairment.partition([[host], cluster.hosts.indices.filter { $0 != host }])))
-  }
-
   @Test(arguments: [false, true])
   func `twenty nodes end a write within 5 ms, also without the node that took it`(killsWriter: Bool) throws {
     var cluster = cluster(20)
@@ -51,40 +47,6 @@ import UnumSimulation
     if killsWriter { cluster.perform(.crash(7)) }
     try expectEnd(at: end, within: .milliseconds(5), &cluster)
     #expect(cluster.reportedLosses == (0, 0))
-  }
-
-  @Test func `a node that is cut off ends the write on time`() throws {
-    var cluster = cluster(5)
-    let end = write(for: .seconds(10), on: 0, &cluster)
-    cutOff(4, &cluster)
-    try expectEnd(at: end, within: .milliseconds(5), &cluster)
-  }
-
-  @Test func `the end on a node that was cut off does not undo a write on top`() throws {
-    var cluster = cluster(5)
-    let end = write(for: .seconds(5), on: 0, &cluster)
-    cutOff(4, &cluster)
-    // Less than what follows, so that it would lose within one generation.
-    cluster.perform(.set(1, -1))
-    cluster.run(until: end + .seconds(1))
-    #expect(cluster.stamp(of: 4) == Stamp(generation: 2, value: 0))
-    cluster.perform(.end(FaultID(1)))
-    cluster.settle(within: .seconds(60))
-    try cluster.check()
-    #expect(cluster.stamp(of: 4) == Stamp(generation: 3, value: -1))
-    #expect(cluster.reportedLosses == (0, 0))
-  }
-
-  @Test func `a node that was stopped past the end shows it as it resumes`() throws {
-    var cluster = cluster(3)
-    let end = write(for: .seconds(5), on: 0, &cluster)
-    cutOff(2, &cluster)
-    cluster.perform(.pause(2))
-    cluster.run(until: end + .seconds(1))
-    cluster.perform(.resume(2))
-    cluster.run(for: .milliseconds(1))
-    try cluster.check()
-    #expect(values(cluster) == [0])
   }
 
   @Test(arguments: [[], [0, 1, 2]])

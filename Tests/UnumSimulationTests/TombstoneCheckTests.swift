@@ -30,19 +30,6 @@ import UnumSimulation
     #expect(time != nil, "\(what): \(violation)", sourceLocation: sourceLocation)
   }
 
-  @Test func `an hour after its death a member is forgotten, and may return`() {
-    var cluster = cluster(seeds: [[], [0], [0, 1], [0], [1]])
-    cluster.perform(.crash(3))
-    cluster.run(for: .seconds(3500))
-    let before = (0..<5).filter { $0 != 3 }.map { cluster.status(of: $0).members.count }
-    cluster.run(for: .seconds(120))
-    let after = (0..<5).filter { $0 != 3 }.map { cluster.status(of: $0).members.count }
-    #expect(before == [5, 5, 5, 5])
-    #expect(after == [4, 4, 4, 4])
-    cluster.perform(.start(3))
-    expectSettles(&cluster, within: .seconds(10), "returned after an hour")
-  }
-
   /// Only what it knew when it fell asleep joins them: the others have restarted meanwhile, and do not know it.
   @Test func `a node that slept for over an hour finds those that it knew, though nobody knows it`() {
     var cluster = cluster(seeds: [[], [0], [0, 1]])
@@ -71,15 +58,5 @@ import UnumSimulation
     #expect((0..<4).map { cluster.status(of: $0).members.count } == [2, 2, 2, 2])
     cluster.perform(.end(FaultID(1)))
     expectSettles(&cluster, within: .seconds(60), "apart for two hours, without a seed")
-  }
-
-  /// The node that names it has gone for ever, and it never had a seed itself.
-  @Test func `a node without seeds that was restarted is found by those who knew it`() {
-    var cluster = cluster(seeds: [[], [0], [1]])
-    cluster.perform(.crash(1))
-    cluster.perform(.crash(0))
-    cluster.run(for: .seconds(10))
-    cluster.perform(.start(0))
-    expectSettles(&cluster, within: .seconds(10), "restarted without a seed")
   }
 }

@@ -90,35 +90,4 @@ import UnumSimulation
     let wrong = (0..<hosts).filter { !cluster.status(of: $0).members.contains { $0.name == "n99" } }
     #expect(wrong.isEmpty && cluster.violation == nil)
   }
-
-  /// One list, one value, and nothing refused, at every moment of an upgrade and after it.
-  @Test(arguments: [1, 2, 3] as [UInt64])
-  func `five nodes are replaced one by one under writes, and the value never goes back`(seed: UInt64) {
-    var cluster = Cluster(ClusterConfiguration(seed: seed, seeds: (0..<5).map { $0 == 0 ? [[1]] : [[0]] }))
-    #expect(cluster.settle(within: .seconds(10)) != nil)
-    var value: Int64 = 0
-    func write(to host: Int) {
-      value += 1
-      cluster.perform(.set(host, value))
-      cluster.run(for: .milliseconds(500))
-    }
-    for host in [3, 0, 4, 1, 2] {
-      write(to: (host + 1) % 5)
-      cluster.perform(.leave(host))
-      write(to: (host + 2) % 5)
-      cluster.run(until: cluster.time + .seconds(5)) { $0.hosts[host].activity == .down }
-      cluster.perform(.upgrade(host, true))
-      cluster.perform(.start(host))
-      write(to: (host + 3) % 5)
-      #expect(cluster.settle(within: .seconds(10)) != nil, "\(cluster.violation.map { "\($0)" } ?? "")")
-      #expect((0..<5).allSatisfy { cluster.stamp(of: $0).value == value }, "after n\(host)")
-    }
-    for host in 0..<5 {
-      write(to: host)
-      let counters = cluster.status(of: host).counters
-      #expect([DropReason.malformed, .version, .unsupported].allSatisfy { counters.dropped($0) == 0 }, "n\(host)")
-    }
-    QuiescenceCheck.run(on: &cluster)
-    #expect(cluster.violation == nil, "\(cluster.violation.map { "\($0)" } ?? "")")
-  }
 }

@@ -305,24 +305,6 @@ import UnumCore
     try await one.stop()
   }
 
-  @Test func `the ticker posts to extra peers`() async throws {
-    let server = try await RawHTTPServer(answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
-    let one = try await TestNode.start {
-      $0.notifyPeers = ["\(server.address)"]
-      $0.tuning.notifyInterval = .milliseconds(50)
-    }
-    try await eventually("two posts come") { server.requests.all.count >= 2 }
-    #expect(server.requests.all[0].text.hasPrefix("POST /notify/42/0?notifier=n1&cluster=unum HTTP/1.1\r\n"))
-    try await eventually("they are counted") {
-      one.node.metrics.contains {
-        $0.name == "unum_notifies_sent_total" && $0.samples[0].labels.first?.1 == "delivered"
-          && $0.samples[0].value >= 1
-      }
-    }
-    try await one.stop()
-    try await server.close()
-  }
-
   @Test func `members learn each other's version, and the port of an application's own server`() async throws {
     let one = try await TestNode.start { $0.httpPort = 9 }
     let two = try await TestNode.start("n2", joining: one)

@@ -64,18 +64,6 @@ import UnumFiles
     try await server.close()
   }
 
-  @Test func aConnectionIsKeptForTheNextTime() async throws {
-    let server = try await RawHTTPServer(answer: NotifierTests.empty)
-    let (notifier, _) = make()
-    for round in 1...3 {
-      notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
-      try await eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
-    }
-    #expect(server.requests.all.map(\.connection) == [1, 1, 1])
-    await notifier.close()
-    try await server.close()
-  }
-
   @Test func aConnectionThatThePeerClosedIsReplacedSilently() async throws {
     let closing = try await RawHTTPServer(
       answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")

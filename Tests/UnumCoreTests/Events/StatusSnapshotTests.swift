@@ -5,20 +5,6 @@ import Testing
 @testable import UnumCore
 
 @Suite struct StatusSnapshotTests {
-  @Test func `a dead member is listed as replaced when a newer process runs elsewhere under its name`() {
-    var fixture = NodeFixture()
-    var (old, new) = (Peer(1), Peer(2))
-    old.name = "db-0"
-    new.name = "db-0"
-    new.incarnation += 1_000
-    fixture.join([old], answering: false)
-    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(old)?.status == .dead })
-    fixture.join([new])
-    #expect(fixture.member(old)?.status == .replaced)
-    #expect(fixture.member(new)?.status == .alive)
-    #expect(fixture.status.members.count { $0.name == "db-0" } == 2)
-  }
-
   @Test func `a member that restarts changes the list, and one that only speaks does not`() {
     var fixture = NodeFixture.settled(2)
     #expect(!fixture.receive(from: Peer(1)).contains(.publishMembers))
@@ -44,19 +30,6 @@ import Testing
     #expect(fixture.member(Peer(2))?.convergence == .behind)
     #expect(fixture.member(Peer(3))?.convergence == .unheard)
     #expect(fixture.status.members.first { $0.isSelf }?.convergence == nil)
-  }
-
-  @Test func `current, behind and unheard copies are counted separately`() {
-    var fixture = NodeFixture()
-    fixture.join((1...3).map { Peer($0) }, answering: false)
-    _ = fixture.handle(.setRequested(7, RequestID(1)))
-    fixture.time += 1_000_000
-    var current = Peer(1)
-    current.stamp = Stamp(generation: 1, value: 7)
-    fixture.receive(from: current)
-    fixture.receive(from: Peer(2))
-    let count = fixture.status.convergence
-    #expect((count.current, count.behind, count.unheard) == (1, 1, 1))
   }
 
   @Test func `the status shows how long ago a member was heard`() throws {

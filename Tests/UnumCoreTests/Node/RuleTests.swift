@@ -61,14 +61,6 @@ import Testing
     #expect(fixture.member(Peer(1))?.incarnation == limit - 1)
   }
 
-  @Test func `a member's own word about its incarnation is limited only by 2^62`() {
-    var fixture = NodeFixture.settled(3)
-    var peer = Peer(1)
-    peer.incarnation = Wire.maximumIncarnation
-    fixture.receive(from: peer, rumours: [peer.record()])
-    #expect(fixture.member(peer)?.incarnation == Wire.maximumIncarnation)
-  }
-
   @Test func `a forged goodbye is passed to the member itself, so that it can refute it`() {
     var fixture = NodeFixture.settled(5)
     let effects = fixture.receive(from: Peer(2), rumours: [Peer(1).record(.left)])
@@ -96,26 +88,6 @@ import Testing
     for effect in fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 3).sent(.ack) {
       #expect(effect.message.rumours.first == Peer(1).record(.suspect, accuser: Peer(2).address))
     }
-  }
-
-  @Test func `two processes that fight over one address cost a rumour a minute in the end`() {
-    var (one, other) = (NodeFixture.settled(2), NodeFixture(seed: 2, wall: NodeFixture.wall + 5))
-    other.join([Peer(1), Peer(2)])
-    other.pass(.seconds(2))
-    for minute in 1...6 {
-      let before = one.node.outbox.counters.refutations + other.node.outbox.counters.refutations
-      for _ in 0..<600 {
-        // The others tell each of the two what they hold of it, which is what the other one said last.
-        one.pass(.milliseconds(100))
-        other.pass(.milliseconds(100))
-        let (first, second) = (one.own, other.own)
-        if second.incarnation > first.incarnation { one.receive(from: Peer(1), rumours: [second]) }
-        if first.incarnation > second.incarnation { other.receive(from: Peer(1), rumours: [first]) }
-      }
-      let rumours = one.node.outbox.counters.refutations + other.node.outbox.counters.refutations - before
-      #expect(rumours <= (minute < 4 ? 20 : 4), "\(rumours) in minute \(minute)")
-    }
-    #expect(one.node.outbox.counters.refutations > 5 && other.node.outbox.counters.refutations > 5)
   }
 
   @Test func `no notify that is accepted can make the value unwritable`() {

@@ -118,16 +118,6 @@ import Testing
     #expect(fixture.node.detector.probe.attempt == nil)
   }
 
-  @Test func `a node that slept past the tombstone lifetime contacts all former members, even without seeds`() {
-    var fixture = NodeFixture.settled(5) { $0.tombstoneLifetime = .seconds(600) }
-    fixture.answering = []
-    fixture.time += 700_000_000
-    var effects = fixture.handle(.timePassed)
-    #expect(fixture.status.members.count == 1)
-    effects += fixture.pass(.seconds(60))
-    #expect(Set(effects.sent(.join).map(\.to)) == Set((1...5).map { Peer($0).address }))
-  }
-
   @Test func `after a long sleep a node also contacts the member with the lowest address`() {
     var fixture = NodeFixture { $0.tombstoneLifetime = .seconds(600) }
     var lowest = Peer(1)

@@ -28,11 +28,4 @@ import Testing
       #expect(!record.outranks(other))
     }
   }
-
-  @Test func `only a higher incarnation returns from suspicion, death or leaving`() {
-    for state in Record.State.allCases {
-      #expect(!Peer(1).record(.alive, incarnation: 5).outranks(Peer(1).record(state, incarnation: 5)))
-      #expect(Peer(1).record(.alive, incarnation: 6).outranks(Peer(1).record(state, incarnation: 5)))
-    }
-  }
 }

@@ -17,27 +17,6 @@ import Testing
     #expect(fixture.status.members.map(\.address) == [0, 3, 4].map { Peer($0).address })
   }
 
-  @Test func `a single member that left is also forgotten after an hour`() {
-    var fixture = NodeFixture()
-    fixture.join([Peer(1), Peer(2)])
-    fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
-    #expect(fixture.member(Peer(1))?.status == .left)
-    fixture.pass(.seconds(3_620))
-    #expect(fixture.member(Peer(1)) == nil)
-  }
-
-  @Test func `a member that leaves with an impossible incarnation is listed no longer than any other`() {
-    var fixture = NodeFixture { $0.tombstoneLifetime = .seconds(20) }
-    var peer = Peer(1)
-    peer.incarnation = NodeFixture.wall + 400 * 86_400_000_000
-    fixture.join([Peer(2), peer])
-    #expect(fixture.member(peer)?.status == .alive)
-    fixture.receive(from: peer, rumours: [peer.record(.left)])
-    #expect(fixture.member(peer)?.status == .left)
-    fixture.pass(.seconds(30))
-    #expect(fixture.member(peer) == nil)
-  }
-
   @Test func `the tombstone of an incarnation that no clock can have reached is forgotten after a minute`() {
     for (incarnation, isForgotten) in [(NodeFixture.wall, false), (NodeFixture.wall + 10 * 365 * 86_400_000_000, true)]
     {

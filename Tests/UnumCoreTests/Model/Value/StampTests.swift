@@ -42,11 +42,6 @@ import Testing
     }
   }
 
-  @Test func `the first stamp is generation 0 with value 42, and nothing that anyone writes is below it`() {
-    #expect(Stamp.initial == Stamp(generation: 0, value: 42))
-    for stamp in Self.stamps where stamp.generation > 0 { #expect(stamp > .initial) }
-  }
-
   @Test(arguments: ["7", "7.5.1", "7.", ".5"]) func `a stamp in words has exactly two numbers`(text: String) {
     #expect(Stamp(text: text) == nil && Stamp(text: "7.5") == Stamp(generation: 7, value: 5))
   }

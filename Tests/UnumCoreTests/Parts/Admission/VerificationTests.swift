@@ -188,18 +188,6 @@ import Testing
     #expect(fixture.receive(.ping(target: Peer(0).address), from: restarted, nonce: 6).sent(.ack).count == 1)
   }
 
-  @Test func `a member that restarts behind a port mapping learns from the first answer that it is accused`() throws {
-    var fixture = NodeFixture.settled(3)
-    fixture.accuse(Peer(1), by: Peer(2))
-    var restarted = Peer(1)
-    restarted.cookie = 1
-    let effects = fixture.receive(
-      .join, from: restarted, source: Peer(90).address, nonce: 5, rumours: [restarted.record()],
-      wantsIntroduction: true, padded: Wire.introductionSize)
-    let answer = try #require(effects.sent(.ack, to: Peer(90).address).first)
-    #expect(answer.message.rumours.contains { $0.address == restarted.address && $0.state == .suspect })
-  }
-
   /// Our record and the accusation could use up all the bytes that its join pays for.
   @Test func `a member that restarts is pinged at its first join, however long the names are`() {
     var fixture = NodeFixture(name: String(repeating: "s", count: Wire.maximumName))

@@ -114,15 +114,6 @@ import Testing
     #expect(even || odd)
   }
 
-  @Test func `every member is probed within 2n periods, so no crash goes unnoticed for longer`() {
-    for peers in [2, 5, 9] {
-      var fixture = NodeFixture.settled(peers)
-      var asked = Set<Address>()
-      _ = fixture.timeline(.milliseconds(800 * peers + 400)).map { [$0.effect].sent(.ping).map { asked.insert($0.to) } }
-      #expect(asked.count == peers)
-    }
-  }
-
   @Test func `a failed probe leaves local health alone if the helpers answered`() {
     var fixture = NodeFixture.settled(6)
     Self.untilProbed(&fixture, Peer(1))

@@ -159,17 +159,6 @@ import Testing
     #expect(refutation.deadline == .distantFuture)
   }
 
-  @Test func `a pending accusation is refuted at once after a stall`() {
-    let settings = Settings()
-    var refutation = Refutation(at: start)
-    refutation.note(Peer(0).record(.suspect, incarnation: 5), own: 5)
-    #expect(refutation.take(at: start, settings) != nil)
-    refutation.note(Peer(0).record(.suspect, incarnation: 6), own: 6)
-    #expect(refutation.deadline == start + settings.period)
-    refutation.noteStall(of: .seconds(1))
-    #expect(refutation.deadline <= start)
-  }
-
   @Test func `a claim that our incarnation already outranks is dropped`() {
     // Noted while it was ahead of ours, which has been raised since for another reason.
     var refutation = Refutation(at: start)

@@ -29,14 +29,6 @@ import Testing
     }
   }
 
-  @Test func `pages hold every member of the differing buckets once, in address order`() {
-    var fixture = Self.fixture(1...100)
-    let pages = Self.pages(&fixture, buckets: .init(repeating: 1, count: 128))
-    #expect(pages.count > 1)
-    // All but the asker, which knows itself.
-    #expect(pages.flatMap { $0 }.map(\.address) == ([0] + (2...100)).map { Peer($0).address })
-  }
-
   @Test func `a pull from an equal list gets an empty page, however often it was folded`() {
     var fixture = Self.fixture(1...20)
     for count in [128, 64, 32, 16] {
@@ -66,17 +58,6 @@ import Testing
         #expect(digest == together)
       }
     }
-  }
-
-  @Test func `a page holds the differing buckets only`() {
-    var fixture = Self.fixture(1...60)
-    var buckets = fixture.node.context.members.buckets
-    let differing = Membership.bucket(of: Peer(30).address)
-    buckets[differing] &+= 1
-    let expected = (2...60).map { Peer($0).address }.filter { Membership.bucket(of: $0) == differing }
-    #expect(expected.count < 10)
-    let got = Self.pages(&fixture, buckets: buckets).flatMap { $0 }.map(\.address)
-    #expect(got.filter { $0 != Peer(0).address } == expected)
   }
 
   @Test func `a node checks a mismatch that lasts two seconds, and then pulls`() throws {

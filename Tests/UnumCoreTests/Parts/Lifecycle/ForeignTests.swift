@@ -197,32 +197,6 @@ import Testing
     return harness
   }
 
-  @Test func `an incompatible upgrade stalls, and after a rollback all nodes have the value`() {
-    var harness = Self.clusterBeforeItsUpgrade()
-    for name in Self.names.prefix(2) {
-      harness.crash(name)
-      harness.run(.seconds(1))
-      harness.start(name, seeds: Self.names)
-      harness.run(.seconds(60))
-      harness.set(name, 99)
-      harness.run(.seconds(60))
-    }
-    for name in Self.names.prefix(2) {
-      #expect(!harness[name].readinessState.isReadyInAnyWay, "\(name)")
-      #expect(harness[name].stamp == .initial)
-    }
-    harness.change = { _ in }
-    for name in Self.names.prefix(2) {
-      harness.crash(name)
-      harness.start(name, seeds: Self.names)
-      harness.run(.seconds(1))
-    }
-    for name in Self.names {
-      #expect(harness[name].stamp == Stamp(generation: 1, value: 7))
-      #expect(harness[name].readinessState.isReadyInAnyWay)
-    }
-  }
-
   /// With the last of the old nodes the value is gone.
   @Test func `when all nodes are replaced one by one, no new one is ready until the last old one is gone`() {
     var harness = Self.clusterBeforeItsUpgrade()

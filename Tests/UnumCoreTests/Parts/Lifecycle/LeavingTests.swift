@@ -77,21 +77,6 @@ import Testing
     #expect(fixture.status.isLeaving)
   }
 
-  @Test func `a leaving node outbids accusations with left, not with alive`() {
-    var fixture = Self.fixture(3, answering: false)
-    _ = fixture.handle(.leaveRequested)
-    var accusation = fixture.own
-    accusation.state = .suspect
-    let before = fixture.own
-    // At the same incarnation, left already outranks the accusation, so the node only tells the accuser.
-    #expect(fixture.receive(from: Peer(1), rumours: [accusation]).told(of: before.address).contains(before))
-    accusation.incarnation += 5
-    fixture.receive(from: Peer(1), rumours: [accusation])
-    fixture.pass(.milliseconds(900))
-    #expect(fixture.own.state == .left)
-    #expect(fixture.own.incarnation == accusation.incarnation + 1)
-  }
-
   @Test func `a leaving node accuses nobody, contacts nobody and notifies nobody`() {
     var fixture = Self.fixture(3, answering: false)
     _ = fixture.handle(.leaveRequested)

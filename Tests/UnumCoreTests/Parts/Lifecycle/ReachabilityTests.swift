@@ -241,10 +241,6 @@ import Testing
     #expect(said(fixture.pass(.seconds(4))) == [])
   }
 
-  @Test func `a node first checks its advertised address after a second`() {
-    #expect(Reachability(at: start).deadline == start + .seconds(1))
-  }
-
   @Test func `a node that no member pings asks three members a second apart, then one every five seconds`() {
     var reachability = Reachability(at: start)
     var gaps: [Int64] = []

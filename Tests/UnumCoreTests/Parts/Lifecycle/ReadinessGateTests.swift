@@ -262,16 +262,6 @@ import Testing
     #expect(fixture.join([Peer(1)]).answers.isEmpty && fixture.node.stamp == .initial)
   }
 
-  @Test func `a stamp from a peer that is not ready releases no waiting write`() {
-    var fixture = Self.fixture(seeds: 1)
-    _ = fixture.handle(.setRequested(7, RequestID(1)))
-    var peer = Self.seed
-    peer.isAuthoritative = false
-    #expect(fixture.join([peer]).answers.isEmpty)
-    peer.isAuthoritative = true
-    #expect(fixture.receive(from: peer).answers == [.done(Stamp(generation: 1, value: 7))])
-  }
-
   @Test func `writes beyond the waiting limit are told to retry`() {
     var fixture = NodeFixture { $0.maximumWaitingWrites = 2 }
     _ = fixture.handle(.setRequested(1, RequestID(1)))

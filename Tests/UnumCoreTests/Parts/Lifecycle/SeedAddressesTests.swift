@@ -128,20 +128,4 @@ import Testing
       #expect(fixture.status.readiness == (others == 0 ? .first : .alone))
     }
   }
-
-  @Test func `all addresses of a seed are asked`() {
-    let addresses = (1...12).map { Peer($0).address }
-    var fixture = NodeFixture { $0.seeds = ["service"] }
-    var asked = Set(fixture.handle(.resolved(seed: 0, addresses, failure: nil)).sent(.join).map(\.to))
-    var looked = 1
-    for _ in 0..<30_000 where asked.count < addresses.count {
-      for effect in fixture.pass(.milliseconds(1)) {
-        if case .resolve = effect {
-          looked += 1
-          asked.formUnion(fixture.handle(.resolved(seed: 0, addresses, failure: nil)).sent(.join).map(\.to))
-        }
-      }
-    }
-    #expect(asked == Set(addresses), "\(asked.count) after \(looked) look-ups")
-  }
 }

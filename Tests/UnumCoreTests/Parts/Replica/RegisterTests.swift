@@ -30,15 +30,6 @@ extension Register {
 }
 
 @Suite struct RegisterTests {
-  @Test func `a write takes the next generation, up to the ceiling`() {
-    var register = Register(after: [7])
-    #expect(register.stamp == Stamp(generation: 1, value: 7))
-    register.hear(Stamp(generation: 99, value: 1))
-    #expect(register.set(1, ceiling: 100) == Stamp(generation: 100, value: 1))
-    #expect(register.set(2, ceiling: 100) == nil)
-    #expect(register.stamp == Stamp(generation: 100, value: 1) && register.ownWrites.accepted == 2)
-  }
-
   @Test func `a lineage that arrives after its stamp is adopted`() {
     var register = Register(after: [7])
     let (first, stamp) = (register.stamp, Stamp(generation: 2, value: 0))

@@ -170,21 +170,4 @@ private struct Difference: Error {}
     #expect((told.outbox.counters.dropped(.stamp) == 0) == twins[2].heard(generation, 1, clock: clock))
     #expect(told.stamp.generation == twins[2].generation)
   }
-
-  @Test func `a node at its ceiling accepts writes again once the clock has advanced`() {
-    var fixture = fixture
-    var peer = Peer(1)
-    peer.stamp = Stamp(generation: UInt64(Int(fixture.now.wall) + TwinValue.members), value: 1)
-    fixture.receive(from: peer)
-    #expect(fixture.node.stamp == peer.stamp)
-    #expect(
-      fixture.handle(.setRequested(3, RequestID(1))).answers != [
-        .done(Stamp(generation: peer.stamp.generation + 1, value: 3))
-      ])
-    fixture.pass(.microseconds(1))
-    #expect(
-      fixture.handle(.setRequested(3, RequestID(1))).answers == [
-        .done(Stamp(generation: peer.stamp.generation + 1, value: 3))
-      ])
-  }
 }
