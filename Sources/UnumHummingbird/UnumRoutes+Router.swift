@@ -17,7 +17,7 @@ extension UnumRoutes {
   ///   - router: the router or group that gets the routes.
   ///   - routes: the routes to add; leave out those whose paths you use yourself. Members look for `notify` at the root
   ///     of the port that the node's configuration names.
-  public func add(to router: some RouterMethods, only routes: Set<Route> = Set(Route.allCases)) {
+  public func add(to router: some RouterMethods, only routes: Set<UnumRoute> = Set(UnumRoute.allCases)) {
     // Register more methods than we allow, because the router answers any other with 404, and we answer with 405.
     let methods = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "QUERY"].compactMap(
       HTTPRequest.Method.init(rawValue:))
@@ -30,7 +30,9 @@ extension UnumRoutes {
     }
   }
 
-  private func respond(to request: Request, for route: Route, _ context: some RequestContext) async throws -> Response {
+  private func respond(to request: Request, for route: UnumRoute, _ context: some RequestContext) async throws
+    -> Response
+  {
     let client = Client(address: (context as? any RemoteAddressRequestContext)?.remoteAddress.flatMap { Address($0) })
     var head = HTTPRequestHead(
       version: .http1_1, method: .init(rawValue: request.method.rawValue), uri: request.uri.string)

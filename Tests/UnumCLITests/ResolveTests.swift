@@ -12,7 +12,7 @@ import UnumHTTP
 private func configuration(_ flags: [String: String] = [:], _ environment: [String: String] = [:]) throws
   -> ServeConfiguration
 {
-  try GivenOptions(flags: flags, environment: environment).resolve()
+  try OptionSources(flags: flags, environment: environment).resolve()
 }
 
 private func variable(_ name: String) -> String { Setting.named(name).variable }

@@ -103,7 +103,7 @@ enum MemberPlants {
           guard
             case .report(.memberChanged(let name, let address, let from, .dead, .suspicionExpired(let pings))) = effect
           else { return effect }
-          let reason = Reason.portRefused(unansweredPings: pings)
+          let reason = StatusChangeReason.portRefused(unansweredPings: pings)
           return .report(.memberChanged(name: name, address, from: from, to: .dead, because: reason))
         }
       }
@@ -116,7 +116,7 @@ enum MemberPlants {
           if case .report(.memberChanged(_, let address, _, to: .alive, _)) = effect { address } else { nil }
         }
         guard let address = returned.first(where: refused.contains) else { return effects }
-        let reason = Reason.portRefused(unansweredPings: 4)
+        let reason = StatusChangeReason.portRefused(unansweredPings: 4)
         return effects + [.report(.memberChanged(name: "", address, from: .suspect, to: .dead, because: reason))]
       }
     },
@@ -144,7 +144,7 @@ enum MemberPlants {
             $0.state == .dead && $0.address != Host.address(inSlot: Plant.place)
           })
         else { return effects }
-        let reason = Reason.told(by: from)
+        let reason = StatusChangeReason.told(by: from)
         return effects + [.report(.memberChanged(name: "", record.address, from: .alive, to: .dead, because: reason))]
       }
     },

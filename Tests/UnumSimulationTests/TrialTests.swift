@@ -34,7 +34,7 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
 
 /// A report in the words of the log.
 @Sendable private func inWords(_ report: Report, seeds: [String]) -> [String] {
-  LogText(seeds: seeds).lines(for: report).map(\.message)
+  LogFormatter(seeds: seeds).lines(for: report).map(\.message)
 }
 
 @Suite(.simulationThreads) struct TrialTests {

@@ -126,7 +126,7 @@ enum VoterPlants {
     },
     plant("a node that does not vote forwards nothing", .consensusResumes) { bug in
       bug.plant(on: 3) { _, effects in
-        effects.filter { if case .send(let bytes, _) = $0 { Peek(bytes)?.kind != .consensus } else { true } }
+        effects.filter { if case .send(let bytes, _) = $0 { DatagramPreview(bytes)?.kind != .consensus } else { true } }
       }
     },
   ]

@@ -26,7 +26,7 @@ import UnumCore
   }
 
   /// The seed is a name with this address, or with none.
-  private static func choice(seed: String, scope: AdvertisedAddress.Scope? = nil) -> AddressSelector {
+  private static func choice(seed: String, scope: AdvertisedAddress.InterfaceFilter? = nil) -> AddressSelector {
     AddressSelector(bound: ip("::"), port: 7946, scope: scope, seeds: [("seed", seed.isEmpty ? [] : [ip(seed)])])
   }
 
@@ -56,7 +56,7 @@ import UnumCore
 
   @Test func `an interface or a network limits the choice`() throws {
     let machine = Self.machine("eth0 10.0.0.2, eth1 fe80::2, eth1 10.1.0.2, eth1 fd00::2, eth2 fe80::3")
-    func taken(_ scope: AdvertisedAddress.Scope, seed: String = "10.0.0.1") -> String? {
+    func taken(_ scope: AdvertisedAddress.InterfaceFilter, seed: String = "10.0.0.1") -> String? {
       Self.choice(seed: seed, scope: scope).best(of: machine, route: Self.routes("10.0.0.1 10.0.0.2, fd00::1 fd00::2"))?
         .address.host
     }

@@ -1,4 +1,4 @@
-// A flood of events becomes a line a second, which counts the others.
+// A flood of events becomes a line a second, and the log counts the others.
 
 import TestHelpers
 import Testing
@@ -11,8 +11,8 @@ import UnumCore
 
   @Test func `a flood becomes a burst and then a line a second, and no line is uncounted`() {
     var limits = LogRateLimiter()
-    let lines = (0...10_000).compactMap { limits.admit("a", at: start + .milliseconds($0)) }
-    #expect(lines == Array(repeating: 0, count: 32) + [968] + Array(repeating: 999, count: 9))
+    #expect((0...10_000).count { limits.admit("a", at: start + .milliseconds($0)) } == 32 + 10)
+    #expect(limits.takeDropped() == ["a": 10_001 - 42] && limits.takeDropped().isEmpty)
   }
 
   @Test func `a flood of deaths hides no member that returns, and no lost write`() {
@@ -23,23 +23,24 @@ import UnumCore
       .memberChanged(name: "n2", member, from: .dead, to: .alive, because: .refuted),
       .writeOverwritten(.initial, by: .initial),
     ]
-    for line in reports.flatMap({ LogText(seeds: []).lines(for: $0) }) {
-      #expect((0..<1000).count { _ in limits.admit(line.kind, at: start) != nil } == 32)
+    for line in reports.flatMap({ LogFormatter(seeds: []).lines(for: $0) }) {
+      #expect((0..<1000).count { _ in limits.admit(line.kind, at: start) } == 32)
     }
   }
 
-  @Test func `a node logs few lines for a flood of notifies, and then says how many it left out`() async throws {
+  @Test(arguments: [false, true])
+  func `a node says how many lines of a flood it left out, soon or when it stops`(stops: Bool) async throws {
     let log = Log()
-    let one = try await TestNode.start(log: log)
-    var generation: UInt64 = 0
-    while !log.contains("more before it)"), generation < 10_000_000 {
-      generation += 1
+    let one = try await TestNode.start(log: log) { $0.reportInterval = stops ? .zero : .milliseconds(100) }
+    for generation: UInt64 in 1...1000 {
       try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "peer")
     }
-    let lines = log.all.filter { $0.contains("NewVal") }
-    let dropped = Int(generation) - lines.count
-    #expect(lines.last == "info NewVal: 5 Gen: \(generation) Notifier: peer (and \(dropped) more before it)")
-    try await one.stop()
+    if stops { try await one.stop() }
+    try await eventually("each value is logged or counted") {
+      let counts = log.all.compactMap { $0.firstMatch(of: /left out: (\d+) value_changed$/).flatMap { Int($0.1) } }
+      return !counts.isEmpty && counts.reduce(log.all.count { $0.contains("NewVal") }, +) == 1000
+    }
+    if !stops { try await one.stop() }
   }
 
   @Test(arguments: [false, true])

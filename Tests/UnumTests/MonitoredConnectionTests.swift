@@ -98,7 +98,7 @@ import UnumFiles
   /// On a busy machine, an attempt may take too long. A node would then wait for its pings.
   private static func isOpen(_ address: Address) async throws -> Bool {
     for _ in 0..<60 {
-      if let isOpen = try? await PortDialer.dial(address, on: Loopback.group.next()).get() { return isOpen }
+      if let isOpen = try? await PortProbe.dial(address, on: Loopback.group.next()).get() { return isOpen }
     }
     throw ChannelError.connectTimeout(.zero)
   }

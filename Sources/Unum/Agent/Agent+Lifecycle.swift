@@ -20,7 +20,7 @@ extension Agent {
   }
 
   /// State that is set during the start, and seldom changes afterwards.
-  struct Bindings {
+  struct StartupState {
     var identity: Identity
     /// The advertised address that was found at the start.
     let found: AdvertisedAddress
@@ -55,11 +55,11 @@ extension Agent {
       if let failure = await datagrams.sendToItself() {
         // Without access to the socket we can never send. Other failures may affect only this machine's own addresses.
         guard failure != .socketNotConnected else { throw StartError.cannotSend(datagrams.localAddress) }
-        log.write(LogText.selfTestFailed(at: datagrams.localAddress, failure))
+        log.write(LogFormatter.selfTestFailed(at: datagrams.localAddress, failure))
       }
       let advertised = try await AdvertisedAddress.find(
         configured: configuration.advertise, bound: datagrams.localAddress, seeds: configuration.seeds, loop: loop,
-        lookUp: { NameResolver.lookUp($0, on: $1, threads: threads) }, onWait: { log.write(LogText.noAddressYet) })
+        lookUp: { NameResolver.lookUp($0, on: $1, threads: threads) }, onWait: { log.write(LogFormatter.noAddressYet) })
       return Agent(
         configuration: configuration, datagrams: datagrams, disk: disk, threads: threads, log: log,
         published: published, advertised: advertised)
@@ -122,17 +122,17 @@ extension Agent {
   private func logStart(of identity: Identity, _ advertised: AdvertisedAddress, http: Address?, isOpen: Bool) {
     log.use(advertised)
     log.write(
-      LogText.started(
+      LogFormatter.started(
         identity: identity, found: advertised.source, datagrams: datagramAddress, http: http,
         settings: configuration.settings))
     let keys = configuration.given.keys?.ring
-    if let open = LogText.unauthenticatedPorts(
+    if let open = LogFormatter.unauthenticatedPorts(
       datagrams: keys == nil ? datagramAddress : nil, http: isOpen ? http : nil)
     {
       log.write(open)
     }
-    if let keys { log.write(LogText.encrypting(with: keys)) }
-    if let disk { for line in LogText.restored(disk) { log.write(line) } }
+    if let keys { log.write(LogFormatter.encrypting(with: keys)) }
+    if let disk { for line in LogFormatter.restored(disk) { log.write(line) } }
   }
 
   /// Switches datagram encryption and notify signatures to these keys.
@@ -144,8 +144,8 @@ extension Agent {
     }
     encryption.change(keys)
     workers?.notifier.sign(with: signatures)
-    log.write(LogText.encrypting(with: keys))
-    if old?.areRequired == true, !signatures.areRequired { log.write(LogText.encryptionNoLongerRequired) }
+    log.write(LogFormatter.encrypting(with: keys))
+    if old?.areRequired == true, !signatures.areRequired { log.write(LogFormatter.encryptionNoLongerRequired) }
   }
 
   /// Reports the node as not ready, and keeps serving for this long, so that load balancers notice.
@@ -183,6 +183,7 @@ extension Agent {
       timer.value?.cancel()
       timer.value = nil
     }
+    log.writeDroppedCounts()
     stopped.open()
     if workers != nil { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
   }

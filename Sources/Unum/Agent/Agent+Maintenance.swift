@@ -16,12 +16,13 @@ extension Agent {
     checkLater(advertised, resolver)
   }
 
-  /// Logs one line about the datagrams dropped since the last call, and one if the socket was bound again.
+  /// Logs the datagrams and the log lines dropped since the last call, and whether the socket was bound again.
   private func summarise(since last: Counters, _ lastRebinds: UInt64) {
     guard !stopped.isOpen else { return }
     let counters = core.withLockedValue { $0.node?.counters } ?? Counters()
     let counts = datagrams.currentCounts
-    if let line = LogText.dropped(counters, since: last, over: summaryInterval) { log.write(line) }
+    if let line = LogFormatter.dropped(counters, since: last, over: summaryInterval) { log.write(line) }
+    log.writeDroppedCounts()
     if counts.rebinds > lastRebinds {
       log.logger.warning(
         "The datagram socket was lost and bound again (since the start: \(counts.rebinds))",
@@ -119,7 +120,7 @@ extension Agent {
       address: new.address, name: configuration.name, httpPort: new.httpPort(of: bindings.withLockedValue { $0.http }))
     bindings.withLockedValue { $0.identity = identity }
     log.use(new)
-    log.write(LogText.moved(from: old, to: new, because: reason))
+    log.write(LogFormatter.moved(from: old, to: new, because: reason))
     handle(.moved(to: identity))
   }
 }

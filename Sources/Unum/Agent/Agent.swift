@@ -30,7 +30,7 @@ final class Agent: Sendable {
   let history = NIOLockedValueBox(History())
   /// How many timed writes this node accepted. Each counts twice among lost writes: the write and its end.
   let timedWrites = NIOLockedValueBox<UInt64>(0)
-  let bindings: NIOLockedValueBox<Bindings>
+  let bindings: NIOLockedValueBox<StartupState>
   let left = Latch()
   let stopped = Latch()
   let timer: NIOLoopBoundBox<NIOScheduledCallback?>
@@ -48,7 +48,7 @@ final class Agent: Sendable {
     let keys = configuration.given.keys?.ring
     encryption = DatagramEncryption(keys, cluster: configuration.settings.clusterIdentity)
     core = NIOLockedValueBox(
-      AgentState(published: published, recorder: Recorder(limit: configuration.given.traceMemory)))
+      AgentState(published: published, recorder: EventRecorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
     joinPorts = JoinPorts(beside: datagrams)
     datagramAddress = datagrams.localAddress
@@ -57,7 +57,7 @@ final class Agent: Sendable {
       address: advertised.address, name: configuration.name, httpPort: 0,
       version: SoftwareVersion(text: Release.version))
     let signatures = keys.map { NotifySignatures($0, cluster: configuration.cluster) }
-    bindings = NIOLockedValueBox(Bindings(identity: identity, found: advertised, signatures: signatures))
+    bindings = NIOLockedValueBox(StartupState(identity: identity, found: advertised, signatures: signatures))
     timer = .makeEmptyBox(eventLoop: datagrams.loop)
   }
 
@@ -196,7 +196,7 @@ extension Agent {
       case .notify(let target, let stamp, let lineage): workers?.notifier.post(stamp, lineage, to: target)
       case .keepConnections(let members): workers?.notifier.keepConnections(to: members)
       case .dial(let member, let http):
-        PortDialer.dial(http, on: loop).whenSuccess { [weak self] isOpen in
+        PortProbe.dial(http, on: loop).whenSuccess { [weak self] isOpen in
           self?.handle(.portAnswered(member, isOpen: isOpen))
         }
       case .store(let stamp, let lineage, let timeLeft): store(stamp, lineage, timeLeft: timeLeft, votes: nil)

@@ -49,11 +49,11 @@ struct AgentState {
   /// When the timer fires, or will fire once it is set.
   var armed = Instant.distantFuture
   var lastRequest: UInt64 = 0
-  var recorder: Recorder
+  var recorder: EventRecorder
   var waiting: [RequestID: Client] = [:]
 
   /// Copies the node and its recorded events for a replay; nil before the node exists, or if nothing is recorded.
-  mutating func copy(at now: Instant) -> (node: Node, past: Recorder)? {
+  mutating func copy(at now: Instant) -> (node: Node, past: EventRecorder)? {
     guard recorder.isOn, let node else { return nil }
     let past = recorder
     recorder.begin(node, at: now)

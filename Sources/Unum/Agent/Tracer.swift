@@ -24,7 +24,8 @@ final class Tracer: Sendable {
 
   /// Starts a replay of the events within `last`, about the member with this name or address, or about all if nil.
   /// - Parameter copy: copies the node and its recorded events.
-  func trace(last: Duration, about: String?, of copy: () -> (node: Node, past: Recorder)?) throws(Trace.Unavailable)
+  func trace(last: Duration, about: String?, of copy: () -> (node: Node, past: EventRecorder)?) throws(Trace
+    .Unavailable)
     -> Trace
   {
     let isFirst = state.withLockedValue { state in
@@ -71,7 +72,7 @@ package final class Trace: Sendable {
   /// How many events were replayed, how long that took, and whether the replay ended in exactly the node's state.
   package typealias Summary = (events: Int, time: Duration, isExact: Bool)
 
-  private let progress: NIOLockedValueBox<(replay: Recorder.Replay, events: Int)>
+  private let progress: NIOLockedValueBox<(replay: EventRecorder.Replay, events: Int)>
   private let isOver = Latch()
   private let began = Instant.sinceBoot
   private let node: Node
@@ -81,7 +82,7 @@ package final class Trace: Sendable {
   /// The number of events in one chunk, which is some 50 KB of text and a few milliseconds of work.
   private static let chunkSize = 256
 
-  fileprivate init(_ replay: Recorder.Replay, of node: Node, _ formatter: ReplayText, by tracer: Tracer) {
+  fileprivate init(_ replay: EventRecorder.Replay, of node: Node, _ formatter: ReplayText, by tracer: Tracer) {
     progress = NIOLockedValueBox((replay, 0))
     self.node = node
     self.formatter = formatter
@@ -110,7 +111,7 @@ package final class Trace: Sendable {
     // A description includes every field of every part, even fields that are added later.
     let isExact = String(describing: replay.node) == String(describing: node)
     tracer.state.withLockedValue { if isExact { $0.exact += 1 } else { $0.different += 1 } }
-    if !isExact { tracer.log.write(LogText.replayDiffers) }
+    if !isExact { tracer.log.write(LogFormatter.replayDiffers) }
     release()
     return (events, .sinceBoot - began, isExact)
   }
@@ -120,10 +121,10 @@ package final class Trace: Sendable {
 struct ReplayText {
   /// The names of which a line must mention one to be shown; nil shows all lines.
   private let names: [String]?
-  private let log: LogText
+  private let log: LogFormatter
 
   /// Makes a formatter for the member with this name or address. `status` maps names to addresses.
-  init(about: String?, status: StatusSnapshot, log: LogText) {
+  init(about: String?, status: StatusSnapshot, log: LogFormatter) {
     self.log = log
     names = about.map { about in
       let members = status.members.filter { $0.name == about || "\($0.address)" == about }
@@ -131,7 +132,7 @@ struct ReplayText {
     }
   }
 
-  func lines(_ entry: Recorder.Entry, _ effects: [Effect]) -> [Trace.Line] {
+  func lines(_ entry: EventRecorder.Entry, _ effects: [Effect]) -> [Trace.Line] {
     var lines: [Trace.Line] = []
     func add(_ mark: String, _ text: String) {
       guard names?.contains(where: { ReplayText.mentions($0, in: text) }) ?? true else { return }

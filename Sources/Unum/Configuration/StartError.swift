@@ -41,7 +41,7 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The description with a program's own names for the settings, such as its options.
   public func description(naming name: (ConfigurationKey) -> String) -> String {
     let names = settings.map(name).joined(separator: " or ")
-    guard cause != .configuration else { return "\(names): \(problem); \(remedy)" }
+    guard cause != .configuration || names.isEmpty else { return "\(names): \(problem); \(remedy)" }
     return "\(problem); \(remedy)" + (names.isEmpty ? "" : " with \(names)")
   }
 }

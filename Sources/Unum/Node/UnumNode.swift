@@ -127,7 +127,7 @@ public final class UnumNode: Service {
 extension UnumNode {
   /// The value, and the generation in which it was written. Reading it takes a few nanoseconds, and allocates nothing.
   ///
-  /// Until the node is ready, this is what its disk held, or ``Configuration/initialValue``.
+  /// Until the node is ready, this is what its disk held, or ``NodeConfiguration/initialValue``.
   public var current: Stamp { published.stamp }
 
   /// The time left on ``current`` if it is a timed write, by this node's count; nil if it is not, and before the node's

@@ -23,7 +23,7 @@ struct CertificateFiles: Sendable {
   }
 }
 
-extension GivenOptions {
+extension OptionSources {
   /// Requires all TLS options or none. `--secrets-dir` stands in for the two files.
   func checkTLS(among settings: [Setting]) throws(ConfigurationError) {
     let options = settings.filter { Setting.tls.map(\.name).contains($0.name) }

@@ -82,7 +82,7 @@ struct Setting: Sendable {
   /// The option for a setting of the library.
   static func of(_ setting: ConfigurationKey) -> Setting {
     switch setting {
-    case .seeds: named("join")
+    case .seeds, .forgetsMembers: named("join")
     case .notifyPeers: named("notify")
     case .dataDirectory: named("data")
     case .startsAlone: named("alone")
@@ -109,7 +109,7 @@ struct Setting: Sendable {
 }
 
 /// The options as given: flags by their names without dashes, and the environment.
-struct GivenOptions {
+struct OptionSources {
   var flags: [String: String] = [:]
   var environment: [String: String] = [:]
 
@@ -147,10 +147,10 @@ struct GivenOptions {
   }
 }
 
-extension GivenOptions {
+extension OptionSources {
   /// The options of this process: these flags, and its environment.
-  static func ofProcess(_ flags: [String: String?]) -> GivenOptions {
-    var options = GivenOptions(flags: flags.compactMapValues { $0 })
+  static func ofProcess(_ flags: [String: String?]) -> OptionSources {
+    var options = OptionSources(flags: flags.compactMapValues { $0 })
     for setting in Setting.all { options.environment[setting.variable] = CurrentProcess.variable(setting.variable) }
     return options
   }

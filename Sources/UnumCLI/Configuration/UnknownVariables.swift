@@ -26,13 +26,15 @@ enum UnknownVariables {
 
   /// Logs the warnings of a command that runs nodes. One environment may serve a node and its clients, so a client's
   /// variable is reported only if the node's matching option is unset: UNUM_TOKEN_FILE does not protect the node.
-  static func warn(_ logger: Logger, options: GivenOptions) {
+  static func warn(_ logger: Logger, options: OptionSources, read settings: [Setting] = Setting.all) {
     for name in given {
-      let meant = Setting.called(name.dropFirst(prefix.count))
+      let meant = Setting.called(name.dropFirst(prefix.count)).flatMap { meant in
+        settings.first { $0.name == meant.name }
+      }
       let isKnown = (read + set).contains(name)
       guard !isKnown || meant.map({ options.given($0) == nil }) == true else { continue }
       let reason = isKnown ? "only clients read it" : "there is no such variable"
-      let advice = meant.map { "did you mean \($0.variable)?" } ?? "unum help serve lists those of a node"
+      let advice = meant.map { "did you mean \($0.variable)?" } ?? "the help lists the variables"
       logger.warning("\(UntrustedText.visible(name, limit: .max)) is ignored: \(reason); \(advice)")
     }
   }

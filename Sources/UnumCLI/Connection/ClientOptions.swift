@@ -148,12 +148,12 @@ extension StoreError {
   }
 }
 
-extension Quantity {
+extension DurationText {
   /// Parses a duration option. As in the HTTP API, a bare number means seconds.
   static func time(_ flag: String, _ text: String, atMost longest: Duration) throws(ConfigurationError) -> Duration {
     guard let time = time(!text.contains(where: \.isLetter) ? text + "s" : text, atMost: longest) else {
       throw ConfigurationError(
-        given: "\(flag) \(text)", problem: "not a time of at most \(Quantity.seconds(longest))",
+        given: "\(flag) \(text)", problem: "not a time of at most \(DurationText.seconds(longest))",
         remedy: "give one such as 500ms or 30s")
     }
     return time

@@ -16,8 +16,6 @@ import UnumText
 #endif
 #if canImport(Glibc)
   import Glibc
-#elseif canImport(Musl)
-  import Musl
 #endif
 
 struct SessionFile {

@@ -10,8 +10,6 @@ import UnumFiles
 #endif
 #if canImport(Glibc)
   import Glibc
-#elseif canImport(Musl)
-  import Musl
 #endif
 
 /// A process group. Its description names the processes that run in it, such as `sh (71), sleep (72)`.

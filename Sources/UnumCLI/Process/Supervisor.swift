@@ -92,7 +92,7 @@ final class Supervisor: Sendable {
     } else {
       let killed = group.description
       group.killAll()
-      Terminal.printError("killed \(killed), still running \(Quantity.seconds(Self.grace)) after SIGTERM")
+      Terminal.printError("killed \(killed), still running \(DurationText.seconds(Self.grace)) after SIGTERM")
     }
     // A process may outlast SIGKILL, as in a write to a slow disk. The lock must not be released before it is gone.
     while watchdog != nil, !(await empties(group, within: Self.grace)) {}

@@ -11,8 +11,6 @@ import UnumFiles
 #endif
 #if canImport(Glibc)
   import Glibc
-#elseif canImport(Musl)
-  import Musl
 #endif
 
 struct TemporaryDirectory: Sendable {

@@ -40,6 +40,7 @@ enum UsageError {
       "--http :<port> for clients (\(DefaultPort.http)), --bind :<port> for gossip (\(DefaultPort.gossip)), or "
         + "--join <host> for members to join"
     case "local": "--http-port <port>, the HTTP port of the first node"
+    case "health": Setting.named("http").usage
     case "keygen": nil
     default: "an argument such as 127.0.0.1:\(DefaultPort.http) to name a node"
     }

@@ -63,7 +63,7 @@ package enum Report: Equatable, Sendable {
   /// This many of this node's writes may be lost: nobody can tell whether this stamp was written on top of them.
   case writesUnknown(UInt64, since: Stamp)
   /// A member's status changed, or a member was seen for the first time (`from` is nil).
-  case memberChanged(name: String, Address, from: MemberStatus?, to: MemberStatus, because: Reason)
+  case memberChanged(name: String, Address, from: MemberStatus?, to: MemberStatus, because: StatusChangeReason)
   /// A dead or left member was forgotten.
   case memberForgotten(name: String, Address)
   /// The node is ready for the first time.
@@ -103,7 +103,7 @@ package enum Report: Equatable, Sendable {
 }
 
 /// Why a member's status changed.
-package enum Reason: Equatable, Sendable {
+package enum StatusChangeReason: Equatable, Sendable {
   /// The member is this node itself.
   case ourselves
   /// The member joined: it answered at its advertised address.

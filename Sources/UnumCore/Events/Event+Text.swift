@@ -73,6 +73,6 @@ extension Answer {
 
 /// The name of a datagram's kind, if it has one, and its length.
 private func datagram(_ bytes: [UInt8]) -> String {
-  let kind = Peek(bytes)?.kind?.name
+  let kind = DatagramPreview(bytes)?.kind?.name
   return "\(kind ?? "noise") of \(bytes.count) bytes"
 }

@@ -45,7 +45,7 @@ extension Node {
   /// The addresses of active and lost members, ordered so that a short prefix includes some of both.
   package var lastSeen: [LastSeen] {
     let active = context.members.active(except: context.ourselves).map { LastSeen(address: $0, lost: nil) }
-    let lost = lifecycle.book.gone.map { entry in
+    let lost = lifecycle.book.gone.reversed().map { entry in
       let age = UInt64(clamping: (context.time - entry.since).microseconds)
       return LastSeen(address: entry.address, lost: context.now.wall - min(age, context.now.wall))
     }

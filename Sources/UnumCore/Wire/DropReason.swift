@@ -38,7 +38,7 @@ package enum DropReason: String, CaseIterable, Sendable {
   case forged = "forged"
   /// An encrypted datagram is a replay, or too old to check.
   case replayed = "replayed"
-  /// The datagram waited too long in the socket's queue (see `Backlog`).
+  /// The datagram waited too long in the socket's queue (see `LoadShedder`).
   case stale = "stale"
 }
 

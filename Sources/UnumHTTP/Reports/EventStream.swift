@@ -16,7 +16,7 @@ struct EventStream: Sendable {
   static let mediaType = "text/event-stream"
 
   let node: UnumNode
-  let members: SharedMembers
+  let members: MemberListCache
   let topics: Topics
   /// Whether the client is an OpenFeature provider, which listens only to events without a name.
   let isForFlags: Bool
@@ -101,7 +101,7 @@ struct EventStream: Sendable {
 }
 
 /// One copy of the member list for all streams, made once per change, because making it holds up the protocol.
-final class SharedMembers: Sendable {
+final class MemberListCache: Sendable {
   private let last = NIOLockedValueBox<(changes: UInt64, members: [Member])?>(nil)
 
   /// The members. With `forcesRefresh`, their RTTs and convergence are up to date too.

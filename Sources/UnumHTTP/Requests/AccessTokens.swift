@@ -56,7 +56,7 @@ public struct AccessTokens: Sendable {
 
   package static func tokens(in text: [UInt8]) throws(SecretProblem) -> [AccessToken] {
     var tokens: [AccessToken] = []
-    for (number, words) in SecretText.lines(in: text) {
+    for (number, words) in SecretFileParser.lines(in: text) {
       guard let scope = AccessScope(rawValue: String(decoding: words[0], as: UTF8.self)), (2...3).contains(words.count)
       else {
         throw SecretProblem(problem: "line \(number) is not a scope and a token", remedy: remedy)

@@ -57,7 +57,7 @@ struct HTTPProblem: Error, Sendable {
       switch error.code {
       case .noSize:
         "Nothing was written: wait=majority needs the cluster's size. Start the nodes with a size, or say how "
-          + " many copies you want, as in wait=2 or wait=all."
+          + "many copies you want, as in wait=2 or wait=all."
       case .noVoters:
         "Nothing was done: /add, If-Match and ?linearizable need voters, because without them any node may write at "
           + "any time. Start the nodes with voters, or use plain /set and /get."

@@ -8,7 +8,7 @@ import Unum
 import UnumText
 
 extension UnumRoutes {
-  func answer(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+  func answer(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
     switch request.route {
     case .get: try get(request)
     case .check: try check(request)
@@ -33,7 +33,7 @@ extension UnumRoutes {
   }
 
   /// Makes a response from the node's status, in a task: that takes time for each member, and must not delay others.
-  private func report(_ make: @escaping @Sendable (StatusSnapshot) -> RouteResponse) -> RouteResult {
+  private func report(_ make: @escaping @Sendable (StatusSnapshot) -> RouteResponse) -> ResponseOrWait {
     .task { [node] () async throws(HTTPProblem) in
       await node.waitBrieflyForStart()
       guard let status = node.status() else { throw .notNow("not_ready", "This node has not started.") }
@@ -104,11 +104,11 @@ extension UnumRoutes {
   /// Submits an operation to the node, and continues with its result. It waits briefly for the node to start, because
   /// an application's services start together.
   private func ask(
-    _ start: @escaping @Sendable (@escaping WriteCompletion) -> Void, then next: @escaping RouteResult.Step
+    _ start: @escaping @Sendable (@escaping WriteCompletion) -> Void, then next: @escaping ResponseOrWait.Step
   )
-    -> RouteResult
+    -> ResponseOrWait
   {
-    let work = RouteResult.operation(start, then: next)
+    let work = ResponseOrWait.operation(start, then: next)
     guard !node.hasBegun else { return work }
     return .task { [node] () async throws(HTTPProblem) in
       await node.waitBrieflyForStart()
@@ -121,8 +121,8 @@ extension UnumRoutes {
   /// need no such read, because consensus orders them after every stamp that was seen.
   /// - Parameter next: gets the stamp of the linearizable read, if there was one.
   private func catchUp(
-    for request: RouteRequest, then next: @escaping @Sendable (_ agreed: Stamp?) throws(HTTPProblem) -> RouteResult
-  ) throws(HTTPProblem) -> RouteResult {
+    for request: RouteRequest, then next: @escaping @Sendable (_ agreed: Stamp?) throws(HTTPProblem) -> ResponseOrWait
+  ) throws(HTTPProblem) -> ResponseOrWait {
     let newer = try request.stamp("seen").flatMap { $0 > node.current ? $0 : nil }
     let timeout = try request.timeout(hasVoters: node.hasVoters)
     if try request.isLinearizable() || node.hasVoters && newer != nil && !request.route.isWrite {
@@ -140,9 +140,9 @@ extension UnumRoutes {
 
   /// Merges the client's last stamp, so that its reads are monotonic and its write comes after what it has seen.
   private func merge(
-    seen: Stamp, for request: RouteRequest, then next: @escaping @Sendable () throws(HTTPProblem) -> RouteResult
+    seen: Stamp, for request: RouteRequest, then next: @escaping @Sendable () throws(HTTPProblem) -> ResponseOrWait
   ) throws(HTTPProblem)
-    -> RouteResult
+    -> ResponseOrWait
   {
     let lacks = "This node does not hold generation \(seen.generation) yet"
     guard allows(.write, in: request) || allows(.notify, in: request) else {
@@ -174,7 +174,7 @@ extension UnumRoutes {
 
 extension UnumRoutes {
   /// Answers `/get`: at once, or when the value changes.
-  private func get(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+  private func get(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
     let after = try request.stamp("after")
     let wait = try request.time("wait")
     guard after != nil || wait == nil else {
@@ -195,9 +195,9 @@ extension UnumRoutes {
   /// Continues with the linearizable read's stamp, or else the node's. A node that does not know the value yet waits as
   /// it does for a write, and then refuses: pollers would take its initial value for the cluster's.
   private func withStamp(
-    _ agreed: Stamp? = nil, then next: @escaping @Sendable (Stamp) throws(HTTPProblem) -> RouteResult
+    _ agreed: Stamp? = nil, then next: @escaping @Sendable (Stamp) throws(HTTPProblem) -> ResponseOrWait
   )
-    throws(HTTPProblem) -> RouteResult
+    throws(HTTPProblem) -> ResponseOrWait
   {
     let stamp = agreed ?? node.current
     guard agreed == nil, node.lacksValue(holding: stamp) else { return try next(stamp) }
@@ -209,7 +209,7 @@ extension UnumRoutes {
     }
   }
 
-  private func read(_ stamp: Stamp, for request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+  private func read(_ stamp: Stamp, for request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
     let tags = request.fields["if-none-match"]
     if let time = request.fields["prefer"].flatMap(WaitTime.preferred), let known = tags.flatMap({ Stamp(text: $0) }) {
       return try poll(request, after: known, for: time)
@@ -222,7 +222,7 @@ extension UnumRoutes {
   }
 
   /// Answers `/check`, for probes and proxies. The response omits the value, because a proxy may pass it on.
-  private func check(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+  private func check(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
     let isExpected = try request.expectation()
     let status = try request.parameter("else", is: "a status from 400 to 499, or 503") { text in
       UInt16(text).flatMap {
@@ -252,9 +252,10 @@ extension UnumRoutes {
   }
 
   /// A long poll: answers once the value is news to the client. A node that is behind withholds its own.
-  private func poll(_ request: RouteRequest, after known: Stamp, for time: Duration) throws(HTTPProblem) -> RouteResult
+  private func poll(_ request: RouteRequest, after known: Stamp, for time: Duration) throws(HTTPProblem)
+    -> ResponseOrWait
   {
-    let answer: @Sendable () -> RouteResult = { [self] in
+    let answer: @Sendable () -> ResponseOrWait = { [self] in
       let stamp = node.current
       if stamp.isNews(after: known) { return .ready(value(stamp, request.format)) }
       // Caches treat a 304 to an unconditional request as an error.
@@ -271,7 +272,7 @@ extension UnumRoutes {
     }
   }
 
-  private func watch(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+  private func watch(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
     var topics = Topics.value
     for (name, topic) in [("state", Topics.readiness), ("members", .members), ("log", .log)] where request[name] != nil
     {
@@ -301,7 +302,7 @@ extension UnumRoutes {
 
   /// Answers `/trace`, by default only on the node's machine, because traces show all messages. A local proxy connects
   /// from loopback for everybody, but usually adds a header that says so.
-  private func trace(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+  private func trace(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
     let isForwarded = request.fields.all.contains { name, _ in
       ["forwarded", "via", "x-real-ip"].contains { name.matches($0) } || name.matches("x-forwarded-", asPrefix: true)
     }
@@ -332,7 +333,7 @@ extension UnumRoutes {
 // MARK: Writing
 
 extension UnumRoutes {
-  private func write(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+  private func write(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
     let write = try request.write(hasVoters: node.hasVoters)
     // The node checks this too, but by then `seen=` would be merged.
     guard write.copies != .majority || node.knowsMajority else { throw HTTPProblem(.noSize) }
@@ -342,7 +343,9 @@ extension UnumRoutes {
   }
 
   /// Submits a write. With a slot it waits for copies, and its JSON response has the receipt, even in an error.
-  private func submit(_ write: Write, for request: RouteRequest, waitingIn slot: WatcherRegistry.Slot?) -> RouteResult {
+  private func submit(_ write: Write, for request: RouteRequest, waitingIn slot: WatcherRegistry.Slot?)
+    -> ResponseOrWait
+  {
     ask { [self] completion in
       let writer = History.Source.client(writer(of: request))
       guard let slot else { return node.submit(write, by: writer, completion: completion) }
@@ -362,7 +365,7 @@ extension UnumRoutes {
   }
 
   /// Merges a notify. The response has no body: only then can the Go tutorial's clients reuse a connection.
-  private func notify(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+  private func notify(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
     let (stamp, lineage, notifier) = try request.notify()
     return ask { [self] in
       node.merge(stamp, lineage, from: notifier, via: writer(of: request), completion: $0)

@@ -50,7 +50,7 @@ public final class UnumRoutes: Sendable {
   let configuration: Configuration
   let counts = RequestCounts()
   let watchers: WatcherRegistry
-  let members = SharedMembers()
+  let members = MemberListCache()
   let prepared = PreparedResponses()
   private let browsers: BrowserRules
   private let access: NIOLockedValueBox<AccessRules>
@@ -97,7 +97,7 @@ public final class UnumRoutes: Sendable {
 
 extension UnumRoutes {
   /// Runs the checks that all routes share, and then the route's handler.
-  func handle(_ request: RouteRequest) -> RouteResult {
+  func handle(_ request: RouteRequest) -> ResponseOrWait {
     do {
       try request.checkCluster(node.configuration.cluster)
       try request.checkEncryption()
@@ -120,7 +120,7 @@ extension UnumRoutes {
 
   /// Runs the next step of a request that has waited, and turns an error into its response. The tokens may have changed
   /// meanwhile, so a read is authorized again, after the step has read the value.
-  func resume(_ request: RouteRequest, with step: () throws(HTTPProblem) -> RouteResult) -> RouteResult {
+  func resume(_ request: RouteRequest, with step: () throws(HTTPProblem) -> ResponseOrWait) -> ResponseOrWait {
     let result = Result(catching: step)
     do {
       if !request.route.isWrite, request.route != .notify { try authorize(request) }
@@ -131,7 +131,7 @@ extension UnumRoutes {
   }
 
   /// Resumes a request with a step that needs a task.
-  @concurrent func resume(_ request: RouteRequest, after work: RouteResult.Work) async -> RouteResult {
+  @concurrent func resume(_ request: RouteRequest, after work: ResponseOrWait.Work) async -> ResponseOrWait {
     do {
       let result = try await work()
       return resume(request) { result }
@@ -141,7 +141,7 @@ extension UnumRoutes {
   }
 
   /// Makes an error's response, with the ETag of the stamp that caused it, or of a write that was applied anyway.
-  private func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> RouteResult {
+  private func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> ResponseOrWait {
     var problem = problem
     if problem.reason == StoreError.Code.notReady.rawValue { problem.settings += node.readiness.settings }
     problem.detail = node.configuration.message(problem.detail, about: problem.settings)

@@ -44,7 +44,7 @@ final class HTTPConnection: ChannelInboundHandler {
   }
 
   let client: Client
-  private let meter = ByteMeter()
+  private let meter = RequestByteInspector()
   private let table: ConnectionTable
   private var context: ChannelHandlerContext?
   private var phase = Phase.reading
@@ -231,7 +231,7 @@ final class HTTPConnection: ChannelInboundHandler {
     }
   }
 
-  private func proceed(_ request: RouteRequest, with result: RouteResult) {
+  private func proceed(_ request: RouteRequest, with result: ResponseOrWait) {
     switch result {
     case .ready(let response): answer(table.routes.finished(response, to: request), isHead: request.isHead)
     case .operation(let start, let next):
@@ -246,7 +246,7 @@ final class HTTPConnection: ChannelInboundHandler {
     }
   }
 
-  private func resume(_ request: RouteRequest, with result: RouteResult) {
+  private func resume(_ request: RouteRequest, with result: ResponseOrWait) {
     proceed(request, with: result)
     advance()
   }

@@ -129,7 +129,7 @@ extension Cluster {
     return peer
   }
 
-  /// Checks whether a port accepts connections. The attempt is soon repeated if a packet gets lost (see `PortDialer`).
+  /// Checks whether a port accepts connections. The attempt is soon repeated if a packet gets lost (see `PortProbe`).
   private mutating func dial(_ http: Address, from host: Int, of member: Address) {
     guard let peer = httpPeer(at: http, of: host) else { return }
     var wait = network.delay() + network.delay()

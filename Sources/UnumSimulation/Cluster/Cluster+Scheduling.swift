@@ -55,7 +55,7 @@ extension Cluster {
   /// One read of a socket, as `DatagramHandler` does it.
   /// - Returns: how many datagrams the node had to handle.
   private mutating func readSocket(of host: Int) -> Int {
-    let batch = Array(hosts[host].socket.prefix(Backlog.batchSize))
+    let batch = Array(hosts[host].socket.prefix(LoadShedder.batchSize))
     hosts[host].socket.removeFirst(batch.count)
     let age = time - (batch.last?.arrived ?? time)
     let now = time

@@ -105,7 +105,7 @@ extension Effect {
   fileprivate var takesPartInConsensus: Bool {
     switch self {
     case .storeVotes, .publish, .answer: true
-    case .send(let bytes, _): Peek(bytes)?.kind == .consensus
+    case .send(let bytes, _): DatagramPreview(bytes)?.kind == .consensus
     default: false
     }
   }

@@ -66,23 +66,5 @@ extension Experiment {
     }
   }
 
-  /// How long one more node takes until all agree with it.
-  package func joinOfOne() throws(Violation) -> Duration {
-    try measure { cluster in
-      let host = cluster.addHost(seeds: [[0]], settings: settings)
-      cluster.perform(.start(host))
-      return Experiment.settling(&cluster)
-    }
-  }
-
-  /// How long nodes that all start together take to know each other.
-  package func joinOfAll() throws(Violation) -> Duration {
-    try measure(started()) { cluster in
-      let start = cluster.time
-      cluster.run(until: start + .seconds(600)) { $0.isAcquainted }
-      return cluster.time - start
-    }
-  }
-
   private static func settling(_ cluster: inout Cluster) -> Duration { cluster.settle(within: .seconds(600)) ?? .zero }
 }

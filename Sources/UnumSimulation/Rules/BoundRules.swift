@@ -16,7 +16,9 @@ struct BoundRules {
     let bound = BoundRules.effectsOfOneEvent + 4 * members + 2 * BoundRules.recordsReceived(in: step.event)
     guard step.effects.count > bound else { return }
     // Each of several seeds may have dozens of addresses to contact (see `TrafficRule`).
-    let contacts = step.effects.count { if case .send(let bytes, _) = $0 { Peek(bytes)?.kind == .join } else { false } }
+    let contacts = step.effects.count {
+      if case .send(let bytes, _) = $0 { DatagramPreview(bytes)?.kind == .join } else { false }
+    }
     // One commit answers a whole batch.
     let answers = step.effects.count { if case .answer = $0 { step.hasVoters } else { false } }
     guard step.effects.count - contacts - answers > bound else { return }

@@ -47,7 +47,9 @@ struct CopyRules {
     noteCopy(step.stamp, at: step.time, &lives)
     turn = (turn + 1) % max(node.memberCount, 1)
     // The source address does not matter: a member may be behind a port mapping.
-    if case .received(let bytes, _) = step.event, let sender = Peek(bytes)?.sender, Host.slot(of: sender) != nil {
+    if case .received(let bytes, _) = step.event, let sender = DatagramPreview(bytes)?.sender,
+      Host.slot(of: sender) != nil
+    {
       heard[sender] = step.time
       // A datagram from a sender that is not listed changes nothing that the node shows.
       guard let shown = node.copy(of: sender) else { return }

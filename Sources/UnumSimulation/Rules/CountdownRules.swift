@@ -59,7 +59,8 @@ struct CountdownRules {
   }
 
   private mutating func shorten(_ step: Step, _ node: Node) {
-    guard let (stamp, end) = count, case .received(let bytes, let source) = step.event, Peek(bytes)?.stamp == stamp,
+    guard let (stamp, end) = count, case .received(let bytes, let source) = step.event,
+      DatagramPreview(bytes)?.stamp == stamp,
       let message = try? Wire.decode(bytes, cluster: cluster), let left = message.timeLeft,
       source == message.sender.address, node.recognizes(message.sender.cookie, of: source),
       let member = node.copy(of: source), member.incarnation == message.sender.incarnation,
@@ -78,7 +79,7 @@ struct CountdownRules {
 
   /// Decoding is slow, and all datagrams of one step say the same.
   private func checkSent(_ step: Step, _ findings: inout Findings) {
-    for case .send(let bytes, _) in step.effects where Peek(bytes)?.stamp == count?.stamp {
+    for case .send(let bytes, _) in step.effects where DatagramPreview(bytes)?.stamp == count?.stamp {
       guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
       return check(message.timeLeft, of: message.stamp, "sends", at: step.time, &findings)
     }

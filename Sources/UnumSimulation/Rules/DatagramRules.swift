@@ -32,7 +32,7 @@ struct DatagramRules {
     }
     for effect in step.effects {
       guard case .send(let bytes, let address) = effect else { continue }
-      let kind = Peek(bytes)?.kind
+      let kind = DatagramPreview(bytes)?.kind
       let most = DatagramRules.isLarge(kind) ? Wire.maximumPlainSize : Wire.safePlainSize
       if bytes.count > most { findings.broken(.datagramSize, "\(bytes.count) bytes") }
       if !address.isReachable { findings.broken(.datagramSize, "a datagram to \(address)") }

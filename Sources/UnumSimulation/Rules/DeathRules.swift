@@ -42,7 +42,7 @@ struct DeathRules {
     for effect in step.effects {
       switch effect {
       case .send(let bytes, let address):
-        guard !suspects.isEmpty, Peek(bytes)?.kind == .ping,
+        guard !suspects.isEmpty, DatagramPreview(bytes)?.kind == .ping,
           let index = suspects.firstIndex(where: { $0.address == address })
         else { continue }
         suspects[index].pings += 1
@@ -87,7 +87,7 @@ struct DeathRules {
   /// An answer from a suspect resets its count of missed pings. Only one answer per ping counts, because networks
   /// duplicate datagrams.
   private mutating func noteAnswer(_ bytes: [UInt8], at now: Instant) {
-    guard let peek = Peek(bytes), peek.kind == .ack,
+    guard let peek = DatagramPreview(bytes), peek.kind == .ack,
       let index = suspects.firstIndex(where: { $0.address == peek.sender }),
       let message = try? Wire.decode(bytes, cluster: cluster),
       let ping = suspects[index].nonces.firstIndex(where: { $0.nonce == message.nonce })

@@ -36,7 +36,7 @@ struct DiskRules: Sendable {
         }
       // A node must not send a write of its own before it shows it.
       case .send(let bytes, _):
-        if let stamp = Peek(bytes)?.stamp, stamp > synced, stamp > step.stamp {
+        if let stamp = DatagramPreview(bytes)?.stamp, stamp > synced, stamp > step.stamp {
           findings.broken(.writesAreStored, "sends \(stamp), and the disk has \(synced)")
         }
       // The node gave up a stamp that no clock allowed.

@@ -43,7 +43,7 @@ struct IncarnationRules {
   /// What the node thinks of the sender of this datagram before the step, if the sender is an active member and the
   /// datagram comes from a newer incarnation of it. Only the header is read, so that nearly all datagrams cost nothing.
   static func claimInQuestion(_ event: Event, _ node: Node) -> RecordSnapshot? {
-    guard case .received(let bytes, _) = event, let datagram = Peek(bytes), let sender = datagram.sender,
+    guard case .received(let bytes, _) = event, let datagram = DatagramPreview(bytes), let sender = datagram.sender,
       let held = node.claim(about: sender), held.state < .dead, datagram.incarnation > held.incarnation,
       node.recognizes(datagram.cookie, of: sender)
     else { return nil }

@@ -22,7 +22,7 @@ struct Invariants {
     var countedVoters: Int?
     var answers = AnswerRules()
     var stamps: StampRules
-    var authority = AuthorityRule()
+    var authority = ReadinessRule()
     var datagrams = DatagramRules()
     var reached = ReflectionRule()
     var traffic = TrafficRule()
@@ -65,7 +65,7 @@ struct Invariants {
     processes[host] = Process(
       settings: settings, isImpostor: isImpostor, votingDisk: node.votes?.identity,
       countedVoters: settings.size == nil ? settings.voters?.names.count : nil, stamps: StampRules(node.stamp),
-      authority: AuthorityRule(from: time, settings),
+      authority: ReadinessRule(from: time, settings),
       traffic: TrafficRule(settings),
       deaths: DeathRules(settings), incarnations: IncarnationRules(settings),
       authorship: AccusationRules(settings),

@@ -20,7 +20,7 @@ struct LoadRule {
       since = step.time
       requests = [:]
     }
-    for case .send(let bytes, let address) in step.effects where Peek(bytes)?.kind?.isRequest == true {
+    for case .send(let bytes, let address) in step.effects where DatagramPreview(bytes)?.kind?.isRequest == true {
       guard let slot = Host.slot(of: address), let start = starts[step.host], step.time - start > LoadRule.joining
       else { continue }
       requests[slot, default: 0] += 1

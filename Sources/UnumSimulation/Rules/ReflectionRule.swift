@@ -26,7 +26,7 @@ struct ReflectionRule {
     }
     if case .received(let bytes, let source) = step.event {
       answers(source)
-      if let sender = Peek(bytes)?.sender, !Adversary.isBrief(sender) { answers(sender) }
+      if let sender = DatagramPreview(bytes)?.sender, !Adversary.isBrief(sender) { answers(sender) }
     }
     for effect in step.effects {
       switch effect {
@@ -36,7 +36,7 @@ struct ReflectionRule {
         findings.broken(.reachedBeforeUsed, "tries the port of \(member), which never answered")
       case .send(let bytes, let address):
         // The operator named the seeds.
-        guard !answered.contains(address), Peek(bytes)?.kind != .join else { continue }
+        guard !answered.contains(address), DatagramPreview(bytes)?.kind != .join else { continue }
         sent[address, default: 0] += bytes.count
         // Each of a thousand unverified peers may trigger a challenge to an address of its own.
         if !Adversary.isBrief(address) { all += bytes.count }

@@ -7,15 +7,15 @@ internal import UnumCore
 
 /// Records what the hosts' processes see, and runs it again.
 struct ReplayRecorders {
-  private var past: [Recorder] = []
+  private var past: [EventRecorder] = []
 
   /// Bytes for each host. A minute of a quiet node takes a tenth of them; for a flooded node, only a few seconds fit.
   private static let memory = 1 << 20
 
   /// A process of the host starts, and begins a new record.
   mutating func processStarted(on host: Int) {
-    while past.count <= host { past.append(Recorder(limit: ReplayRecorders.memory)) }
-    past[host] = Recorder(limit: ReplayRecorders.memory)
+    while past.count <= host { past.append(EventRecorder(limit: ReplayRecorders.memory)) }
+    past[host] = EventRecorder(limit: ReplayRecorders.memory)
   }
 
   /// Whether to call `begin` before the next event. Passing the node in each time would copy it.

@@ -23,7 +23,7 @@ struct TrafficRule {
       requests = 0
       agreeing = (0, 0)
     }
-    if case .received(let bytes, let source) = step.event, let datagram = Peek(bytes),
+    if case .received(let bytes, let source) = step.event, let datagram = DatagramPreview(bytes),
       datagram.kind?.isRequest == true || Host.slot(of: source) == nil
     {
       requests += 1
@@ -42,10 +42,10 @@ struct TrafficRule {
   private mutating func checkConsensus(_ step: Step, _ findings: inout Findings) {
     switch step.event {
     case .operationRequested, .writeRequested, .stored: agreeing.causes += 1
-    case .received(let bytes, _) where Peek(bytes)?.kind == .consensus: agreeing.causes += 1
+    case .received(let bytes, _) where DatagramPreview(bytes)?.kind == .consensus: agreeing.causes += 1
     default: break
     }
-    for case .send(let bytes, _) in step.effects where Peek(bytes)?.kind == .consensus { agreeing.sent += 1 }
+    for case .send(let bytes, _) in step.effects where DatagramPreview(bytes)?.kind == .consensus { agreeing.sent += 1 }
     guard agreeing.sent > TrafficRule.forResends + TrafficRule.forRound * agreeing.causes else { return }
     findings.broken(.trafficIsBounded, "\(agreeing.sent) datagrams about consensus in a second")
   }

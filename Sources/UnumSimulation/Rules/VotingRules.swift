@@ -75,7 +75,9 @@ struct VotingRules {
       case .publish(let stamp), .retract(let stamp), .notify(_, let stamp, _): checkShown(stamp, &findings)
       case .send(let bytes, _):
         // The least stamp stands in for a timed one that has no room.
-        if let stamp = Peek(bytes)?.stamp, stamp != step.stamp, stamp != .least { checkShown(stamp, &findings) }
+        if let stamp = DatagramPreview(bytes)?.stamp, stamp != step.stamp, stamp != .least {
+          checkShown(stamp, &findings)
+        }
       case .storeVotes(let votes, _, _) where votes.promised > votes.accepted: checkBallots(in: step, &findings)
       case .answer(let request, let answer): end(request, with: answer, step, &findings)
       default: break

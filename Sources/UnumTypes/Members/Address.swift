@@ -19,7 +19,7 @@ public struct Address: Comparable, Hashable, Sendable {
   }
 
   /// An IPv4 address, most significant byte first in `ipv4`.
-  public init(ipv4: UInt32, port: UInt16) {
+  @inlinable public init(ipv4: UInt32, port: UInt16) {
     self.init(high: 0, low: Address.mapped | UInt64(ipv4), port: port)
   }
 
@@ -36,7 +36,7 @@ public struct Address: Comparable, Hashable, Sendable {
 
   /// Whether a datagram may be sent there at all. Port 0 and the unspecified, multicast and broadcast addresses belong
   /// to nobody: sending to one fails at best and reaches unrelated hosts at worst.
-  package var isReachable: Bool {
+  @inlinable package var isReachable: Bool {
     guard port != 0 else { return false }
     if isIPv4 {
       let ipv4 = UInt32(truncatingIfNeeded: low)
@@ -48,7 +48,7 @@ public struct Address: Comparable, Hashable, Sendable {
   }
 
   /// Whether only this machine can reach the address (127.0.0.0/8 or ::1).
-  public var isLoopback: Bool {
+  @inlinable public var isLoopback: Bool {
     isIPv4 ? UInt32(truncatingIfNeeded: low) >> 24 == 127 : high == 0 && low == 1
   }
 

@@ -25,10 +25,10 @@ public struct Stamp: Comparable, Hashable, Sendable {
   public static let initial = Stamp(generation: 0, value: 42)
 
   /// The stamp below all others, so that merging it changes nothing.
-  package static let least = Stamp(generation: 0, value: .min)
+  @inlinable package static var least: Stamp { Stamp(generation: 0, value: .min) }
 
   /// The highest generation of any stamp: a double holds integers exactly up to here. The ceiling is below it.
-  package static var maximumGeneration: UInt64 { 1 << 53 }
+  @inlinable package static var maximumGeneration: UInt64 { 1 << 53 }
 
   /// Compares all three parts.
   @inlinable public static func == (left: Stamp, right: Stamp) -> Bool {

@@ -28,7 +28,7 @@ enum OptionsTarget {
       if Setting.all.contains(where: { $0.name == name }) { flags[name] = value } else { environment[name] = value }
     }
     do {
-      try checkConfiguration(try GivenOptions(flags: flags, environment: environment).resolve())
+      try checkConfiguration(try OptionSources(flags: flags, environment: environment).resolve())
     } catch let error as ConfigurationError {
       let line = UntrustedText.visible(error.description, limit: .max)
       try expect(!line.contains(where: \.isNewline), "an error of several lines: \(line)")
@@ -83,7 +83,7 @@ enum OptionsTarget {
     try expect(!agent.given.forgetsMembers || agent.seeds.isEmpty, "none together with \(agent.seeds)")
     try expect(Set(agent.seeds).count == agent.seeds.count, "a seed twice in \(agent.seeds)")
     let seeds = agent.seeds.isEmpty ? "none" : agent.seeds.joined(separator: ",")
-    let options = GivenOptions(
+    let options = OptionSources(
       flags: ["join": seeds, "bind": agent.bind.description], environment: ["NODE_NAME": agent.name])
     let again = try? AgentConfiguration(options.resolve().node)
     try expect(again?.seeds == agent.seeds, "\(agent.seeds) reads otherwise the second time")

@@ -151,7 +151,7 @@ struct Transcript {
     }
   }
 
-  private func text(_ reason: Reason) -> String {
+  private func text(_ reason: StatusChangeReason) -> String {
     switch reason {
     case .ourselves: "itself"
     case .joined: "joined"

@@ -164,18 +164,18 @@ import Testing
         var message = message
         message.sender.isAuthoritative = isAuthoritative
         let bytes = Wire.encode(message, cluster: 1)
-        let peek = Peek(bytes)
+        let peek = DatagramPreview(bytes)
         #expect(peek?.kind == message.body.kind && peek?.isAuthoritative == isAuthoritative, "\(name)")
         #expect(peek?.incarnation == message.sender.incarnation)
-        #expect(Peek(Array(bytes.prefix(20))) == nil)
+        #expect(DatagramPreview(Array(bytes.prefix(20))) == nil)
       }
     }
     var unknown = [UInt8](repeating: 0, count: 84)
     unknown[Wire.kindOffset] = 200
-    #expect(Peek(unknown)?.kind == nil && Peek(unknown) != nil)
+    #expect(DatagramPreview(unknown)?.kind == nil && DatagramPreview(unknown) != nil)
     // One that ends with its sender's address.
     var shortest = [UInt8](repeating: 32, count: Wire.addressOffset + 19)
     shortest[Wire.addressOffset] = 6
-    #expect(Peek(shortest)?.sender != nil && Peek(Array(shortest.dropLast()))?.sender == nil)
+    #expect(DatagramPreview(shortest)?.sender != nil && DatagramPreview(Array(shortest.dropLast()))?.sender == nil)
   }
 }

@@ -8,7 +8,7 @@
 package struct AddressSelector: Sendable {
   private let bound: Address
   private let port: UInt16
-  private let scope: AdvertisedAddress.Scope?
+  private let scope: AdvertisedAddress.InterfaceFilter?
   /// The addresses whose routes to try, the best evidence of where the cluster is first.
   private var targets: [Target] = []
   /// Whether some seed or member is on another machine.
@@ -32,7 +32,7 @@ package struct AddressSelector: Sendable {
   /// Makes a selector for the `port` to advertise, limited to `scope` if the operator has named one.
   /// - Parameter seeds: each seed as configured, with its addresses.
   package init(
-    bound: Address, port: UInt16, scope: AdvertisedAddress.Scope? = nil, seeds: [(String, [Address])] = [],
+    bound: Address, port: UInt16, scope: AdvertisedAddress.InterfaceFilter? = nil, seeds: [(String, [Address])] = [],
     members: [Address] = []
   ) {
     self.bound = bound

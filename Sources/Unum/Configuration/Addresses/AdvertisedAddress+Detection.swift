@@ -28,7 +28,7 @@ extension AdvertisedAddress {
     within time: TimeAmount = lookupTimeout, lookUp: LookUp = { NameResolver.lookUp($0, on: $1) },
     onWait: () -> Void = {}
   ) async throws -> AdvertisedAddress {
-    func choice(_ scope: Scope? = nil, port: UInt16 = 0) async -> AddressSelector {
+    func choice(_ scope: InterfaceFilter? = nil, port: UInt16 = 0) async -> AddressSelector {
       let lookUps = seeds.map { seed in
         HostPort(seed, defaultPort: DefaultPort.gossip).map { lookUp($0, loop) } ?? loop.makeSucceededFuture([])
       }
@@ -36,7 +36,7 @@ extension AdvertisedAddress {
       return AddressSelector(
         bound: bound, port: port == 0 ? bound.port : port, scope: scope, seeds: Array(zip(seeds, found)))
     }
-    func within(_ scope: Scope, port: UInt16) async throws -> AdvertisedAddress {
+    func within(_ scope: InterfaceFilter, port: UInt16) async throws -> AdvertisedAddress {
       if let found = best(await choice(scope, port: port)) { return found }
       // A container host has hundreds of addresses, and the error is one line.
       let others = machine.filter { !$0.address.isLoopback }.prefix(8)

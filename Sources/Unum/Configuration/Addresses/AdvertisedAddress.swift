@@ -11,7 +11,7 @@ package struct AdvertisedAddress: Equatable, Sendable {
   }
 
   /// The interface or network to which the operator has limited the choice of address.
-  package enum Scope: Equatable, Sendable {
+  package enum InterfaceFilter: Equatable, Sendable {
     case interface(String)
     case network(Subnet)
 
@@ -27,7 +27,7 @@ package struct AdvertisedAddress: Equatable, Sendable {
   package enum Source: Equatable, Sendable {
     /// The operator gave an IP address or a host name.
     case configured
-    case within(Scope)
+    case within(InterfaceFilter)
     /// The address to which the socket is bound. It sends from no other.
     case bound
     case route(seed: String)
@@ -38,7 +38,7 @@ package struct AdvertisedAddress: Equatable, Sendable {
     /// Loopback, because the machine has no other address.
     case loopback
 
-    var scope: Scope? { if case .within(let scope) = self { scope } else { nil } }
+    var scope: InterfaceFilter? { if case .within(let scope) = self { scope } else { nil } }
 
     package var words: String {
       switch self {

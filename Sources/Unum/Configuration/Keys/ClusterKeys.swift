@@ -23,7 +23,7 @@ public struct ClusterKeys: Sendable {
   package static func ring(in text: [UInt8], mode: EncryptionMode) throws(SecretProblem) -> KeyRing<ClusterKey> {
     var keys: [ClusterKey] = []
     var mode = mode
-    for (number, words) in SecretText.lines(in: text) {
+    for (number, words) in SecretFileParser.lines(in: text) {
       guard words.count == 1 else {
         throw SecretProblem(problem: "line \(number) is not a single word", remedy: remedy)
       }

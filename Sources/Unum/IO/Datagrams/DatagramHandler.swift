@@ -2,7 +2,7 @@ import NIOCore
 import UnumCore
 
 /// Hands the datagrams that NIO reads to the node, as bytes with their source, unless they have waited for too long
-/// (see `Backlog`). No datagram makes this handler throw or close the channel.
+/// (see `LoadShedder`). No datagram makes this handler throw or close the channel.
 final class DatagramHandler: ChannelInboundHandler {
   typealias InboundIn = AddressedEnvelope<ByteBuffer>
 
@@ -13,7 +13,7 @@ final class DatagramHandler: ChannelInboundHandler {
   private let closed: () -> Void
   /// The datagrams of the current read so far.
   private var batch: [AddressedEnvelope<ByteBuffer>] = []
-  private var backlog = Backlog()
+  private var backlog = LoadShedder()
   /// The last datagram read. It is handed on when the next one, or the end of this read, shows whether more follow.
   private var last: (bytes: [UInt8], sender: Address)?
 
@@ -35,7 +35,7 @@ final class DatagramHandler: ChannelInboundHandler {
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     batch.append(unwrapInboundIn(data))
-    if batch.count == Backlog.batchSize { takeBatch(from: context.channel) }
+    if batch.count == LoadShedder.batchSize { takeBatch(from: context.channel) }
   }
 
   func channelReadComplete(context: ChannelHandlerContext) {

@@ -43,12 +43,12 @@ final class JoinPorts: Sendable {
   /// Separates the joins whose turn it is to leave from a new port. The datagrams must not be encrypted yet.
   /// - Parameter seeds: the addresses that may belong to a load balancer.
   func divide(_ batch: Batch, seeds: () -> Set<Address>) -> (usual: Batch, joins: Batch) {
-    guard batch.contains(where: { Peek($0.bytes)?.kind == .join }) else { return (batch, []) }
+    guard batch.contains(where: { DatagramPreview($0.bytes)?.kind == .join }) else { return (batch, []) }
     if state.value.turns.count > JoinPorts.maximumTurns { state.value.turns = [:] }
     let seeds = seeds()
     var parts: (usual: Batch, joins: Batch) = ([], [])
     for datagram in batch {
-      let isToSeed = Peek(datagram.bytes)?.kind == .join && seeds.contains(datagram.to)
+      let isToSeed = DatagramPreview(datagram.bytes)?.kind == .join && seeds.contains(datagram.to)
       if isToSeed, takeTurn(of: datagram.to) > 0 { parts.joins.append(datagram) } else { parts.usual.append(datagram) }
     }
     return parts

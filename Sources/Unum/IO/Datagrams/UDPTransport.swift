@@ -163,8 +163,10 @@ extension UDPTransport {
     // Neither SO_REUSEADDR nor SO_REUSEPORT: two processes on one port would each get some of the datagrams.
     let bootstrap = DatagramBootstrap(group: loop)
       .channelOption(.autoRead, value: false)
-      .channelOption(.datagramVectorReadMessageCount, value: Backlog.batchSize)
-      .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: Backlog.batchSize * slotSize))
+      .channelOption(.datagramVectorReadMessageCount, value: LoadShedder.batchSize)
+      .channelOption(
+        .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: LoadShedder.batchSize * slotSize)
+      )
       .channelOption(.socketOption(.so_rcvbuf), value: receiveBuffer)
       .channelOption(.socketOption(.so_sndbuf), value: sendBuffer)
     guard !address.isIPv4 else { return bootstrap }

@@ -2,8 +2,6 @@
 
 #if canImport(Glibc)
   package import Glibc
-#elseif canImport(Musl)
-  package import Musl
 #else
   package import Darwin
 #endif

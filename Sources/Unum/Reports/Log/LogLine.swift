@@ -21,7 +21,7 @@ package struct LogLine: Equatable, Sendable {
   }
 
   /// The key of the line's rate limit: its event, and for a member's change also the status.
-  var kind: String { ["event", "status"].compactMap { metadata[$0]?.description }.joined() }
+  var kind: String { ["event", "status"].compactMap { metadata[$0]?.description }.joined(separator: " ") }
 
   /// Returns this line with an event name and fields. The fields are untrusted, so they are escaped.
   package func event(_ word: String, _ fields: [String: (any CustomStringConvertible)?] = [:]) -> LogLine {

@@ -11,7 +11,7 @@ final class NodeLog: Sendable {
   let logger: Logger
   private let configuration: NodeConfiguration
   private let published: StatePublisher
-  private let formatter: NIOLockedValueBox<LogText>
+  private let formatter: NIOLockedValueBox<LogFormatter>
   private let limits = NIOLockedValueBox(LogRateLimiter())
   /// With voters, the greatest stamp so far. A local write arrives twice, in either order: as agreed, and as ours.
   private let newest = NIOLockedValueBox<Stamp?>(nil)
@@ -20,10 +20,10 @@ final class NodeLog: Sendable {
     self.configuration = configuration.given
     self.logger = logger
     self.published = published
-    formatter = NIOLockedValueBox(LogText(seeds: configuration.settings.seeds))
+    formatter = NIOLockedValueBox(LogFormatter(seeds: configuration.settings.seeds))
   }
 
-  var text: LogText { formatter.withLockedValue { $0 } }
+  var text: LogFormatter { formatter.withLockedValue { $0 } }
 
   func use(_ advertised: AdvertisedAddress) { formatter.withLockedValue { $0.advertised = advertised } }
 
@@ -53,7 +53,7 @@ final class NodeLog: Sendable {
   func write(accepted stamp: Stamp, from source: History.Source, isRepetition: Bool) {
     let client: History.Client? = if case .client(let client) = source { client } else { nil }
     let isNew = isNew(stamp)
-    writeValue("value_written", isRepetition: isRepetition, by: client) { LogText.written(stamp, isNew: isNew) }
+    writeValue("value_written", isRepetition: isRepetition, by: client) { LogFormatter.written(stamp, isNew: isNew) }
   }
 
   /// Whether this stamp is above all that the log was given so far, and notes it. Always true without voters.
@@ -75,10 +75,14 @@ final class NodeLog: Sendable {
   }
 
   private func writeLimited(_ kind: String, by client: History.Client?, _ line: () -> LogLine) {
-    guard let dropped = limits.withLockedValue({ $0.admit(kind, at: .sinceBoot) }) else { return }
-    var line = line()
-    if dropped > 0 { line.message += " (and \(dropped) more before it)" }
-    write(line, by: client)
+    if limits.withLockedValue({ $0.admit(kind, at: .sinceBoot) }) { write(line(), by: client) }
+  }
+
+  /// Logs how many lines the rate limit has dropped since the last call, if any.
+  func writeDroppedCounts() {
+    let counts = limits.withLockedValue { $0.takeDropped() }.sorted { $0.key < $1.key }.map { "\($1) \($0)" }
+    guard !counts.isEmpty else { return }
+    write(LogLine(.info, "Too many lines; left out: \(counts.joined(separator: ", "))").event("lines_left_out"))
   }
 
   private static func metadata(_ writer: History.Client) -> Logger.Metadata {

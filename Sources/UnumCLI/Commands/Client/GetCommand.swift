@@ -27,7 +27,7 @@ struct GetCommand: AsyncParsableCommand {
       throw ConfigurationError(
         given: "--timeout \(timeout)", problem: "a plain read waits for nobody", remedy: "add --linearizable")
     }
-    let time = try timeout.map(Quantity.timeForVoters)
+    let time = try timeout.map(DurationText.timeForVoters)
     try await options.withClient(addresses) { client in
       let reading =
         try await linearizable ? client.readLinearizableWithTimeLeft(timeout: time) : client.readWithTimeLeft()

@@ -81,7 +81,7 @@ struct HealthCommand: AsyncParsableCommand {
   private static let timeLimit: Duration = .seconds(2)
 
   /// The address at which a node with these options is reached from its own machine.
-  static func target(_ options: GivenOptions) throws -> Address {
+  static func target(_ options: OptionSources) throws -> Address {
     let http = Setting.named("http")
     let bound = try options.resolve([http]).server.bindAddress()
     guard bound.port != 0 else {

@@ -45,7 +45,7 @@ struct SetCommand: AsyncParsableCommand {
     if let bit { return try change(ofBit: bit, to: word) }
     let value = try WriteOptions.value(word, asIn: "unum set 5")
     guard let duration else { return .set(value) }
-    let time = try Quantity.timeOfTimer("--for", duration)
+    let time = try DurationText.timeOfTimer("--for", duration)
     guard let then else { return .setTimed(value, for: time, then: nil) }
     guard let next = Int64(valueText: then) else {
       throw ConfigurationError(given: "--then \(then)", problem: "not a value", remedy: "give a 64-bit integer")
@@ -168,7 +168,7 @@ struct WriteOptions: ParsableArguments {
   private func time() throws(ConfigurationError) -> Duration? {
     guard let timeout else { return nil }
     return try wait == nil
-      ? Quantity.timeForVoters(timeout) : Quantity.time("--timeout", timeout, atMost: WaitTime.longest)
+      ? DurationText.timeForVoters(timeout) : DurationText.time("--timeout", timeout, atMost: WaitTime.longest)
   }
 
   /// Sends the write, and returns the line to print.

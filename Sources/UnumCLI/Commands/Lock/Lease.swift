@@ -87,7 +87,7 @@ final class Lease: Sendable {
     repeat {
       count += 1
       if count == 3 {
-        report("writes take too long for a lock of \(Quantity.seconds(duration)); raise --for; still trying")
+        report("writes take too long for a lock of \(DurationText.seconds(duration)); raise --for; still trying")
       }
       stamp = try await claim(value, on: stamp, every: round, outlastsRefusals: false) { timeout }
     } while isTooLateToStart
@@ -154,7 +154,7 @@ final class Lease: Sendable {
     }
     if let verdict { return verdict.sent == nil && !verdict.hasOtherCopies ? verdict.stamp : nil }
     let failure = rest > .zero ? "could not keep the lock for --at-least" : "could not release the lock"
-    if taken != nil { report("\(failure); its timer of \(Quantity.seconds(duration)) will free it") }
+    if taken != nil { report("\(failure); its timer of \(DurationText.seconds(duration)) will free it") }
     return nil
   }
 

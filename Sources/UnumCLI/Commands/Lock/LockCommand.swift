@@ -61,7 +61,7 @@ struct LockCommand: AsyncParsableCommand {
       throw ConfigurationError(given: "lock", problem: "names no command", remedy: "give one after --")
     }
     let (duration, limit) = (try leaseDuration(), try waitLimit())
-    let least = try atLeast.map { try Quantity.timeOfTimer("--at-least", $0) } ?? .zero
+    let least = try atLeast.map { try DurationText.timeOfTimer("--at-least", $0) } ?? .zero
     try await ClusterClient.run(addresses, trust: trust) { client in
       let lease = Lease(for: duration, in: client) { Terminal.printError($0) }
       let outcome = await takeTurn(running: command, under: lease, with: client, within: limit, atLeast: least)
@@ -75,7 +75,7 @@ struct LockCommand: AsyncParsableCommand {
   }
 
   private func leaseDuration() throws(ConfigurationError) -> Duration {
-    guard let time = try? Quantity.time("--for", duration, atMost: Self.longest),
+    guard let time = try? DurationText.time("--for", duration, atMost: Self.longest),
       Stamp.Timer(duration: time, then: 0)?.duration == time
     else {
       throw ConfigurationError(
@@ -87,7 +87,7 @@ struct LockCommand: AsyncParsableCommand {
 
   private func waitLimit() throws(ConfigurationError) -> Duration? {
     guard let timeout else { return noWait ? Self.answerLimit : nil }
-    let time = try Quantity.time("--timeout", timeout, atMost: Self.longest)
+    let time = try DurationText.time("--timeout", timeout, atMost: Self.longest)
     guard time > .zero, !noWait else {
       throw ConfigurationError(
         given: "--timeout \(timeout)", problem: "there is no wait to limit", remedy: "give a time above 0, or --no-wait"

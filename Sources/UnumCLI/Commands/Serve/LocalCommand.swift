@@ -35,12 +35,12 @@ struct LocalCommand: AsyncParsableCommand {
     let voters = try voterCount()
     var defaults = ServeConfiguration()
     defaults.log.level = .warning
-    let options = GivenOptions.ofProcess([Setting.logLevel.name: logLevel, Setting.logFormat.name: logFormat])
+    let options = OptionSources.ofProcess([Setting.logLevel.name: logLevel, Setting.logFormat.name: logFormat])
     let log = try options.resolve([.logLevel, .logFormat], onto: defaults).log
     let openFiles = try OpenFiles.raiseForNode()
     let signals = await StopSignals()
     let logger = makeLogger(log)
-    UnknownVariables.warn(logger, options: options)
+    UnknownVariables.warn(logger, options: options, read: [.logLevel, .logFormat])
     let disks = voters > 0 ? try TemporaryDirectory() : nil
     defer { disks?.remove() }
     let cluster = LocalCluster(

@@ -47,7 +47,7 @@ struct ServeCommand: AsyncParsableCommand {
   private enum Diagnostics: SettingGroup { static let settings = Setting.diagnostics }
 
   func run() async throws {
-    var configuration = try GivenOptions.ofProcess(flags).resolve()
+    var configuration = try OptionSources.ofProcess(flags).resolve()
     configuration.server.openFiles = try OpenFiles.raiseForNode()
     let logger = makeLogger(configuration.log)
     UnknownVariables.warn(logger, options: .ofProcess(flags))
@@ -90,7 +90,7 @@ private struct ServedNode: Service {
         guard (try? await server.node.waitUntilStarted()) != nil else { return }
         await FileReloader.follow(files, hangUps: hangUps) { logger.log(level: $0, "\($1)") }
       }
-      if let manager = ServiceManager.current {
+      if let manager = SystemdNotifier.current {
         tasks.addTask { await manager.report(on: server, serving: drainTime, logger: logger) }
       }
       try await server.run()

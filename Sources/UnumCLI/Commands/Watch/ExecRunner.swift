@@ -61,7 +61,8 @@ final class ExecRunner: Sendable {
         let pause = min(doubled ?? Self.pauses.lowerBound, Self.pauses.upperBound)
         failure = Failure(value: stamp.value, pause: pause, retry: .now + pause)
         Terminal.printError(
-          "\(command.name) \(problem), for the value \(stamp.value); trying again within \(Quantity.seconds(pause))")
+          "\(command.name) \(problem), for the value \(stamp.value); trying again within \(DurationText.seconds(pause))"
+        )
         timers.addTask { if (try? await Task.sleep(for: pause)) != nil { self.wakeups.continuation.yield() } }
       }
     }
@@ -75,7 +76,7 @@ final class ExecRunner: Sendable {
     ]
     do {
       return switch try await supervisor.run(command, adding: variables, timeout: timeout) {
-      case (_, isLate: true): "took longer than \(Quantity.seconds(timeout)) (--timeout)"
+      case (_, isLate: true): "took longer than \(DurationText.seconds(timeout)) (--timeout)"
       case (.exited(0), _): nil
       case (.exited(let status), _): "failed with status \(status)"
       case (.signaled(let number), _): "was ended by signal \(number)"

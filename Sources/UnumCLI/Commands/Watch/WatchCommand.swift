@@ -65,7 +65,7 @@ struct WatchCommand: AsyncParsableCommand {
       throw ConfigurationError(given: "--timeout \(timeout)", problem: "there is no command", remedy: "add --exec")
     }
     // There is always a limit, because a run that hangs would hold up all later values.
-    let limit = try Quantity.time("--timeout", timeout ?? "60s", atMost: .seconds(86_400))
+    let limit = try DurationText.time("--timeout", timeout ?? "60s", atMost: .seconds(86_400))
     guard limit > .zero else {
       throw ConfigurationError(given: "--timeout 0", problem: "no command is that quick", remedy: "give more time")
     }
@@ -128,7 +128,7 @@ struct WatchCommand: AsyncParsableCommand {
   /// Tells systemd, once, that the watch has acted on the value. Units that are ordered after it start then.
   private static func reportReady() async {
     guard !hasReportedReady.exchange(true) else { return }
-    await ServiceManager.current?.send("READY=1", makeLogger(LogSettings()))
+    await SystemdNotifier.current?.send("READY=1", makeLogger(LogSettings()))
   }
 
   /// Passes on each stamp, until `take` returns false.

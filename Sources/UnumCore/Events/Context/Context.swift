@@ -42,7 +42,7 @@ struct Context: Equatable, Sendable {
 
   var ceiling: Ceiling { Ceiling(wall: now.wall, released: settings.released) }
 
-  var retention: Retention { Retention(ourselves: ourselves, settings, ceiling: ceiling.forHearsay) }
+  var retention: TombstonePolicy { TombstonePolicy(ourselves: ourselves, settings, ceiling: ceiling.forHearsay) }
 
   var ownRecord: Record { members[ownIndex].record }
 

@@ -14,7 +14,7 @@ struct PendingRequests: Equatable, Sendable {
     case indirect(Address)
     /// A ping to a suspect, so that it can refute.
     case suspicion
-    /// A ping for another member's probe: the relay with this number (see `Relays`).
+    /// A ping for another member's probe: the relay with this number (see `IndirectPings`).
     case relay(UInt64)
     /// A `join` to an address in the address book.
     case join

@@ -10,7 +10,7 @@
 /// The members of the cluster, sorted by address, this node among them.
 package struct Membership: Equatable, Sendable {
   private var list: [MemberEntry]
-  private var gone = Tombstones()
+  private var gone = TombstoneIndex()
   /// How many buckets addresses are divided into: as many digests as fit into a pull with the longest header. With
   /// fewer, pages would carry more records that both sides already hold.
   package static let bucketCount = 128

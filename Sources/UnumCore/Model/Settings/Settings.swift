@@ -163,7 +163,7 @@ package struct Settings: Equatable, Sendable {
   /// loss in fifty, but a first round that has to wait loses a write.
   package var pushReserve = 60
   /// Pushes of news about members: this many a second, and a burst of `newsBurst` after a quiet time, which is enough
-  /// for one death with all its rounds. If more members change, each datagram carries more of them (see `NewsRounds`).
+  /// for one death with all its rounds. If more members change, each datagram carries more of them (see `RumourPush`).
   /// At 50 a second, these datagrams alone keep two cores busy that 500 nodes share.
   package var newsRate = 20
   package var newsBurst = 48

@@ -131,7 +131,7 @@ struct Forwarder: Equatable, Sendable {
 /// The voter's side: it hands out forwarding tokens, and admits each batch once.
 struct ForwardDeduplicator: Equatable, Sendable {
   /// A forwarder's last batch. The forwarder has given up on all earlier ones.
-  private struct Entry: Equatable, Sendable {
+  private struct LastBatch: Equatable, Sendable {
     var id: ForwardID
     /// When the forwarding tokens of all its batches so far have expired, and it has stopped waiting.
     var until: Instant
@@ -146,7 +146,7 @@ struct ForwardDeduplicator: Equatable, Sendable {
   }
 
   private let process: UInt64
-  private var entries: [Entry] = []
+  private var entries: [LastBatch] = []
   /// Whether the voter is about to leave. It honours the forwarding tokens that it has given, and gives no more.
   var isClosing = false
 
@@ -174,10 +174,10 @@ struct ForwardDeduplicator: Equatable, Sendable {
     }
     let until = max(expires, now + forward.timeout + context.settings.consensusTimeout)
     if let index {
-      entries[index] = Entry(id: forward.id, until: max(entries[index].until, until))
+      entries[index] = LastBatch(id: forward.id, until: max(entries[index].until, until))
     } else {
       guard entries.count < ForwardDeduplicator.capacity else { return .ignored }
-      entries.append(Entry(id: forward.id, until: until))
+      entries.append(LastBatch(id: forward.id, until: until))
     }
     return .new
   }

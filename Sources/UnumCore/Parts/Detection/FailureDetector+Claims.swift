@@ -1,4 +1,4 @@
-// Applies claims about members to the member list. `Merge` decides what a claim changes.
+// Applies claims about members to the member list. `MergeResult` decides what a claim changes.
 
 extension FailureDetector {
   /// Merges the records in a member's datagram.
@@ -72,7 +72,7 @@ extension FailureDetector {
     }
   }
 
-  /// Takes a member's version from its own record, in place of what others have said. `Merge` ignores versions.
+  /// Takes a member's version from its own record, in place of what others have said. `MergeResult` ignores versions.
   private func learnVersion(from own: Record, _ context: inout Context) {
     guard let index = context.members.index(of: own.address), context.members[index].incarnation == own.incarnation
     else { return }
@@ -107,7 +107,7 @@ extension FailureDetector {
     let held = context.record(of: claim.address)
     let isOwnWord = claim.address == sender
     let isReachable = context.canReach(claim.address)
-    let merge = Merge(
+    let merge = MergeResult(
       claim, over: held, isOwnWord: isOwnWord, ceiling: context.ceiling.forHearsay, isReachable: isReachable)
     switch merge {
     case .known, .outdatedButAlive: suspicions.heardOfEvidence(in: claim, context)
@@ -134,7 +134,8 @@ extension FailureDetector {
 
   /// Applies a claim that outranks our record of a member.
   private mutating func adopt(
-    _ claim: Record, _ merge: Merge, from sender: Address, _ context: inout Context, using generator: inout Generator,
+    _ claim: Record, _ merge: MergeResult, from sender: Address, _ context: inout Context,
+    using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     let isOwnWord = claim.address == sender
@@ -147,7 +148,7 @@ extension FailureDetector {
       suspect(
         record, accusation, because: .told(by: claim.accuser ?? sender), &context, using: &generator, into: &outbox)
     case .alive:
-      let reason = context.record(of: claim.address)?.state == .alive ? Reason.told(by: sender) : .refuted
+      let reason = context.record(of: claim.address)?.state == .alive ? StatusChangeReason.told(by: sender) : .refuted
       change(to: record, because: reason, &context, using: &generator, into: &outbox)
       spread(Rumour(record, accuser: nil), context, into: &outbox)
     case .left:
@@ -205,7 +206,7 @@ extension FailureDetector {
 
   /// Adds a member that is not in the list.
   mutating func admit(
-    _ claim: Record, because reason: Reason, _ context: inout Context,
+    _ claim: Record, because reason: StatusChangeReason, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     assert(context.members.index(of: claim.address) == nil)
@@ -221,7 +222,7 @@ extension FailureDetector {
 
   /// Replaces the record of a member, and announces the change.
   mutating func change(
-    to record: Record, because reason: Reason, _ context: inout Context, using generator: inout Generator,
+    to record: Record, because reason: StatusChangeReason, _ context: inout Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     guard let index = context.members.index(of: record.address) else { return }
@@ -257,7 +258,7 @@ extension FailureDetector {
 
   /// Marks an active member as suspect, or as suspect in a higher incarnation.
   mutating func suspect(
-    _ claim: Record, _ accusation: Suspicions.Accusation, because reason: Reason, _ context: inout Context,
+    _ claim: Record, _ accusation: Suspicions.Accusation, because reason: StatusChangeReason, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     // After a move, our address may be that of a member that is still being probed or monitored.

@@ -8,7 +8,7 @@ struct FailureDetector: Equatable, Sendable {
   var suspicions: Suspicions
   var monitor = ConnectionMonitor()
   var refutation: Refutation
-  private var relays = Relays()
+  private var relays = IndirectPings()
   private var forgetAt: Instant
 
   /// How often we look for tombstones to forget. They last an hour, so a few seconds do not matter.

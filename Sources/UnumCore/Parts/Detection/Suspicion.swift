@@ -18,7 +18,7 @@
 
 struct Suspicion: Equatable, Sendable {
   /// What we know of evidence that the suspect's process has ended: a port that refuses connections.
-  enum Evidence: Equatable, Sendable {
+  enum PortCheck: Equatable, Sendable {
     case none
     /// A member has evidence, and we have not tried the port ourselves.
     case told
@@ -47,14 +47,14 @@ struct Suspicion: Equatable, Sendable {
   private(set) var nextPing: Instant
   /// Multiplies all times, for a member with long round trips.
   private let timeoutMultiplier: Double
-  private(set) var evidence: Evidence
+  private(set) var evidence: PortCheck
   /// How long we wait for an answer while we look for evidence.
   private let evidenceTimeout: Duration
   /// Our turn as a bystander; nil if we are a witness.
-  private var turn: Turn?
+  private var turn: BystanderSchedule?
 
   /// When a bystander may ping.
-  struct Turn: Equatable, Sendable {
+  struct BystanderSchedule: Equatable, Sendable {
     /// The delay after corroboration; nil once that has happened, or we have pinged.
     var delay: Duration?
     var next: Instant
@@ -62,7 +62,7 @@ struct Suspicion: Equatable, Sendable {
 
   init(
     of address: Address, incarnation: UInt64, accuser: Address?, isConfirmed: Bool, unanswered: Int,
-    timeoutMultiplier: Double, firstPing: Duration, evidence: Evidence = .none, evidenceTimeout: Duration = .zero,
+    timeoutMultiplier: Double, firstPing: Duration, evidence: PortCheck = .none, evidenceTimeout: Duration = .zero,
     at now: Instant
   ) {
     self.address = address
@@ -84,14 +84,14 @@ struct Suspicion: Equatable, Sendable {
   /// Makes us a bystander. Without corroboration, our turn comes after the longest time to refute.
   mutating func becomeBystander(delay: Duration, _ settings: Settings) {
     nextPing = began + stretched(settings.suspicionMaximum) + delay
-    turn = Turn(delay: delay, next: nextPing)
+    turn = BystanderSchedule(delay: delay, next: nextPing)
     if isConfirmed || hasEvidence { corroborate(at: began) }
   }
 
   /// Brings a bystander's turn forward, or has it evaluate its pings, because witnesses have confirmed the suspicion.
   private mutating func corroborate(at now: Instant) {
     guard let turn, !isAwaiting else { return }
-    if let delay = turn.delay { self.turn = Turn(delay: nil, next: min(turn.next, now + delay)) }
+    if let delay = turn.delay { self.turn = BystanderSchedule(delay: nil, next: min(turn.next, now + delay)) }
     nextPing = now
   }
 
@@ -106,7 +106,7 @@ struct Suspicion: Equatable, Sendable {
   /// Notes a bystander's ping, and puts off the next one for this window.
   mutating func checked(window: Duration, _ context: Context) {
     isAwaiting = true
-    turn = Turn(delay: nil, next: context.time + window)
+    turn = BystanderSchedule(delay: nil, next: context.time + window)
     nextPing = context.time + stretched(context.settings.probeTimeout)
   }
 
@@ -115,7 +115,7 @@ struct Suspicion: Equatable, Sendable {
   /// Whether an accuser has evidence. Members that hear of the suspicion from us then look for evidence themselves.
   var hasEvidence: Bool { evidence != .none && evidence != .withdrawn }
 
-  var reasonForDeath: Reason {
+  var reasonForDeath: StatusChangeReason {
     evidence == .seen ? .portRefused(unansweredPings: unanswered) : .suspicionExpired(unansweredPings: unanswered)
   }
 

@@ -25,7 +25,7 @@ struct Suspicions: Equatable, Sendable {
 
     /// What we know of the evidence when the suspicion begins. We do not look for it at an address that never answered
     /// us, which may belong to an uninvolved third party.
-    fileprivate func evidence(against member: MemberEntry) -> Suspicion.Evidence {
+    fileprivate func evidence(against member: MemberEntry) -> Suspicion.PortCheck {
       if isOurs { return hasEvidence ? .seen : .none }
       return hasEvidence && member.maySoonBeDialled ? .told : .none
     }
@@ -38,7 +38,6 @@ struct Suspicions: Equatable, Sendable {
 
   init(at now: Instant) { dials = TokenBucket(perSecond: 10, burst: 64, at: now) }
 
-  var count: Int { list.count }
   var isEmpty: Bool { list.isEmpty }
 
   var deadline: Instant { list.reduce(.distantFuture) { min($0, $1.nextPing) } }

@@ -4,13 +4,13 @@
 struct Gossip: Equatable, Sendable {
   private(set) var push: Push
   var rumours = Rumours()
-  private var newsRounds: NewsRounds
+  private var newsRounds: RumourPush
   private(set) var antiEntropy: AntiEntropy
   private(set) var ticker: NotifyTicker
 
   init(at now: Instant, _ settings: Settings, using generator: inout Generator) {
     push = Push(at: now, settings)
-    newsRounds = NewsRounds(at: now, settings)
+    newsRounds = RumourPush(at: now, settings)
     antiEntropy = AntiEntropy(at: now, settings)
     // A random phase; otherwise nodes that start together would notify together for ever.
     let phase = generator.below(Int(max(settings.notifyInterval.microseconds, 1)))

@@ -13,7 +13,7 @@ struct Ancestry: Equatable, Sendable {
   private var origin: UInt64 = 0
 
   /// Whether voters order all writes, so that there are no concurrent stamps.
-  private let isAgreed: Bool
+  let isAgreed: Bool
 
   init(of write: StampWithLineage, isAgreed: Bool = false) {
     self.isAgreed = isAgreed

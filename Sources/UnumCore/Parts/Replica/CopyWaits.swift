@@ -31,7 +31,7 @@ struct CopyWaits: Equatable, Sendable {
 
   private var list: [Wait] = []
   /// What members have on their disks; kept only while a client waits.
-  private var disks = Disks()
+  private var disks = StoredStamps()
   /// When a member last became active. Only what members have said since then counts, so all copies existed at the same
   /// time. Otherwise a node that restarts at a new address would count twice until its old address is declared dead.
   private var joined = Instant(microseconds: 0)
@@ -106,7 +106,7 @@ struct CopyWaits: Equatable, Sendable {
     into outbox: inout Outbox
   ) {
     checkAt = .distantFuture
-    let copies = Copies(context, ancestry, disks, onOwnDisk: onOwnDisk, since: joined)
+    let copies = CopyCount(context, ancestry, disks, onOwnDisk: onOwnDisk, since: joined)
     list = list.compactMap { wait in
       var wait = wait
       let isSuperseded = wait.isSuperseded(ancestry)
@@ -124,13 +124,13 @@ struct CopyWaits: Equatable, Sendable {
       return nil
     }
     firstEnd = list.map(\.until).min() ?? .distantFuture
-    guard let wanted = list.map(\.stamp).max() else { return disks = Disks() }
+    guard let wanted = list.map(\.stamp).max() else { return disks = StoredStamps() }
     if roundAt <= context.time { ask(copies, wanted, context, using: &generator, into: &outbox) }
   }
 
   /// Pings members that are behind.
   private mutating func ask(
-    _ copies: Copies, _ wanted: Stamp, _ context: Context, using generator: inout Generator,
+    _ copies: CopyCount, _ wanted: Stamp, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     let ourselves = context.ourselves
@@ -178,7 +178,7 @@ struct CopyWaits: Equatable, Sendable {
 }
 
 /// The stamps that members are known to have on their disks.
-private struct Disks: Equatable, Sendable {
+private struct StoredStamps: Equatable, Sendable {
   struct Copy: Equatable, Sendable {
     fileprivate var address: Address
     /// The member's incarnation, because another process may have another disk.
@@ -215,18 +215,18 @@ private struct Disks: Equatable, Sendable {
 }
 
 /// Which members hold which of our ancestors, at one moment.
-private struct Copies {
+private struct CopyCount {
   private let active: Int
   private let majority: Int
   private let ancestry: Ancestry
-  private let disks: Disks
+  private let disks: StoredStamps
   /// What members said before this time does not count (see `CopyWaits.joined`).
   private let joined: Instant
   /// The stamps that members, including us, hold safely, greatest first.
   private var held: [Stamp] = []
   private var stored: [Stamp] = []
 
-  init(_ context: Context, _ ancestry: Ancestry, _ disks: Disks, onOwnDisk: Stamp?, since joined: Instant) {
+  init(_ context: Context, _ ancestry: Ancestry, _ disks: StoredStamps, onOwnDisk: Stamp?, since joined: Instant) {
     self.ancestry = ancestry
     self.disks = disks
     self.joined = joined

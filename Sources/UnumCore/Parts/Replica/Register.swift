@@ -76,7 +76,7 @@ package struct Register: Equatable, Sendable {
   /// Replaces our stamp with a lesser one. The ancestry is lost, so the outcomes of our writes become unknown.
   mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWrites.Losses {
     hold(StampWithLineage(other), at: now)
-    ancestry = Ancestry(of: held)
+    ancestry = Ancestry(of: held, isAgreed: ancestry.isAgreed)
     unaccepted = nil
     retractions += 1
     return ownWrites.judge { _ in nil }

@@ -40,8 +40,6 @@ struct Decryptor: Sendable {
   /// Remembers at most `limit` senders (see `forgetSilent`).
   init(limit: Int) { self.limit = limit }
 
-  var count: Int { senders.count }
-
   mutating func decrypt(
     _ encrypted: [UInt8], with ring: KeyRing<some EncryptionKey>, at now: () -> Instant
   ) throws(DecodeError) -> [UInt8] {
@@ -65,7 +63,7 @@ struct Decryptor: Sendable {
       guard senders[place].take(counter, id, key, heard: decryptedCount, at: now) else { throw DecodeError(.replayed) }
     } else {
       let sender = Sender(
-        boot: boot, id: id, key: key, window: ReplayWindow(at: counter), address: Peek(plain)?.sender,
+        boot: boot, id: id, key: key, window: ReplayWindow(at: counter), address: DatagramPreview(plain)?.sender,
         heard: decryptedCount)
       senders.insert(sender, at: place)
       if senders.count > limit { forgetSilent() }

@@ -55,7 +55,9 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
   /// Marks a datagram as fresh, because it answered a request of ours. After a process's first encrypted answer, its
   /// earlier datagrams are refused. A plain answer shows that its sender does not encrypt.
   package mutating func prove(_ bytes: [UInt8], at now: Instant) {
-    guard EncryptedDatagram.isEncrypted(bytes) else { return decryptor.heardPlain(from: Peek(bytes)?.sender) }
+    guard EncryptedDatagram.isEncrypted(bytes) else {
+      return decryptor.heardPlain(from: DatagramPreview(bytes)?.sender)
+    }
     if bytes.count >= EncryptedDatagram.leastSize { decryptor.prove(bytes, at: now) }
   }
 

@@ -62,7 +62,7 @@ package struct Host: Sendable {
   var deadline = Instant.distantFuture
   /// Datagrams that its process has not read yet, oldest first.
   var socket: ArraySlice<(bytes: [UInt8], from: Address, arrived: Instant)> = []
-  var backlog = Backlog()
+  var backlog = LoadShedder()
   /// When it adopted the stamp that it published last.
   package internal(set) var stampSince = Instant(microseconds: 0)
   /// What its processes sent.

@@ -13,7 +13,7 @@ package struct MembershipLog: Sendable {
     package var address: Address
     package var from: MemberStatus?
     package var to: MemberStatus
-    package var reason: Reason
+    package var reason: StatusChangeReason
     /// The member's process ran at this address at that time.
     package var wasRunning: Bool
   }

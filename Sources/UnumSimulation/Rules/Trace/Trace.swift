@@ -135,7 +135,7 @@ package struct Trace: Sendable {
     }
   }
 
-  private static func code(of reason: Reason) -> UInt64 {
+  private static func code(of reason: StatusChangeReason) -> UInt64 {
     switch reason {
     case .ourselves: 0
     case .joined: 1

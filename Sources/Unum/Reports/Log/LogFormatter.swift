@@ -8,7 +8,7 @@ import Logging
 package import UnumCore
 import UnumText
 
-package struct LogText: Sendable {
+package struct LogFormatter: Sendable {
   private let seeds: [String]
   /// The node's address, if it is known. The advice about a wrong address depends on its source.
   package var advertised: AdvertisedAddress?
@@ -29,7 +29,7 @@ package struct LogText: Sendable {
     }
     if case .summary(let members, let active, let stamp) = report {
       return [
-        LogText.membersLine(members, active: active),
+        LogFormatter.membersLine(members, active: active),
         LogLine(.info, "State: Val: \(stamp.value) Gen: \(stamp.generation)\(stamp.timerInWords)"),
       ].map { $0.describing(report) }
     }
@@ -39,19 +39,20 @@ package struct LogText: Sendable {
   private func line(for report: Report) -> LogLine {
     switch report {
     case .valueChanged(_, let to, let notifier):
-      LogText.newValueLine(to, notifier: LogText.notifier(notifier))
+      LogFormatter.newValueLine(to, notifier: LogFormatter.notifier(notifier))
     case .timerEnded(let timed):
-      LogText.newValueLine(timed.end ?? timed, notifier: "\(LogText.timer) (the end of the timed write \(timed.text))")
-    case .writeOverwritten(let write, let winner): LogText.overwrittenLine(write, winner)
-    case .writesUnknown(let count, let stamp): LogText.unknownLine(count, stamp)
+      LogFormatter.newValueLine(
+        timed.end ?? timed, notifier: "\(LogFormatter.timer) (the end of the timed write \(timed.text))")
+    case .writeOverwritten(let write, let winner): LogFormatter.overwrittenLine(write, winner)
+    case .writesUnknown(let count, let stamp): LogFormatter.unknownLine(count, stamp)
     case .stampGivenUp(let stamp, let other):
-      LogText.discardedLine(stamp, other)
+      LogFormatter.discardedLine(stamp, other)
     case .initialValuesDiffer(let name, let address, let theirs, let ours):
-      LogText.initialLine(name, address, theirs, ours)
+      LogFormatter.initialLine(name, address, theirs, ours)
     case .clocksDiffer(let name, let address, let duration):
-      LogText.clockLine(name, address, duration)
+      LogFormatter.clockLine(name, address, duration)
     case .memberChanged(let name, let address, let from, let to, let reason):
-      LogText.changeLine(name, address, from, to, reason)
+      LogFormatter.changeLine(name, address, from, to, reason)
     case .memberElsewhere(let name, let address, let source):
       LogLine(.info, "Member: \(UntrustedText.name(name)) \(address) sends from \(source) instead, which is harmless")
     case .memberForgotten(let name, let address):
@@ -60,7 +61,7 @@ package struct LogText: Sendable {
     case .ready(let readiness):
       readyLine(readiness)
     case .summary(let members, let active, _):
-      LogText.membersLine(members, active: active)
+      LogFormatter.membersLine(members, active: active)
     case .stalled(let duration):
       LogLine(.warning, "This process did not run for \(duration.inWords); no member is suspected because of it")
     case .advertisedAddressRefused(let member, let why):
@@ -75,13 +76,13 @@ package struct LogText: Sendable {
     case .noSeedAnswered(let attempts): noSeedAnsweredLine(attempts, [:])
     case .heldBack(let obstacle): LogLine(.error, obstacle.whyNotReady, about: obstacle.settings + [.startsAlone])
     case .goesOn(let obstacle): LogLine(.warning, obstacle.whyAlone, about: obstacle.settings)
-    case .withoutMajority(let met, let needed): LogText.majorityLine(met, needed)
-    case .unknownGroup(let address, let member): LogText.mergeLine(through: address, member: member)
-    case .sizeTooSmall(let size): LogText.sizeLine(size)
-    case .answersOnlyHTTP(let name, let address): LogText.blockedLine(name, address)
-    case .storeFailed(let reason): LogText.diskLine(reason)
+    case .withoutMajority(let met, let needed): LogFormatter.majorityLine(met, needed)
+    case .unknownGroup(let address, let member): LogFormatter.mergeLine(through: address, member: member)
+    case .sizeTooSmall(let size): LogFormatter.sizeLine(size)
+    case .answersOnlyHTTP(let name, let address): LogFormatter.blockedLine(name, address)
+    case .storeFailed(let reason): LogFormatter.diskLine(reason)
     case .storeRecovered: LogLine(.notice, "The disk has recovered: this node accepts writes again")
-    case .consensus(let report): LogText.line(for: report)
+    case .consensus(let report): LogFormatter.line(for: report)
     case .refuted(let status, let incarnation):
       LogLine(.info, "Refuted a claim that this node is \(status.rawValue); our incarnation is now \(incarnation)")
     }
@@ -238,7 +239,7 @@ package struct LogText: Sendable {
   }
 
   private static func changeLine(
-    _ name: String, _ address: Address, _ from: MemberStatus?, _ to: MemberStatus, _ reason: Reason
+    _ name: String, _ address: Address, _ from: MemberStatus?, _ to: MemberStatus, _ reason: StatusChangeReason
   ) -> LogLine {
     let was = from.map { " (was \($0.rawValue))" } ?? ""
     let level: Logger.Level = to == .suspect || to == .dead ? .notice : .info
@@ -246,7 +247,7 @@ package struct LogText: Sendable {
       level, "Member: \(UntrustedText.name(name)) \(address) is \(to.rawValue)\(was): \(words(reason, to))")
   }
 
-  private static func words(_ reason: Reason, _ to: MemberStatus) -> String {
+  private static func words(_ reason: StatusChangeReason, _ to: MemberStatus) -> String {
     switch reason {
     case .ourselves: "this node"
     case .joined: "it answered at its advertised address"
@@ -264,7 +265,7 @@ package struct LogText: Sendable {
   }
 }
 
-extension LogText {
+extension LogFormatter {
   static let replayDiffers = LogLine(
     .error,
     "A replay of this node's last minutes ended in a different state from the node. This is a bug in Unum: please "

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct RelaysTests {
+@Suite struct IndirectPingsTests {
   @Test func `a helper pings the target, and relays the ack with the asker's nonce`() throws {
     var fixture = NodeFixture.settled(3)
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
@@ -62,7 +62,7 @@ import Testing
   @Test func `the relay that is due first sets the deadline, whichever was requested first`() {
     let context = Context.withPeers(3)
     for deadlines in [[100, 300], [300, 100]] as [[UInt16]] {
-      var relays = Relays()
+      var relays = IndirectPings()
       var outbox = Outbox()
       for (index, deadline) in deadlines.enumerated() {
         let asker = Peer(index + 1).address
@@ -77,7 +77,7 @@ import Testing
 
   @Test func `a helper pings no member on its own behalf, and limits the relays of each member`() {
     let context = NodeFixture().joined([Peer(1), Peer(2), Peer(3)]).node.context
-    var relays = Relays()
+    var relays = IndirectPings()
     var outbox = Outbox()
     func ask(_ asker: Int, for target: Int) -> DropReason? {
       relays.accept(
@@ -85,7 +85,7 @@ import Testing
     }
     #expect(ask(1, for: 1) == .notMember)
     let accepted = (1...100).count { _ in ask(1, for: 2) == nil }
-    #expect(accepted == Relays.perMember)
+    #expect(accepted == IndirectPings.perMember)
     #expect(ask(3, for: 2) == nil && ask(1, for: 3) == .flood)
   }
 }

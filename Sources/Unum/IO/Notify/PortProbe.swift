@@ -4,7 +4,7 @@
 import NIOCore
 import NIOPosix
 
-enum PortDialer {
+enum PortProbe {
   /// Returns whether the port accepts a connection, which is closed at once; fails if nothing answers. Thread-safe.
   ///
   /// The kernel resends a lost SYN only after a second. So we make several attempts, each of which ends when the next

@@ -11,7 +11,7 @@ import Unum
 import UnumHTTP
 import UnumText
 
-struct ServiceManager: Equatable, Sendable {
+struct SystemdNotifier: Equatable, Sendable {
   /// The notification socket: a path, or `@` and an abstract name.
   let socket: String
   /// The time between two watchdog pings; nil if the service manager wants none.
@@ -29,8 +29,8 @@ struct ServiceManager: Equatable, Sendable {
   }
 
   /// The service manager that started this process; nil if none expects notifications.
-  static var current: ServiceManager? {
-    ServiceManager(
+  static var current: SystemdNotifier? {
+    SystemdNotifier(
       socket: CurrentProcess.variable("NOTIFY_SOCKET"), interval: CurrentProcess.variable("WATCHDOG_USEC"),
       watched: CurrentProcess.variable("WATCHDOG_PID"), process: CurrentProcess.identifier)
   }
@@ -45,7 +45,7 @@ struct ServiceManager: Equatable, Sendable {
   }
 }
 
-extension ServiceManager {
+extension SystemdNotifier {
   /// Reports on a node until it stops or the task is cancelled. `serving` is the node's drain time.
   func report(on server: UnumServer, serving: Duration, logger: Logger) async {
     await withTaskGroup(of: Void.self) { tasks in
@@ -54,11 +54,11 @@ extension ServiceManager {
       var hasStarted = false
       for await state in server.node.states where state != .starting {
         if state == .leaving { break }
-        if !hasStarted { await send("READY=1\n" + ServiceManager.status(of: server), logger) }
+        if !hasStarted { await send("READY=1\n" + SystemdNotifier.status(of: server), logger) }
         hasStarted = true
       }
       // A graceful shutdown ends the stream of states, perhaps before the node says that it leaves.
-      if !Task.isCancelled { await send(ServiceManager.stoppingMessage(serving: serving), logger) }
+      if !Task.isCancelled { await send(SystemdNotifier.stoppingMessage(serving: serving), logger) }
     }
   }
 
@@ -76,7 +76,7 @@ extension ServiceManager {
   private func reportStatus(of server: UnumServer, _ logger: Logger) async {
     var last: String?
     while (try? await Task.sleep(for: .milliseconds(500))) != nil {
-      let status = ServiceManager.status(of: server)
+      let status = SystemdNotifier.status(of: server)
       if status != last { await send(status, logger) }
       last = status
     }

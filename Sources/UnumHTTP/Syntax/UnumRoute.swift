@@ -1,7 +1,7 @@
 import NIOHTTP1
 
 /// A route of the HTTP interface. Metrics count requests by route.
-public enum Route: CaseIterable, Sendable {
+public enum UnumRoute: CaseIterable, Sendable {
   /// `/get`: the value, at once or when it changes.
   case get
   /// `/check/<n>`, and `/check/bit-<n>/on` or `off`: a status that says whether the value matches.
@@ -34,7 +34,9 @@ public enum Route: CaseIterable, Sendable {
   case flags
 }
 
-extension Route {
+typealias Route = UnumRoute
+
+extension UnumRoute {
   /// Each route with the segments of its path, the most frequent first.
   private static let prefixes = ([.get, .set, .flags] + allCases).map {
     (route: $0, segments: $0.path.split(separator: "/").map(String.init))

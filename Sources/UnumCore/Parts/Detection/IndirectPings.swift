@@ -2,7 +2,7 @@
 // reach a third party. We send a ping of our own, so that we can send a nack if it goes unanswered.
 
 /// The ping requests from members that we have not answered yet.
-struct Relays: Equatable, Sendable {
+struct IndirectPings: Equatable, Sendable {
   private struct Relay: Equatable, Sendable {
     let number: UInt64
     let target: Address
@@ -15,8 +15,6 @@ struct Relays: Equatable, Sendable {
 
   private var list: [Relay] = []
   private var number: UInt64 = 0
-
-  var count: Int { list.count }
 
   var deadline: Instant { list.reduce(.distantFuture) { min($0, $1.nackAt) } }
 
@@ -32,8 +30,8 @@ struct Relays: Equatable, Sendable {
       outbox.send(Outgoing(body: .nack, destination: asker, nonce: nonce))
       return nil
     }
-    list.removeAll { context.time - $0.asked > Relays.memory }
-    guard list.count < Relays.capacity, list.count(where: { $0.asker == asker }) < Relays.perMember else {
+    list.removeAll { context.time - $0.asked > IndirectPings.memory }
+    guard list.count < IndirectPings.capacity, list.count(where: { $0.asker == asker }) < IndirectPings.perMember else {
       return .flood
     }
     number += 1

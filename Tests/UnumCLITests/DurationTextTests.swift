@@ -5,14 +5,14 @@ import UnumCore
 
 @testable import UnumCLI
 
-struct QuantityTests {
+struct DurationTextTests {
   @Test(arguments: [
     ("0", 0), ("400ms", 400_000), ("1.5s", 1_500_000), ("300us", 300), ("300µs", 300), ("0.3ms", 300),
     ("1m", 60_000_000),
     ("1h", 3_600_000_000), ("0s", 0), ("0.000001s", 1),
   ])
   func `a time with its unit is parsed exactly`(text: String, wanted: Int64) {
-    #expect(Quantity.time(text)?.microseconds == wanted)
+    #expect(DurationText.time(text)?.microseconds == wanted)
   }
 
   @Test(arguments: [
@@ -20,6 +20,6 @@ struct QuantityTests {
     "٣s", "1.1234567s", "1s ",
   ])
   func `a malformed time is refused`(text: String) {
-    #expect(Quantity.time(text) == nil)
+    #expect(DurationText.time(text) == nil)
   }
 }

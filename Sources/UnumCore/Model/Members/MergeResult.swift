@@ -7,7 +7,7 @@
 // each node that forgot one would learn it again from another, and it would never expire.
 
 /// The result of merging a claim.
-enum Merge: Equatable, Sendable {
+enum MergeResult: Equatable, Sendable {
   /// The claim says nothing new.
   case known
   /// The sender lacks the record that we hold, and should be told.
@@ -46,7 +46,7 @@ enum Merge: Equatable, Sendable {
     if !isOwnWord, claim.incarnation > max(ceiling, held?.incarnation ?? 0) {
       self = .implausible
     } else if let held {
-      self = Merge.over(held, claim, isOwnWord: isOwnWord)
+      self = MergeResult.over(held, claim, isOwnWord: isOwnWord)
     } else if claim.state >= .dead {
       self = .known
     } else {
@@ -55,7 +55,7 @@ enum Merge: Equatable, Sendable {
     }
   }
 
-  private static func over(_ held: Record, _ claim: Record, isOwnWord: Bool) -> Merge {
+  private static func over(_ held: Record, _ claim: Record, isOwnWord: Bool) -> MergeResult {
     let isAccusation = claim.state == .suspect || claim.state == .dead
     // A sender that missed the leave would list the member as dead until it forgets the member.
     let missedLeave = isAccusation && held.state == .left && claim.incarnation == held.incarnation

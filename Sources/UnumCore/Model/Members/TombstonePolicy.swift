@@ -5,7 +5,7 @@
 // newcomers could push the cluster out of the list.
 
 /// Decides which tombstones to remove from a member list.
-struct Retention {
+struct TombstonePolicy {
   private let ourselves: Address
   private let lifetime: Duration
   private let capacity: Int
@@ -44,7 +44,7 @@ struct Retention {
   private func isExpired(_ member: MemberEntry, at now: Instant) -> Bool {
     // The member's next process starts with a lower incarnation, which an implausibly high tombstone would keep out.
     let isImplausible = member.incarnation > ceiling
-    return now - member.since > (isImplausible ? min(lifetime, Retention.implausibleLifetime) : lifetime)
+    return now - member.since > (isImplausible ? min(lifetime, TombstonePolicy.implausibleLifetime) : lifetime)
   }
 
   /// The lifetime of a tombstone with an implausible incarnation: longer than rumours travel, but far below an hour.

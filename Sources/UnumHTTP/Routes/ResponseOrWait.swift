@@ -3,10 +3,10 @@
 
 import Unum
 
-enum RouteResult: Sendable {
+enum ResponseOrWait: Sendable {
   /// The rest of a route's work, given the node's result.
-  typealias Step = @Sendable (Result<WriteResult, StoreError>) throws(HTTPProblem) -> RouteResult
-  typealias Work = @concurrent @Sendable () async throws(HTTPProblem) -> RouteResult
+  typealias Step = @Sendable (Result<WriteResult, StoreError>) throws(HTTPProblem) -> ResponseOrWait
+  typealias Work = @concurrent @Sendable () async throws(HTTPProblem) -> ResponseOrWait
 
   case ready(RouteResponse)
   /// An operation to start. The node calls back once, on any thread: at once, unless it needs a disk, voters or copies.

@@ -1,7 +1,7 @@
 // Reads a few fields of a datagram without decoding it, for code that looks at every datagram, such as a trace.
 
 /// A few fields of a datagram, at their fixed offsets. Only its length is checked: it may be arbitrary bytes.
-package struct Peek: Sendable {
+package struct DatagramPreview: Sendable {
   /// The message's kind; nil if this version does not know it.
   package let kind: Message.Kind?
   package let isAuthoritative: Bool
@@ -18,7 +18,7 @@ package struct Peek: Sendable {
     isAuthoritative = bytes[Wire.flagsOffset] & Wire.authoritativeFlag != 0
     incarnation = bytes.integer(at: Wire.incarnationOffset)
     cookie = bytes.integer(at: Wire.cookieOffset)
-    sender = Peek.address(bytes, at: Wire.addressOffset)
+    sender = DatagramPreview.address(bytes, at: Wire.addressOffset)
     let generation = bytes.integer(at: Wire.stampOffset)
     var rest = WireDecoder(bytes, from: Wire.addressOffset + (sender.map(Wire.size) ?? 0), to: bytes.count)
     stamp = Stamp(

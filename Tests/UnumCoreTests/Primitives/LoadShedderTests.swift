@@ -1,10 +1,10 @@
 import Testing
 import UnumCore
 
-@Suite struct BacklogTests {
+@Suite struct LoadShedderTests {
   /// What becomes of reads, each with its time and the age of its datagrams in milliseconds.
   private static func dropped(_ reads: [(at: Int64, age: Int, count: Int)]) -> [Bool] {
-    var backlog = Backlog()
+    var backlog = LoadShedder()
     return reads.map {
       backlog.isStale(count: $0.count, age: .milliseconds($0.age), at: Instant(microseconds: $0.at * 1000))
     }

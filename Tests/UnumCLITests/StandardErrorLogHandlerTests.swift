@@ -10,13 +10,11 @@ import Unum
 
 #if canImport(Glibc)
   import Glibc
-#elseif canImport(Musl)
-  import Musl
 #else
   import Darwin
 #endif
 
-@Suite(.ownThreads) struct LogSinkTests {
+@Suite(.ownThreads) struct StandardErrorLogHandlerTests {
   /// A pipe that nobody reads until the test does.
   private struct Pipe {
     let reader: CInt
@@ -50,7 +48,7 @@ import Unum
   }
 
   private func logger(_ format: LogFormat, _ writer: LogWriter, wall: UInt64 = 1_795_235_872_123_456) -> Logger {
-    Logger(label: "test") { _ in LogSink(format: format, writer: writer, now: { wall }) }
+    Logger(label: "test") { _ in StandardErrorLogHandler(format: format, writer: writer, now: { wall }) }
   }
 
   /// What the sink writes when `body` logs.

@@ -15,7 +15,7 @@ public struct SecretProblem: Error, Equatable, Sendable, CustomStringConvertible
 }
 
 /// Parses the files in which operators write secrets, a few words per line.
-package enum SecretText {
+package enum SecretFileParser {
   /// The words of each line, with its number. Empty lines and lines that begin with `#` are skipped.
   package static func lines(in text: [UInt8]) -> [(number: Int, words: [ArraySlice<UInt8>])] {
     // Some editors begin a file with a byte order mark.

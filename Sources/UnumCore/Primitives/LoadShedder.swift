@@ -5,7 +5,7 @@
 // 8289), only a standing queue counts: a node that catches up at once loses nothing, nor does the end of a queue.
 
 /// Decides when the owner of a node drops datagrams as `DropReason.stale`.
-package struct Backlog: Sendable {
+package struct LoadShedder: Sendable {
   /// How many datagrams one read takes from the socket. Under load, a wake-up then costs one system call for so many.
   /// With more, one busy node of `unum local` could hold up the others on its loop.
   package static let batchSize = 16
@@ -20,14 +20,14 @@ package struct Backlog: Sendable {
   package mutating func isStale(count: Int, age: @autoclosure () -> Duration, at now: @autoclosure () -> Instant)
     -> Bool
   {
-    guard count == Backlog.batchSize else {
+    guard count == LoadShedder.batchSize else {
       since = nil
       return false
     }
     let age = age()
     let now = now()
-    if since == nil || age < Backlog.target / 2 { since = now }
-    return age > (now - (since ?? now) > Backlog.target ? Backlog.target : Backlog.longestWait)
+    if since == nil || age < LoadShedder.target / 2 { since = now }
+    return age > (now - (since ?? now) > LoadShedder.target ? LoadShedder.target : LoadShedder.longestWait)
   }
 
   /// The longest wait of a datagram while the node is behind: short enough to answer before the probe fails.

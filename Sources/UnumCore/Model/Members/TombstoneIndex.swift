@@ -4,7 +4,7 @@
 // has no overhead. Two separate lists would not do, because pages of anti-entropy are slices of one.
 
 /// The positions of tombstones in a list, in order.
-struct Tombstones: Equatable, Sendable {
+struct TombstoneIndex: Equatable, Sendable {
   private var positions: [Int] = []
 
   var count: Int { positions.count }

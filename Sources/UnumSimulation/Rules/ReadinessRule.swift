@@ -8,7 +8,7 @@
 internal import UnumCore
 
 /// The rule about when one process may be authoritative.
-struct AuthorityRule {
+struct ReadinessRule {
   private let settings: Settings
   /// When the wait is over.
   private var until: Instant
@@ -24,8 +24,8 @@ struct AuthorityRule {
 
   init(from started: Instant = Instant(microseconds: 0), _ settings: Settings = Settings()) {
     self.settings = settings
-    until = started + AuthorityRule.early(settings.seeds.isEmpty ? settings.firstStampTimeout : settings.lookUpTimeout)
-    aloneAt = started + AuthorityRule.early(.seconds(60))
+    until = started + ReadinessRule.early(settings.seeds.isEmpty ? settings.firstStampTimeout : settings.lookUpTimeout)
+    aloneAt = started + ReadinessRule.early(.seconds(60))
     unresolved = Set(settings.seeds.indices)
   }
 
@@ -41,7 +41,7 @@ struct AuthorityRule {
     guard !mayBeAuthoritative else { return }
     for effect in step.effects {
       switch effect {
-      case .send(let bytes, _) where Peek(bytes)?.isAuthoritative == true:
+      case .send(let bytes, _) where DatagramPreview(bytes)?.isAuthoritative == true:
         findings.broken(.authorityIsEarned, "is authoritative for \(step.stamp), and heard nobody")
       case .answer(_, .done(let stamp)) where step.confirmsOwnWrites:
         findings.broken(.authorityIsEarned, "writes \(stamp), and heard nobody")
@@ -55,10 +55,12 @@ struct AuthorityRule {
     for case .report(.memberChanged(_, let address, _, .alive, _)) in step.effects { heard.insert(address) }
     switch step.event {
     case .received(let bytes, let source):
-      if let header = Peek(bytes), !Adversary.isSource(source) { mayBeAuthoritative = header.isAuthoritative }
+      if let header = DatagramPreview(bytes), !Adversary.isSource(source) {
+        mayBeAuthoritative = header.isAuthoritative
+      }
     case .resolved(let seed, _, _):
       unresolved.remove(seed)
-      if unresolved.isEmpty { until = min(until, step.time + AuthorityRule.early(settings.joinTimeout)) }
+      if unresolved.isEmpty { until = min(until, step.time + ReadinessRule.early(settings.joinTimeout)) }
     default: return
     }
   }

@@ -16,7 +16,7 @@ import UnumText
   import Foundation
 #endif
 
-struct LogSink: LogHandler {
+struct StandardErrorLogHandler: LogHandler {
   var logLevel: Logger.Level = .info
   var metadata: Logger.Metadata = [:]
   var metadataProvider: Logger.MetadataProvider?
@@ -44,7 +44,9 @@ struct LogSink: LogHandler {
     if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
     all.merge(shown(event.metadata ?? [:])) { $1 }
     let pairs = all.map { ($0.key, MisplacedSecrets.removed(from: $0.value.description)) }.sorted { $0.0 < $1.0 }
-    for loss in writer.takeUnreported() { write(.warning, LogSink.words(for: loss), [], reporting: loss) }
+    for loss in writer.takeUnreported() {
+      write(.warning, StandardErrorLogHandler.words(for: loss), [], reporting: loss)
+    }
     write(event.level, MisplacedSecrets.removed(from: event.message.description), pairs)
   }
 
@@ -66,12 +68,12 @@ struct LogSink: LogHandler {
     // A message of several lines becomes several complete lines in text, and one object in JSON.
     switch format {
     case .json:
-      writer.write(LogSink.object(time: time, level: level, message: message, pairs), reporting: loss)
+      writer.write(StandardErrorLogHandler.object(time: time, level: level, message: message, pairs), reporting: loss)
     case .text:
       for line in message.split(separator: "\n", omittingEmptySubsequences: false) {
         // The journal adds its own timestamp.
         let start = writer.isJournal ? writer.mark(level) : "\(time) "
-        writer.write(start + LogSink.line(level: level, message: String(line), pairs), reporting: loss)
+        writer.write(start + StandardErrorLogHandler.line(level: level, message: String(line), pairs), reporting: loss)
       }
     }
   }
@@ -79,7 +81,7 @@ struct LogSink: LogHandler {
   private static func line(level: Logger.Level, message: String, _ pairs: [(String, String)]) -> String {
     let suffix = pairs.map { " \(UntrustedText.host($0.0))=\(UntrustedText.name($0.1))" }.joined()
     // Escape the message, so that no content can end the line or control a terminal.
-    return "\(level.rawValue) \(LogSink.sanitized(message))\(suffix)\n"
+    return "\(level.rawValue) \(StandardErrorLogHandler.sanitized(message))\(suffix)\n"
   }
 
   private static func sanitized(_ message: String) -> String {
@@ -141,7 +143,7 @@ enum LogFormat: String, CaseIterable, Sendable {
 
 /// Makes the program's logger, which writes to standard error.
 func makeLogger(_ settings: LogSettings) -> Logger {
-  var logger = Logger(label: "unum") { _ in LogSink(format: settings.format) }
+  var logger = Logger(label: "unum") { _ in StandardErrorLogHandler(format: settings.format) }
   logger.logLevel = settings.level
   return logger
 }

@@ -6,7 +6,7 @@
 // shares a datagram with later news, and a thousand changes take only as many rounds as they fill.
 
 /// When the next push of rumours goes out. `Rumours` decides what it carries.
-struct NewsRounds: Equatable, Sendable {
+struct RumourPush: Equatable, Sendable {
   /// When the next round is due; `distantFuture` when there is nothing to push.
   private(set) var deadline = Instant.distantFuture
   /// How many rumours wait for their first round.
@@ -18,8 +18,8 @@ struct NewsRounds: Equatable, Sendable {
   private var tokens: TokenBucket
 
   init(at now: Instant, _ settings: Settings) {
-    began = now - NewsRounds.largeSpacing
-    lastNewcomer = now - NewsRounds.burstGap
+    began = now - RumourPush.largeSpacing
+    lastNewcomer = now - RumourPush.burstGap
     tokens = TokenBucket(perSecond: settings.newsRate, burst: settings.newsBurst, at: now)
   }
 
@@ -32,7 +32,7 @@ struct NewsRounds: Equatable, Sendable {
   /// Notes a newcomer, and returns whether it came alone, and not soon after another.
   mutating func noteNewcomer(at now: Instant) -> Bool {
     defer { lastNewcomer = now }
-    return now - lastNewcomer >= NewsRounds.burstGap
+    return now - lastNewcomer >= RumourPush.burstGap
   }
 
   /// The receivers of the round that is due, if one is.
@@ -45,7 +45,7 @@ struct NewsRounds: Equatable, Sendable {
       began = context.time
       rounds = 0
     }
-    waiting = max(0, min(waiting, rumours) - NewsRounds.rumoursPerRound)
+    waiting = max(0, min(waiting, rumours) - RumourPush.rumoursPerRound)
     rounds += 1
     schedule(context)
     return peers
@@ -58,7 +58,7 @@ struct NewsRounds: Equatable, Sendable {
     let settings = context.settings
     if waiting > 0 {
       deadline = max(
-        began + (context.isLarge ? NewsRounds.largeSpacing : settings.pushSpacing),
+        began + (context.isLarge ? RumourPush.largeSpacing : settings.pushSpacing),
         tokens.ready(settings.fanout, at: now))
     } else if rounds < settings.pushes.count, !context.isLarge {
       let ready = tokens.ready(settings.fanout + settings.newsBurst / 2, at: now)

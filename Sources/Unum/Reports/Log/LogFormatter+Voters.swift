@@ -64,7 +64,7 @@ extension ConsensusProblem {
   }
 }
 
-extension LogText {
+extension LogFormatter {
   static func line(for report: ConsensusReport) -> LogLine {
     switch report {
     case .seated: LogLine(.info, "Voters: this node has its seat, and its vote counts")

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct MergeTests {
+@Suite struct MergeResultTests {
   private static let incarnations: [UInt64] = [1, 2, 3]
 
   private static func record(
@@ -24,9 +24,10 @@ import Testing
     }
   }
 
-  private static func merge(_ claim: Record, over held: Record?, isOwnWord: Bool = false, ceiling: UInt64 = 9) -> Merge
+  private static func merge(_ claim: Record, over held: Record?, isOwnWord: Bool = false, ceiling: UInt64 = 9)
+    -> MergeResult
   {
-    Merge(claim, over: held, isOwnWord: isOwnWord, ceiling: ceiling, isReachable: true)
+    MergeResult(claim, over: held, isOwnWord: isOwnWord, ceiling: ceiling, isReachable: true)
   }
 
   @Test func `a claim changes the list exactly when it outranks the record held, and hearsay never kills`() {
@@ -93,8 +94,8 @@ import Testing
       #expect(Self.merge(Self.record(state, 2), over: nil) == (state < .dead ? .hint : .known))
       #expect(Self.merge(Self.record(state, 2), over: nil, isOwnWord: true) == (state < .dead ? .newcomer : .known))
     }
-    for (isOwnWord, expected) in [(false, Merge.unreachable), (true, .newcomer)] {
-      let merge = Merge(
+    for (isOwnWord, expected) in [(false, MergeResult.unreachable), (true, .newcomer)] {
+      let merge = MergeResult(
         Self.record(.alive, 2), over: nil, isOwnWord: isOwnWord, ceiling: 9, isReachable: false)
       #expect(merge == expected)
     }

@@ -5,7 +5,7 @@ package import SystemPackage
 package import UnumCore
 import UnumText
 
-extension LogText {
+extension LogFormatter {
   /// The warning that the seeds are on other machines, and no address of this one leads there.
   package static let noAddressYet = LogLine(
     .warning,
@@ -71,7 +71,7 @@ extension LogText {
     let forgot = LogLine(
       .notice,
       "Data: as told, this node ignores the members of its last run (\(disk.forgotten)), and has removed their list",
-      about: [.seeds])
+      about: [.forgetsMembers])
     let lines = (disk.wasTorn ? [torn] : []) + [line] + (disk.forgotten > 0 ? [forgot] : [])
     return lines.map { $0.event("data_loaded", ["path": disk.path]) }
   }

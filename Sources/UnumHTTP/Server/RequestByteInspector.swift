@@ -2,7 +2,7 @@ import NIOCore
 
 /// Inspects a connection's bytes in front of NIO's decoder, which does not report a partial head, skips padding without
 /// a limit, and reads `RTSP/1.0` as `HTTP/1.0`.
-final class ByteMeter: ChannelInboundHandler {
+final class RequestByteInspector: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
 
   /// The bytes since the read in which the last request was complete. `HTTPConnection` resets it.
@@ -24,11 +24,11 @@ final class ByteMeter: ChannelInboundHandler {
     guard takesMore else { return }
     let buffer = unwrapInboundIn(data)
     pending += buffer.readableBytes
-    endsWithEmptyLine = ByteMeter.endsAsEmptyLine(buffer.readableBytesUInt8Span)
+    endsWithEmptyLine = RequestByteInspector.endsAsEmptyLine(buffer.readableBytesUInt8Span)
     if lineEnd.last != UInt8(ascii: "\n") {
       let bytes = buffer.readableBytesView
       let line = bytes.firstIndex(of: UInt8(ascii: "\n")).map { bytes[...$0] } ?? bytes
-      lineEnd = (lineEnd + line.suffix(ByteMeter.versionLength)).suffix(ByteMeter.versionLength)
+      lineEnd = (lineEnd + line.suffix(RequestByteInspector.versionLength)).suffix(RequestByteInspector.versionLength)
     }
     context.fireChannelRead(data)
   }

@@ -4,20 +4,20 @@ import Testing
 import Unum
 import UnumCore
 
-@Suite(.ownThreads) struct LogTextTests {
+@Suite(.ownThreads) struct LogFormatterTests {
   private static let one = Address(ipv4: 0x0A00_0001, port: 7946)
   private static let two = Address(ipv4: 0x0A00_0002, port: 7946)
-  private static let lines = LogText(seeds: ["seed-1", "10.0.0.9:7946"])
+  private static let lines = LogFormatter(seeds: ["seed-1", "10.0.0.9:7946"])
 
   @Test func `when no seed answers, the line says which names do not exist, and which port looks wrong`() {
     let silence = Report.noSeedAnswered(attempts: 3)
     #expect(
-      LogTextTests.lines.lines(for: silence, unresolved: [0: "Name or service not known"]).map(\.message) == [
+      LogFormatterTests.lines.lines(for: silence, unresolved: [0: "Name or service not known"]).map(\.message) == [
         "No seed has answered 3 attempts (seed-1 does not resolve: Name or service not known, 10.0.0.9:7946); still "
           + "trying"
       ])
     #expect(
-      LogText(seeds: ["a:8080"]).lines(for: silence).map(\.message) == [
+      LogFormatter(seeds: ["a:8080"]).lines(for: silence).map(\.message) == [
         "No seed has answered 3 attempts (a:8080); still trying; 8080 is usually an HTTP port, but seeds "
           + "are joined over UDP, usually at 7946"
       ])
@@ -133,33 +133,33 @@ import UnumCore
       ),
     ] as [(Report, LogLine)])
   func line(report: Report, line: LogLine) {
-    let lines = LogTextTests.lines.lines(for: report)
+    let lines = LogFormatterTests.lines.lines(for: report)
     #expect(lines.map(\.withoutMetadata) == [line])
     #expect(lines[0].metadata["event"] != nil)
   }
 
   @Test func aLineHasItsFactsAsMetadataAndEscapesThem() {
-    let report = Report.memberForgotten(name: "a\nb", LogTextTests.two)
+    let report = Report.memberForgotten(name: "a\nb", LogFormatterTests.two)
     let fields: Logger.Metadata = ["event": "member_forgotten", "member": #"a\u{A}b"#, "address": "10.0.0.2:7946"]
-    #expect(LogTextTests.lines.lines(for: report)[0].metadata == fields)
+    #expect(LogFormatterTests.lines.lines(for: report)[0].metadata == fields)
   }
 
   @Test func aSummaryListsMembersAndStateAsTheGoTutorialDoes() {
     let members = [
-      MemberSummary(name: "n1", address: LogTextTests.one, status: .alive),
-      MemberSummary(name: "n2", address: LogTextTests.two, status: .dead),
+      MemberSummary(name: "n1", address: LogFormatterTests.one, status: .alive),
+      MemberSummary(name: "n2", address: LogFormatterTests.two, status: .dead),
     ]
     let summary = Report.summary(members: members, active: 1, stamp: .initial)
     #expect(
-      LogTextTests.lines.lines(for: summary).map(\.message) == [
+      LogFormatterTests.lines.lines(for: summary).map(\.message) == [
         "Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead", "State: Val: 42 Gen: 0",
       ])
   }
 
   @Test func aSummaryOfALargeClusterCountsItAndListsWhatChanged() {
-    let dead = MemberSummary(name: "n2", address: LogTextTests.two, status: .dead)
+    let dead = MemberSummary(name: "n2", address: LogFormatterTests.two, status: .dead)
     let messages = { (members: [MemberSummary]) in
-      LogTextTests.lines.lines(for: .summary(members: members, active: 49, stamp: .initial))[0].message
+      LogFormatterTests.lines.lines(for: .summary(members: members, active: 49, stamp: .initial))[0].message
     }
     #expect(messages([dead]) == "Members: 49 active, changed: n2 10.0.0.2:7946 dead")
     #expect(messages([]) == "Members: 49 active, none changed")
@@ -173,24 +173,24 @@ import UnumCore
   ])
   func aNameCannotForgeALineNorAnEntryOfOne(name: String, shown: String) {
     let report = Report.valueChanged(from: .initial, to: Stamp(generation: 1, value: 5), notifier: name)
-    #expect(LogTextTests.lines.lines(for: report).map(\.message) == ["NewVal: 5 Gen: 1 Notifier: \(shown)"])
-    let member = MemberSummary(name: name, address: LogTextTests.two, status: .alive)
+    #expect(LogFormatterTests.lines.lines(for: report).map(\.message) == ["NewVal: 5 Gen: 1 Notifier: \(shown)"])
+    let member = MemberSummary(name: name, address: LogFormatterTests.two, status: .alive)
     let summary = Report.summary(members: [member], active: 1, stamp: .initial)
-    #expect(LogTextTests.lines.lines(for: summary)[0].message == "Members: \(shown) 10.0.0.2:7946 alive")
+    #expect(LogFormatterTests.lines.lines(for: summary)[0].message == "Members: \(shown) 10.0.0.2:7946 alive")
   }
 
   @Test func `only a write of this node has the notifier self`() {
     let stamp = Stamp(generation: 7, value: 5)
-    #expect(LogText.written(stamp).withoutMetadata == .init(.info, "NewVal: 5 Gen: 7 Notifier: self"))
+    #expect(LogFormatter.written(stamp).withoutMetadata == .init(.info, "NewVal: 5 Gen: 7 Notifier: self"))
     let other = Report.valueChanged(from: .initial, to: stamp, notifier: "self")
     #expect(
-      LogTextTests.lines.lines(for: other).map(\.withoutMetadata) == [
+      LogFormatterTests.lines.lines(for: other).map(\.withoutMetadata) == [
         .init(.info, #"NewVal: 5 Gen: 7 Notifier: "self""#)
       ])
   }
 
   @Test func aLookUpFailureCannotForgeALine() {
-    let line = LogTextTests.lines.lines(for: .seedUnresolved(seed: 7, failure: "bad\nState: x"))
+    let line = LogFormatterTests.lines.lines(for: .seedUnresolved(seed: 7, failure: "bad\nState: x"))
     #expect(line.map(\.message) == [#"Seed number 7 does not resolve (bad\u{A}State: x); trying again"#])
   }
 }

@@ -4,10 +4,10 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct RecorderTests {
+@Suite struct EventRecorderTests {
   /// Plays a bit of everything: members, writes, a death, noise. Each event is recorded as in a running node.
-  private static func played(seconds: Int64, limit: Int = 8 << 20) -> (fixture: NodeFixture, recorder: Recorder) {
-    var (fixture, recorder) = (NodeFixture.settled(4), Recorder(limit: limit))
+  private static func played(seconds: Int64, limit: Int = 8 << 20) -> (fixture: NodeFixture, recorder: EventRecorder) {
+    var (fixture, recorder) = (NodeFixture.settled(4), EventRecorder(limit: limit))
     func happen(_ event: Event) {
       if recorder.isDue(at: fixture.now.monotonic) { recorder.begin(fixture.node, at: fixture.now.monotonic) }
       recorder.note(event, at: fixture.now)
@@ -58,7 +58,7 @@ import Testing
   }
 
   @Test func `a recorder forgets events after ten minutes or when it is full, and keeps none at limit 0`() {
-    func events(_ recorder: Recorder) -> Int {
+    func events(_ recorder: EventRecorder) -> Int {
       var events = 0
       _ = recorder.replay(since: Instant(microseconds: .min / 2)) { _, _ in events += 1 }
       return events
@@ -72,6 +72,6 @@ import Testing
   }
 
   @Test func `a recorder without memory is off`() {
-    #expect(!Recorder(limit: 0).isOn && Recorder(limit: 1).isOn)
+    #expect(!EventRecorder(limit: 0).isOn && EventRecorder(limit: 1).isOn)
   }
 }

@@ -4,7 +4,7 @@
 // enough to replay each datagram and each decision. The copy costs nothing until the node changes, and an event only
 // keeps its bytes in memory. A detailed log would instead spend time on formatting all day.
 
-package struct Recorder: Sendable {
+package struct EventRecorder: Sendable {
   package struct Entry: Sendable {
     package var event: Event
     package var now: Now
@@ -44,7 +44,7 @@ package struct Recorder: Sendable {
   package func isDue(at now: Instant) -> Bool {
     guard limit > 0 else { return false }
     guard let last = segments.last else { return true }
-    return now - last.began >= Recorder.segmentTime || last.size >= limit / 8
+    return now - last.began >= EventRecorder.segmentTime || last.size >= limit / 8
   }
 
   /// Records what the node is about to handle.
@@ -61,7 +61,7 @@ package struct Recorder: Sendable {
   package mutating func begin(_ node: Node, at now: Instant) {
     segments.append(Segment(start: Start(node), began: now, size: node.memberCount * MemoryLayout<MemberEntry>.stride))
     var size = segments.reduce(0) { $0 + $1.size }
-    while segments.count > 1, size > limit || now - segments[1].began > Recorder.longest {
+    while segments.count > 1, size > limit || now - segments[1].began > EventRecorder.longest {
       size -= segments.removeFirst().size
     }
   }

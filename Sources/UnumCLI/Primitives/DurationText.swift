@@ -1,6 +1,6 @@
 // Parses and formats durations such as `400ms`. Digits are read as integers, so 0.7 s is exactly 700,000 µs.
 
-enum Quantity {
+enum DurationText {
   /// The units of times and their microseconds. Longer names come first, or the `s` of `ms` would match alone.
   private static let units: [(name: String, microseconds: Int64)] = [
     ("ms", 1000), ("us", 1), ("µs", 1), ("μs", 1), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000),

@@ -4,10 +4,10 @@ import Testing
 
 @testable import UnumCLI
 
-struct ServiceManagerTests {
+struct SystemdNotifierTests {
   @Test func `the environment says whom to tell, and how often`() {
     let manager = { (socket: String?, interval: String?, watched: String?) in
-      ServiceManager(socket: socket, interval: interval, watched: watched, process: 7)
+      SystemdNotifier(socket: socket, interval: interval, watched: watched, process: 7)
     }
     for nobody in [nil, "", "relative", "vsock:2:3"] { #expect(manager(nobody, "1000000", nil) == nil) }
     for (interval, watched, watchdogInterval) in [

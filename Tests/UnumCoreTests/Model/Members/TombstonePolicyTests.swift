@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct RetentionTests {
+@Suite struct TombstonePolicyTests {
   private static let ceiling = NodeFixture.wall
 
   /// We have left, at the start. Peer 1 is alive, peer 2 died after 20 s, and peer 3 left after 10 s.
@@ -16,11 +16,11 @@ import Testing
     return members
   }
 
-  private static func retention(capacity: Int = 100, lifetime: Duration = .seconds(3600)) -> Retention {
+  private static func retention(capacity: Int = 100, lifetime: Duration = .seconds(3600)) -> TombstonePolicy {
     var settings = Settings()
     settings.maximumMembers = capacity
     settings.tombstoneLifetime = lifetime
-    return Retention(ourselves: Peer(0).address, settings, ceiling: ceiling)
+    return TombstonePolicy(ourselves: Peer(0).address, settings, ceiling: ceiling)
   }
 
   private static func names(_ members: Membership) -> [String] { (0..<members.count).map { members[$0].name } }
