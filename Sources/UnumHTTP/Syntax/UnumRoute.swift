@@ -34,7 +34,7 @@ public enum UnumRoute: CaseIterable, Sendable {
   case flags
 }
 
-typealias Route = UnumRoute
+package typealias Route = UnumRoute
 
 extension UnumRoute {
   /// Each route with the segments of its path, the most frequent first.
