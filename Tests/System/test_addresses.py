@@ -89,7 +89,7 @@ def test_seeds_of_the_other_family_name_the_cure(network, bind, seed):
     host = network.host("fd00::2/64")
     host.names({"seed": [seed]})
     node = host.start("--bind", bind, "--join", "seed")
-    until(lambda: "--bind [::]:7946 takes both families" in node.log())
+    until(lambda: "the bind address [::]:7946 takes both families" in node.log())
 
 
 # While it runs

@@ -22,7 +22,8 @@ def test_the_commands_in_the_greeting_of_a_local_cluster_find_it(network, option
 @pytest.mark.parametrize("line, advice", [
     ("memebrs", "memebrs: no such command; give --version, or one of serve, local, "), ("help wacth", "wacth: no such command"),
     ("set 5 --wiat majority", "Did you mean '--wait'? (see unum help set)"), ("add --timeuot=1s -5", "Did you mean '--timeout'?"),
-    ("set 5 -- --json", "--json stands after --"), ("get --linearisable", "Did you mean '--linearizable'?"),
+    ("set 5 -- --help", "--help stands where only"), ("set 5 --thn 3", "Did you mean '--then'?"), ("health --port 1", "use --http "),
+    ("get --linearisable", "Did you mean '--linearizable'?"),
     ("get --seeds a", "Unknown option '--seeds'"), ("get --port 1", "an argument such as"), ("--data-dir x", "use --data <dir>")])
 def test_a_mistyped_word_gets_one_of_that_commands_own(line, advice):
     done = unum(line)

@@ -19,7 +19,7 @@ def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
     one = start()
     lost = start("--join", one.address, "--advertise", "127.0.3.9:9")
     await_refusal(lost, f"member {one.address} cannot reach this node")
-    until(lambda: lost.log().count("cannot reach us at our advertised address; set --advertise (ADVERTISE_ADDR)") > 1, within=60)
+    until(lambda: lost.log().count("advertise an address that leads here; see --advertise (ADVERTISE_ADDR)") > 1, within=60)
     metrics = lost.metrics()
     assert metrics["unum_advertised_address_unreachable"] == 1 and metrics["unum_advertised_address_failures_total"] >= 2
     assert one.statuses() == {"n1": "alive"} and one.ask("GET /readyz").status == 200
@@ -41,7 +41,8 @@ def test_a_node_with_another_cluster_name_waits_even_if_its_seed_answers_from_an
     seed = start("--advertise", "127.0.0.1", bind="0.0.0.0:0").writable()
     address = f"{host}:{seed.address.rpartition(':')[2]}"
     node = start("--join", address, "--cluster", "mistyped")
-    await_refusal(node, f"seed {address} belongs to a cluster with another name (CLUSTER_NAME), other voters (VOTERS)")
+    await_refusal(node, f"seed {address} belongs to a cluster with another name, other voters, ")
+    assert "; see --cluster (CLUSTER_NAME), --voters (VOTERS), --initial" in node.ask("GET /readyz").text
     assert node.metrics()["unum_seed_incompatible"] == 1 and f"error Not ready: seed {address} " in node.log() and len(seed.statuses()) == 1
 
 

@@ -146,7 +146,7 @@ def test_a_node_runs_although_the_service_managers_socket_does_not_exist(start):
 
 
 @pytest.mark.parametrize("bind, http, has_tokens, advice", [
-    ("0.0.0.0", "0.0.0.0", False, "UDP.* or HTTP.* require a key .* and a token"),
+    ("0.0.0.0", "0.0.0.0", False, "UDP.* or HTTP.* require a key and a token"),
     ("127.0.0.1", "0.0.0.0", False, "HTTP.* require a token"),
     ("0.0.0.0", "127.0.0.1", False, "UDP.* require a key"), ("0.0.0.0", "0.0.0.0", True, "UDP.* require a key"),
     ("127.0.0.1", "0.0.0.0", True, None), ("127.0.0.1", "127.0.0.1", False, None)])
@@ -155,7 +155,7 @@ def test_the_start_says_what_keys_and_tokens_do_not_cover(network, tmp_path, bin
     node = network.host("10.0.0.1/24").start("--bind", bind, "--http", f"{http}:8080", "--join", "none", *tokens)
     until(lambda: " Ready: " in node.log())
     said = re.findall("Anyone who can reach (.*)", node.log())
-    assert len(said) == bool(advice) and all(re.match(rf"{advice}[^(]*\([^)]*\), or keep", line) for line in said)
+    assert len(said) == bool(advice) and all(re.match(rf"{advice}, or keep.*; see --(key|token)-file", line) for line in said)
 
 
 def test_a_node_raises_its_soft_limit_of_files_and_needs_64(start):

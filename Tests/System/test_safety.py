@@ -64,7 +64,7 @@ def test_a_directory_takes_another_cluster_only_without_a_write_and_members(star
     start(*data).kill()
     start(*data, "--cluster", "old").writable().kill()
     message = complaint(unum([*ANYWHERE.split(), *data, "--cluster", "new"]), 65)
-    assert "--cluster old" in message and "--cluster new" in message
+    assert "the name old" in message and "the name new" in message
     run(message.partition(" run ")[2])
     node = start(*data, "--cluster", "new")
     assert node.stamp() == "0.42"

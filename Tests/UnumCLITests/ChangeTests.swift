@@ -9,7 +9,7 @@ import UnumCore
 struct ChangeTests {
   private func change(_ line: String) throws -> Write.Change {
     let command = try SetCommand.parse(line.split(separator: " ").map(String.init))
-    return try command.change(command.words[0])
+    return try command.options.change(command.words[0])
   }
 
   @Test func `values, timers and bits are read as they are typed`() throws {

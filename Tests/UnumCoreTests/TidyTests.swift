@@ -81,6 +81,11 @@ import Testing
     }
   }
 
+  /// The package manager lets a target import any module that happens to be built before it.
+  @Test func `the client imports nothing of the protocol`() {
+    Self.expectNone("Sources/UnumClient", "an import") { ["Unum", "UnumCore"].contains(Self.imported(by: $0)) }
+  }
+
   /// Their order differs in every process, so no run could be replayed.
   @Test func `the core has no dictionary and no set`() {
     let isUnordered = { (code: String) in
@@ -141,7 +146,7 @@ import Testing
   }
 
   @Test func `only the files that talk to the operating system import its C library`() {
-    let libraries: [Substring] = ["Glibc", "Musl", "Darwin", "CMalloc"]
+    let libraries: [Substring] = ["Glibc", "Darwin", "CMalloc"]
     let places = [
       "Sources/Unum/Primitives/System/", "Sources/UnumFiles/", "Sources/UnumCLI/Process/",
       "Sources/UnumCLI/Primitives/", "/SessionFile.swift",

@@ -26,7 +26,7 @@ struct Plant: Sendable {
   /// Whether the hosts know how many they are.
   var hasSize: Bool
   /// Who votes; nil without voters.
-  var roles: Roles?
+  var roles: ConsensusRoles?
   /// Whether no other rule finds the bug.
   var isFoundByNoOther: Bool
   /// Makes a fresh mutation for each run, because bugs have state.

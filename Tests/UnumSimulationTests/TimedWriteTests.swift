@@ -10,7 +10,7 @@ import UnumSimulation
     var configuration = ClusterConfiguration(seed: seed, hosts: hosts)
     configuration.disks = disks
     configuration.clockOffsets = (0..<hosts).map { .seconds($0 % 3 * 3600) }
-    if !voters.isEmpty { configuration.roles = Roles(voters: voters, hosts: hosts) }
+    if !voters.isEmpty { configuration.roles = ConsensusRoles(voters: voters, hosts: hosts) }
     var cluster = Cluster(configuration)
     cluster.run(for: .seconds(5))
     return cluster

@@ -132,7 +132,7 @@ enum VoterPlants {
   ]
 
   /// The last host does not vote.
-  private static let roles = Roles(voters: [0, 1, 2], hosts: Plant.hosts)
+  private static let roles = ConsensusRoles(voters: [0, 1, 2], hosts: Plant.hosts)
 
   private static let cluster = {
     var settings = Settings()

@@ -63,7 +63,7 @@ import UnumCore
     resolver.resolve(seed: 0)
     try await eventually("it is answered") { !answers.all.isEmpty }
     #expect(answers.all[0].failure?.contains(seed) == true)
-    #expect(answers.all[0].failure?.contains("binds [::]:7000") == true)
+    #expect(answers.all[0].failure?.contains("bind address [::]:7000") == true)
   }
 
   @Test func aSeedThatIsBeingLookedUpIsNotLookedUpTwice() async throws {

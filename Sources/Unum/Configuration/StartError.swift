@@ -135,7 +135,8 @@ extension StartError {
       .data,
       "\(directory)/value belongs to \(old.map { "the cluster with \($0)" } ?? "a cluster with other settings"), and "
         + "this node has \(settings(of: given))",
-      remedy: "to keep the value, start the node with the old settings; to discard it, run rm -f "
+      remedy:
+        "to keep the value, start the node with its old cluster name, voters and initial stamp; to discard it, run rm -f "
         + files.joined(separator: " ") + change)
   }
 

@@ -10,7 +10,7 @@ import UnumHTTP
 /// One option of a node, with its environment variable.
 struct Setting: Sendable {
   /// The kind of value that follows the flag. The strings are placeholders for the help.
-  enum Value: Equatable, Sendable {
+  enum ValueKind: Equatable, Sendable {
     /// No value. The variable takes yes or no.
     case flag
     case text(String)
@@ -22,7 +22,9 @@ struct Setting: Sendable {
     case file
     case directory
 
-    static func choice<Choice: CaseIterable & RawRepresentable<String>>(_ name: String, of type: Choice.Type) -> Value {
+    static func choice<Choice: CaseIterable & RawRepresentable<String>>(_ name: String, of type: Choice.Type)
+      -> ValueKind
+    {
       .words(name, type.allCases.map(\.rawValue))
     }
 
@@ -39,7 +41,7 @@ struct Setting: Sendable {
 
   /// The flag without its dashes.
   let name: String
-  let value: Value
+  let value: ValueKind
   let variable: String
   /// The default, in words for the help.
   let defaultText: String
@@ -51,7 +53,7 @@ struct Setting: Sendable {
   let apply: @Sendable (inout ServeConfiguration, OptionValue) throws -> Void
 
   init(
-    _ name: String, _ value: Value, variable: String, default defaultText: String, mayGetSecret: Bool = false,
+    _ name: String, _ value: ValueKind, variable: String, default defaultText: String, mayGetSecret: Bool = false,
     help: String, apply: @escaping @Sendable (inout ServeConfiguration, OptionValue) throws -> Void
   ) {
     self.name = name

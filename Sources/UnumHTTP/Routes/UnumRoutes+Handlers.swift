@@ -309,7 +309,7 @@ extension UnumRoutes {
     guard configuration.showsTraces || request.client.isLocal && !isForwarded else {
       throw HTTPProblem(
         .forbidden, "forbidden",
-        "Only this node's own machine may ask for traces, and not through a proxy, unless it shows them to all.",
+        "Only this node's own machine may ask for traces, and not through a proxy, unless any machine is allowed to.",
         about: [.showsTraces])
     }
     // A minute is what people mean by "just now".

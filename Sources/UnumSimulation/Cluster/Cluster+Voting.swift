@@ -5,7 +5,7 @@ internal import UnumCore
 
 extension Cluster {
   /// Makes this a cluster with voters, before any process starts.
-  mutating func assignRoles(_ roles: Roles) {
+  mutating func assignRoles(_ roles: ConsensusRoles) {
     self.roles = roles
     for host in hosts.indices { hosts[host].settings.voters = roles.voterSet }
     invariants.voting = VotingRules(initial: roles.initial, hosts: hosts.count, hosts[0].settings)
@@ -37,7 +37,7 @@ extension Cluster {
     handle(.operationRequested(ConsensusOperation(change, if: condition), nextRequest(), within: timeout), on: host)
   }
 
-  /// Whether this voter may lose its seat (see `Roles`).
+  /// Whether this voter may lose its seat (see `ConsensusRoles`).
   func mayUnseat(_ voter: Int) -> Bool {
     guard let roles, roles.voters.dropFirst().contains(voter) else { return false }
     guard roles.sparesMajority else { return true }

@@ -28,7 +28,7 @@ package struct Cluster {
   /// What the hosts' processes saw; nil if it will not be replayed.
   var replays: ReplayRecorders?
   /// Who votes; nil without voters.
-  var roles: Roles?
+  var roles: ConsensusRoles?
   var powerCut: PowerCut?
 
   /// The node of each host; if the host is down, the last one that ran.
@@ -38,7 +38,7 @@ package struct Cluster {
   var connections = Connections()
   var nameServer: NameServer
   var adversary: Adversary
-  var floods = Floods()
+  var floods = ActiveFloods()
   var queue = EventQueue()
   var wakeUps = WakeUps()
   var runQueues: [FaultID: RunQueue] = [:]

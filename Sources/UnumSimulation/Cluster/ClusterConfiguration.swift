@@ -13,7 +13,7 @@ package struct ClusterConfiguration: Sendable {
   /// The hosts that have a disk.
   package var disks: [Int] = []
   /// Who votes; nil without voters. They have disks too.
-  package var roles: Roles?
+  package var roles: ConsensusRoles?
   /// How far the clock of each host is ahead; no entry means that it is right.
   package var clockOffsets: [Duration] = []
   /// The keys that all hosts encrypt with.

@@ -15,7 +15,7 @@ package struct Trial: Sendable {
   /// The hosts that have a disk.
   package var disks: [Int] = []
   /// Who votes; nil without voters.
-  package var roles: Roles?
+  package var roles: ConsensusRoles?
   /// How long the cluster has to come up before the first fault.
   package var grace = Duration.seconds(3)
   /// The keys that the hosts encrypt with, until they rotate.

@@ -80,7 +80,7 @@ package struct TrialSweep: Sendable {
     var order = Array(0..<hosts)
     shape.shuffle(&order)
     let voters = VoterSet.sizes.last { $0 <= min(wanted, hosts) } ?? 1
-    var roles = Roles(voters: Array(order.prefix(voters)), hosts: hosts)
+    var roles = ConsensusRoles(voters: Array(order.prefix(voters)), hosts: hosts)
     if shape.chance(0.3) { roles.initial = Stamp(generation: 1 << UInt64(shape.below(50)), value: 7) }
     roles.sparesMajority = shape.chance(0.8)
     trial.roles = roles

@@ -30,7 +30,7 @@ package struct Schedule: Sendable {
   ///   - isWantedInTheEnd: whether this host must run after all faults. Others may stay away for ever.
   package init(
     seed: UInt64, hosts: Int, kinds: [FaultKind], start: Instant, duration: Duration, drawsRates: Bool = false,
-    roles: Roles? = nil, isWantedInTheEnd: (Int) -> Bool = { _ in true }
+    roles: ConsensusRoles? = nil, isWantedInTheEnd: (Int) -> Bool = { _ in true }
   ) {
     end = start + duration
     for kind in kinds {
@@ -50,7 +50,7 @@ package struct Schedule: Sendable {
     }
   }
 
-  private static func plan(_ kind: FaultKind, _ roles: Roles?, _ episodes: inout Episodes) {
+  private static func plan(_ kind: FaultKind, _ roles: ConsensusRoles?, _ episodes: inout Episodes) {
     switch kind {
     case .loss, .burstLoss, .slowNetwork, .heavyTail, .duplication, .reordering, .corruption, .truncation, .replay:
       NetworkFaults.plan(kind, &episodes)

@@ -9,7 +9,7 @@ internal import UnumCore
 
 /// Plans faults and load for voters.
 enum VoterEpisodes {
-  static func plan(_ kind: FaultKind, _ roles: Roles, _ episodes: inout Episodes) {
+  static func plan(_ kind: FaultKind, _ roles: ConsensusRoles, _ episodes: inout Episodes) {
     switch kind {
     case .operations:
       episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
@@ -68,7 +68,9 @@ extension Episodes {
 
   // MARK: Faults
 
-  fileprivate mutating func addPowerCut(_ roles: Roles, wiping: Double = 0.1, from begin: Instant, to end: Instant) {
+  fileprivate mutating func addPowerCut(
+    _ roles: ConsensusRoles, wiping: Double = 0.1, from begin: Instant, to end: Instant
+  ) {
     let powerCut = PowerCut(
       votes: generator.below(3 * roles.voters.count), delay: .microseconds(generator.below(1500)),
       outage: .microseconds(generator.below(generator.pick([1000, 100_000]))), hitsAll: generator.chance(0.3),
@@ -84,14 +86,14 @@ extension Episodes {
   }
 
   /// A voter starts once without its disk, and then with it again.
-  fileprivate mutating func addEmptyStart(_ roles: Roles, from begin: Instant, to end: Instant) {
+  fileprivate mutating func addEmptyStart(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     let voter = generator.pick(roles.voters)
     addRestart(of: voter, after: .mount(voter, false), at: begin)
     addRestart(of: voter, after: .mount(voter, true), at: end)
   }
 
   /// A voter forgets some writes. A minority has missed them, and the others that know of them may be away then.
-  fileprivate mutating func addRestore(_ roles: Roles, from begin: Instant, to end: Instant) {
+  fileprivate mutating func addRestore(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     var voters = roles.voters
     generator.shuffle(&voters)
     let restored = voters.removeLast()
@@ -112,7 +114,7 @@ extension Episodes {
   }
 
   /// Some voters cannot reach each other, and stay members because the other nodes reach them all.
-  fileprivate mutating func addVoterPartition(_ roles: Roles, from begin: Instant, to end: Instant) {
+  fileprivate mutating func addVoterPartition(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     var groups: [[Int]] = [[], [], []]
     for voter in roles.voters where generator.chance(0.8) { groups[generator.below(groups.count)].append(voter) }
     addCut(Impairment.partition(groups), from: begin, to: end)
@@ -120,7 +122,7 @@ extension Episodes {
 
   /// A host that does not vote runs under a voter's name for a while. Often the voter is cut off meanwhile, with
   /// operations on their way, so that it loses its seat without hearing of it.
-  fileprivate mutating func addDuplicateName(_ roles: Roles, from begin: Instant, to end: Instant) {
+  fileprivate mutating func addDuplicateName(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     guard !roles.followers.isEmpty, roles.voters.count > 1 else { return }
     let host = generator.pick(roles.followers)
     let voter = generator.pick(Array(roles.voters.dropFirst()))
@@ -140,7 +142,7 @@ extension Episodes {
   }
 
   /// Constant client load, a network that duplicates and reorders, and one short fault after another.
-  fileprivate mutating func addTurmoil(_ roles: Roles, from begin: Instant, to end: Instant) {
+  fileprivate mutating func addTurmoil(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     var conditions = Conditions.none
     conditions.loss = generator.pick([0, 0.05, 0.3])
     conditions.duplication = generator.pick([0, 0.1, 0.3])
@@ -162,7 +164,7 @@ extension Episodes {
     }
   }
 
-  private mutating func addShortFault(_ roles: Roles, from begin: Instant, to end: Instant) {
+  private mutating func addShortFault(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     let voter = generator.pick(roles.voters)
     let others = (0..<hosts).filter { $0 != voter }
     switch generator.below(10) {

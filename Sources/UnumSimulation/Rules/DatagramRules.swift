@@ -38,7 +38,7 @@ struct DatagramRules {
       if !address.isReachable { findings.broken(.datagramSize, "a datagram to \(address)") }
       if address == source, DatagramRules.isAnswer(kind) { left -= bytes.count }
       if left < 0 { findings.broken(.noAmplification, "\(-left) bytes more in answer than came") }
-      guard Adversary.isBrief(address) else { continue }
+      guard Adversary.isUnverifiedPeer(address) else { continue }
       let missing = pay(bytes.count)
       if missing > 0 {
         findings.broken(.noAmplification, "\(missing) bytes more to unverified peers than they sent in ten seconds")

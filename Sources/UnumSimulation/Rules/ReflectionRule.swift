@@ -26,7 +26,7 @@ struct ReflectionRule {
     }
     if case .received(let bytes, let source) = step.event {
       answers(source)
-      if let sender = DatagramPreview(bytes)?.sender, !Adversary.isBrief(sender) { answers(sender) }
+      if let sender = DatagramPreview(bytes)?.sender, !Adversary.isUnverifiedPeer(sender) { answers(sender) }
     }
     for effect in step.effects {
       switch effect {
@@ -39,7 +39,7 @@ struct ReflectionRule {
         guard !answered.contains(address), DatagramPreview(bytes)?.kind != .join else { continue }
         sent[address, default: 0] += bytes.count
         // Each of a thousand unverified peers may trigger a challenge to an address of its own.
-        if !Adversary.isBrief(address) { all += bytes.count }
+        if !Adversary.isUnverifiedPeer(address) { all += bytes.count }
         if sent[address, default: 0] > ReflectionRule.perAddress || all > ReflectionRule.perNode {
           let bytes = sent[address, default: 0]
           findings.broken(

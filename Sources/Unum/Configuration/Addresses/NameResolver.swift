@@ -93,7 +93,7 @@ package final class NameResolver: Sendable {
     let usable = addresses.filter { bound.canSend(to: $0) && $0.isReachable }
     if usable.isEmpty, let other = addresses.first(where: \.isReachable) {
       let reason = "only to \(other.isIPv4 ? "IPv4" : "IPv6"), such as \(other), but this node is bound to \(bound)"
-      return .failure(LookupFailure("\(reason): a node that binds [::]:\(bound.port) takes both families"))
+      return .failure(LookupFailure("\(reason): the bind address [::]:\(bound.port) takes both families"))
     }
     if usable.isEmpty, !addresses.isEmpty {
       return .failure(LookupFailure("no address that this socket can send to, only \(addresses[0])"))

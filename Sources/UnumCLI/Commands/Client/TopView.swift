@@ -129,8 +129,8 @@ struct TopView: Sendable {
     guard let line = log.first(where: { $0.message.hasPrefix(start) })?.message.dropFirst(start.count) else {
       return ""
     }
-    // Remarks such as `(and 12 more before it)` may follow.
-    let remarks = [" (for ", " (the end ", " (and "].compactMap { line.firstRange(of: $0)?.lowerBound }
+    // Remarks such as `(for 30m, then 0)` may follow.
+    let remarks = [" (for ", " (the end "].compactMap { line.firstRange(of: $0)?.lowerBound }
     return switch line[..<(remarks.min() ?? line.endIndex)] {
     case "self": ", written here"
     case "timer": ", the end of a timed write"

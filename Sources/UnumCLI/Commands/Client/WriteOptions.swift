@@ -23,6 +23,16 @@ struct SetCommand: AsyncParsableCommand {
     parsing: .allUnrecognized, help: ArgumentHelp("The value, and nodes to ask.", valueName: "value address"),
     completion: .nothing)
   var words: [String]
+  @OptionGroup var options: SetOptions
+
+  func run() async throws {
+    try options.refuseOptions(among: words)
+    try await options.write.run(words, change: options.change)
+  }
+}
+
+/// The options of `unum set`.
+struct SetOptions: ParsableArguments {
   @Option(
     name: .customLong("for"),
     help: ArgumentHelp("End the write after this time, from 1s to 30d, such as 30m.", valueName: "time"))
@@ -33,9 +43,7 @@ struct SetCommand: AsyncParsableCommand {
   var then: String?
   @Option(help: ArgumentHelp("Change only this bit, from 0 to 63; the value is then on or off.", valueName: "number"))
   var bit: String?
-  @OptionGroup var options: WriteOptions
-
-  func run() async throws { try await options.run(words, change: change) }
+  @OptionGroup var write: WriteOptions
 
   /// The change that the options and the first word ask for.
   func change(_ word: String) throws(ConfigurationError) -> Write.Change {
@@ -88,6 +96,7 @@ struct AddCommand: AsyncParsableCommand {
   @OptionGroup var options: WriteOptions
 
   func run() async throws {
+    try options.refuseOptions(among: words)
     try await options.run(words) { .add(try WriteOptions.value($0, asIn: "unum add 5")) }
   }
 }
@@ -119,7 +128,6 @@ struct WriteOptions: ParsableArguments {
 
   /// Sends the change that `parse` makes of the first word. The other words are addresses.
   func run(_ words: [String], change parse: (String) throws -> Write.Change) async throws {
-    try Self.refuseOptions(among: words)
     let words = words.filter { $0 != "--" }
     let change = try parse(words.first ?? "")
     try options.check(etag: etag)
@@ -135,16 +143,6 @@ struct WriteOptions: ParsableArguments {
       }
       try finish(write, with: client, printing: line)
     }
-  }
-
-  /// Refuses an option among the words that ArgumentParser has passed on unchecked, as it must for negative numbers.
-  private static func refuseOptions(among words: [String]) throws {
-    guard let word = words.first(where: { $0.hasPrefix("-") && $0.drop { $0 == "-" }.first?.isLetter == true }) else {
-      return
-    }
-    // Parsing the word alone throws ArgumentParser's own error, with its spelling advice.
-    _ = try parse([String(word.prefix { $0 != "=" })])
-    throw ValidationError("\(word) stands after --, where only the value and addresses belong")
   }
 
   private func stamp() throws(ConfigurationError) -> Stamp? {
@@ -201,5 +199,17 @@ struct WriteOptions: ParsableArguments {
       Terminal.printError("the value may be written, but the session does not know it")
       throw error
     }
+  }
+}
+
+extension ParsableArguments {
+  /// Refuses an option among the words that ArgumentParser has passed on unchecked, as it must for negative numbers.
+  fileprivate func refuseOptions(among words: [String]) throws {
+    let isOption = { (word: String) in word.hasPrefix("-") && word.drop { $0 == "-" }.first?.isLetter == true }
+    guard let index = words.firstIndex(where: isOption) else { return }
+    let option = String(words[index].prefix { $0 != "=" })
+    // Parsing an unknown option alone throws ArgumentParser's own error, with its spelling advice.
+    if !words[..<index].contains("--") { _ = try Self.parse([option]) }
+    throw ValidationError("\(option) stands where only the value and addresses belong")
   }
 }

@@ -175,7 +175,7 @@ struct Adversary {
     return generator.pick(messages)
   }
 
-  // MARK: Floods
+  // MARK: ActiveFloods
 
   /// The time from one datagram of a flood to the next: at most twice the mean, or floods of several hosts would
   /// synchronise with each other and with timers.
@@ -264,7 +264,7 @@ struct Adversary {
   }
 
   /// Whether only the adversary sends from this address or claims it.
-  static func isBrief(_ address: Address) -> Bool {
+  static func isUnverifiedPeer(_ address: Address) -> Bool {
     isSource(address) || UInt32(truncatingIfNeeded: address.low) & 0xFFC0_0000 == 0x6440_0000
   }
 }

@@ -3,7 +3,7 @@
 package import UnumCore
 
 /// The hosts of a cluster with voters.
-package struct Roles: Sendable {
+package struct ConsensusRoles: Sendable {
   /// The first of them never loses its disk, and no other host takes its name. Blank disks under all names would
   /// bootstrap a new cluster, as they are meant to.
   package let voters: [Int]

@@ -1,7 +1,7 @@
 // The floods that are going on. One datagram of each is in the queue at a time, so a flood of an hour costs no memory.
 
 /// Every flood that was switched on and not off.
-struct Floods {
+struct ActiveFloods {
   /// One flood and its target.
   private struct Entry {
     var id: FaultID
