@@ -15,17 +15,19 @@ import UnumCore
     #expect(limits.takeDropped() == ["a": 10_001 - 42] && limits.takeDropped().isEmpty)
   }
 
-  @Test func `a flood of deaths hides no member that returns, and no lost write`() {
-    var limits = LogRateLimiter()
+  @Test func `a flood of deaths hides no member that returns, and no lost write`() throws {
+    let lines = Log()
+    let log = NodeLog(try AgentConfiguration(NodeConfiguration()), logger: lines.logger, published: StatePublisher())
     let member = Address(ipv4: 0x0A00_0002, port: 7946)
     let reports: [Report] = [
       .memberChanged(name: "n2", member, from: .suspect, to: .dead, because: .probeFailed),
       .memberChanged(name: "n2", member, from: .dead, to: .alive, because: .refuted),
       .writeOverwritten(.initial, by: .initial),
     ]
-    for line in reports.flatMap({ LogFormatter(seeds: []).lines(for: $0) }) {
-      #expect((0..<1000).count { _ in limits.admit(line.kind, at: start) } == 32)
+    for report in Array(repeating: reports[0], count: 1000) + reports.dropFirst() {
+      log.write(report, via: nil, isRepetition: false, unresolved: [:])
     }
+    #expect(lines.all.count < 1000 && lines.contains("is alive") && lines.contains("Overwritten write"))
   }
 
   @Test(arguments: [false, true])

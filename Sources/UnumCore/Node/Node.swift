@@ -314,7 +314,10 @@ package struct Node: Equatable, Sendable {
   /// Returns the effects of this event, followed by its datagrams.
   private mutating func emptyOutbox() -> [Effect] {
     assert(outbox.news.isEmpty, "a part has not heard what another one found out")
-    for index in outbox.datagrams.indices { send(outbox.datagrams[index]) }
+    for index in outbox.datagrams.indices {
+      admission.prepare(&outbox.datagrams[index], context)
+      send(outbox.datagrams[index])
+    }
     outbox.datagrams.removeAll(keepingCapacity: true)
     defer { outbox.effects = [] }
     return outbox.effects
@@ -322,8 +325,6 @@ package struct Node: Equatable, Sendable {
 
   /// Encodes and sends a datagram, with the envelope and as many rumours as fit (see `MessageBuilder`).
   private mutating func send(_ datagram: Outgoing) {
-    var datagram = datagram
-    admission.prepare(&datagram, context)
     guard
       var builder = MessageBuilder(
         datagram, from: envelope(for: datagram), newsLimit: gossip.antiEntropy.pathSize.limit(at: context.time))

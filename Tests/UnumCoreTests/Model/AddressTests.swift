@@ -12,6 +12,11 @@ import Testing
     }
   }
 
+  @Test func `two addresses differ if either half of the host or the port does`() {
+    let all = ["[fd00::1]:1", "[fd01::1]:1", "[fd00::2]:1", "[fd00::1]:2"].compactMap(Address.init(text:))
+    #expect(all.map { address in all.count { $0 == address } } == [1, 1, 1, 1])
+  }
+
   /// RFC 5952's rules, with a case or two for each.
   @Test(
     arguments: [

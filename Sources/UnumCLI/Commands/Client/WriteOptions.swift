@@ -41,9 +41,9 @@ struct SetOptions: ParsableArguments {
     parsing: .unconditional,
     help: ArgumentHelp("The value that follows after --for; the one before if unset.", valueName: "value"))
   var then: String?
+  @OptionGroup var write: WriteOptions
   @Option(help: ArgumentHelp("Change only this bit, from 0 to 63; the value is then on or off.", valueName: "number"))
   var bit: String?
-  @OptionGroup var write: WriteOptions
 
   /// The change that the options and the first word ask for.
   func change(_ word: String) throws(ConfigurationError) -> Write.Change {

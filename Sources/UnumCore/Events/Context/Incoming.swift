@@ -38,6 +38,7 @@ struct Incoming {
   func isStampTaken(_ context: Context) -> Bool { message.stamp.lastGeneration <= context.ceiling.forMembers }
 
   /// Finds the sender in the member list as it is now.
+  @inline(__always)
   mutating func locate(in context: Context) { member = isOwnWord ? context.members.index(of: sender) : nil }
 
   /// The sender's index, if it has the incarnation that we list. Another incarnation may be another process.

@@ -175,7 +175,7 @@ struct Adversary {
     return generator.pick(messages)
   }
 
-  // MARK: ActiveFloods
+  // MARK: Floods
 
   /// The time from one datagram of a flood to the next: at most twice the mean, or floods of several hosts would
   /// synchronise with each other and with timers.

@@ -29,6 +29,15 @@ import Testing
     #expect(seed.next(waiting.count, using: &generator) { _ in true }.sorted() == waiting)
   }
 
+  @Test func `a look-up keeps who has answered at an address`() {
+    var generator = Generator(seed: 1)
+    var seed = SeedAddresses()
+    seed.learnt(addresses(8...9), using: &generator)
+    seed.met(Peer(1).address, at: Peer(8).address)
+    seed.learnt(addresses(8...9), using: &generator)
+    #expect(seed.missing(Context.withPeers(1)) == [Peer(9).address])
+  }
+
   @Test func `all of a name's thousands of addresses are tried in the end`() {
     var generator = Generator(seed: 1)
     var seed = SeedAddresses()
