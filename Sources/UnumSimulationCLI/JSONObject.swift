@@ -1,12 +1,10 @@
-// An object of figures that the program prints and never reads, and so needs no type of its own.
-
 #if canImport(FoundationEssentials)
   import FoundationEssentials
 #else
   import Foundation
 #endif
 
-/// Names and values. An unknown value is `null`.
+/// A JSON object that the program prints and never reads, and so needs no type of its own. An unknown value is `null`.
 struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
   private struct Field: Encodable {
     let value: any Encodable
@@ -27,7 +25,7 @@ struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
     try container.encode(fields)
   }
 
-  /// One line with sorted keys, so that the same figures are always the same bytes.
+  /// The object as one line with sorted keys, so that the same figures are always the same bytes.
   var text: String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

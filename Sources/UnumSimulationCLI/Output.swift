@@ -17,7 +17,6 @@ struct Failure: Error, CustomStringConvertible {
 enum Output {
   static let showsProgress = isatty(STDERR_FILENO) == 1
 
-  /// Writes progress to standard error.
   static func show(_ text: String) { _ = try? FileDescriptor.standardError.writeAll(text.utf8) }
 
   static func write(_ text: String) throws {

@@ -1,5 +1,3 @@
-// Progress of long work, for people who wait at a terminal.
-
 /// A line on a terminal that shows progress. It appears only after a second, and leaves nothing behind.
 struct ProgressBar {
   private let isShown: Bool
@@ -7,7 +5,7 @@ struct ProgressBar {
   private var isVisible = false
   private var shownPercent = -1
 
-  /// The bar appears after this time; shorter work is over before anybody wonders.
+  /// The time after which the bar appears; shorter work needs none.
   private static let delay: Duration = .seconds(1)
   /// Cells of the bar. With the percentage it takes half of a narrow terminal.
   private static let width = 30
@@ -17,7 +15,7 @@ struct ProgressBar {
     self.start = start
   }
 
-  /// What to write when this share is done; empty if the bar is hidden or has not changed.
+  /// The text that draws the bar at this share; empty if the bar is hidden or has not changed.
   mutating func update(to share: Double, at now: ContinuousClock.Instant) -> String {
     guard isShown, now - start >= ProgressBar.delay else { return "" }
     let percent = Int(min(max(share, 0), 1) * 100)
@@ -29,6 +27,6 @@ struct ProgressBar {
     return "\r\(bar) \(percent) %"
   }
 
-  /// What to write at the end to remove the bar: erase the line (ECMA-48, EL).
+  /// The text that removes the bar by erasing its line (ECMA-48, EL).
   mutating func end() -> String { isVisible ? "\r\u{1B}[K" : "" }
 }

@@ -1,5 +1,3 @@
-// Which trials to run, and running them on all cores.
-
 import UnumCore
 import UnumSimulation
 
@@ -13,12 +11,12 @@ import UnumSimulation
 struct TrialPlan: Equatable, Sendable {
   var count = 1
   var first: UInt64 = 1
-  /// If nil, the seed decides (`TrialSweep.hosts`).
+  /// The size of each cluster; if nil, the seed decides (`TrialSweep.hosts`).
   var nodes: Int?
   var faults: Duration = TrialPlan.usualFaults
   var hasVoters = false
 
-  /// This is long enough for most kinds of fault to overlap.
+  /// The default duration of faults, long enough for most kinds to overlap.
   static let usualFaults: Duration = .seconds(60)
 
   func trial(_ number: Int) -> Trial {
@@ -35,7 +33,7 @@ struct TrialPlan: Equatable, Sendable {
     return trial(number).run(tracing: tracing).trace.lines
   }
 
-  /// The command that runs one of them again, with everything that its outcome depends on.
+  /// The command that replays the trial of this seed, with every option that its outcome depends on.
   func replay(of seed: UInt64) -> String {
     var line = "unum-sim trials --count 1 --seed \(seed)"
     if hasVoters { line += " --voters" }
@@ -44,9 +42,7 @@ struct TrialPlan: Equatable, Sendable {
     return line + " --trace"
   }
 
-  /// Runs all trials, on as many threads as there are cores.
-  ///
-  /// - Parameter progress: called after every few trials with the share that is done.
+  /// Runs all trials, on as many threads as there are cores. Every few trials, `progress` gets the share that is done.
   func run(progress: (Double) -> Void) async -> TrialSweep {
     let cores = ProcessInfo.processInfo.activeProcessorCount
     var sweep = TrialSweep()

@@ -10,7 +10,7 @@ struct TrialReport {
   /// How long the trials took in real time.
   var elapsed: Duration
 
-  /// For people, in eighty columns.
+  /// The report for people, in eighty columns.
   var text: String {
     let seeds = plan.count == 1 ? "seed \(plan.first)" : "seeds \(plan.first) to \(plan.first + UInt64(plan.count) - 1)"
     let nodes = plan.nodes.map(String.init) ?? "\(TrialSweep.sizes.lowerBound) to \(TrialSweep.sizes.upperBound)"
@@ -41,8 +41,7 @@ struct TrialReport {
     return lines.joined(separator: "\n")
   }
 
-  /// A description of how the trials exceeded their settling limits; nil if they did not. We know no limits for
-  /// clusters of a chosen size, or with voters.
+  /// How the trials exceeded their settling limits, or nil. No limits are known for a chosen size or for voters.
   var slowness: String? { plan.nodes == nil && !plan.hasVoters ? sweep.slowness(after: plan.faults) : nil }
 
   /// How many broken trials to list. Further ones usually show the same bug again.
@@ -76,7 +75,7 @@ struct TrialReport {
     ]
   }
 
-  /// `12 loss, 3 crash, …` over several lines.
+  /// The counts of faults, such as `12 loss, 3 crash, …`, wrapped into rows.
   private var faultLines: [String] {
     let words = faults.map { "\($0.count) \($0.name)" }
     var lines: [String] = []
@@ -99,7 +98,7 @@ struct TrialReport {
   /// The width of the text to the right of the names.
   private static let width = 63
 
-  /// For programs: one object.
+  /// The report for programs, as one JSON object.
   var json: String {
     let broken = sweep.broken.map { broken -> JSONObject in
       [

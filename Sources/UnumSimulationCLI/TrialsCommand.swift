@@ -1,12 +1,10 @@
-// `unum-sim trials`: checks that clusters keep their invariants under every kind of fault, and recover.
-//
-// It has few options on purpose: each one would be needed to replay a seed.
+// `unum-sim trials`: checks that clusters keep their invariants under every kind of fault, and recover. It has few
+// options on purpose: each one would be needed to replay a seed.
 
 import ArgumentParser
 import UnumCore
 import UnumSimulation
 
-/// Runs trials and prints the result.
 struct TrialsCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "trials",
@@ -33,11 +31,11 @@ struct TrialsCommand: AsyncParsableCommand {
   @Flag(help: "Give each cluster 1, 3 or 5 voters, and check that it is linearizable.") var voters = false
   @Flag var format: Format?
 
-  /// Two cores run a few million trials in a day.
+  /// The limit of `--count`. Two cores run a few million trials in a day.
   private static let mostTrials = 10_000_000
-  /// The time of a trial grows with the square of its nodes.
+  /// The limit of `--nodes`. The time of a trial grows with the square of its nodes.
   private static let mostNodes = 50
-  /// Simulating an hour of faults takes a few minutes.
+  /// The limit of `--seconds`. Simulating an hour of faults takes a few minutes.
   private static let mostSeconds = 3600
 
   var plan: TrialPlan {

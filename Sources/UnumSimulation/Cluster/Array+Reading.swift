@@ -1,5 +1,5 @@
-// Passing `nodes[host]` to a function copies the node and retains each of its arrays, which took a tenth of a trial's
-// time. The compiler leaves an element in place only if the caller may change it. `nodes.span[host]` copies too.
+// Reads an array's element in place. Passing `nodes[host]` or `nodes.span[host]` to a function copies the node, which
+// costs a tenth of a trial's time. The compiler avoids the copy only if the caller may change the element.
 
 extension Array {
   /// Calls `body` with the element at this index, without copying it. It changes nothing.

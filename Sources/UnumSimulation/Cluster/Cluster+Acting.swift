@@ -5,11 +5,7 @@ package import UnumCore
 extension Cluster {
   // MARK: Hosts
 
-  /// A cluster with all its hosts, started all at once.
-  ///
-  /// - Parameters:
-  ///   - mutation: a planted bug.
-  ///   - ignored: rules to leave out, to see whether another one finds the same bug.
+  /// Builds a cluster and starts all its hosts at once.
   package init(
     _ configuration: ClusterConfiguration, tracing: Trace.Options? = nil, mutation: Mutation? = nil,
     ignoring ignored: Set<Violation.Rule> = []
@@ -26,7 +22,7 @@ extension Cluster {
     for host in hosts.indices { perform(.start(host)) }
   }
 
-  /// Adds a host, which is down. Its seeds' names resolve to these hosts.
+  /// Adds a host that is down. `seeds` lists the hosts that each of its seeds' names resolves to.
   @discardableResult
   package mutating func addHost(seeds: [[Int]] = [], settings: Settings = Settings()) -> Int {
     let number = hosts.count
@@ -52,7 +48,7 @@ extension Cluster {
     for number in 0..<count { perform(.start(number)) }
   }
 
-  /// The same, and they know each other from the start: see `Node.preload`.
+  /// Like `startHosts`, but the nodes know each other from the start (see `Node.preload`).
   package mutating func startAcquainted(_ count: Int, settings: Settings = Settings()) {
     precondition(hosts.isEmpty, "others are there that would not be known")
     for seeds in ClusterConfiguration.joiningFirst(count) { addHost(seeds: seeds, settings: settings) }
@@ -80,7 +76,7 @@ extension Cluster {
       restored: restored, timeLeft: hosts[host].timeLeftOnDisk, votes: votes(on: host))
   }
 
-  /// A client waits for copies, but for less than a second: after that, no request may be left unanswered.
+  /// Makes a client wait for copies, for less than a second: after that, no request may be left unanswered.
   private mutating func awaitCopies(_ goal: CopyGoal, on host: Int) {
     handle(.copiesWanted(nodes[host].stamp, goal, within: .milliseconds(500), nextRequest()), on: host)
   }
@@ -175,7 +171,7 @@ extension Cluster {
     handle(.notified(Stamp(generation: generation, value: value), by: "outside", nextRequest()), on: host)
   }
 
-  /// If an action makes no sense when its time comes, such as a crash of a host that is down, it is skipped.
+  /// Whether an action makes sense now. A crash of a host that is down, for example, does not.
   private func isApplicable(_ action: Action) -> Bool {
     switch action {
     case .start(let host), .move(let host), .drift(let host, _), .advertise(let host, _), .upgrade(let host, _):
@@ -230,7 +226,7 @@ extension Cluster {
 
   // MARK: Processes
 
-  /// A process that cannot use its disk ends at once.
+  /// Starts a process on a host, unless the process cannot use its disk.
   private mutating func start(_ host: Int) {
     guard let restored = openStore(on: host) else { return }
     hosts[host].activity = .running
@@ -254,7 +250,7 @@ extension Cluster {
     rearm(host)
   }
 
-  /// The process ends.
+  /// Ends a host's process.
   mutating func end(_ host: Int) {
     guard hosts[host].activity != .down else { return }
     hosts[host].activity = .down
@@ -306,7 +302,7 @@ extension Cluster {
     let cookie = nodes[liar].cookie(for: hosts[host].address)
     invariants.noteForgery(as: hosts[liar].address)
     var forgery = adversary.forgery(to: host, as: liar, cookie: cookie, targets)
-    // A member that lies has the key.
+    // A lying member has the encryption key.
     forgery.bytes = encrypted(forgery.bytes, by: liar)
     transmit(forgery, to: host)
   }
@@ -316,7 +312,7 @@ extension Cluster {
     transmit(datagram.bytes, from: datagram.source, nil, to: hosts[host].address)
   }
 
-  /// The next datagram of a flood, unless it has ended.
+  /// Sends the next datagram of a flood, unless the flood has ended.
   mutating func continueFlood(_ id: FaultID) {
     guard let (host, flood, sent) = floods.next(id) else { return }
     queue.add(.flood(id), at: time + adversary.gap(in: flood))

@@ -1,5 +1,5 @@
 // Performs the effects of nodes: datagrams go through the network, notifies over HTTP, names to the name server, and
-// stamps to the disk, as `Unum/Disk` does it with a real one.
+// stamps to the disk, as `Unum/IO/Disk.swift` does with a real one.
 
 internal import UnumCore
 
@@ -49,7 +49,7 @@ extension Cluster {
     arrivals.removeAll(keepingCapacity: true)
   }
 
-  /// A datagram reached the machine at this address.
+  /// Delivers a datagram to the machine at this address. A busy host reads it late.
   mutating func arrived(_ bytes: [UInt8], from: Address, to: Address) {
     guard let host = receiver(at: to), hosts[host].activity != .down else { return }
     let lateness = hosts[host].lateness
@@ -58,7 +58,7 @@ extension Cluster {
     queue.add(.read(bytes, from: from, host: host, process: hosts[host].process), at: time + wait)
   }
 
-  /// The process reads the datagram, or finds it in its socket when it runs again.
+  /// Lets the process read a datagram, or queues the datagram in its socket until the process runs again.
   mutating func read(_ bytes: [UInt8], from: Address, on host: Int) {
     switch hosts[host].activity {
     case .running where hosts[host].processor == nil: take(bytes, from: from, on: host)
@@ -71,12 +71,12 @@ extension Cluster {
 
   // MARK: Encryption
 
-  /// A datagram as a host's process sends it.
+  /// Encrypts a datagram if the host's process has keys.
   mutating func encrypted(_ plain: [UInt8], by host: Int) -> [UInt8] {
     hosts[host].encryption?.encrypt(plain, salt: 0) ?? plain
   }
 
-  /// A process tells its node about a datagram that it has read, as `Agent.received` does.
+  /// Decrypts a datagram and hands it to the host's node, as `Agent.received` does.
   mutating func take(_ bytes: [UInt8], from source: Address, on host: Int, moreFollow: Bool = false) {
     let effects = handle(decrypted(bytes, from: source, on: host), on: host, moreFollow: moreFollow)
     if hosts[host].encryption != nil, effects.contains(.confirmFresh) { hosts[host].encryption?.prove(bytes, at: time) }
@@ -104,7 +104,7 @@ extension Cluster {
 
   // MARK: HTTP
 
-  /// A notify over TCP, which retransmits lost packets. So only a cut stops it; other faults delay it.
+  /// Sends a notify over TCP, which retransmits lost packets. So only a cut stops it; other faults delay it.
   private mutating func post(_ stamp: Stamp, _ lineage: Lineage, from host: Int, to http: Address, of member: Address) {
     let process = hosts[host].process
     let trip = network.delay() + network.delay()
@@ -141,7 +141,7 @@ extension Cluster {
       .event(.portAnswered(member, isOpen: isOpen), host: host, process: hosts[host].process), at: time + wait)
   }
 
-  /// Resets, firewalls and proxies: whatever happens to the connections to a host.
+  /// Performs an action on the connections to a host: a reset, a firewall or a proxy.
   mutating func disturbConnections(_ action: Action) {
     switch action {
     case .reset(let host): end(connections.reset(to: host, at: time))
@@ -155,7 +155,7 @@ extension Cluster {
     }
   }
 
-  /// The kernel of a machine, or something on the way, ends these connections. A lost packet is sent again.
+  /// Tells the processes that opened these connections that they have ended. A lost packet is sent again.
   mutating func end(_ ended: [Connections.Connection]) {
     for connection in ended {
       let host = connection.from.host
@@ -173,12 +173,11 @@ extension Cluster {
     handle(.notified(stamp, lineage, by: "n\(notifier)", nextRequest()), on: host)
   }
 
-  /// TCP's first retransmission.
+  /// The delay of TCP's first retransmission.
   private static let resend: Duration = .milliseconds(200)
 
   // MARK: Names
 
-  /// Whatever happens to the name server.
   mutating func disturbNames(_ action: Action) {
     switch action {
     case .name(let naming): nameServer.naming = naming
@@ -207,9 +206,7 @@ extension Cluster {
     invariants.note(synced: .initial, on: host)
   }
 
-  /// What a new process finds on its disk. The process rewrites that record before using it, or creates a file if there
-  /// is none.
-  /// - Returns: nil if that fails; the process then ends.
+  /// Reads and rewrites the record on a new process's disk, or creates the file. Returns nil if that fails.
   mutating func openStore(on host: Int) -> StampWithLineage? {
     let initial = StampWithLineage(roles?.initial ?? .initial)
     guard let disk = hosts[host].disk else { return initial }
@@ -244,7 +241,7 @@ extension Cluster {
     violation = violation ?? broken
   }
 
-  /// The disk takes a while, and longer on a busy machine.
+  /// Writes a record and schedules its sync, which takes longer on a busy machine.
   private mutating func store(
     _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord? = nil, on host: Int
   ) {
@@ -259,7 +256,7 @@ extension Cluster {
         ?? .synced(stamp, host: host, process: process), at: end)
   }
 
-  /// A sync has ended. A paused process gets the result when it resumes.
+  /// Completes a sync. A paused process gets the result when it resumes.
   mutating func synced(_ stamp: Stamp, on host: Int, process: Int) {
     guard hosts[host].process == process, hosts[host].activity != .down else { return }
     if let failure = ask(.sync, on: host) { return bring(.storeFailed(failure), to: host, process: process) }
@@ -267,7 +264,7 @@ extension Cluster {
     bring(.stored, to: host, process: process)
   }
 
-  /// - Returns: why it failed, if it did.
+  /// Makes a call to the host's disk, and returns the error, if any.
   private mutating func ask(_ call: DiskCall, on host: Int) -> String? {
     var failure: String?
     for call in mutation?.disk(host, call) ?? [call] { failure = hosts[host].disk?.perform(call) }

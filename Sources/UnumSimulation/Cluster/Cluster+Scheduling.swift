@@ -1,16 +1,15 @@
-// Processes that cannot read at once, because they are stopped or wait for a processor: their datagrams wait in the
-// socket.
+// Runs processes that were paused or wait for a processor. Meanwhile their datagrams wait in the socket.
 
 internal import UnumCore
 
 extension Cluster {
-  /// From now on these hosts have only this processor.
+  /// Makes these hosts share one processor.
   mutating func share(_ id: FaultID, _ processor: CPUModel, among sharers: [Int]) {
     runQueues[id] = RunQueue(processor)
     for host in sharers where hosts[host].processor == nil { hosts[host].processor = id }
   }
 
-  /// The hosts of this processor no longer wait for a core.
+  /// Releases the hosts of this processor from its run queue.
   mutating func endSharing(_ id: FaultID) {
     guard runQueues.removeValue(forKey: id) != nil else { return }
     for host in hosts.indices where hosts[host].processor == id {
@@ -20,7 +19,7 @@ extension Cluster {
     }
   }
 
-  /// The process reads what waited in its socket before it looks at any timer.
+  /// Lets a process read the datagrams that waited in its socket, before any timer runs.
   mutating func catchUp(_ host: Int) {
     guard hosts[host].processor == nil else { return waitForCore(host) }
     while hosts[host].activity == .running, !hosts[host].socket.isEmpty { _ = readSocket(of: host) }
@@ -28,7 +27,7 @@ extension Cluster {
     rearm(host)
   }
 
-  /// A process has something to do, and does it when a core is free.
+  /// Puts a process that has work into its processor's run queue.
   mutating func waitForCore(_ host: Int) {
     guard hosts[host].activity == .running, !hosts[host].isInRunQueue, let id = hosts[host].processor else { return }
     hosts[host].isInRunQueue = true
@@ -36,7 +35,7 @@ extension Cluster {
     queue.add(.coreIsFree(id), at: time + wake)
   }
 
-  /// Gives the next process its turn. What it sends leaves at the start of the turn.
+  /// Gives the next process its turn. Its datagrams leave at the start of the turn.
   mutating func useCore(of id: FaultID) {
     guard let processor = runQueues[id]?.processor, let host = runQueues[id]?.next() else { return }
     hosts[host].isInRunQueue = false
@@ -52,8 +51,7 @@ extension Cluster {
     queue.add(.coreIsFree(id), at: time + used + processor.perTurn)
   }
 
-  /// One read of a socket, as `DatagramHandler` does it.
-  /// - Returns: how many datagrams the node had to handle.
+  /// Reads one batch from a socket, as `DatagramHandler` does. Returns its cost, in datagrams.
   private mutating func readSocket(of host: Int) -> Int {
     let batch = Array(hosts[host].socket.prefix(LoadShedder.batchSize))
     hosts[host].socket.removeFirst(batch.count)

@@ -1,5 +1,4 @@
-// What is done only to a cluster with voters: operations, lost and restored disks, duplicate names, power cuts, forged
-// votes.
+// Actions on clusters with voters: operations, lost and restored disks, duplicate names, power cuts, forged votes.
 
 internal import UnumCore
 
@@ -21,7 +20,6 @@ extension Cluster {
     return hosts[host].store?.last.votes
   }
 
-  /// The name of a host's process.
   func name(of host: Int) -> String { Host.name(hosts[host].namesake ?? host) }
 
   mutating func operate(
@@ -52,15 +50,15 @@ extension Cluster {
     hosts[host].unmounted = isMounted ? nil : own
   }
 
-  /// Paxos promises nothing once a disk has forgotten a vote. So we check the history so far, and from now on leave out
-  /// the rules that need Paxos.
+  /// Restores a disk from its backup. Paxos promises nothing once a disk has forgotten a vote, so this checks the
+  /// history so far and disables the rules that need Paxos.
   mutating func restore(_ host: Int) {
     violation = violation ?? invariants.checkHistory(at: time)
     invariants.ignored.formUnion(Violation.Rule.needingDurableVotes)
     replaceDisk(of: host, with: hosts[host].backup)
   }
 
-  /// The new disk inherits `isFull`, because the episode of a full disk ends only once.
+  /// Swaps a host's disk. The new one inherits `isFull`, because the episode of a full disk ends only once.
   private mutating func replaceDisk(of host: Int, with disk: SimulatedDisk?) {
     let isFull = hosts[host].disk?.isFull == true
     hosts[host].disk = disk
@@ -73,7 +71,7 @@ extension Cluster {
     addDisk(to: host)
   }
 
-  /// A voter has begun to store a vote, which may trigger the pending power cut.
+  /// Counts a vote that a voter has begun to store, and triggers the pending power cut if that is due.
   mutating func triggerPowerCut(on host: Int) {
     powerCut?.votes -= 1
     guard let cut = powerCut, cut.votes < 0 else { return }

@@ -1,15 +1,12 @@
 // A simulated cluster: real nodes in virtual time over a network with faults.
 //
 // It is a discrete-event simulation: one loop takes the next queued event or node deadline, and advances the time to
-// it. Nothing waits, so a quiet hour of five nodes takes a second. Everything that varies comes from one seed, through
-// one generator for each concern; the same seed is the same run, to the last byte.
-//
-// Rejected: real nodes on real threads with an injected clock (no replay, and no faster than real time), and a model of
-// the protocol (it proves things about the model).
+// it. Nothing waits, so a quiet hour of five nodes takes a second. All randomness comes from one seed, through one
+// generator for each concern, so a seed repeats its run to the last byte. Real threads would allow no replay.
 
 package import UnumCore
 
-/// Hosts, the network between them, and what is yet to happen.
+/// Hosts, the network between them, and the pending events.
 package struct Cluster {
   /// The true time.
   package private(set) var time = Instant(microseconds: 1)
@@ -22,12 +19,12 @@ package struct Cluster {
   package var mutation: Mutation?
   /// When each stamp reached each host; nil unless it is being measured.
   var publications: [Publication]?
-  /// What the last client that waited for copies was told.
+  /// The answer to the last client that waited for copies.
   package internal(set) var lastReceipt: Receipt?
   var invariants = Invariants()
-  /// What the hosts' processes saw; nil if it will not be replayed.
+  /// The recorded events of the hosts' processes; nil if they will not be replayed.
   var replays: ReplayRecorders?
-  /// Who votes; nil without voters.
+  /// The voters and followers; nil without voters.
   var roles: ConsensusRoles?
   var powerCut: PowerCut?
 
@@ -68,8 +65,7 @@ package struct Cluster {
 
   // MARK: Time
 
-  /// Runs until this time, or until the condition holds, which it checks after each step.
-  /// - Returns: whether the condition held.
+  /// Runs until this time, or until the condition holds after a step. Returns whether the condition held.
   @discardableResult
   package mutating func run(until end: Instant, or condition: (borrowing Cluster) -> Bool = { _ in false }) -> Bool {
     while violation == nil {
@@ -90,7 +86,6 @@ package struct Cluster {
     return condition(self)
   }
 
-  /// Runs for this long.
   package mutating func run(for duration: Duration) { run(until: time + duration) }
 
   private mutating func wakeUp(_ host: Int) {
@@ -131,8 +126,7 @@ package struct Cluster {
 
   // MARK: Steps
 
-  /// One event for one node: handles it, checks the rules, records it and carries out its effects.
-  /// - Parameter moreFollow: whether the next event for this node follows at once, and the node is told so.
+  /// Gives one event to one node, checks the rules, records the step and performs its effects.
   @discardableResult
   mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false) -> [Effect] {
     guard violation == nil else { return [] }
@@ -165,13 +159,13 @@ package struct Cluster {
     return effects
   }
 
-  /// What the node gets in place of an event: the event, unless a bug is planted.
+  /// The event that the node gets: this one, unless a planted bug changes or drops it.
   private func changed(_ event: Event, for host: Int) -> Event? {
     guard let mutation else { return event }
     return mutation.event(host, event)
   }
 
-  /// Keeps an event for `ReplayCheck`, if that is wanted.
+  /// Records an event for `ReplayCheck`, if recording is on.
   private mutating func record(_ event: Event, on host: Int, at now: Now, moreFollow: Bool) {
     guard let isDue = replays?.isDue(host, at: now.monotonic) else { return }
     if isDue { replays?.begin(host, with: nodes[host], at: now.monotonic) }
@@ -179,7 +173,6 @@ package struct Cluster {
     replays?.note(event, on: host, at: now, moreFollow: moreFollow)
   }
 
-  /// The hosts as rules may see them.
   var surroundings: HostsSnapshot { HostsSnapshot(hosts: hosts, mappings: mappings, time: time) }
 
   /// The clocks as the host's node reads them now.
@@ -189,7 +182,7 @@ package struct Cluster {
     return mutation.clock(host, now)
   }
 
-  /// Do not use `??`: its closure would copy the node, which is a third of the work of a step.
+  /// The next deadline of a host's node. Avoid `??` here: its closure would copy the node, a third of a step's work.
   private func deadline(of host: Int) -> Instant {
     let deadline = nodes[host].nextDeadline
     guard let mutation else { return deadline }
@@ -207,10 +200,9 @@ package struct Cluster {
     wakeUps.set(host, to: due + .microseconds(latenessGenerator.below(most)))
   }
 
-  /// Timers of real event loops come up to 0.1 ms late.
+  /// How late a timer may fire, in microseconds, as in real event loops.
   private static let timerLateness = 100
 
-  /// A new ID for a client's request.
   mutating func nextRequest() -> RequestID {
     requests += 1
     return RequestID(requests)
@@ -267,13 +259,13 @@ package struct Cluster {
     status(of: host).members.count { $0.status == .alive || $0.status == .suspect }
   }
 
-  /// What a host's node says about itself and the others.
+  /// The status of a host's node, with its member list.
   package func status(of host: Int) -> StatusSnapshot {
     let status = nodes[host].status(at: readClock(of: host))
     return mutation?.status(host, status) ?? status
   }
 
-  /// Everything that all hosts sent.
+  /// The total traffic of all hosts.
   package var sent: Traffic { hosts.reduce(Traffic()) { $0 + $1.sent } }
 
   /// Until when an accusation may be a late effect of the faults: a probe whose pings all went out during the faults
@@ -290,7 +282,7 @@ package struct Cluster {
   /// 65,535 does: then the process may be wrong.
   package func losses(of host: Int) -> Int? { invariants.losses(of: host) }
 
-  /// What running nodes say about their writes: how many were overwritten, and of how many they cannot tell.
+  /// How many of their writes the running nodes count as overwritten, and how many as unknown.
   package var reportedLosses: (overwritten: Int, unknown: Int) {
     let accounts = running.map { nodes[$0].replica.register.ownWrites }
     return (accounts.reduce(0) { $0 + Int($1.overwritten) }, accounts.reduce(0) { $0 + Int($1.unknown) })

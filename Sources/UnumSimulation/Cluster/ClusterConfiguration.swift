@@ -1,8 +1,6 @@
-// The initial state of a cluster, in one place.
-
 package import UnumCore
 
-/// A cluster to be built: its seed, its network, and what each host is started with.
+/// The initial state of a cluster: its seed, its network, and what each host starts with.
 package struct ClusterConfiguration: Sendable {
   package var seed: UInt64
   package var conditions = Conditions.lan
@@ -12,9 +10,9 @@ package struct ClusterConfiguration: Sendable {
   package var seeds: [[[Int]]]
   /// The hosts that have a disk.
   package var disks: [Int] = []
-  /// Who votes; nil without voters. They have disks too.
+  /// The voters, which get disks too, and the followers; nil without voters.
   package var roles: ConsensusRoles?
-  /// How far the clock of each host is ahead; no entry means that it is right.
+  /// How far each host's wall clock is ahead; a host without an entry has the right time.
   package var clockOffsets: [Duration] = []
   /// The keys that all hosts encrypt with.
   package var keys: KeyRing<SimulatedKey>?
@@ -26,7 +24,7 @@ package struct ClusterConfiguration: Sendable {
     self.seeds = seeds
   }
 
-  /// This many hosts, which know the first one by name.
+  /// Configures this many hosts, which know the first one by name.
   package init(seed: UInt64, hosts: Int) {
     self.init(seed: seed, seeds: ClusterConfiguration.joiningFirst(hosts))
   }

@@ -1,8 +1,6 @@
-// What is yet to happen in a simulation, earliest first. Each entry is queued once and taken once; deadlines, which
-// move all the time, are in `WakeUps`.
+// The pending events of a simulation, earliest first. Deadlines, which move all the time, are in `WakeUps`.
 //
-// Rejected: a generic queue. Debug builds, which tests use, compile each file by itself and would look its type up at
-// each step, which took a fifth of a trial's time.
+// The queue is not generic: debug builds would look its type up at each step, which costs a fifth of a trial's time.
 
 internal import UnumCore
 
@@ -16,7 +14,7 @@ struct EventQueue {
     static func < (left: Entry, right: Entry) -> Bool { (left.time, left.order) < (right.time, right.order) }
   }
 
-  /// A binary heap of small entries; the events that they stand for stay where they are.
+  /// A binary heap of small entries, which point into `slots` so that events need not move.
   private var heap: [Entry] = []
   private var slots: [QueuedEvent?] = []
   private var free: [Int] = []
@@ -39,7 +37,6 @@ struct EventQueue {
     rise(from: heap.count - 1)
   }
 
-  /// Takes the next event; nil when nothing is queued.
   mutating func take() -> QueuedEvent? {
     guard let first = heap.first else { return nil }
     let last = heap.removeLast()

@@ -1,8 +1,6 @@
-// When a stamp reached a host, for figures of writes in a stream.
-
 internal import UnumCore
 
-/// A process adopted a stamp.
+/// When a host's process adopted a stamp. `WriteStream` measures convergence with these.
 struct Publication {
   var time: Instant
   var host: Int

@@ -1,13 +1,11 @@
-// What a simulated cluster still has to do.
-
 internal import UnumCore
 
-/// Something that will happen.
+/// An event in a simulated cluster's queue.
 enum QueuedEvent {
   case datagram([UInt8], from: Address, to: Address)
   /// A busy host gets round to reading a datagram.
   case read([UInt8], from: Address, host: Int, process: Int)
-  /// Somebody's notify over HTTP arrives at this address.
+  /// A notify over HTTP arrives at this address.
   case post(Stamp, Lineage, by: Int, to: Address)
   /// An event for one process, and not for the next one on its host.
   case event(Event, host: Int, process: Int)

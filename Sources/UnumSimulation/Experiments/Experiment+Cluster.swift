@@ -1,10 +1,8 @@
-// How fast a write spreads, a cluster joins and heals, and what a quiet node sends.
+// Measures how fast a write spreads, how fast a partition heals, and what an idle node sends.
 
 internal import UnumCore
 
 extension Experiment {
-  // MARK: The value
-
   /// The time from a write on one node until all nodes hold it, measured this many times.
   package func writes(_ times: Int) throws(Violation) -> Distribution {
     try repeated(times, every: 1000..<2000) { cluster, host, number in
@@ -38,9 +36,7 @@ extension Experiment {
     }
   }
 
-  // MARK: Traffic
-
-  /// What one node sends in a second while nothing happens.
+  /// The traffic of one node per second in an idle cluster.
   package func idleTraffic(for duration: Duration) throws(Violation) -> Traffic.Rate {
     try measure { cluster in
       let before = cluster.sent
@@ -49,9 +45,7 @@ extension Experiment {
     }
   }
 
-  // MARK: Healing and joining
-
-  /// How long two halves that were apart for this time take to become one again.
+  /// How long a cluster takes to converge after it was split in halves for this time.
   package func heal(after duration: Duration) throws(Violation) -> Duration {
     try measure { cluster in
       let half = Array(0..<hosts / 2)

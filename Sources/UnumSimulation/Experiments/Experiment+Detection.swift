@@ -3,7 +3,7 @@
 internal import UnumCore
 
 extension Experiment {
-  /// What fails.
+  /// The kind of failure.
   package enum End: Sendable {
     /// A process. Its machine closes its connections and refuses new ones.
     case process
@@ -23,7 +23,7 @@ extension Experiment {
     }
   }
 
-  /// Pauses a process, and lets its machine vanish some time later. Returns how long all others take to notice.
+  /// Pauses a process, and later lets its machine vanish. Returns how long all others take to mark it dead.
   package func crashAfter(stopOf stop: Duration, quietFor quiet: Duration) throws(Violation) -> Duration? {
     try measure { cluster in
       cluster.perform(.pause(1))
@@ -35,8 +35,7 @@ extension Experiment {
     }
   }
 
-  /// Ends a process or a machine. Returns how long all others take to mark it dead; nil if they did not within the
-  /// bound.
+  /// Ends a process or a machine. Returns how long all others take to mark it dead; nil if the bound passes first.
   private func detection(
     of host: Int, _ end: End, in cluster: inout Cluster, within bound: Duration
   ) -> Duration? {
@@ -47,7 +46,7 @@ extension Experiment {
     return isFound ? cluster.time - start : nil
   }
 
-  /// Running members marked suspect and dead while nothing happens for this long.
+  /// Counts how often running members are marked suspect and dead while the cluster idles for this long.
   package func falseAlarms(for duration: Duration) throws(Violation) -> FalseAlarms {
     try measure { cluster in
       let before = cluster.membershipLog.falseAlarms
@@ -68,19 +67,18 @@ extension Experiment {
 
   /// The effects of pausing one process.
   package struct StopOutcome: Sendable {
-    /// How many of the others marked it dead.
+    /// How many of the others marked the paused process dead.
     package var calledDead = 0
-    /// From the end of the stop until all agree again.
+    /// The time from the end of the pause until the cluster has converged.
     package var back = Duration.zero
-    /// How often the other members, which never stopped, were marked suspect or dead, from the stop until 15 s after
-    /// it.
+    /// How often the other members were marked suspect, and dead, from the pause until 15 s after convergence.
     package var othersSuspected = 0
     package var othersCalledDead = 0
 
     package init() {}
   }
 
-  /// Stops one process for this long.
+  /// Pauses one process for this long.
   package func stop(for duration: Duration) throws(Violation) -> StopOutcome {
     try measure { cluster in
       let address = cluster.hosts[1].address

@@ -1,8 +1,5 @@
-// One runner for everything that we measure. It builds a cluster, lets it come up, and hands it over. If a rule was
-// broken meanwhile, it throws that rule, because the figures of such a run would mean nothing.
-//
-// The measurements are in its extensions: detection, the value, and how a cluster joins and heals. A trial asks
-// whether a cluster survives, not how fast it is, and has a runner of its own.
+// The runner of all measurements, which are in its extensions. It builds a cluster, lets it come up, and hands it over.
+// If a rule is broken meanwhile, it throws the violation, because the figures of such a run would mean nothing.
 
 package import UnumCore
 
@@ -23,8 +20,6 @@ package struct Experiment: Sendable {
   package var hosts: Int { configuration.seeds.count }
   package var settings: Settings { configuration.settings }
 
-  // MARK: Clusters
-
   /// A cluster whose processes have all just started.
   package func started() -> Cluster { Cluster(configuration) }
 
@@ -36,8 +31,6 @@ package struct Experiment: Sendable {
     cluster.run(for: .seconds(10))
     return cluster
   }
-
-  // MARK: Runs
 
   /// Measures a settled cluster once.
   package func measure<Result>(_ body: (inout Cluster) -> Result) throws(Violation) -> Result {
@@ -53,11 +46,8 @@ package struct Experiment: Sendable {
     return result
   }
 
-  /// Measures one settled cluster this many times, on a random host, at moments that do not follow any period.
-  ///
-  /// - Parameters:
-  ///   - gap: milliseconds before each time.
-  ///   - body: gets the host and the number of the measurement; returns nil if what we measure did not happen.
+  /// Measures one settled cluster this many times, each time on a random host after a random `gap` in milliseconds.
+  /// `body` returns nil if the measured event did not happen.
   func repeated(
     _ times: Int, every gap: Range<Int>, _ body: (inout Cluster, _ host: Int, _ number: Int) -> Duration?
   ) throws(Violation) -> Distribution {
@@ -72,7 +62,7 @@ package struct Experiment: Sendable {
     }
   }
 
-  /// The generator that draws hosts and moments.
+  /// The generator that draws hosts and gaps.
   var generator: Generator { Generator(seed: configuration.seed, for: "measurement") }
 
   /// The longest wait for a cluster to settle before it is measured.

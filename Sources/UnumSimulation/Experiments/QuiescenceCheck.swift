@@ -1,7 +1,5 @@
-// Quiescence: after the faults, on a quiet network that has settled, everything works and nobody is accused.
-//
-// Everything here must hold at once, not within a bound, so it is the strictest part of a trial: each node accepts a
-// write that reaches all others, and one of them leaves.
+// Checks a cluster that has settled after the faults: each node accepts a write that reaches all others, nobody is
+// accused, and one node leaves. All this must hold at once, not within a bound, so it is the strictest part of a trial.
 
 internal import UnumCore
 
@@ -27,8 +25,7 @@ package enum QuiescenceCheck {
     if cluster.violation == nil { checkLeave(&cluster) }
   }
 
-  /// All agree on one stamp, so every write that did not lead to it was lost. Each process has counted those of its
-  /// own.
+  /// Checks that each process has counted its lost writes: those that did not lead to the stamp that all now hold.
   private static func checkLosses(_ cluster: inout Cluster) {
     for host in cluster.running {
       let status = cluster.status(of: host)
@@ -63,13 +60,13 @@ package enum QuiescenceCheck {
     }
   }
 
-  /// Each voter asks the others once a second, and each other node asks all voters every two seconds.
+  /// The datagrams of polls per second. Voters poll each other every second, and other nodes poll them every two.
   private static func polls(_ cluster: borrowing Cluster) -> Int {
     let voters = cluster.running.count { cluster.votingDisk(of: $0) != nil }
     return 2 * voters * (voters - 1) + (cluster.running.count - voters) * voters
   }
 
-  /// Nodes contact lost members and unused addresses of their seeds for ever (see `TrafficRule`).
+  /// The datagrams sent so far, without joins: nodes contact lost members and their seeds' unused addresses for ever.
   private static func sentWithoutContacts(_ cluster: borrowing Cluster) -> Int {
     cluster.sent.datagrams - cluster.running.reduce(0) { $0 + Int(cluster.nodes[$1].counters.datagrams(.join, .sent)) }
   }
@@ -103,13 +100,12 @@ package enum QuiescenceCheck {
       "has \(receipt.copies) of \(receipt.needed) copies, and \(cluster.running.count) nodes run")
   }
 
-  /// Every node eventually sees all others as current. A node that got the push by chance shows it at once. The others
-  /// do at their next probe, as prober or target, which comes to each pair within two rounds of the list.
+  /// Checks that every node comes to see all others as current. A node that got the push by chance shows it at once.
+  /// The others do at their next probe, as prober or target, which comes to each pair within two rounds of the list.
   private static func checkAwareness(_ cluster: inout Cluster) {
     let running = cluster.running
     let interval = running.map { cluster.nodes[$0].probeInterval }.max() ?? .zero
-    // Voters finish their writes sooner, when nodes may still have poor local health and be far from the end of their
-    // lists.
+    // Voters finish their writes sooner, when local health may still be poor and a round of probes far from its end.
     let end = cluster.time + interval * (cluster.roles == nil ? 2 : 4) * running.count
     while cluster.violation == nil {
       var unaware: (host: Int, member: Member)?
@@ -132,11 +128,9 @@ package enum QuiescenceCheck {
     }
   }
 
-  /// How often we check whether all are aware of each other.
   private static let checkInterval: Duration = .milliseconds(100)
 
-  /// When a node leaves a quiet cluster, all hear of it. If a node leaves silently, others find it dead instead, and
-  /// somebody gets an alarm.
+  /// Checks that the others hear of a leave. Otherwise they would mark the node dead, and raise an alarm.
   private static func checkLeave(_ cluster: inout Cluster) {
     guard let leaver = cluster.running.last, cluster.running.count > 1 else { return }
     let address = cluster.hosts[leaver].address

@@ -1,7 +1,5 @@
-// The end of a trial with voters: one fault that lasts, in an idle cluster. Every node must say who can still vote, and
-// a bare quorum must write.
-//
-// The faults of a schedule overlap and end within seconds, so nothing can be demanded of what nodes say meanwhile.
+// Ends a trial with voters with one lasting fault: every node must report who can vote, and a bare quorum must write.
+// The faults of a schedule overlap and end within seconds, so they allow no such check.
 
 internal import UnumCore
 
@@ -12,7 +10,7 @@ struct QuorumCheck {
   /// The voters whose disks do not work.
   private var disks: [Int: VoterState] = [:]
 
-  /// The seed chooses the fault.
+  /// Begins a fault that the seed chooses, and checks the cluster under it.
   static func run(on cluster: inout Cluster, seed: UInt64) {
     guard cluster.violation == nil, let roles = cluster.roles else { return }
     guard VotingCheck.canDecide(cluster) else { return checkProblemIsShown(&cluster) }
@@ -52,7 +50,7 @@ struct QuorumCheck {
     }
   }
 
-  /// The quorum needs this voter's seat, so it must keep the seat after starting once on an empty disk.
+  /// Restarts a voter once on an empty disk. The quorum needs this voter's seat, so the voter must keep it.
   private static func startOnceWithoutDisk(_ voter: Int, _ cluster: inout Cluster) {
     for isMounted in [false, true] {
       for action in [.crash(voter), .mount(voter, isMounted), .start(voter)] as [Action] { cluster.perform(action) }
@@ -60,7 +58,7 @@ struct QuorumCheck {
     }
   }
 
-  /// With syncs of three seconds, a client that waits long enough is served.
+  /// Checks that a client that waits long enough is served when syncs take three seconds.
   private static func checkSlowDisks(_ voters: [Int], _ cluster: inout Cluster) {
     for voter in voters {
       cluster.perform(.slowDisk(voter, .seconds(3)))
@@ -69,8 +67,6 @@ struct QuorumCheck {
     }
     VotingCheck.checkAdds(on: voters, timeout: Settings.longestConsensusTimeout, &cluster)
   }
-
-  // MARK: What nodes say
 
   private static func checkProblemIsShown(_ cluster: inout Cluster) {
     demand(&cluster) { _, status, _ in status.problem != nil }
@@ -89,7 +85,7 @@ struct QuorumCheck {
     }
   }
 
-  /// A node that does not vote sees what the first group sees, which is the best.
+  /// Whether a node's status matches the fault. A follower sees what the first group sees, which is the best.
   private func isTrue(at host: Int, _ status: ConsensusStatus, _ members: [Member]) -> Bool {
     let group = groups.first { $0.contains(host) } ?? groups[0]
     let hasQuorum = 2 * group.count { disks[$0] == nil } > status.voters.count

@@ -1,15 +1,14 @@
-// Tombstone expiry, with hours shortened to a minute: nodes forget the dead, a node rejoins after sleeping until the
-// others forgot it, and one that stayed away for as long returns as an unverified peer.
+// Checks tombstone expiry, with hours shortened to a minute: nodes forget the dead, a node rejoins after sleeping until
+// the others forgot it, and one that stayed away for as long returns as an unverified peer.
 //
-// A trial whose settings let nodes forget within seconds goes through this after its faults, where no other fault can
-// hide a problem. Real hours would be too slow: a quiet hour of five nodes takes as long as fifteen trials.
+// A trial with short tombstone lifetimes runs this after its faults, where no other fault can hide a problem. Real
+// hours would be too slow: a quiet hour of five nodes takes as long as fifteen trials.
 
 internal import UnumCore
 
-/// The rules about forgetting.
+/// The rules about tombstone expiry.
 enum TombstoneCheck {
-  /// Lets the tombstone lifetime pass twice: once while some hosts are away, and once while some are asleep. Then those
-  /// hosts return.
+  /// Lets the tombstone lifetime pass while some hosts are down, and again while some are paused. Both groups return.
   static func run(on cluster: inout Cluster, returning: Range<Int>, within bound: Duration, seed: UInt64) {
     guard cluster.violation == nil else { return }
     let lifetime = cluster.hosts.map(\.settings.tombstoneLifetime).max() ?? .zero
@@ -30,7 +29,7 @@ enum TombstoneCheck {
     checkSleep(of: enough, within: bound, seed: seed, &cluster)
   }
 
-  /// Some or all nodes sleep for this long, and one of the others dies meanwhile.
+  /// Pauses some or all nodes for this long, and crashes one of the others meanwhile.
   private static func checkSleep(
     of enough: Duration, within bound: Duration, seed: UInt64, _ cluster: inout Cluster
   ) {
@@ -41,8 +40,7 @@ enum TombstoneCheck {
     let victim = cluster.running.last
     if let victim { cluster.perform(.crash(victim)) }
     cluster.run(for: enough)
-    // If only one node is awake, its local health worsens because nobody answers, and it may need longer than
-    // `detectionTime` to detect the death.
+    // A lone awake node gets no answers, so its local health worsens and detection may outlast `detectionTime`.
     if let victim, isListed(victim, on: cluster) { cluster.run(for: enough) }
     let resumedAt = cluster.time
     for host in asleep { cluster.perform(.resume(host)) }
@@ -68,6 +66,6 @@ enum TombstoneCheck {
     }
   }
 
-  /// From a process's end, or stop, until the last node lists it as dead.
+  /// The time from a process's end or pause until the last node lists it as dead.
   private static let detectionTime: Duration = .seconds(10)
 }

@@ -2,7 +2,7 @@
 
 package import UnumCore
 
-/// What to run. The same trial has the same outcome, to the last bit of its hash.
+/// The parameters of a trial. The same trial has the same outcome, to the last bit of its hash.
 package struct Trial: Sendable {
   package var seed: UInt64
   package var hosts: Int
@@ -10,11 +10,11 @@ package struct Trial: Sendable {
   /// How long the faults last.
   package var faults: Duration
   package var settings = Settings()
-  /// Whether the seed also says how often each kind of fault comes (see `Schedule`).
+  /// Whether the seed also decides how often each kind of fault comes (see `Schedule`).
   package var drawsRates = false
   /// The hosts that have a disk.
   package var disks: [Int] = []
-  /// Who votes; nil without voters.
+  /// The voters and followers; nil without voters.
   package var roles: ConsensusRoles?
   /// How long the cluster has to come up before the first fault.
   package var grace = Duration.seconds(3)
@@ -50,7 +50,6 @@ package struct Trial: Sendable {
     return trial
   }
 
-  /// The outcome of a trial.
   package struct Summary: Sendable {
     /// The rule that was broken; nil when all held.
     package var violation: Violation?
@@ -65,11 +64,7 @@ package struct Trial: Sendable {
     package var tally: VotingTally
   }
 
-  /// Runs the trial.
-  ///
-  /// - Parameters:
-  ///   - mutation: a planted bug.
-  ///   - ignored: rules that are left out.
+  /// Runs the trial, perhaps with a planted bug, and without the `ignored` rules.
   package func run(
     tracing: Trace.Options? = nil, mutation: Mutation? = nil, ignoring ignored: Set<Violation.Rule> = []
   ) -> Summary {
@@ -96,8 +91,7 @@ package struct Trial: Sendable {
       time: cluster.time, faults: schedule.counts, tally: VotingTally(of: cluster, hasMajority: hasMajority))
   }
 
-  /// Waits until the cluster has converged and the late effects of the faults are over.
-  /// - Returns: how long it took to converge.
+  /// Waits until the cluster has converged and the faults' late effects are over. Returns the time to converge.
   private func settle(_ cluster: inout Cluster, after schedule: Schedule) -> Duration? {
     // A datagram that the network held up is a fault until it arrives: it may bring the greatest stamp, even if every
     // holder of that stamp has gone.
@@ -133,11 +127,11 @@ extension Trial {
     return (0..<hosts).map { _ in .seconds((generator.below(601) - 300) * 86_400) }
   }
 
-  /// If the tombstone lifetime is shorter than this, a trial waits for it.
+  /// The tombstone lifetime below which a trial runs `TombstoneCheck`.
   private static let shortTombstoneLifetime: Duration = .seconds(60)
 
-  /// The first three know each other, and the others know one of them: that is how people write seeds. And some people
-  /// start the first nodes without any.
+  /// A host's seeds, as operators usually write them: the first three hosts name each other, and the others name one of
+  /// those. Some operators start the first nodes without any.
   private func seeds(of host: Int) -> [[Int]] {
     if isIntroduced { return host < staying ? [] : (0..<staying).map { [$0] } }
     if host < seedless { return [] }
@@ -157,10 +151,9 @@ extension Trial {
 }
 
 extension Settings {
-  /// How long a cluster may take to converge after all faults have ended. It is the sum of everything that can
-  /// delay it, one after the other: the longest pause between pulls or refutations, twenty entries of the address book
-  /// in the wrong order, and two rounds of probes at the worst local health. In 300 runs with every kind of fault the
-  /// median was 0.4 s and the longest 16 s. A smaller bound would report rare bad luck as a bug.
+  /// How long a cluster may take to converge after the faults. It is the sum of all delays: the longest pause between
+  /// pulls or refutations, twenty entries of the address book in the wrong order, and two rounds of probes at the worst
+  /// local health. The median is below a second, but a smaller bound would report rare bad luck as a bug.
   fileprivate func settlingTime(hosts: Int) -> Duration {
     pullBackoff + contactInterval * (longGoneAfter < .seconds(60) ? 200 : 20) + period * (1 + maximumLocalHealth) * 2
       * hosts

@@ -1,11 +1,11 @@
 // Many trials with every kind of fault, added up: how many passed, which faults occurred, how long they took to settle.
 //
-// Trials know nothing about each other, so they may run on as many threads as there are. The sum does not depend on
-// their order. A sweep goes on after a violation, because the share of failing seeds shows how rare a bug is.
+// Trials are independent, and the sum does not depend on their order, so they may run in parallel. A sweep goes on
+// after a violation, because the share of failing seeds shows how rare a bug is.
 
 internal import UnumCore
 
-/// The sum of some trials.
+/// The totals of some trials.
 package struct TrialSweep: Sendable {
   /// A trial that broke a rule.
   package struct Broken: Equatable, Sendable {
@@ -13,9 +13,8 @@ package struct TrialSweep: Sendable {
     package var violation: Violation
   }
 
-  /// How many ran.
   package private(set) var trials = 0
-  /// In the order of their seeds.
+  /// The trials that broke a rule, in the order of their seeds.
   package private(set) var broken: [Broken] = []
   /// How often each kind of fault set in, in the order of `FaultKind.allCases`.
   package private(set) var faults = [Int](repeating: 0, count: FaultKind.allCases.count)
@@ -32,8 +31,8 @@ package struct TrialSweep: Sendable {
 
   package init() {}
 
-  /// The trial of a seed: every kind of fault at its own rate, perhaps without timed writes, and as many hosts as the
-  /// seed says, unless their number is given.
+  /// The trial of a seed, with every kind of fault at its own rate. The seed also decides the number of hosts, unless
+  /// that is given, and whether there are timed writes.
   package static func trial(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
     var trial = Trial(seed: seed, hosts: hosts ?? TrialSweep.hosts(of: seed), kinds: FaultKind.plain, faults: faults)
     trial.drawsRates = true
@@ -52,7 +51,7 @@ package struct TrialSweep: Sendable {
     trial.sharesName = shape.chance(0.15)
     trial.hasWrongClocks = shape.chance(0.15)
     if shape.chance(0.5) { trial.settings.size = trial.hosts }
-    // These few nodes behave as hundreds do.
+    // With these settings, a few nodes behave as hundreds do.
     if shape.chance(0.25) {
       trial.settings.smallCluster = 2 + shape.below(3)
       trial.settings.witnesses = 1 + shape.below(3)
@@ -61,8 +60,8 @@ package struct TrialSweep: Sendable {
     return trial
   }
 
-  /// The same with one, three or five voters. Under all faults at once they rarely have a majority, and so rarely a
-  /// chance to go wrong; two trials in three leave out most of the faults that need no voters.
+  /// The trial of a seed with one, three or five voters. Under all faults at once voters rarely have a quorum, and so
+  /// rarely a chance to go wrong. So two trials in three leave out most of the faults that need no voters.
   package static func trialWithVoters(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
     var shape = Generator(seed: seed, for: "voters")
     let wanted = shape.chance(0.05) ? 1 : shape.chance(0.65) ? 3 : 5
@@ -90,26 +89,23 @@ package struct TrialSweep: Sendable {
     return trial
   }
 
-  /// Not all trials have timed writes: only without them is the check of a history exact (see `ClientHistory`).
+  /// The share of trials with timed writes. Only without them is the check of a history exact (see `ClientHistory`).
   private static let shareWithTimers = 0.4
 
-  /// The sizes that seeds choose among.
+  /// The range of cluster sizes.
   package static let sizes = 3...20
 
-  /// How many hosts the seed has: three to seven, or eight to twenty with every sixteenth seed; all sizes in a range
-  /// are equally likely.
+  /// The number of hosts for a seed: three to seven, or eight to twenty with every sixteenth seed.
   ///
-  /// Most protocol bugs show up with few nodes. Others need many (leaves that some nodes miss, helpers and
-  /// confirmations to choose from, pages of several buckets), but a few large trials are enough to find them. A cluster
-  /// of twenty takes thirteen times as long as one of five: a large cluster in every sixteenth trial makes a sweep a
-  /// third longer, and one in every eighth would double that cost.
+  /// Most protocol bugs show up with few nodes. Others need many (missed leaves, a choice of helpers, pages of several
+  /// buckets), but a few large trials find them. Twenty nodes take thirteen times as long as five, so a large cluster
+  /// in every sixteenth trial makes a sweep a third longer.
   package static func hosts(of seed: UInt64) -> Int {
     seed.isMultiple(of: 16) ? 8 + Int(seed / 16 % 13) : 3 + Int(seed % 5)
   }
 
-  /// How these trials settled too slowly, in words; nil if they did not, or if there are too few to say so.
-  ///
-  /// - Parameter faults: how long each trial had faults: longer faults leave more to repair.
+  /// Describes how these trials settled too slowly; nil if they did not, or if they are too few to tell. The limits
+  /// depend on how long the `faults` lasted, because longer faults leave more to repair.
   package func slowness(after faults: Duration) -> String? {
     guard settling.count >= TrialSweep.enough else { return nil }
     let ofLong = settling.count < TrialSweep.many ? TrialSweep.pace : TrialSweep.paceOfMany
@@ -119,22 +115,20 @@ package struct TrialSweep: Sendable {
     return ninetyNine > pace.most ? "99 % \(Distribution.short(ninetyNine)) s, above \(pace.most)" : nil
   }
 
-  /// With fewer trials, the 99th percentile is mostly noise.
+  /// The fewest trials whose settling is judged. With fewer, the 99th percentile is mostly noise.
   private static let enough = 200
-  /// The greatest median and the greatest 99th percentile of settling in seconds, after faults of 10 s and of a minute.
-  /// After short faults the median was 0.25 s and the 99th percentile 7.9 s, in 200 trials as in 1,000; after long ones
-  /// 0.85 s and 18 s in 200. Settling that is twice as slow exceeds these bounds, and another draw of the same faults
-  /// does not.
+  /// The limits of the median and the 99th percentile of settling in seconds, after faults of 10 s and of a minute. In
+  /// 200 trials, the usual figures are 0.25 and 7.9 s after short faults, and 0.85 and 18 s after long ones. Settling
+  /// that is twice as slow exceeds the limits, and another draw of the same faults does not.
   private static let paceAfterShortFaults = (median: 0.4, most: 12.0)
   private static let pace = (median: 1.3, most: 30.0)
-  /// Of three thousand trials with a minute of faults 99 % settled within 9.3 s, and half within 0.7 s.
+  /// The limits for `many` trials with a minute of faults. The usual figures of 3,000 trials are 0.7 and 9.3 s.
   private static let paceOfMany = (median: 1.3, most: 16.0)
   private static let many = 1_000
 
   /// Runs one more trial and counts it.
   package mutating func run(_ trial: Trial) { count(trial, trial.run()) }
 
-  /// Counts the outcome of a trial.
   package mutating func count(_ trial: Trial, _ outcome: Trial.Summary) {
     trials += 1
     steps += outcome.trace.steps
@@ -150,7 +144,6 @@ package struct TrialSweep: Sendable {
     if let violation = outcome.violation { broken.append(Broken(seed: trial.seed, violation: violation)) }
   }
 
-  /// Adds the totals of other trials.
   package mutating func add(_ other: TrialSweep) {
     trials += other.trials
     steps += other.steps

@@ -2,7 +2,7 @@
 
 internal import UnumCore
 
-/// What the clients and voters of some trials went through. It shows whether the trials were worth running.
+/// Counts of what clients and voters did in some trials. They show whether the trials tested anything.
 package struct VotingTally: Equatable, Sendable {
   /// Operations, by their outcome. A failed condition, an overflow and a running timer are refusals; no answer counts
   /// as unknown.
@@ -47,8 +47,8 @@ package struct VotingTally: Equatable, Sendable {
 
 /// The rules of voters in a cluster that has converged.
 enum VotingCheck {
-  /// Whether these hosts, or all that run, are a quorum of the newest state that they have. After a disk was restored,
-  /// that state may be below what nodes show, and then they must not decide.
+  /// Whether these hosts, or all running ones, are a quorum of the newest state that they have. After a disk was
+  /// restored, that state may be below what nodes show, and then they must not decide.
   static func canDecide(_ cluster: borrowing Cluster, among hosts: [Int]? = nil) -> Bool {
     guard let roles = cluster.roles, let ledger = cluster.invariants.voting?.ledger else { return false }
     let disks = (hosts ?? cluster.running).compactMap { cluster.votingDisk(of: $0) }
@@ -74,8 +74,7 @@ enum VotingCheck {
     checkReads(&cluster)
   }
 
-  /// An add succeeds on each of these hosts, as long as they can decide.
-  /// - Parameter timeout: one that is long enough for the first try.
+  /// Checks that an add succeeds on each host while they can decide. A given `timeout` must suffice for the first try.
   static func checkAdds(on hosts: [Int], timeout: Duration? = nil, _ cluster: inout Cluster) {
     var end = cluster.time + recovery
     for host in hosts {
@@ -97,7 +96,7 @@ enum VotingCheck {
     }
   }
 
-  /// If one of these hosts shows a timed write, the voters end it without a client's help, as long as they can decide.
+  /// Checks that the voters end these hosts' timed writes without a client's help, as long as they can decide.
   static func checkEnd(on hosts: [Int], _ cluster: inout Cluster) {
     for host in hosts where cluster.stamp(of: host).timer != nil {
       let stamp = cluster.stamp(of: host)
@@ -128,12 +127,12 @@ enum VotingCheck {
     }
   }
 
-  /// Time to find out that a duplicate name is gone, and for a takeover and a new seat.
+  /// How long voters may take to recover: to notice that a duplicate name is gone, to take over and to fill a seat.
   private static let recovery: Duration = .seconds(5)
-  /// Even then, a slow sync may outlast a short timeout.
+  /// The fewest tries of an add, because a slow sync may outlast a short timeout even after `recovery`.
   private static let leastTries = 4
 
-  /// Waits for the answer, or until it is overdue.
+  /// Requests an operation, and waits until its answer comes or is overdue.
   private static func ask(
     _ change: ConsensusOperation.Change, on host: Int, within timeout: Duration? = nil, _ cluster: inout Cluster
   ) -> Answer? {

@@ -9,32 +9,26 @@ package import UnumCore
 package struct WriteStream: Sendable {
   /// Writes that nodes accepted.
   package var accepted = 0
-  /// How many of them were replaced by a write that did not know of them: all accepted writes, minus the rise of the
-  /// generation.
+  /// The writes that a concurrent write replaced: all accepted writes, minus the rise of the generation.
   package var lost = 0
   /// Writes that nodes count as overwritten, and those of which they cannot tell.
   package var overwritten = 0
   package var unknown = 0
-  /// From a write to all nodes holding it or a newer one, in milliseconds.
+  /// The time from a write until all nodes hold it or a newer one, in milliseconds.
   package var convergence = Distribution()
   /// Writes that had not reached all nodes when the wait was over.
   package var unfinished = 0
-  /// What a node sent in a second.
+  /// The traffic of one node per second.
   package var sent = Traffic.Rate()
 
   package init() {}
 
-  /// The share of writes that were lost.
   package var lostShare: Double { Double(lost) / Double(max(1, accepted)) }
 
-  /// Anything slower counts as never: probes and pulls repair whatever they can within seconds.
+  /// How long to wait for the last write. Probes and pulls repair whatever they can within seconds.
   private static let timeLimit: Duration = .seconds(5)
 
-  /// Writes on nodes of a cluster that is quiet, and waits for the last write to arrive.
-  ///
-  /// - Parameters:
-  ///   - rate: writes a second, evenly spaced.
-  ///   - generator: chooses the node of each write.
+  /// Writes `rate` times a second, evenly spaced, on random nodes of a quiet cluster, and waits for the last write.
   package static func run(
     on cluster: inout Cluster, writes: Int, perSecond rate: Double, using generator: inout Generator
   ) -> WriteStream {
@@ -50,7 +44,7 @@ package struct WriteStream: Sendable {
     for number in 0..<writes {
       cluster.run(until: start + .microseconds(Int64(Double(number) * 1_000_000 / rate)))
       let host = generator.pick(running)
-      // No two values are the same, or two writes of one generation would be one.
+      // Values are distinct, or two writes of one generation would make the same stamp.
       cluster.perform(.set(host, Int64(1_000_000 + number)))
       made.append((cluster.stamp(of: host), cluster.time))
     }

@@ -7,11 +7,11 @@ package import UnumCore
 package enum Action: Equatable, Sendable {
   /// A process starts on a host that is down.
   case start(Int)
-  /// `kill -9`.
+  /// Kills the process, as `kill -9` does.
   case crash(Int)
-  /// The host gets an address that nobody had; for a host that is down.
+  /// A host that is down gets an unused address.
   case move(Int)
-  /// The same for a host whose process runs, and goes on advertising the old address.
+  /// A running host gets an unused address, and its process goes on advertising the old one.
   case renumber(Int)
   /// The process notices that its host has another address.
   case detect(Int)
@@ -25,11 +25,11 @@ package enum Action: Equatable, Sendable {
   case set(Int, Int64)
   /// A client asks for any change that needs no voters.
   case write(Int, Write.Change)
-  /// A client wants to know when enough members have what the host holds now.
+  /// A client waits until enough members have the host's current stamp.
   case awaitCopies(Int, CopyGoal)
   /// Somebody outside the cluster posts a notify: a generation this far above the host's, and a value.
   case notify(Int, ahead: UInt64, Int64)
-  /// The same with a generation this far below the highest that the host accepts from outside, or above it.
+  /// A notify from outside, with a generation this far below the host's ceiling; above it if negative.
   case notifyNearCeiling(Int, below: Int64, Int64)
   /// The host's machine vanishes with its process, without sending anything.
   case vanish(Int)
@@ -37,7 +37,7 @@ package enum Action: Equatable, Sendable {
   case reset(Int)
   /// A firewall forgets the connections to the host: their other ends are never told.
   case forget(Int)
-  /// From now on something on the way to the host forgets connections that were idle for this long; nil ends that.
+  /// A firewall forgets connections to the host that were idle for this long; nil ends that.
   case setIdleTimeout(Int, Duration?)
   /// A proxy starts or stops serving the host's HTTP port. It accepts connections whether or not the process runs.
   case proxy(Int, Bool)
@@ -49,16 +49,15 @@ package enum Action: Equatable, Sendable {
   case slow(Int, Duration)
   /// These hosts have to share one processor.
   case share(FaultID, CPUModel, among: [Int])
-  /// From now on the host's HTTP port refuses connections, as one that is bound to loopback does, or accepts them
-  /// again. A process that starts accepts them.
+  /// The host's HTTP port refuses connections, as if bound to loopback, or accepts them again, as after a start.
   case refuseHTTP(Int, Bool)
-  /// No more writes get to the host's disk until the next process starts; for a host that has one.
+  /// The host's disk, if it has one, fails until the next process starts.
   case breakDisk(Int)
-  /// The host's disk has no room from now on, or has room again.
+  /// The host's disk becomes full, or has room again.
   case fillDisk(Int, Bool)
   /// Each sync that the host's disk begins from now on takes this much longer. Zero ends that.
   case slowDisk(Int, Duration)
-  /// The host has these keys from now on, and its process learns of them; for a host that has some.
+  /// Replaces the keys of a host that has some, and tells its process.
   case rekey(Int, KeyRing<SimulatedKey>)
   /// From now on the host's datagrams come from an address other than the one where it is reached.
   case map(FaultID, Int, PortMapping)
@@ -70,7 +69,7 @@ package enum Action: Equatable, Sendable {
   case impair(FaultID, [Impairment])
   /// These conditions are added to those that hold.
   case worsen(FaultID, Conditions)
-  /// The name server answers like this from now on.
+  /// Changes how the name server answers.
   case name(NameServerBehaviour)
   /// Names do not resolve.
   case loseNames(FaultID)
@@ -85,7 +84,7 @@ package enum Action: Equatable, Sendable {
   /// The adversary sends the host bytes: random ones, or a well-formed lie.
   case noise(Int)
   case lie(Int)
-  /// The same with a lie that seems to come from another host's address.
+  /// The adversary sends the host a lie with another host's address and cookie.
   case forge(Int, as: Int)
 
   // Only with voters.
@@ -100,8 +99,7 @@ package enum Action: Equatable, Sendable {
   case backUp(Int)
   /// The last copy replaces the disk; for a voter that is down.
   case restore(Int)
-  /// The host's next process has an empty disk and this host's name, which may be its own again; for a host that is
-  /// down.
+  /// The next process of a host that is down gets an empty disk and this host's name, which may be its own again.
   case rename(Int, as: Int)
   /// Arms a power cut that a later vote triggers; nil disarms it.
   case powerCut(PowerCut?)
@@ -111,23 +109,23 @@ package enum Action: Equatable, Sendable {
 
 /// The condition of a client's operation.
 package enum OperationCondition: Equatable, Sendable {
-  /// The stamp that its node shows.
+  /// The stamp that the client's node shows.
   case shown
   /// The last stamp that was committed.
   case committed
-  /// The generation that its node shows, with a value that nobody writes.
+  /// The generation that the client's node shows, with a value that nobody writes.
   case wrongValue
 }
 
 /// A power cut that comes when a voter stores a vote.
 package struct PowerCut: Equatable, Sendable {
-  /// How many votes it lets pass.
+  /// How many votes are stored before the one that triggers the cut.
   var votes: Int
-  /// How long after the write it happens, which may be before the sync or after it.
+  /// The time from that vote's write to the cut, which may come before the sync or after it.
   var delay: Duration
   var outage: Duration
   /// Whether all voters lose their power, or only this one.
   var hitsAll: Bool
-  /// Whether this one loses its disk too.
+  /// Whether the triggering voter loses its disk too.
   var wipes: Bool
 }

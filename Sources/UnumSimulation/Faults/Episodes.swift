@@ -1,8 +1,6 @@
-// The episodes of one kind of fault: when each begins and ends, and what is done then.
-
 internal import UnumCore
 
-/// Draws the episodes of one kind. Each kind has its own, with a generator of its own.
+/// Draws the episodes of one kind of fault, with a generator of its own: when each begins and ends, and its actions.
 struct Episodes {
   let hosts: Int
   /// When all faults have ended.
@@ -52,7 +50,7 @@ struct Episodes {
 
   mutating func randomHost() -> Int { generator.below(hosts) }
 
-  /// A name for what an episode switches on.
+  /// A new ID for the fault that an episode switches on.
   mutating func nextID() -> FaultID {
     named += 1
     return FaultID(kind: kind, episode: named)

@@ -16,7 +16,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
   // Only with voters.
   case operations, turmoil, powerCut, wipedDisk, duplicateName, forgedVotes, voterPartition, emptyStart, restoredDisk
 
-  /// The kinds that a cluster without voters can meet.
+  /// The kinds that apply to a cluster without voters.
   package static let plain = Array(allCases.prefix { $0 != .operations })
 
   /// Whether this kind ends processes, which then start again, or makes them start over.

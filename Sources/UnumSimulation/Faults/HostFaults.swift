@@ -1,8 +1,6 @@
-// Processes that end and start again, and machines that stop, slow down or turn their clocks.
-
 internal import UnumCore
 
-/// Plans what happens to processes and machines.
+/// Plans the faults of processes and machines: restarts, pauses, overload, clocks, disks and keys.
 enum HostFaults {
   static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
     switch kind {
@@ -79,7 +77,7 @@ enum HostFaults {
     }
   }
 
-  /// Some hosts share one core, which handles from 50 to 2,000 datagrams a second.
+  /// Plans hosts that share one core, which handles from 50 to 2,000 datagrams a second.
   private static func planOverload(_ episodes: inout Episodes) {
     episodes.planSwitch(every: 20, lasting: 5) { episodes, id in
       let first = episodes.randomHost()
@@ -89,8 +87,7 @@ enum HostFaults {
     }
   }
 
-  /// Ports that refuse connections: for a while, or for as long as their process lives, even in the quiet after the
-  /// faults.
+  /// Plans ports that refuse connections: for a while, or until their process ends, even after the faults.
   private static func planRefusals(_ episodes: inout Episodes) {
     episodes.plan(every: 30, lasting: 20) { episodes, begin, end in
       let host = episodes.randomHost()
@@ -99,7 +96,7 @@ enum HostFaults {
     }
   }
 
-  /// Disks that fail or are full. Somebody starts the process again, or the node would take no writes after the faults.
+  /// Plans failed and full disks. The process restarts afterwards, or it would take no writes after the faults.
   private static func planDisks(_ kind: FaultKind, _ episodes: inout Episodes) {
     episodes.plan(every: 40, lasting: 10) { episodes, begin, end in
       let host = episodes.randomHost()
@@ -119,7 +116,7 @@ enum HostFaults {
     }
   }
 
-  /// Syncs of 0.1 to 3 s, on one disk or on all; or one sync that succeeds after its node has given up on it.
+  /// Plans syncs of 0.1 to 3 s, on one disk or on all; or a sync that succeeds after its node has given up on it.
   private static func planSlowDisks(_ kind: FaultKind, _ episodes: inout Episodes) {
     episodes.plan(every: kind == .slowDisk ? 20 : 60, lasting: 5) { episodes, begin, end in
       let milliseconds = kind == .slowDisk ? 100 + episodes.generator.below(2900) : 31_000
@@ -131,8 +128,8 @@ enum HostFaults {
     }
   }
 
-  /// Keys that change in three steps, as operators change them, each at its own time on each host. The first time, a
-  /// cluster that has a key begins to encrypt with it; then it gets new ones.
+  /// Plans key rotations in three steps, each at its own time on each host. In the first episode a cluster that has a
+  /// key begins to encrypt with it; later ones bring new keys.
   private static func planRotations(_ episodes: inout Episodes) {
     var key = SimulatedKey.first
     var isFirst = true
@@ -152,7 +149,7 @@ enum HostFaults {
     }
   }
 
-  /// Processes that advertise another's address. They never become members, so each ends with its episode.
+  /// Plans processes that advertise another's address. They never become members, so each ends with its episode.
   private static func planDuplicates(_ episodes: inout Episodes) {
     episodes.plan(every: 40, lasting: 15) { episodes, begin, end in
       let host = episodes.randomHost()

@@ -1,8 +1,6 @@
-// Faults of the network as a whole, which come and go.
-
 internal import UnumCore
 
-/// Plans conditions: loss, delay, damage.
+/// Plans the faults of the network as a whole: loss, delay and damage.
 enum NetworkFaults {
   static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
     episodes.planSwitch(every: 20, lasting: 10) { episodes, id in .worsen(id, conditions(of: kind, &episodes)) }

@@ -1,8 +1,6 @@
-// The world outside: name servers, the adversary, and clients.
-
 internal import UnumCore
 
-/// Plans what comes from outside the cluster.
+/// Plans what comes from outside the cluster: name servers, the adversary, and clients.
 enum OutsideFaults {
   static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
     switch kind {
@@ -12,7 +10,7 @@ enum OutsideFaults {
     }
   }
 
-  /// Floods are short, because each costs as many steps as the rest of the cluster takes in half a minute.
+  /// Plans floods. They are short, because each costs as many steps as the rest of the cluster takes in half a minute.
   private static func planFloods(_ episodes: inout Episodes) {
     episodes.plan(every: 20, lasting: 1) { episodes, begin, end in
       let id = episodes.nextID()

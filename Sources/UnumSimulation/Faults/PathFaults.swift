@@ -1,12 +1,9 @@
-// Which hosts reach each other: cuts, lossy and flapping links, paths that lose large datagrams, and gateways in
-// between.
-//
-// A gateway is more a configuration than a fault, so half of the mappings stay when the faults end: a cluster must
-// converge with them, too.
+// Faults of paths: cuts, lossy and flapping links, paths that lose large datagrams, and gateways. A gateway is more a
+// configuration than a fault, so half of the mappings outlast the faults: a cluster must converge with them too.
 
 internal import UnumCore
 
-/// Plans what is wrong between some hosts and others.
+/// Plans the faults between some hosts and others.
 enum PathFaults {
   static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
     switch kind {
@@ -18,7 +15,7 @@ enum PathFaults {
     }
   }
 
-  /// A link that keeps going down and up, each time for 0.1 to 2 s.
+  /// Plans a link that keeps going down and up, each time for 0.1 to 2 s.
   private static func planFlapping(_ episodes: inout Episodes) {
     episodes.plan(every: 30, lasting: 15) { episodes, begin, end in
       let cut = impairments(of: .partialPartition, &episodes)
@@ -33,8 +30,7 @@ enum PathFaults {
     }
   }
 
-  /// Paths that silently lose large datagrams. Any that are active when the faults end stay that way: some networks are
-  /// like that, and the cluster must cope.
+  /// Plans paths that silently lose large datagrams. Any that are active when the faults end stay: nodes must cope.
   private static func planSmallPaths(_ episodes: inout Episodes) {
     episodes.plan(every: 30, lasting: 15) { episodes, begin, end in
       let id = episodes.nextID()
@@ -43,7 +39,7 @@ enum PathFaults {
     }
   }
 
-  /// Everywhere, or between some hosts and the others.
+  /// A size limit on all paths, or on those between some hosts and the others.
   private static func smallPaths(_ episodes: inout Episodes) -> [Impairment] {
     // Every path lets through the size that a node falls back to, plus the encryption overhead.
     let least = Wire.safePlainSize + Wire.encryptionOverhead

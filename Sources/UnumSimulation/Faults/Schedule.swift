@@ -1,12 +1,11 @@
 // A schedule of faults, drawn from a seed before the run begins.
 //
-// Each kind of fault draws its own times, targets and strengths from its own generator, so that leaving out one kind
-// keeps all the others where they were. That is how we narrow down the cause of a failure. With voters, some
-// clients come with a fault, and move when it is left out.
+// Each kind of fault draws from its own generator, so leaving out one kind, to narrow down the cause of a failure,
+// keeps the others where they were. With voters, some clients come with a fault, and move when it is left out.
 
 package import UnumCore
 
-/// What will be done to a cluster, and when.
+/// The actions of a trial, with their times.
 package struct Schedule: Sendable {
   /// The distance between the values that clients of voters set: more than the adds of any trial.
   package static let valueSpacing: Int64 = 1_000_000
@@ -20,14 +19,8 @@ package struct Schedule: Sendable {
   /// How often each kind of fault sets in.
   package private(set) var counts: [(kind: FaultKind, episodes: Int)] = []
 
-  /// - Parameters:
-  ///   - hosts: how many hosts there are.
-  ///   - start: when the first fault may begin.
-  ///   - duration: until all have ended.
-  ///   - drawsRates: whether the seed also says how often each kind comes: from half as often as usual to four times.
-  ///     Otherwise each kind has its usual rate.
-  ///   - roles: who votes; nil without voters.
-  ///   - isWantedInTheEnd: whether this host must run after all faults. Others may stay away for ever.
+  /// Draws a schedule. With `drawsRates`, the seed also decides how often each kind comes: from half as often as usual
+  /// to four times. Hosts that are not `isWantedInTheEnd` may stay down after the faults.
   package init(
     seed: UInt64, hosts: Int, kinds: [FaultKind], start: Instant, duration: Duration, drawsRates: Bool = false,
     roles: ConsensusRoles? = nil, isWantedInTheEnd: (Int) -> Bool = { _ in true }
@@ -102,8 +95,7 @@ package struct Schedule: Sendable {
     }
   }
 
-  /// In the end we repair whatever is still wrong with a host. We bring nearly all hosts up again, so that trials have
-  /// both hosts that stay away and hosts that return.
+  /// Repairs a host when the faults end. A few hosts stay down, so that trials cover both departures and returns.
   private mutating func repair(_ host: Int, staysAway: Bool) {
     planned.append((end, .slow(host, .zero)))
     planned.append((end, .resume(host)))

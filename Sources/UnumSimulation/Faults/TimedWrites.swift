@@ -1,10 +1,6 @@
-// Clients that make timed writes and change single bits.
-//
-// Timers are short, so that many end before another kind of load writes on top of them.
-
 internal import UnumCore
 
-/// Plans timed writes, and what clients do while their timers run.
+/// Plans timed writes and changes of single bits. Timers are short, so that many end before other load overwrites them.
 enum TimedWrites {
   static func plan(hasVoters: Bool, _ episodes: inout Episodes) {
     episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
@@ -28,7 +24,7 @@ enum TimedWrites {
 }
 
 extension Episodes {
-  /// Without voters a few timers outlast the trial. With voters all must end, because the last checks add.
+  /// A timer's duration. Without voters a few outlast the trial. With voters all must end, because the last checks add.
   fileprivate mutating func randomDuration(_ hasVoters: Bool) -> Duration {
     if !hasVoters, generator.chance(0.05) { return Stamp.Timer.durations.upperBound }
     return .milliseconds(1000 + generator.below(generator.pick([1, 1000, 7000])))
@@ -44,7 +40,7 @@ extension Episodes {
     .setTimed(value, for: duration, then: generator.chance(0.5) ? nil : Int64(generator.below(3)))
   }
 
-  /// With voters, bits that keep the value positive and far from an overflow.
+  /// A change of a random bit; with voters, one that keeps the value positive and far from an overflow.
   fileprivate mutating func randomBit(_ hasVoters: Bool) -> Write.Change {
     .setBit(hasVoters ? 40 + generator.below(4) : generator.below(64), to: generator.chance(0.5))
   }

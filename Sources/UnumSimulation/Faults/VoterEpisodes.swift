@@ -1,5 +1,4 @@
-// What happens only to clusters with voters: their clients, lost and restored disks, duplicate names, and faults in
-// quick succession.
+// Faults and load for voters: their clients, lost and restored disks, duplicate names, and faults in quick succession.
 //
 // A round takes a millisecond and a takeover some tens, while the other kinds of fault come seconds apart. Left to
 // chance they would nearly always meet idle voters. So clients come just before faults, power cuts wait for a vote, and
@@ -52,7 +51,7 @@ extension Episodes {
 
   // MARK: Clients
 
-  /// A few clients at one host, within two rounds of this time. Now and then they are more than a batch holds.
+  /// Adds a few clients at one host, within two rounds of this time. Now and then they are more than a batch holds.
   mutating func addBurst(around time: Instant, on host: Int? = nil) {
     let host = host ?? generator.below(hosts)
     for _ in 0...generator.below(generator.chance(0.005) ? 80 : 3) {
@@ -85,14 +84,14 @@ extension Episodes {
     add(.start(host), at: end)
   }
 
-  /// A voter starts once without its disk, and then with it again.
+  /// Starts a voter once without its disk, and then with it again.
   fileprivate mutating func addEmptyStart(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     let voter = generator.pick(roles.voters)
     addRestart(of: voter, after: .mount(voter, false), at: begin)
     addRestart(of: voter, after: .mount(voter, true), at: end)
   }
 
-  /// A voter forgets some writes. A minority has missed them, and the others that know of them may be away then.
+  /// Makes a voter forget some writes. A minority has missed them, and the voters that know them may be down then.
   fileprivate mutating func addRestore(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     var voters = roles.voters
     generator.shuffle(&voters)
@@ -113,15 +112,15 @@ extension Episodes {
     for action in [.crash(host), change, .start(host)] { add(action, at: time) }
   }
 
-  /// Some voters cannot reach each other, and stay members because the other nodes reach them all.
+  /// Partitions some voters from each other. They stay members, because the other nodes reach them all.
   fileprivate mutating func addVoterPartition(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     var groups: [[Int]] = [[], [], []]
     for voter in roles.voters where generator.chance(0.8) { groups[generator.below(groups.count)].append(voter) }
     addCut(Impairment.partition(groups), from: begin, to: end)
   }
 
-  /// A host that does not vote runs under a voter's name for a while. Often the voter is cut off meanwhile, with
-  /// operations on their way, so that it loses its seat without hearing of it.
+  /// Runs a follower under a voter's name for a while. Often the voter is cut off meanwhile, with operations on their
+  /// way, so that it loses its seat without hearing of it.
   fileprivate mutating func addDuplicateName(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     guard !roles.followers.isEmpty, roles.voters.count > 1 else { return }
     let host = generator.pick(roles.followers)
@@ -130,7 +129,7 @@ extension Episodes {
     addRestart(of: host, after: .rename(host, as: host), at: end)
     guard generator.chance(0.6) else { return }
     let others = (0..<hosts).filter { $0 != voter }
-    // Its last batch gets out, and the commit does not get back.
+    // The voter's last batch gets out, and the commit does not get back.
     add(.operate(voter, .set(0), if: nil), at: begin - .microseconds(20))
     addCut(Impairment.partition([[voter], others]), from: begin, to: end)
   }
@@ -141,7 +140,7 @@ extension Episodes {
     add(.end(id), at: end)
   }
 
-  /// Constant client load, a network that duplicates and reorders, and one short fault after another.
+  /// Adds constant client load, a network that duplicates and reorders, and one short fault after another.
   fileprivate mutating func addTurmoil(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     var conditions = Conditions.none
     conditions.loss = generator.pick([0, 0.05, 0.3])

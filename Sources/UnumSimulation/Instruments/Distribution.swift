@@ -1,8 +1,6 @@
-// Many measurements of one thing, for people.
-
 /// Measured values, in seconds unless stated otherwise.
 package struct Distribution: Sendable, CustomStringConvertible {
-  /// In the order in which they were added.
+  /// The values, in the order in which they were added.
   package private(set) var values: [Double] = []
 
   package init() {}
@@ -24,7 +22,7 @@ package struct Distribution: Sendable, CustomStringConvertible {
   package var greatest: Double { values.max() ?? 0 }
   package var mean: Double { values.isEmpty ? 0 : values.reduce(0, +) / Double(values.count) }
 
-  /// `median 1.29, 99 % 1.93, most 2.04 (n = 200)`.
+  /// A summary such as `median 1.29, 99 % 1.93, most 2.04 (n = 200)`.
   package var description: String {
     "median \(Distribution.short(median)), 99 % \(Distribution.short(percentile(99))), "
       + "most \(Distribution.short(greatest)) (n = \(count))"

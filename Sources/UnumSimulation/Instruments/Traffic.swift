@@ -1,10 +1,7 @@
-// How much was sent. Bytes are counted with headers, because a network carries these too; this is the one place that
-// adds them.
-
 /// Datagrams that were sent, and the bytes in them.
 package struct Traffic: Equatable, Sendable {
   package var datagrams: Int
-  /// Without headers.
+  /// The bytes without headers.
   package var bytes: Int
 
   package init(datagrams: Int = 0, bytes: Int = 0) {
@@ -12,14 +9,14 @@ package struct Traffic: Equatable, Sendable {
     self.bytes = bytes
   }
 
-  /// What one sender, or all of them, sends in a second or for a write.
+  /// Traffic per second, per node or per write.
   package struct Rate: Equatable, Sendable {
     package var packets = 0.0
-    /// With headers.
+    /// The bytes with headers, because a network carries those too.
     package var bytes = 0.0
   }
 
-  /// 14 bytes of Ethernet, 20 of IPv4, 8 of UDP.
+  /// The headers of a datagram: 14 bytes of Ethernet, 20 of IPv4, 8 of UDP.
   private static let headers = 42
 
   mutating func add(bytes: Int) {

@@ -1,11 +1,9 @@
-// When each host wants to wake up: a heap in which every host has one place.
-//
-// A host's deadline moves with nearly every event. Queueing each new deadline and skipping the stale ones would fill
-// the event queue with five times as many entries as there are datagrams.
+// The hosts' deadlines. A deadline moves with nearly every event, so queueing each new one and skipping the stale ones
+// would fill the event queue with five times as many entries as there are datagrams.
 
 internal import UnumCore
 
-/// When to wake each host. We track each host's place in the heap, so moving it takes no search.
+/// A heap of the times at which to wake each host. It tracks each host's place, so moving one takes no search.
 struct WakeUps {
   private var times: [Int64] = []
   private var heap: [Int] = []
@@ -16,7 +14,7 @@ struct WakeUps {
     heap.first.map { ($0, Instant(microseconds: times[$0])) }
   }
 
-  /// Adds the next host, which sleeps for ever.
+  /// Adds a host without a deadline.
   mutating func addHost() {
     places.append(heap.count)
     heap.append(times.count)

@@ -1,4 +1,4 @@
-// Clients get answers: one for each request, at once for a notify, and they say what really happened.
+// Checks that each request gets one true answer, and a notify gets it at once.
 
 internal import UnumCore
 
@@ -6,10 +6,9 @@ internal import UnumCore
 struct AnswerRules {
   private var outstanding: [(request: RequestID, change: Write.Change?)] = []
 
-  /// Whether the process owes an answer.
   var owesAnswer: Bool { !outstanding.isEmpty }
 
-  /// - Parameter held: the stamp that was published before this step.
+  /// Checks a step's answers. `held` is the stamp that was published before the step.
   mutating func check(_ step: Step, held: Stamp, _ history: inout WriteHistory, _ findings: inout Findings) {
     note(step.event, held: held, &history)
     var held = held

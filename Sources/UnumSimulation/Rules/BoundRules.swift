@@ -1,8 +1,6 @@
-// Work is bounded: a node that has woken up is no longer due, and no event has too many effects.
-
 internal import UnumCore
 
-/// The rules of the work of one process.
+/// Checks that a process's work is bounded: it is not due again after waking, and no event has too many effects.
 struct BoundRules {
   private var overdueWakeUps = 0
 
@@ -25,16 +23,15 @@ struct BoundRules {
     findings.broken(.effectsAreBounded, "\(step.effects.count) effects of one event")
   }
 
-  /// The bytes of the datagram that arrived, divided by the size of the smallest record.
+  /// The most records that a received datagram can hold, at 19 bytes for the smallest.
   private static func recordsReceived(in event: Event) -> Int {
     if case .received(let bytes, _) = event { bytes.count / 19 } else { 0 }
   }
 
-  /// Timers that are due together may need a wake-up each; more than this many means a busy loop.
+  /// The most wake-ups in a row after which a node is still due. Timers may need one each; more means a busy loop.
   private static let mostOverdueWakeUps = 16
-  /// A node reports a change and pushes it to a few members, or a write to all. Beyond that, work is in proportion to
-  /// members (suspects to ping, or tombstones to forget) or to the input (each record of a page is at most one change,
-  /// and takes 19 bytes). After a flood and a stall many verifications are due at once, and one event continues 32 of
-  /// them.
+  /// The effects allowed for any event, beyond those per member (suspects to ping, tombstones to forget) and per
+  /// received record (at most one change). A node reports a change and pushes it to a few members, or a write to all.
+  /// After a flood and a stall many verifications are due at once, and one event continues 32 of them.
   private static let effectsOfOneEvent = 64
 }

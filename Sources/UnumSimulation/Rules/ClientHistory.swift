@@ -5,8 +5,7 @@
 // claims, an operation with an unknown outcome that could have written it. Clients make that easy:
 //
 // - They add 1, or so much that it always overflows.
-// - Each sets a multiple of `Schedule.valueSpacing` that nobody else sets. So a value says which set it comes from, and how many adds
-//   have followed.
+// - Each sets its own multiple of `Schedule.valueSpacing`, so a value shows its set and how many adds have followed.
 // - A condition is a stamp that the history has as an answer, or one that can never be.
 //
 // Timed writes and single bits do not keep to that, so `HistoryMatching` checks the histories that have some.
@@ -20,7 +19,7 @@ package struct ClientHistory: Sendable {
     package var operation: ConsensusOperation
     package var start: Int
     package var end: Int
-    /// Nil without an answer, which is the same as an unknown outcome.
+    /// The answer; nil if none came, which is the same as an unknown outcome.
     package var outcome: Answer?
 
     package init(_ operation: ConsensusOperation, start: Int, end: Int = .max, outcome: Answer? = nil) {
@@ -38,7 +37,7 @@ package struct ClientHistory: Sendable {
       }
     }
 
-    /// Whether it may take effect at any time after its start, or never.
+    /// Whether the operation may take effect at any time after its start, or never.
     package var isOpen: Bool {
       switch outcome {
       case .unknown, nil: true
@@ -56,7 +55,7 @@ package struct ClientHistory: Sendable {
     }
   }
 
-  /// Its value is above 0 and far below `Schedule.valueSpacing`.
+  /// The first stamp. Its value is above 0 and far below `Schedule.valueSpacing`.
   package let initial: Stamp
   package var entries: [Entry] = []
 
@@ -78,7 +77,7 @@ package struct ClientHistory: Sendable {
     }
   }
 
-  /// The same history if nobody had been promised that an operation was not applied.
+  /// This history with each "not applied" turned into an unknown outcome.
   var withoutPromises: ClientHistory {
     var history = self
     for index in entries.indices {

@@ -1,8 +1,7 @@
-// What the voters have decided: the ground truth with which we compare what nodes show and answer.
+// What the voters have decided: the ground truth for what nodes show and answer.
 //
-// It looks only at disks. A state is committed when the disks of a majority of its own seats have synced it in one
-// ballot, or all of them if it is the bootstrap. That may be long before any node knows, and it stays true when a disk
-// is wiped.
+// The ledger looks only at disks. A state is committed when a majority of its own seats have synced it in one ballot,
+// or all of them for the bootstrap. That may be long before any node knows, and stays true when a disk is wiped.
 
 internal import UnumCore
 
@@ -17,15 +16,15 @@ struct CommitLedger {
 
   private struct Proposal {
     var state: ConsensusState
-    /// The disks that have synced it.
+    /// The disks that have synced the proposal.
     var disks: [UInt64] = []
     var isCommitted = false
   }
 
   private var proposals: [ProposalID: Proposal] = [:]
-  /// Who holds the seats in the proposals of each round.
+  /// The seat holders in the proposals of each round.
   private var seatings: [UInt64: Set<[UInt64]>] = [:]
-  /// What each disk has, by its identity.
+  /// The last record of each disk, by the disk's identity.
   private var records: [UInt64: VoterRecord] = [:]
   private var seated: Set<UInt64> = []
   private var stamps: Set<Stamp>
@@ -59,8 +58,7 @@ struct CommitLedger {
     return state.round == 1 ? count == state.seats.count : 2 * count > state.seats.count
   }
 
-  /// A disk has this record for certain.
-  /// - Returns: whether that commits its stamp for the first time.
+  /// Notes and checks a synced record. Returns whether that commits its stamp for the first time.
   mutating func note(synced record: VoterRecord, _ findings: inout Findings) -> Bool {
     if let old = records.updateValue(record, forKey: record.identity),
       record.promised < old.promised || (record.accepted, record.state.round) < (old.accepted, old.state.round)
@@ -83,7 +81,7 @@ struct CommitLedger {
     return proposal.isCommitted && stamps.insert(proposal.state.stamp).inserted
   }
 
-  /// A slow disk may complete a quorum long after a later ballot has built on that state.
+  /// Notes and checks a commit. A slow disk may complete a quorum long after a later ballot has built on that state.
   private mutating func commit(_ state: ConsensusState, in ballot: Ballot, _ findings: inout Findings) {
     let old = last ?? state
     let oldBallot = lastBallot ?? ballot
@@ -102,8 +100,8 @@ struct CommitLedger {
     lastBallot = ballot
   }
 
-  /// Any quorum of a state must intersect any quorum of the next. Schedules that break this and also lose a write are
-  /// too rare to wait for, so we check the cause.
+  /// Checks that the quorums of consecutive states intersect. Schedules that break this and also lose a write are too
+  /// rare to wait for, so we check the cause.
   private mutating func checkSeats(of state: ConsensusState, in id: ProposalID, _ findings: inout Findings) {
     seatings[state.round, default: []].insert(state.holders)
     guard state.round > 1 else { return }

@@ -16,10 +16,8 @@ struct NodeView {
 
 /// The rules of a converged cluster.
 enum ConvergenceRules {
-  /// What still differs, root causes first: an isolated node differs in everything else too. It takes time in
-  /// proportion to the square of the hosts, so call it now and then, not at each step.
-  ///
-  /// - Returns: the first rule that does not hold yet, and the host on which it does not hold.
+  /// The first rule that does not hold yet, and on which host. Root causes come first: an isolated node differs in
+  /// everything else too. The time grows with the square of the hosts, so do not call this at each step.
   static func difference(
     of views: [NodeView], ignoring ignored: Set<Violation.Rule>
   ) -> (host: Int, finding: Findings.Finding)? {
@@ -60,7 +58,7 @@ enum ConvergenceRules {
     findings.broken(.oneValue, "holds \(view.status.stamp), n\(first.host) holds \(first.status.stamp)")
   }
 
-  /// How one node's list differs from the processes that are running.
+  /// Compares one node's member list with the running processes.
   private static func checkMembers(_ view: NodeView, _ staying: [NodeView], _ findings: inout Findings) {
     for member in view.status.members {
       guard let peer = staying.first(where: { $0.address == member.address }) else {
@@ -81,6 +79,5 @@ enum ConvergenceRules {
 }
 
 extension MemberStatus {
-  /// Whether this says that the member is there.
   var isActive: Bool { self == .alive || self == .suspect }
 }

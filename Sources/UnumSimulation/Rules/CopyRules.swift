@@ -1,9 +1,8 @@
-// Compares what a node shows about the others' copies, the three classes of `/members`, with what the others really
-// held.
+// Compares what a node shows about the others' copies, the three classes of `/members`, with what they really held.
 //
-// This much is certain. The process whose incarnation is shown held the stamp that is shown. If that is not less than
-// ours, the member is current for good, because stamps of a process only grow. A member that is behind held less when
-// it sent the last thing that we heard; it may have ours by now. And one that is unheard may hold anything.
+// The process whose incarnation is shown must have held the stamp that is shown. If that is not less than ours, the
+// member is current for good, because stamps of a process only grow. A member that is behind held less when it sent the
+// last thing that we heard; it may have ours by now. An unheard member may hold anything.
 //
 // After every step we check the member that the step was about, and one more in turn. That costs two searches.
 
@@ -63,7 +62,6 @@ struct CopyRules {
     if lives.holds(life, stamp) { changed = time }
   }
 
-  /// Checks what the node shows about one member.
   private func checkCopy(
     _ shown: PeerCopySnapshot, _ step: Step, _ node: Node, _ lives: StampHistory, _ findings: inout Findings
   ) {
@@ -85,7 +83,6 @@ struct CopyRules {
     }
   }
 
-  /// Checks the class in which one member is shown.
   private func checkClass(_ shown: PeerCopySnapshot, holding stamp: Stamp, _ findings: inout Findings) {
     guard let what = misplaced(shown, holding: stamp) else { return }
     findings.broken(.copiesAreShownTruly, "shows \(shown.address) \(what)")
@@ -107,7 +104,7 @@ struct CopyRules {
     }
   }
 
-  /// A datagram of an active member just arrived, with its cookie, so the member counts as heard.
+  /// Checks that a member is not shown as unheard after a datagram with its cookie has just arrived.
   private func checkHeard(
     _ shown: PeerCopySnapshot, _ bytes: [UInt8], _ step: Step, _ node: Node, _ findings: inout Findings
   ) {

@@ -1,13 +1,12 @@
-// No process counts a timer for longer than it has to.
+// Checks that no process counts a timer for longer than it has to.
 //
-// The rules keep a count of their own for each process. It begins with the whole duration when the process learns the
-// stamp, or with what its disk has when it starts, and each member's datagram may shorten it. Nothing makes it longer:
-// no stall, no turn of the wall clock, no change of proposer. So a node is late by no more than the time that the stamp
-// took to reach it.
+// The rules keep their own countdown for each process. It begins with the whole duration when the process learns the
+// stamp, or with what its disk has when it starts, and each member's datagram may shorten it. No stall, turn of the
+// wall clock or change of proposer extends it. So a node is late by at most the time that the stamp took to reach it.
 
 internal import UnumCore
 
-/// The rules of the count of one process.
+/// The rules of the countdown of one process.
 struct CountdownRules {
   private let cluster: UInt64
   private let hasVoters: Bool
@@ -15,7 +14,7 @@ struct CountdownRules {
   private let clock: HostClock
   /// The timed stamp that the process holds, and the true time at which its count runs out.
   private var count: (stamp: Stamp, end: Instant)?
-  /// From when on nothing keeps the process from waking up in time.
+  /// The time from which nothing delays the process's wake-ups.
   private var punctualFrom = Instant.distantFuture
 
   init(_ settings: Settings = Settings(), clock: HostClock = HostClock(origin: 0)) {
@@ -24,8 +23,7 @@ struct CountdownRules {
     self.clock = clock
   }
 
-  /// The process holds this stamp from now on.
-  /// - Parameter left: what is left of its timer; nil for all of it.
+  /// Begins the countdown of a stamp that the process now holds. `left` is nil if the whole duration is left.
   mutating func begin(_ stamp: Stamp, left: Duration? = nil, at time: Instant) {
     count = stamp.timer.map { (stamp, end(after: left ?? $0.duration, from: time)) }
   }
@@ -50,7 +48,7 @@ struct CountdownRules {
     checkSent(step, &findings)
   }
 
-  /// A process that is held up ends the write in its first step, and any other wakes up for it.
+  /// Checks that a timed write ends on time, or in the first step of a process that was held up.
   private func checkEnd(_ step: Step, _ findings: inout Findings) {
     guard let (stamp, end) = count, step.time > end + CountdownRules.rounding,
       step.stamp == stamp || step.time > punctualFrom && end > punctualFrom
@@ -77,7 +75,7 @@ struct CountdownRules {
     }
   }
 
-  /// Decoding is slow, and all datagrams of one step say the same.
+  /// Checks the time left in a step's first datagram. Decoding is slow, and the others say the same.
   private func checkSent(_ step: Step, _ findings: inout Findings) {
     for case .send(let bytes, _) in step.effects where DatagramPreview(bytes)?.stamp == count?.stamp {
       guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
@@ -96,8 +94,8 @@ struct CountdownRules {
     clock.trueTime(of: clock.now(at: time).monotonic + left)
   }
 
-  /// The time left is rounded up to a millisecond, and a wake-up comes up to 0.1 ms late.
+  /// The tolerance: the time left is rounded up to a millisecond, and a wake-up comes up to 0.1 ms late.
   private static let rounding: Duration = .microseconds(1100)
-  /// A wake-up that was set while its host was busy may be this late.
+  /// The most by which a wake-up is late if it was set while its host was busy.
   private static let longestLateness: Duration = .milliseconds(400)
 }

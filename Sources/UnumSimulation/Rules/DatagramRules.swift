@@ -1,19 +1,15 @@
-// What a process sends: no datagram is too long or goes to an unroutable address, and no unverified peer triggers more
-// bytes than it sent, to whatever address.
+// Checks that no datagram is too long or unroutable, and that no unverified peer triggers more bytes than it sent.
 
 internal import UnumCore
 
 /// The rules of the datagrams of one process.
 struct DatagramRules {
-  /// The bytes that unverified peers sent in the last ten seconds and that no datagram to an unverified peer has used
-  /// up, oldest first.
+  /// The bytes from unverified peers in the last ten seconds that no datagram to such a peer has used up, oldest first.
   private var credit: [(bytes: Int, at: Duration)] = []
-  /// How long the process has run. Time spent paused does not count, because afterwards the process still pings
-  /// addresses that were claimed before.
+  /// How long the process has run. Pauses do not count, because afterwards it still pings addresses claimed before.
   private var ran = Duration.zero
   private var last = Instant(microseconds: 0)
-  /// How long a datagram counts as credit for others. The pings of an address that somebody claims end within three
-  /// seconds.
+  /// How long a datagram counts as credit. The pings to a claimed address end within three seconds.
   private static let memory = Duration.seconds(10)
 
   mutating func check(_ step: Step, _ findings: inout Findings) {
@@ -46,8 +42,7 @@ struct DatagramRules {
     }
   }
 
-  /// Pays for a datagram out of the credit from earlier ones.
-  /// - Returns: the bytes that the credit did not cover.
+  /// Pays for a datagram out of the credit. Returns the bytes that the credit did not cover.
   private mutating func pay(_ cost: Int) -> Int {
     var cost = cost
     var used = 0
@@ -71,8 +66,7 @@ struct DatagramRules {
     }
   }
 
-  /// Whether this kind may be larger than what every path lets through, because somebody repeats it or asks for it
-  /// again.
+  /// Whether this kind may exceed the size that every path carries, because it is repeated or requested again.
   private static func isLarge(_ kind: Message.Kind?) -> Bool {
     switch kind {
     case .gossip, .directMail, .pull, .page: true

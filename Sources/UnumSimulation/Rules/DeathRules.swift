@@ -1,5 +1,4 @@
-// Who is a member and who is dead: only addresses that a process had are members, and no node marks one dead on a
-// rumour alone.
+// Checks that only addresses that a process had are members, and that no node marks one dead on a rumour alone.
 
 internal import UnumCore
 
@@ -12,7 +11,7 @@ struct DeathRules {
     var pings: Int
     /// The nonces of the latest pings, and when they were sent.
     var nonces: [(nonce: UInt64, at: Instant)] = []
-    /// Whether a member has said that it is dead.
+    /// Whether another member has declared the suspect dead.
     var isDeclared = false
   }
 
@@ -29,9 +28,7 @@ struct DeathRules {
     smallCluster = settings.smallCluster
   }
 
-  /// Checks that each death follows a suspicion and enough unanswered pings, which it counts as they are sent.
-  ///
-  /// - Parameter slots: how many addresses any process ever had.
+  /// Checks that each death follows a suspicion and enough unanswered pings. `slots` counts all addresses ever used.
   mutating func check(_ step: Step, slots: Int, _ findings: inout Findings) {
     if case .portAnswered(let address, let isOpen) = step.event {
       if isOpen { refused.remove(address) } else { refused.insert(address) }
@@ -74,8 +71,8 @@ struct DeathRules {
     }
   }
 
-  /// In a large cluster one ping is enough, once another member has declared the death. The datagram that says so may
-  /// end a suspicion or begin one, so we look before and after the step's effects.
+  /// Notes deaths that other members have declared, after which one ping is enough in a large cluster. The datagram
+  /// that says so may end a suspicion or begin one, so we look before and after the step's effects.
   private mutating func noteDeclaredDeaths(in event: Event) {
     guard case .received(let bytes, _) = event, let message = try? Wire.decode(bytes, cluster: cluster)
     else { return }
@@ -84,8 +81,7 @@ struct DeathRules {
     }
   }
 
-  /// An answer from a suspect resets its count of missed pings. Only one answer per ping counts, because networks
-  /// duplicate datagrams.
+  /// Resets the missed pings of a suspect that answers. One answer per ping counts, because networks duplicate.
   private mutating func noteAnswer(_ bytes: [UInt8], at now: Instant) {
     guard let peek = DatagramPreview(bytes), peek.kind == .ack,
       let index = suspects.firstIndex(where: { $0.address == peek.sender }),

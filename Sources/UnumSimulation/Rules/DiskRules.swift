@@ -1,19 +1,17 @@
-// On a node with a disk, an acknowledged write is durable. So nobody may see the write before the disk has
-// it.
+// Checks that a node with a disk makes acknowledged writes durable, and shows no write before the disk has it.
 
 internal import UnumCore
 
 /// The rules about one machine's disk, which outlives the machine's processes.
 struct DiskRules: Sendable {
-  /// The last stamp that the disk has for certain; nil without a disk.
+  /// The last synced stamp; nil without a disk.
   private(set) var synced: Stamp?
   /// The greatest write that was answered.
   private var answered = Stamp.initial
 
-  /// The machine has a disk, with this on it.
   mutating func note(synced stamp: Stamp) { synced = stamp }
 
-  /// A process starts with what its disk had.
+  /// Checks that a new process starts with no less than the greatest answered write.
   func checkStart(_ stamp: Stamp, _ findings: inout Findings) {
     guard synced != nil, stamp < answered else { return }
     findings.broken(.writesAreStored, "starts with \(stamp), and had answered \(answered)")

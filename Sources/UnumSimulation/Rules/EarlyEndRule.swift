@@ -1,7 +1,5 @@
-// No timed write ends before the fastest clock of the cluster has counted its whole duration.
-//
-// The count begins when the first process holds the stamp or, with voters, when the disks commit it. Wall clocks play
-// no part.
+// Checks that no timed write ends before the fastest clock of the cluster has counted its whole duration. The count
+// begins when the first process holds the stamp or, with voters, when the disks commit it. Wall clocks play no part.
 
 internal import UnumCore
 
@@ -14,19 +12,18 @@ struct EarlyEndRule {
 
   /// When each timed stamp began, by its end. Concurrent writes may have the same end.
   private var starts: [Stamp: [Stamp: Start]] = [:]
-  /// By how many millionths the fastest clock so far has run too fast.
+  /// The drift of the fastest clock so far, in parts per million.
   private var drift: Int64 = 0
 
-  /// A process starts with this clock.
   mutating func note(_ clock: HostClock) { drift = max(drift, clock.drift) }
 
-  /// A process holds this stamp, or the voters have committed it.
+  /// Notes that a process holds this stamp, or that the voters have committed it.
   mutating func began(_ stamp: Stamp, at time: Instant) {
     guard let end = stamp.end, let timer = stamp.timer, starts[end]?[stamp] == nil else { return }
     starts[end, default: [:]][stamp] = Start(time: time, duration: timer.duration)
   }
 
-  /// Without voters, an end is a stamp that nobody wrote. From its first appearance on, nodes may hold it.
+  /// Checks the ends that a step publishes, without voters. Nobody wrote an end, but nodes may hold it once it appears.
   mutating func check(_ step: Step, _ history: inout WriteHistory, _ findings: inout Findings) {
     for case .publish(let stamp) in step.effects {
       began(stamp, at: step.time)
@@ -47,6 +44,6 @@ struct EarlyEndRule {
     start.time + start.duration * 1_000_000 / (1_000_000 + drift)
   }
 
-  /// Each reading of a simulated clock is rounded to a microsecond.
+  /// The tolerance: each reading of a simulated clock is rounded to a microsecond.
   private static let rounding: Duration = .microseconds(5)
 }

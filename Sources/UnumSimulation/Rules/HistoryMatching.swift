@@ -6,7 +6,6 @@
 
 internal import UnumCore
 
-/// One check of a history.
 struct HistoryMatching {
   private let entries: [ClientHistory.Entry]
   private let initial: Stamp
@@ -14,7 +13,7 @@ struct HistoryMatching {
   private var stamps: [UInt64: Stamp]
   /// The writes whose outcome is unknown.
   private let open: [ClientHistory.Entry]
-  /// The generations that an open write must have made, each with the writes that can have.
+  /// The generations that an open write must have made, each with the writes that can have made it.
   private var candidates: [[Int]] = []
   /// For each open write that is in use, the index of its generation in `candidates`.
   private var matches: [Int: Int] = [:]
@@ -56,8 +55,7 @@ struct HistoryMatching {
     throw HistoryFlaw(words: "\(stamp) and \(other) have one generation")
   }
 
-  /// No answer is below one that came before its operation began.
-  /// - Parameter answered: in the order of their ends.
+  /// Checks that no answer is below one that came before its operation began. `answered` is in the order of ends.
   private func checkOrder(of answered: [ClientHistory.Entry]) throws(HistoryFlaw) {
     var earlier = answered[...]
     var floor = initial
@@ -105,7 +103,7 @@ struct HistoryMatching {
     return match(candidates.count - 1, &tried)
   }
 
-  /// Kuhn's algorithm: takes a free write, or one whose generation can take another.
+  /// Matches a generation by Kuhn's algorithm: takes a free write, or one whose generation can take another.
   private mutating func match(_ index: Int, _ tried: inout Set<Int>) -> Bool {
     for write in candidates[index] where tried.insert(write).inserted {
       if let other = matches[write], !match(other, &tried) { continue }

@@ -1,5 +1,3 @@
-// What rules may see of the hosts.
-
 internal import UnumCore
 
 /// The hosts at one moment, as rules may see them.

@@ -1,8 +1,5 @@
-// What a node believes: it lists no member at an incarnation that nobody gave it, and it accepts an active member's
-// newer record about itself.
-//
-// A check costs only one search in the member list, so it can run after every step. The truth, known here and to no
-// node, is which incarnation each process really gave itself, and what liars claimed.
+// Checks that a node lists no member at an incarnation that nobody gave it, and accepts an active member's newer record
+// about itself. Each check costs one search in the member list, so it can run after every step.
 
 internal import UnumCore
 
@@ -21,7 +18,7 @@ struct IncarnationRules {
     checkHeld(step, node, incarnations, &findings)
   }
 
-  /// After an event from outside, checks all members; in large clusters, a few at each step, in turn.
+  /// Checks the incarnations of all members after a datagram; in large clusters, a few at each step.
   private func checkHeld(_ step: Step, _ node: Node, _ incarnations: Incarnations, _ findings: inout Findings) {
     guard case .received = step.event else { return }
     let count = node.memberCount
@@ -35,13 +32,11 @@ struct IncarnationRules {
     }
   }
 
-  /// Most trials have no more members than this; checking eight costs a tenth of a step.
+  /// How many members one step checks. Most trials have no more, and checking eight costs a tenth of a step.
   private static let checkedPerStep = 8
 
-  // MARK: A member's own record
-
-  /// What the node thinks of the sender of this datagram before the step, if the sender is an active member and the
-  /// datagram comes from a newer incarnation of it. Only the header is read, so that nearly all datagrams cost nothing.
+  /// The node's record of a datagram's sender before the step, if the sender is active and has a newer incarnation.
+  /// Only the header is read, so that nearly all datagrams cost nothing.
   static func claimInQuestion(_ event: Event, _ node: Node) -> RecordSnapshot? {
     guard case .received(let bytes, _) = event, let datagram = DatagramPreview(bytes), let sender = datagram.sender,
       let held = node.claim(about: sender), held.state < .dead, datagram.incarnation > held.incarnation,
@@ -50,7 +45,7 @@ struct IncarnationRules {
     return held
   }
 
-  /// If an active member sent its own newer record with a valid cookie, the node must list it as alive.
+  /// Checks that the node lists an active member as alive after getting its own newer record with a valid cookie.
   private func checkOwnRecord(_ step: Step, _ node: Node, _ findings: inout Findings) {
     guard let before = step.heldBefore, before.address != node.identity.address,
       case .received(let bytes, _) = step.event, let message = try? Wire.decode(bytes, cluster: cluster),
@@ -58,8 +53,7 @@ struct IncarnationRules {
       record.incarnation == message.sender.incarnation
     else { return }
     let after = node.claim(about: before.address)
-    // A node that slept for longer than the tombstone lifetime forgets everybody as it wakes up, and then treats the
-    // sender as an unverified peer.
+    // A node that slept past the tombstone lifetime forgets everybody, and treats the sender as an unverified peer.
     if after == nil, slept(step) { return }
     if let after, after.incarnation > record.incarnation { return }
     if let after, after.incarnation == record.incarnation, after.state == .alive { return }

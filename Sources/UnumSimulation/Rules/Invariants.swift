@@ -1,11 +1,8 @@
-// What must hold after each step of every node, whatever the network does. The rules look from outside, at what goes
-// into a node and what comes out of it, so that they do not depend on the node being right.
+// What must hold after each step of every node, whatever the network does. The rules look only from outside, so that
+// they do not depend on the node being right. `ConvergenceRules` checks the state after the faults.
 //
-// Each rule, or group of rules about one thing, is a type with its own state. It knows no other rule. Here they get
-// what they need: the step, the node, and the ground truth that several of them share (`WriteHistory`, `Incarnations`,
-// `Accusation`, `StampHistory`).
-//
-// Whether a cluster converges after the faults is checked by `ConvergenceRules`.
+// Each rule, or group of rules, is a type with its own state, and knows no other rule. Here they get the step, the
+// node, and the shared ground truth (`WriteHistory`, `Incarnations`, `Accusation`, `StampHistory`).
 
 internal import UnumCore
 
@@ -18,7 +15,7 @@ struct Invariants {
     var isImpostor = false
     /// The identity of its disk, if it votes.
     var votingDisk: UInt64?
-    /// How many voters there are, if a majority of copies means one of them: in a cluster without a size.
+    /// The number of voters in a cluster without a size, where a majority of copies means a majority of voters.
     var countedVoters: Int?
     var answers = AnswerRules()
     var stamps: StampRules
@@ -37,7 +34,7 @@ struct Invariants {
 
   /// Rules that are left out, to see whether another one finds the same bug.
   var ignored: Set<Violation.Rule> = []
-  /// Nil without voters.
+  /// The rules about voters; nil without voters.
   var voting: VotingRules?
   private(set) var history = WriteHistory()
   private(set) var incarnations = Incarnations()
@@ -84,7 +81,6 @@ struct Invariants {
     processes[host].copies.noteLife(of: node, &lives)
   }
 
-  /// A host's disk has this now.
   mutating func note(synced stamp: Stamp, on host: Int) {
     disks[host].note(synced: stamp)
     receipts.note(synced: stamp, on: host)
@@ -103,7 +99,7 @@ struct Invariants {
     return violation(findings, host, at: time)
   }
 
-  /// Checks what a new process of a host begins with.
+  /// Checks the stamp that a host's new process begins with.
   mutating func checkStart(of host: Int, with stamp: Stamp, at time: Instant) -> Violation? {
     var findings = Findings(ignoring: ignored)
     disks[host].checkStart(stamp, &findings)
@@ -111,7 +107,7 @@ struct Invariants {
     return violation(findings, host, at: time)
   }
 
-  /// The host's process knows these members from the start.
+  /// Notes that the host's process knows these members from the start.
   mutating func acquaint(_ host: Int, with members: [Address]) { processes[host].reached.acquaint(with: members) }
 
   /// Notes an outside action that may have blocked or cleared a path.
@@ -120,14 +116,14 @@ struct Invariants {
     for host in processes.indices { processes[host].countdown.note(isHealthy: now.isHealthy(host), at: now.time) }
   }
 
-  /// The adversary claims this about a member in somebody's name, and nodes may believe it.
+  /// Notes a claim of the adversary that nodes may believe.
   mutating func note(_ claim: Adversary.Claim) {
     incarnations.note(claim.incarnation, of: claim.address)
     if claim.source == claim.address { lives.noteLiar(claim.address, claim.incarnation) }
     accusations.insert(Accusation(accuser: claim.source, accused: claim.address, incarnation: claim.incarnation))
   }
 
-  /// The adversary speaks as this member, whose cookie it has.
+  /// Notes that the adversary speaks as this member, whose cookie it has.
   mutating func noteForgery(as member: Address) {
     lives.noteMisquoted(member, incarnations.highest(of: member))
   }
@@ -145,7 +141,6 @@ struct Invariants {
   /// How many writes the host's process has reported as overwritten.
   func overwritten(_ host: Int) -> Int { processes[host].stamps.overwritten.count }
 
-  /// Whether the host's process owes an answer.
   func owesAnswer(_ host: Int) -> Bool { processes[host].answers.owesAnswer }
 
   // MARK: Checks
@@ -181,14 +176,14 @@ struct Invariants {
     return violation(findings, host, at: step.time)
   }
 
-  /// The rules about all that clients heard from the voters. No single host is to blame.
+  /// Checks the history of the voters' clients. No single host is to blame for a violation.
   func checkHistory(at time: Instant) -> Violation? {
     var findings = Findings(ignoring: ignored)
     voting?.checkHistory(&findings)
     return violation(findings, 0, at: time)
   }
 
-  /// The rules about a node's status.
+  /// Checks a node's status.
   func check(_ view: StatusSnapshot, of host: Int, at time: Instant) -> Violation? {
     var findings = Findings(ignoring: ignored)
     processes[host].copies.check(view, &findings)
@@ -204,7 +199,7 @@ struct Invariants {
     findings.first.map { Violation(rule: $0.rule, host: host, time: time, detail: $0.detail) }
   }
 
-  /// A node chooses its own incarnation, unless its address is another's.
+  /// Notes the incarnation that a node has chosen, unless it advertises another's address.
   private mutating func noteOwnIncarnation(of node: Node, _ host: Int) {
     guard !processes[host].isImpostor, let own = node.claim(about: node.identity.address) else { return }
     if own.incarnation > incarnations.highest(of: own.address) { incarnations.note(own.incarnation, of: own.address) }

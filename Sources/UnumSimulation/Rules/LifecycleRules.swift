@@ -1,8 +1,6 @@
-// The lifecycle of a process is ordered: it becomes ready once, and leaves when it is asked to.
-
 internal import UnumCore
 
-/// The rules of the lifecycle of one process.
+/// Checks that a process becomes ready once, and leaves only when it is asked to.
 struct LifecycleRules {
   private var isReady = false
   private var isAskedToLeave = false

@@ -10,7 +10,7 @@ internal import UnumCore
 struct LoadRule {
   private var starts: [Int: Instant] = [:]
   private var since = Instant(microseconds: 0)
-  /// By the slot of the host's address.
+  /// The requests of this second, by the slot of the receiver's address.
   private var requests: [Int: Int] = [:]
 
   mutating func started(_ host: Int, at time: Instant) { starts[host] = time }
@@ -30,14 +30,14 @@ struct LoadRule {
     }
   }
 
-  /// The members of the largest small cluster ping a suspect 630 times a second, and those of a large one 500 times.
+  /// The limit per second. The largest small cluster pings a suspect 630 times a second, and a large one 500 times.
   private static let most = 1000
-  /// For this long a process counts as a newcomer.
+  /// How long a process counts as a newcomer.
   private static let joining: Duration = .seconds(5)
 }
 
 extension Message.Kind {
-  /// Whether it calls for an answer.
+  /// Whether this kind calls for an answer.
   var isRequest: Bool {
     switch self {
     case .ping, .join, .pingRequest, .pull: true

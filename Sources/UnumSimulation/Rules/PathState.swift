@@ -1,25 +1,21 @@
-// Which hosts reach each other with nothing in the way, and since when.
-
 internal import UnumCore
 
-/// Since when each pair of hosts has been able to reach each other.
+/// Since when each pair of hosts has reached each other with nothing in the way.
 struct PathState {
-  /// By pairs of hosts; the distant future while something is in the way.
+  /// The times by pair of hosts; the distant future while something is in the way.
   private var since: [[Instant]] = []
   /// Since when names have resolved correctly.
   private(set) var namesSince = Instant(microseconds: 0)
 
-  /// As many hosts as a trial can have. Each action from outside looks at all pairs, which a thousand hosts would do a
-  /// thousand times as they start.
+  /// The most hosts whose paths are tracked, as many as a trial can have. Each action looks at all pairs, which would
+  /// be too slow for a thousand hosts.
   static let mostHosts = 50
 
   func since(_ one: Int, _ other: Int) -> Instant {
     one < since.count && other < since.count ? since[one][other] : .distantFuture
   }
 
-  /// Checks again what is in the way. Call it after everything that is done from outside.
-  ///
-  /// - Parameter isQuiet: whether only cuts lose datagrams, and there is no flood.
+  /// Updates the paths after an action. `isQuiet` says that only cuts lose datagrams, and there is no flood.
   mutating func note(_ now: HostsSnapshot, _ network: Network, isQuiet: Bool, namesAreTrue: Bool) {
     let count = now.hosts.count
     guard count <= PathState.mostHosts else { return }

@@ -1,5 +1,3 @@
-// Which members one process lists, and what it held when.
-
 internal import UnumCore
 
 /// The stamps that one process adopted, and since when it has listed each member.
@@ -8,12 +6,12 @@ struct ProcessView {
   struct Held {
     var since: Instant
     var stamp: Stamp
-    /// How many others it listed as active at that time.
+    /// How many other members the process listed as active at that time.
     var others: Int
   }
 
   let started: Instant
-  /// What its next write will be made on top of.
+  /// The base of the process's next write.
   private(set) var latest = Stamp.initial
   private var listed: [Address: Instant] = [:]
   private var history: [Held] = []
@@ -23,12 +21,12 @@ struct ProcessView {
     history = [Held(since: time, stamp: .initial, others: 0)]
   }
 
-  /// How many others it lists as active.
+  /// How many other members the process lists as active.
   var others: Int { listed.count }
 
   func lists(_ address: Address, since time: Instant) -> Bool { listed[address].map { $0 < time } ?? false }
 
-  /// What it held at that time; nil if it was not running yet.
+  /// The stamp that the process held at that time; nil if it was not running yet.
   func held(at time: Instant) -> Held? { history.last { $0.since <= time } }
 
   mutating func note(_ step: Step, own address: Address, tombstoneLifetime: Duration) {
@@ -51,6 +49,6 @@ struct ProcessView {
     }
   }
 
-  /// More stamps than can arrive while one spreads.
+  /// How many stamps are kept: more than can arrive while one spreads.
   private static let kept = 256
 }

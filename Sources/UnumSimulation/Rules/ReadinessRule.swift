@@ -1,16 +1,16 @@
-// No write is based on a stale initial value. A new process neither claims to be authoritative nor accepts a write
-// until it has heard from an authoritative process, or has timed out waiting for one. By induction, the stamp that it
-// starts from is one that the cluster held. The wait counts from the moment when the process could ask: when its seeds
-// were looked up. And in a cluster with a size, no wait is long enough for a process that holds generation 0 and has
-// met no majority; one that holds a value waits a minute for that majority. The rule reads the headers of datagrams, on
-// their way in and out.
+// Checks, by the headers of datagrams, that no write is based on a stale initial value.
+//
+// A new process neither claims to be authoritative nor accepts a write until it has heard from an authoritative
+// process, or has timed out waiting for one. By induction, it starts from a stamp that the cluster held. The wait
+// counts from the look-up of its seeds. In a cluster with a size, a process that has met no majority waits for ever if
+// it holds generation 0, and for a minute if it holds a value.
 
 internal import UnumCore
 
 /// The rule about when one process may be authoritative.
 struct ReadinessRule {
   private let settings: Settings
-  /// When the wait is over.
+  /// When the wait for an authoritative process ends.
   private var until: Instant
   /// When a process with a value may go on without a majority.
   private let aloneAt: Instant
@@ -18,8 +18,7 @@ struct ReadinessRule {
   private var unresolved: Set<Int>
   /// The members that the process has listed.
   private var heard: Set<Address> = []
-  /// Whether a datagram arrived from an authoritative process, or the wait is over. What the adversary says about
-  /// itself does not count.
+  /// Whether the wait is over, or a datagram came from an authoritative process other than the adversary.
   private var mayBeAuthoritative = false
 
   init(from started: Instant = Instant(microseconds: 0), _ settings: Settings = Settings()) {
@@ -29,7 +28,7 @@ struct ReadinessRule {
     unresolved = Set(settings.seeds.indices)
   }
 
-  /// Machines' clocks run up to a thousandth too fast.
+  /// Shortens a timeout, because machines' clocks run up to a thousandth too fast.
   private static func early(_ time: Duration) -> Duration { time * 99 / 100 }
 
   /// Checks every datagram and accepted write of a process until it may be authoritative.

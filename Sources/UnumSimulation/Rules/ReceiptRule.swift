@@ -10,9 +10,9 @@ internal import UnumCore
 struct ReceiptRule: Sendable {
   private struct Process: Sendable {
     let host: Int
-    /// All stamps that it held, oldest first.
+    /// All stamps that the process held, oldest first.
     var held: [Stamp]
-    /// What was on its disk; nil if it had none.
+    /// The greatest stamp on its disk; nil if it had none.
     var stored: Stamp?
   }
 
@@ -35,7 +35,7 @@ struct ReceiptRule: Sendable {
 
   mutating func note(accepted stamp: Stamp, on host: Int) { accepted[host] = max(accepted[host] ?? stamp, stamp) }
 
-  /// - Parameter hosts: how many the cluster really has.
+  /// Checks a step's receipts. `hosts` is the true size of the cluster.
   mutating func check(_ step: Step, _ history: WriteHistory, hosts: Int, _ findings: inout Findings) {
     if let process = current[step.host], processes[process].held.last != step.stamp {
       processes[process].held.append(step.stamp)

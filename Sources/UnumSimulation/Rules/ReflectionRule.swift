@@ -10,10 +10,10 @@ struct ReflectionRule {
   private var sent: [Address: Int] = [:]
   private var all = 0
 
-  /// The process began with a list of these members.
+  /// Notes that the process began with these members in its list.
   mutating func acquaint(with members: [Address]) { answered.formUnion(members) }
 
-  /// A datagram came from this address, or one named this host as its sender, so what we sent there no longer counts.
+  /// Notes that this address has answered, as a datagram's source or sender, so bytes sent there no longer count.
   private mutating func answers(_ address: Address) {
     if answered.insert(address).inserted { all -= sent.removeValue(forKey: address) ?? 0 }
   }
@@ -50,11 +50,11 @@ struct ReflectionRule {
     }
   }
 
-  /// An address that somebody mentions gets two pings and then a pause of a second. A member that only others reach
-  /// gets one from each probe and one a second while it is suspect, with the accusation, and some in the name of
-  /// others. An address that a flood claims gets the most: six verifying pings and, where two slots of
+  /// The limit for one address, in bytes per second. An address that somebody mentions gets two pings and then a pause
+  /// of a second. A member that only others reach gets one from each probe, one a second while it is suspect, and some
+  /// in the name of others. An address that a flood claims gets the most: six verifying pings and, where two slots of
   /// `SourceRateLimiter` meet, eight challenges, of 190 bytes each.
   private static let perAddress = 2700
-  /// A hundred such addresses in a burst and a hundred a second after it, with two pings of some 120 bytes each.
+  /// The limit for all such addresses: a burst of a hundred and a hundred a second, each with two pings of 120 bytes.
   private static let perNode = 50_000
 }

@@ -9,10 +9,10 @@ internal import UnumCore
 struct ReplayRecorders {
   private var past: [EventRecorder] = []
 
-  /// Bytes for each host. A minute of a quiet node takes a tenth of them; for a flooded node, only a few seconds fit.
+  /// The bytes for each host. A minute of a quiet node takes a tenth of them; of a flooded node, a few seconds fit.
   private static let memory = 1 << 20
 
-  /// A process of the host starts, and begins a new record.
+  /// Begins an empty recording for a host's new process.
   mutating func processStarted(on host: Int) {
     while past.count <= host { past.append(EventRecorder(limit: ReplayRecorders.memory)) }
     past[host] = EventRecorder(limit: ReplayRecorders.memory)
@@ -21,10 +21,10 @@ struct ReplayRecorders {
   /// Whether to call `begin` before the next event. Passing the node in each time would copy it.
   func isDue(_ host: Int, at time: Instant) -> Bool { past[host].isDue(at: time) }
 
-  /// From now on, a replay starts with this node.
+  /// Saves this node as a starting point for replays.
   mutating func begin(_ host: Int, with node: Node, at time: Instant) { past[host].begin(node, at: time) }
 
-  /// The host's node is about to handle this.
+  /// Records an event that the host's node is about to handle.
   mutating func note(_ event: Event, on host: Int, at now: Now, moreFollow: Bool) {
     past[host].note(event, at: now, moreFollow: moreFollow)
   }

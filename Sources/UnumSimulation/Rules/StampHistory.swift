@@ -1,8 +1,6 @@
-// What each process really held: the ground truth with which we compare what nodes show about each other's copies.
-
 internal import UnumCore
 
-/// What every process that ever ran held, by the incarnations that it gave itself.
+/// The stamps that each process held, by its incarnations: the ground truth for what nodes show of others' copies.
 struct StampHistory {
   private struct Key: Hashable {
     var address: Address
@@ -10,46 +8,44 @@ struct StampHistory {
   }
 
   private var ofClaims: [Key: [Int]] = [:]
-  /// The incarnations that a liar with a member's cookie claimed for itself. The member's next process may take the
-  /// same one.
+  /// The incarnations that a liar with a member's cookie claimed for itself. The member may take the same one later.
   private var ofLiars: Set<Key> = []
   /// Members in whose name a liar claimed to know of no write.
   private var misquoted: Set<Key> = []
   /// The stamps of each process, oldest first.
   private var stamps: [[Stamp]] = []
 
-  /// A process starts with this stamp. Returns its number.
+  /// Adds a process that starts with this stamp, and returns its number.
   mutating func begin(with stamp: Stamp) -> Int {
     stamps.append([stamp])
     return stamps.count - 1
   }
 
-  /// A process gives itself this incarnation at this address.
+  /// Notes that a process gives itself this incarnation at this address.
   mutating func note(_ address: Address, _ incarnation: UInt64, _ life: Int) {
     ofClaims[Key(address: address, incarnation: incarnation), default: []].append(life)
   }
 
-  /// A liar speaks as the member itself.
+  /// Notes an incarnation that a liar claims as the member itself.
   mutating func noteLiar(_ address: Address, _ incarnation: UInt64) {
     ofLiars.insert(Key(address: address, incarnation: incarnation))
   }
 
-  /// A process holds this now. Returns whether it held another one before.
+  /// Notes the stamp that a process holds now. Returns whether it has changed.
   mutating func holds(_ life: Int, _ stamp: Stamp) -> Bool {
     guard stamps[life].last != stamp else { return false }
     stamps[life].append(stamp)
     return true
   }
 
-  /// A liar speaks as this member, and claims to know of no write.
+  /// Notes that a liar speaks as this member, and claims to know of no write.
   mutating func noteMisquoted(_ address: Address, _ incarnation: UInt64) {
     misquoted.insert(Key(address: address, incarnation: incarnation))
   }
 
   /// Whether the process of this incarnation ever held this stamp; nil if no process had the incarnation, if a liar had
   /// it too, or if a liar claimed this stamp for it. Two processes may share an incarnation: one whose clock was turned
-  /// back picks a number above what others remember of its predecessor, which may have reached that number elsewhere.
-  /// Nobody can tell the two apart.
+  /// back picks a number above what others remember, which its predecessor may have reached elsewhere.
   func held(_ address: Address, _ incarnation: UInt64, _ stamp: Stamp) -> Bool? {
     let key = Key(address: address, incarnation: incarnation)
     guard !ofLiars.contains(key), let lives = ofClaims[key], stamp != .initial || !misquoted.contains(key) else {

@@ -1,5 +1,4 @@
-// What a process publishes: stamps that somebody wrote, each greater than the one before, and an account of its
-// overwritten writes.
+// Checks that a process publishes only written stamps, in rising order, and accounts for its overwritten writes.
 
 internal import UnumCore
 
@@ -9,24 +8,23 @@ struct StampRules {
   /// The accepted writes, and which of them were reported as overwritten.
   private var accepted: Set<Stamp> = []
   private(set) var overwritten: Set<Stamp> = []
-  /// What the writes that wait for the disk were made on top of, by generation.
+  /// The bases of the writes that wait for the disk, by generation.
   private var bases: [UInt64: Stamp] = [:]
   /// Generations whose write was made in one step with the one before, and on top of it.
   private var chained: Set<UInt64> = []
-  /// What the next write is made on top of.
+  /// The base of the next write.
   private var latest: Stamp
   /// The latest write that was accepted.
   private var ownWrite: Stamp?
-  /// What the clients that have no answer yet asked for.
+  /// The changes of unanswered requests.
   private var changes: [RequestID: Write.Change] = [:]
 
-  /// - Parameter stamp: what the process begins with.
   init(_ stamp: Stamp = .initial) {
     published = stamp
     latest = stamp
   }
 
-  /// - Parameter released: the setting from which the node derives its ceiling.
+  /// Checks a step's stamps. `released` is the setting from which the node derives its ceiling.
   mutating func check(_ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout Findings) {
     noteBase(step)
     if case .writeRequested(let change, let request) = step.event { changes[request] = change }
@@ -68,8 +66,7 @@ struct StampRules {
     if step.stamp != published { findings.broken(.publishedIsHeld, "holds \(step.stamp), published \(published)") }
   }
 
-  /// Notes what a write that nobody sees yet was made on top of. If a step has several, they are made on top of each
-  /// other.
+  /// Notes the base of a write that nobody sees yet. Several writes of one step are made on top of each other.
   private mutating func noteBase(_ step: Step) {
     defer { latest = step.latest }
     guard step.latest != step.stamp, step.latest != latest else { return }
@@ -90,8 +87,8 @@ struct StampRules {
     findings.broken(.answersAreTrue, "\(change.inWords) on top of \(base) was accepted as \(stamp)")
   }
 
-  /// - Parameter isLatest: whether no write of the process waits for the disk. A waiting write was made on top of the
-  ///   earlier ones, and keeps them from being lost.
+  /// Checks a published stamp. `isLatest` is false while a write waits for the disk; such a write is on top of the
+  /// earlier ones, and keeps them from being lost.
   private func checkPublished(
     _ stamp: Stamp, _ history: WriteHistory, isLatest: Bool, _ findings: inout Findings
   ) {
@@ -102,7 +99,7 @@ struct StampRules {
     }
   }
 
-  /// A node gives up a stamp for a smaller one only if the clock no longer allows it; then it takes one that was
+  /// Checks a retraction. A node gives up a stamp only if its clock no longer allows it, and then takes one that was
   /// written, or the first generation of the value that it had.
   private func checkRetracted(
     to stamp: Stamp, ceiling: UInt64, _ history: inout WriteHistory, _ findings: inout Findings

@@ -50,21 +50,20 @@ struct TrafficRule {
     findings.broken(.trafficIsBounded, "\(agreeing.sent) datagrams about consensus in a second")
   }
 
-  /// A commit and the next proposal, to five voters and a node with a duplicate name.
+  /// The datagrams per cause: a commit and the next proposal, to five voters and a node with a duplicate name.
   private static let forRound = 12
-  /// Some fifty tries a second, to each of them.
+  /// The datagrams per second for retries: some fifty to each of those six.
   private static let forResends = 300
 
-  /// One second's worth of pings, plus their burst (`CopyWaits`).
+  /// The datagrams for a wait for copies: one second's worth of pings, plus their burst (`CopyWaits`).
   private static let forCopies = 656
 
   /// The quick pings to a member whose port refuses: before and after it is accused.
   private static let forEvidence = 20
 
-  /// The sum of everything that limits a node: pushes and single answers, each with its burst; verifying pings that
-  /// answer no request; the addresses of seeds, for which a node has a second of its own after its start; one probe per
-  /// period with all its retries; pings of every other member as a suspect; and leaves, joins and pulls, which add a
-  /// few dozen.
+  /// The datagrams that a node may send in a second: pushes and single answers, each with its burst; verifying pings
+  /// that answer no request; joins to the addresses of seeds; one probe per period with all its retries; pings of every
+  /// other member as a suspect; and a few dozen leaves, joins and pulls.
   private func limit(members: Int) -> Int {
     func times(_ interval: Duration) -> Int { Int(1_000_000 / max(interval.microseconds, 1)) + 2 }
     let probe = settings.directPings.count + settings.indirectPings.count * settings.helpers

@@ -37,8 +37,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case datagramSize
     /// An unverified peer gets no more bytes than it sent, and cannot make nodes send more than that to anybody else.
     case noAmplification
-    /// An address that has never answered a process gets no notify from it and hardly any datagrams, no matter who
-    /// mentions the address.
+    /// An address that has never answered a process gets no notify and hardly any datagrams from it, whoever names it.
     case reachedBeforeUsed
     /// No process sends more datagrams in a second than its limits and incoming requests allow.
     case trafficIsBounded
@@ -56,8 +55,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case accusationsAreOwn
     /// A node that no datagram reaches accuses nobody.
     case deafAccuseNobody
-    /// A node that hears an active member's own newer record lists it as alive: no lie about a member survives its
-    /// refutation.
+    /// A node that hears an active member's own newer record lists it as alive: no lie survives its refutation.
     case ownWordCounts
     /// No node marks a member dead unless it suspected it, and its own pings went unanswered often enough. In a large
     /// cluster once is enough, after another member has declared the death.
@@ -68,8 +66,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// No client hears of more copies of its write than there are, in memory or on disks; a concurrent write is not a
     /// copy. And none hears that its write is overwritten when it is not.
     case receiptsAreTrue
-    /// If a majority is confirmed, more than half of all hosts held the write. So two sides of a partition never both
-    /// confirm one.
+    /// If a majority is confirmed, more than half of all hosts held the write, so only one side of a partition can.
     case majorityIsTrue
     /// A datagram that decryption rejects changes no value and adds no member. A node that requires encryption accepts
     /// no unencrypted datagram.
@@ -111,7 +108,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case answeredInTime
     /// One order of all operations explains all answers and commits, and agrees with the order in time.
     case historyIsLinearizable
-    /// Such an order needs no operation of which a client heard that it was not applied.
+    /// That order needs no operation whose client was told "not applied".
     case notAppliedIsTrue
     /// A write gets a higher generation than its node showed when the client asked, and a read no lower stamp. This
     /// holds even after a disk was restored from a copy.

@@ -13,13 +13,13 @@ struct VotingRules {
     var request: RequestID
     var entry: Int
     var deadline: Instant
-    /// What its node showed before it came.
+    /// The stamp that the node showed before the request came.
     var shown: Stamp
   }
 
   private(set) var ledger: CommitLedger
   private(set) var history: ClientHistory
-  /// By host, oldest first.
+  /// The unanswered requests of each host, oldest first.
   private var waiting: [[Waiting]]
   /// Counts starts, answers and commits. Virtual time would not order those of one microsecond.
   private var clock = 0
@@ -41,7 +41,7 @@ struct VotingRules {
     waiting = Array(repeating: [], count: hosts)
   }
 
-  /// A process starts. The clients of the one before never get an answer.
+  /// Notes a new process, and checks its stamp. The clients of the previous one never get an answer.
   mutating func started(_ host: Int, with stamp: Stamp, at time: Instant, _ findings: inout Findings) {
     waiting[host] = []
     processes[host] = tick()
@@ -50,7 +50,7 @@ struct VotingRules {
     if !ledger.isCommitted(stamp) { findings.broken(.onlyCommittedIsShown, "starts with \(stamp)") }
   }
 
-  /// - Returns: whether the record commits its stamp for the first time.
+  /// Notes a synced record. Returns whether that commits its stamp for the first time.
   mutating func note(synced record: VoterRecord, _ findings: inout Findings) -> Bool {
     guard ledger.note(synced: record, &findings) else { return false }
     let end = tick()
@@ -58,9 +58,7 @@ struct VotingRules {
     return true
   }
 
-  /// - Parameters:
-  ///   - shown: the stamp that was published before this step.
-  ///   - disk: the identity of the node's disk, if it votes.
+  /// Checks a step. `shown` was published before it, and `disk` is the identity of the node's disk, if it votes.
   mutating func check(_ step: Step, shown: Stamp, disk: UInt64?, _ findings: inout Findings) {
     checkTime(step, &findings)
     if let disk, !ledger.hasSeated(disk) { checkUnready(step, &findings) }
@@ -96,8 +94,8 @@ struct VotingRules {
     findings.broken(.onlyCommittedIsShown, "shows \(stamp), and the disks have decided \(ledger.stamp)")
   }
 
-  /// A voter that has never had a seat may be ready only if it has timed out waiting for a sign of the bootstrap. We
-  /// check when its timers run, which a node may put off while more datagrams wait.
+  /// Checks that a voter that never had a seat is ready only after it has timed out waiting for a sign of the
+  /// bootstrap. We check when its timers run, which a node may put off while more datagrams wait.
   private mutating func checkUnready(_ step: Step, _ findings: inout Findings) {
     for case .readiness(let state) in step.effects {
       if case .ready = state { ready.insert(step.host) } else { ready.remove(step.host) }
@@ -107,8 +105,8 @@ struct VotingRules {
     if isYoung || step.stamp > history.initial { findings.broken(.readyOnlyWithSeat, "is ready, and never had a seat") }
   }
 
-  /// Two processes with one ballot rarely get as far as two proposals for one round, so we check the cause. Decoding is
-  /// slow, so we look only at steps that store a promise, as a proposer does when it begins.
+  /// Checks that no two processes begin the same ballot; they would rarely get as far as two proposals for one round.
+  /// Decoding is slow, so we look only at steps that store a promise, as a proposer does when it begins.
   private mutating func checkBallots(in step: Step, _ findings: inout Findings) {
     for case .send(let bytes, _) in step.effects {
       guard case .consensus(.prepare(let ballot))? = try? Wire.decode(bytes, cluster: cluster).body else { continue }
@@ -119,7 +117,7 @@ struct VotingRules {
     }
   }
 
-  /// Time in which a process did not run does not count against its deadlines.
+  /// Checks that no answer is late. Time in which the process did not run does not count.
   private mutating func checkTime(_ step: Step, _ findings: inout Findings) {
     guard !waiting[step.host].isEmpty else { return }
     for case .report(.stalled(let stall)) in step.effects {
@@ -148,7 +146,7 @@ struct VotingRules {
     switch answer {
     case .done, .conditionFailed, .overflow, .timerRunning, .notApplied, .unknown:
       history.entries[entry].outcome = answer
-    // These promise the same, whatever the reason.
+    // These answers also promise that the operation was not applied.
     case .overloaded, .notReady: history.entries[entry].outcome = .notApplied(.timeout)
     case .aboveCeiling, .copied, .notStored, .notAgreed:
       findings.broken(.answersAreTrue, "an operation is answered with \(answer)")

@@ -1,5 +1,4 @@
-// What the guide promises of a write without voters. The rules do not ask the core, or a mistake of the core would be
-// its own judge.
+// What the guide promises of a write without voters. This does not call the core, whose mistakes it must find.
 
 internal import UnumCore
 
@@ -22,7 +21,7 @@ extension Write.Change {
     }
   }
 
-  /// Whether this change makes such a value and timer of some stamp.
+  /// Whether this change can produce this value and timer from some base.
   func canMake(_ stamp: Stamp) -> Bool {
     switch self {
     case .set(let value): stamp.value == value && stamp.timer == nil
@@ -33,7 +32,7 @@ extension Write.Change {
     }
   }
 
-  /// Whether it replaces the whole value, as only a change may while a timer runs.
+  /// Whether the change replaces the whole value. Only such changes are allowed while a timer runs.
   var isWhole: Bool {
     switch self {
     case .set, .setTimed: true

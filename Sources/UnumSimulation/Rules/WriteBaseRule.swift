@@ -1,29 +1,26 @@
-// No write ignores what members within reach hold: a client's write goes on top of what every member has held for
-// longer than a stamp takes to spread.
+// Checks that a client's write goes on top of what every member within reach has held for longer than a stamp takes to
+// spread. The sides of a partition are exempt: they write concurrently, and report the loss later.
 //
 // The protocol only promises that stamps spread, so the rule says when that is certain. Suppose that the path between
 // two hosts was clear, and each listed the other, since before one of them adopted its stamp. Then that host pushed the
 // stamp to the other or, if it lists more members than it pushes to, to its neighbours in the ring, which pushed it to
-// theirs. Also, a starting process asked its seed, provided that the seed was running and reachable and its name
-// resolved correctly. But if a node adopted a stamp during faults, its pushes may be lost, and only the next probe
-// finds the stamp, which may take a minute at the worst local health. The rule exempts that case; another rule checks
-// that all nodes converge in the end.
-//
-// The rule cannot apply to every write: the sides of a partition write concurrently, and report the loss later.
+// theirs. Also, a starting process asked its seed, if the seed was running and reachable and its name resolved
+// correctly. But pushes during faults may be lost, and the next probe may take a minute at the worst local health. The
+// rule exempts that case; `ConvergenceRules` checks that all nodes converge in the end.
 
 internal import UnumCore
 
 /// The rule about what a client's write goes on top of.
 struct WriteBaseRule {
   private var paths = PathState()
-  /// One for each host's process.
+  /// The view of each host's process.
   private var reaches: [ProcessView] = []
 
   mutating func addHost() { reaches.append(ProcessView()) }
 
   mutating func started(_ host: Int, at time: Instant) { reaches[host] = ProcessView(at: time) }
 
-  /// Checks again what is in the way. Call it after everything that is done from outside.
+  /// Updates the paths after an action.
   mutating func note(_ now: HostsSnapshot, _ network: Network, isQuiet: Bool, namesAreTrue: Bool) {
     paths.note(now, network, isQuiet: isQuiet, namesAreTrue: namesAreTrue)
   }
@@ -49,7 +46,7 @@ struct WriteBaseRule {
     }
   }
 
-  /// What a host must have learnt of another's stamp by now; nil when that is not certain, or when the other held
+  /// The stamp that a host must have learnt from another by now; nil if that is not certain, or if the other held
   /// nothing above this generation. That is nearly always so, and then there is no need to look at all paths.
   private func certain(for host: Int, from other: Int, above base: UInt64, _ now: HostsSnapshot) -> Stamp? {
     let latest = now.time - WriteBaseRule.spreading
@@ -69,8 +66,7 @@ struct WriteBaseRule {
     return reachesAll || isWhole(since: held.since, now) ? held.stamp : asked
   }
 
-  /// Whether all running nodes have reached and listed each other for this long, and nobody else: then the ring is
-  /// closed.
+  /// Whether the ring is closed: all running nodes have reached and listed each other, and nobody else, since `start`.
   private func isWhole(since start: Instant, _ now: HostsSnapshot) -> Bool {
     let members = now.hosts.indices.filter { now.hosts[$0].activity != .down }
     return members.allSatisfy { one in
@@ -82,8 +78,7 @@ struct WriteBaseRule {
     }
   }
 
-  /// The generation on top of which the node accepted a client's write in this step; the first if there are several,
-  /// nil if there is none.
+  /// The generation on top of which the node accepted the first client's write of this step; nil without a write.
   private func base(of step: Step) -> UInt64? {
     // If there is a disk, the node makes the write now, and shows and answers it later.
     if case .writeRequested = step.event, step.latest > step.stamp, step.latest != reaches[step.host].latest {

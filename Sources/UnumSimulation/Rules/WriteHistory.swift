@@ -1,45 +1,41 @@
-// What really happened to each write: the ground truth with which we compare a node's account of lost writes.
+// What really happened to each write: the ground truth for a node's account of lost writes.
 //
 // A node sees hashes of the last few stamps. The simulation sees everything: a node writes on top of what it held. So
 // the history of the value is a tree, and a write is lost when it is not on the path from the first stamp to the last.
+// A timed write takes two generations: its end is on the path, even if a write on top has cancelled the timer.
 //
-// In two cases even the simulation cannot say whether a write was kept. If somebody outside brought a stamp, nobody
-// knows what it was written on top of. And if two nodes wrote the same value in the same generation on top of different
-// stamps, both of those led to the same stamp. So there are writes that were kept for certain, writes that were lost
-// for certain, and others.
-//
-// A timed write takes two generations. Its end is a stamp on the path that nobody wrote, also if a write on top has
-// cancelled the timer.
+// In two cases even the simulation cannot say whether a write was kept. A stamp from outside has an unknown base. And
+// if two nodes wrote the same value in the same generation on top of different stamps, both led to the same stamp.
 
 internal import UnumCore
 
 /// Which stamps were written, and on top of which others.
 struct WriteHistory {
   private var written: Set<Stamp> = [.initial]
-  /// Two nodes that write one value in one generation make one stamp, perhaps on top of different ones.
+  /// The bases of each stamp. It has several if nodes wrote one value in one generation on top of different stamps.
   private var parents: [Stamp: [Stamp]] = [:]
   /// Stamps that somebody outside brought.
   private var brought: Set<Stamp> = []
 
-  /// A node accepted this write while it held that stamp.
+  /// Notes that a node accepted this write while it held that stamp.
   mutating func wrote(_ stamp: Stamp, onTopOf held: Stamp) {
     link(stamp, to: held.end ?? held)
     noteEnd(of: held)
   }
 
-  /// If this stamp is timed, its end follows it.
+  /// Links a timed stamp to its end.
   mutating func noteEnd(of stamp: Stamp) { if let end = stamp.end { link(end, to: stamp) } }
 
   private mutating func link(_ stamp: Stamp, to parent: Stamp) {
     if parents[stamp]?.contains(parent) != true { parents[stamp, default: []].append(parent) }
   }
 
-  /// A client asked for this stamp, so nodes may hold it.
+  /// Notes that nodes may hold this stamp, as when a client has asked for it.
   mutating func mayHold(_ stamp: Stamp) { written.insert(stamp) }
 
   func wasWritten(_ stamp: Stamp) -> Bool { written.contains(stamp) }
 
-  /// A notify brought this stamp. If no node wrote it, somebody outside did.
+  /// Notes a stamp that a notify brought. If no node wrote it, it comes from outside.
   mutating func brought(_ stamp: Stamp) {
     written.insert(stamp)
     if parents[stamp] == nil { brought.insert(stamp) }
@@ -48,7 +44,7 @@ struct WriteHistory {
   /// The stamps that may have led to one stamp, by generation.
   struct WritePath {
     fileprivate var stamps: [UInt64: Set<Stamp>]
-    /// Nobody knows what came before this generation.
+    /// The earliest generation that is known.
     fileprivate var begin: UInt64
 
     /// Whether this write was certainly on this path; nil if nobody can say.

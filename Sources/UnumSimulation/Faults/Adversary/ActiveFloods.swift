@@ -1,8 +1,5 @@
-// The floods that are going on. One datagram of each is in the queue at a time, so a flood of an hour costs no memory.
-
-/// Every flood that was switched on and not off.
+/// The floods in progress. One datagram of each is in the queue at a time, so a flood of an hour costs no memory.
 struct ActiveFloods {
-  /// One flood and its target.
   private struct Entry {
     var id: FaultID
     var host: Int
@@ -20,8 +17,7 @@ struct ActiveFloods {
 
   mutating func end(_ id: FaultID) { list.removeAll { $0.id == id } }
 
-  /// Counts the next datagram of a flood, and returns its target and how many came before; nil when the flood has
-  /// ended.
+  /// Counts the next datagram of a flood. Returns its target and how many came before; nil if the flood has ended.
   mutating func next(_ id: FaultID) -> (host: Int, flood: Flood, sent: Int)? {
     guard let index = list.firstIndex(where: { $0.id == id }) else { return nil }
     defer { list[index].sent += 1 }

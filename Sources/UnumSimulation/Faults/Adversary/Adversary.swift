@@ -1,18 +1,15 @@
 // The adversary: anybody who can reach a node's port without being a member. It sends noise, floods and well-formed
-// lies.
-//
-// It is not a host: it builds a datagram with a spoofed source address, and the cluster sends it.
+// lies. It is not a host: it builds a datagram with a spoofed source address, and the cluster sends it.
 
 internal import UnumCore
 
-/// Writes datagrams that no node wrote.
+/// Builds the adversary's datagrams.
 struct Adversary {
-  /// One datagram of the adversary.
   struct Datagram {
     var bytes: [UInt8]
-    /// Where it seems to come from.
+    /// The spoofed source address.
     var source: Address
-    /// What it claims about a member, if nodes may believe the claim and hold it from now on.
+    /// The datagram's claim about a member, if nodes may believe it.
     var claim: Claim?
   }
 
@@ -26,7 +23,7 @@ struct Adversary {
   private var generator: Generator
   private var timerGenerator: Generator
 
-  /// - Parameter seed: the run's seed. The string "strangers" seeds the generator: changing it changes every run.
+  /// Seeds the generators. Changing their names changes every run.
   init(seed: UInt64) {
     generator = Generator(seed: seed, for: "strangers")
     timerGenerator = Generator(seed: seed, for: "forged timers")
@@ -43,8 +40,7 @@ struct Adversary {
     return Datagram(bytes: bytes, source: ownAddress())
   }
 
-  /// A datagram in the right format, of the right cluster, that says something false.
-  /// - Parameter held: the host's stamp.
+  /// A well-formed datagram with false claims. `held` is the host's stamp.
   mutating func lie(to host: Int, holding held: Stamp, _ targets: Targets) -> Datagram {
     let source = ownAddress()
     let victim = targets.address(of: generator.below(targets.hosts.count))
@@ -88,13 +84,10 @@ struct Adversary {
     }
   }
 
-  /// A member's lie: nodes believe it until the member that it is about refutes it.
+  /// A member's lie, which nodes believe until its victim refutes it. `cookie` marks the liar's datagrams to the host.
   ///
-  /// It says that a host is suspect, dead or gone, or alive when it is not, at an incarnation that the host never had;
-  /// or that a member runs at an address that no host ever had. Joining is open, so nothing keeps such members out, but
-  /// no lie may last.
-  ///
-  /// - Parameter cookie: marks the liar's datagrams to the host.
+  /// The lie says that a host is suspect, dead, gone or alive at an incarnation that the host never had, or that
+  /// members run at addresses that no host ever had. Joining is open, so nothing keeps liars out, but no lie may last.
   mutating func forgery(to host: Int, as liar: Int, cookie: UInt64, _ targets: Targets) -> Datagram {
     if generator.chance(0.25) { return ghosts(to: host, as: liar, cookie: cookie, targets) }
     let victim = generator.below(targets.hosts.count)
@@ -117,7 +110,7 @@ struct Adversary {
     return Datagram(bytes: Wire.encode(message, cluster: targets.cluster(of: host)), source: source, claim: claim)
   }
 
-  /// A member mentions a dozen others that do not exist.
+  /// A member's lie about a dozen members that do not exist.
   private mutating func ghosts(to host: Int, as liar: Int, cookie: UInt64, _ targets: Targets) -> Datagram {
     let source = targets.address(of: liar)
     var sender = Message.Sender(
@@ -135,8 +128,7 @@ struct Adversary {
 
   // MARK: Consensus
 
-  /// A message that would count if a voter had sent it. It has that voter's address and incarnation, and fits what is
-  /// on its disk. Only the cookie is missing.
+  /// A forged consensus message that has a voter's address and incarnation and fits its disk, but lacks the cookie.
   mutating func forgedVote(to host: Int, as voter: Int, knowing record: VoterRecord, _ targets: Targets) -> Datagram {
     let claimed = generator.chance(0.8) ? targets.address(of: voter) : ownAddress()
     let source = generator.chance(0.5) ? claimed : ownAddress()
@@ -155,7 +147,7 @@ struct Adversary {
     next.promised = ballot
     if !next.state.seats.isEmpty { next.state.round += 1 }
     next.state.stamp.generation += 1
-    // While a timer runs, this is its end.
+    // If a timer runs, the forged operation is its end.
     let end = record.state.stamp.timer.map { ConsensusOperation(.set($0.then), if: record.state.stamp) }
     let operations = [end ?? ConsensusOperation(.set(-1))]
     let forwardingToken = ForwardingToken(process: generator.next(), expires: Instant(microseconds: 1))
@@ -177,8 +169,8 @@ struct Adversary {
 
   // MARK: Floods
 
-  /// The time from one datagram of a flood to the next: at most twice the mean, or floods of several hosts would
-  /// synchronise with each other and with timers.
+  /// The random gap between two datagrams of a flood, up to twice the mean. With fixed gaps, floods would synchronise
+  /// with each other and with timers.
   mutating func gap(in flood: Flood) -> Duration {
     .microseconds(1 + generator.below(2_000_000 / max(flood.perSecond, 1)))
   }
@@ -238,8 +230,7 @@ struct Adversary {
 
   // MARK: Addresses
 
-  /// 100.64.0.0/10, where no host is: the addresses that floods come from, by number. The last one is only ever
-  /// claimed, never a source.
+  /// The flood address with this number, in 100.64.0.0/10, where no host is. The last is only claimed, never a source.
   private static func floodAddress(_ number: Int) -> Address {
     Address(ipv4: 0x6440_0000 | UInt32(number), port: DefaultPort.gossip)
   }
@@ -252,10 +243,10 @@ struct Adversary {
     return Address(ipv4: address, port: UInt16(1024 + generator.below(60_000)))
   }
 
-  /// 192.168.0.0/16, where no host is.
+  /// The network of `ownAddress`: 192.168.0.0/16, where no host is.
   private static let network: UInt32 = 0xC0A8_0000
 
-  /// 198.18.0.0/15, where no host is: members that somebody only mentions.
+  /// The network of made-up members: 198.18.0.0/15, where no host is.
   private static let ghosts: UInt32 = 0xC612_0000
 
   /// Whether a datagram from here comes from the adversary, so that nobody may believe it.

@@ -4,9 +4,8 @@
 // anything that a node could believe: a flood only costs processor time. Datagrams are spread over time, because a
 // socket's buffer would drop most of a burst.
 
-/// The description of a flood.
 package struct Flood: Equatable, Sendable {
-  /// Where the datagrams come from, as far as the node can see.
+  /// The source addresses that the node sees.
   package enum Source: Equatable, Sendable {
     /// One address outside the cluster.
     case one
@@ -23,11 +22,11 @@ package struct Flood: Equatable, Sendable {
   }
 
   package enum Content: Equatable, Sendable {
-    /// The cheapest datagrams for the sender: gossip, pings, acks and joins of some 70 bytes.
+    /// Gossip, pings, acks and joins of some 70 bytes, which are the cheapest to send.
     case short
-    /// What a newcomer sends: joins of full length.
+    /// Joins of full length, as a newcomer sends them.
     case introductions
-    /// All of these, and pulls.
+    /// Short datagrams and pulls.
     case anything
   }
 

@@ -1,5 +1,3 @@
-// What the adversary may see.
-
 internal import UnumCore
 
 /// What the adversary can see of the hosts.
@@ -8,10 +6,8 @@ struct Targets {
   let incarnations: Incarnations
   let time: Instant
 
-  /// The address of a host.
   func address(of host: Int) -> Address { hosts[host].address }
 
-  /// The wall clock of a host.
   func wall(of host: Int) -> UInt64 { hosts[host].clock.now(at: time).wall }
 
   /// The cluster of a host, as datagrams name it.

@@ -36,7 +36,7 @@ struct RunQueue {
     idleCores = processor.cores
   }
 
-  /// - Returns: whether a core was idle, and now wakes up.
+  /// Queues a host. Returns whether a core was idle, and now wakes up.
   mutating func add(_ host: Int) -> Bool {
     waiting.append(host)
     guard idleCores > 0 else { return false }

@@ -1,16 +1,13 @@
-// Who votes in a simulated cluster, and whose disk may be lost.
-
 package import UnumCore
 
-/// The hosts of a cluster with voters.
+/// The voters and followers of a simulated cluster, and whose disk may be lost.
 package struct ConsensusRoles: Sendable {
-  /// The first of them never loses its disk, and no other host takes its name. Blank disks under all names would
-  /// bootstrap a new cluster, as they are meant to.
+  /// The hosts that vote. The first keeps its disk and its name, or blank disks could bootstrap a new cluster.
   package let voters: [Int]
   package let followers: [Int]
   package var initial = Stamp.initial
-  /// Whether a disk is wiped, or a name taken, only while the others are a majority. If not, many clusters lose theirs
-  /// for good, and show little after that.
+  /// Whether a disk is wiped, or a name taken, only while the others are a quorum. Otherwise many clusters lose their
+  /// quorum for good, and test little after that.
   package var sparesMajority = true
 
   package init(voters: [Int], hosts: Int) {

@@ -1,10 +1,7 @@
-// A simulated machine and the process on it.
-
 package import UnumCore
 
-/// A machine: its address, its clocks, and what its process is doing.
+/// A simulated machine: its address, its clocks, its disk and its process.
 package struct Host: Sendable {
-  /// What the process is doing.
   package enum Activity: Equatable, Sendable {
     /// There is no process. Can move to: running.
     case down
@@ -17,7 +14,7 @@ package struct Host: Sendable {
   package internal(set) var activity = Activity.down
   /// The slot of its address (see `Host.address`).
   package internal(set) var slot: Int
-  /// Counts the processes that ran here, so that nothing meant for one reaches the next.
+  /// The number of the host's current process, so that no event for one process reaches the next.
   package internal(set) var process = 0
   package internal(set) var clock: HostClock
   /// The hosts that each of its seeds' names resolves to.
@@ -26,46 +23,45 @@ package struct Host: Sendable {
   var advertised: Address?
   /// The voter whose name its next process has, if it is not its own.
   var namesake: Int?
-  /// Its process advertises an address that the host no longer has.
+  /// Whether the process advertises an address that the host no longer has.
   var isRenumbered = false
   /// The settings that its next process starts with.
   package var settings: Settings
-  /// Everything on it happens late, by up to this much.
+  /// The most by which events on this busy host are late.
   var lateness = Duration.zero
   /// The processor that it has to wait for; nil if its work takes no time.
   var processor: FaultID?
   var isInRunQueue = false
   /// The disk where its processes store the value; nil if there is none.
   var disk: SimulatedDisk?
-  /// Its disk while that is not mounted, and the last copy that somebody has made.
+  /// The host's disk while it is not mounted, and its last backup.
   var unmounted: SimulatedDisk?
   var backup: SimulatedDisk?
   /// How much longer than usual a sync takes.
   var syncDelay = Duration.zero
-  /// The state of the file that its process writes there.
+  /// The state of the file on `disk`.
   var store: DiskFormat?
-  /// Its HTTP port refuses connections, while datagrams pass.
+  /// Whether the HTTP port refuses connections, while datagrams pass.
   var refusesHTTP = false
-  /// A proxy on another machine accepts the connections to its HTTP port.
+  /// Whether a proxy on another machine accepts the connections to the HTTP port.
   var isBehindProxy = false
-  /// The machine is gone, and not only its process: nothing answers at its address until it starts again.
+  /// Whether the machine is gone, and not only its process: nothing answers at its address until it starts again.
   var isGone = false
-  /// Its process speaks a made-up later version of the wire format.
+  /// Whether the process speaks `LaterVersion`.
   var speaksLaterVersion = false
   /// The keys that its process has, and that the next one starts with; nil if datagrams are not encrypted.
   package internal(set) var keys: KeyRing<SimulatedKey>?
-  /// The encryption state of its process.
   var encryption: Encryption<SimulatedKey>?
-  /// The process was asked to leave.
+  /// Whether the process was asked to leave.
   package internal(set) var isLeaving = false
   /// The deadline that its wake-up was set for, so that its lateness is drawn once.
   var deadline = Instant.distantFuture
   /// Datagrams that its process has not read yet, oldest first.
   var socket: ArraySlice<(bytes: [UInt8], from: Address, arrived: Instant)> = []
   var backlog = LoadShedder()
-  /// When it adopted the stamp that it published last.
+  /// When the process adopted the stamp that it published last.
   package internal(set) var stampSince = Instant(microseconds: 0)
-  /// What its processes sent.
+  /// The traffic of all the host's processes.
   package internal(set) var sent = Traffic()
 
   init(slot: Int, clock: HostClock, seeds: [[Int]], settings: Settings) {
@@ -75,7 +71,6 @@ package struct Host: Sendable {
     self.settings = settings
   }
 
-  /// The name of the host with this number.
   static func name(_ host: Int) -> String { "n\(host)" }
 
   /// The address in this slot: 10.0.0.1 and up.
@@ -90,18 +85,18 @@ package struct Host: Sendable {
     return (0..<addresses).contains(offset) ? offset : nil
   }
 
-  /// An operator has changed the file of keys and sent the process a signal.
+  /// Replaces the keys of the host and its process, as an operator does with the key file and a signal.
   mutating func take(_ keys: KeyRing<SimulatedKey>) {
     self.keys = keys
     encryption?.use(keys)
   }
 
-  /// What its file says is left of a timer.
+  /// The time left of a timer, according to the host's file.
   var timeLeftOnDisk: Duration? { store?.last.timeLeft }
 
   package var address: Address { Host.address(inSlot: slot) }
 
-  /// What a real node asks the kernel for (see `Datagrams`).
+  /// How many datagrams a socket holds: about the receive buffer that `UDPTransport` asks the kernel for.
   static let socketCapacity = 2700
   private static let firstAddress: UInt32 = 0x0A00_0001
   private static let addresses = 1 << 20

@@ -5,7 +5,7 @@ internal import UnumCore
 
 /// A machine's two clocks as functions of the true time.
 package struct HostClock: Sendable {
-  /// What the monotonic clock shows at the true zero: machines were switched on at different times.
+  /// The monotonic clock's reading at the true zero: machines were switched on at different times.
   private let origin: Int64
   /// How fast both clocks drift, in parts per million; a cheap crystal is off by less than 100.
   package private(set) var drift: Int64 = 0
@@ -17,7 +17,7 @@ package struct HostClock: Sendable {
 
   init(origin: Int64) { self.origin = origin }
 
-  /// What the machine shows at this true time.
+  /// Reads both clocks at this true time.
   func now(at time: Instant) -> Now {
     let elapsed = time.microseconds + time.microseconds * drift / 1_000_000
     let wall = Int64(HostClock.epoch) + elapsed + offset
@@ -38,7 +38,6 @@ package struct HostClock: Sendable {
   /// Sets the wall clock forward or back; the monotonic one cannot be set.
   mutating func turn(by duration: Duration) { offset += duration.microseconds }
 
-  /// From the machine's next start on, its clocks run too fast by this much. A change under a running process would
-  /// make its monotonic clock jump.
+  /// Sets the drift. Call it only while the host is down: it makes the monotonic clock jump.
   mutating func set(drift: Int64) { self.drift = drift }
 }

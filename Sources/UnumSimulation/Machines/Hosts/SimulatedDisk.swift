@@ -6,7 +6,7 @@
 
 internal import UnumCore
 
-/// What a process asks of its disk.
+/// A system call that a process makes to its disk.
 package enum DiskCall: Equatable, Sendable {
   /// Writes into the file, and creates it if there is none.
   case write([UInt8], at: Int)
@@ -18,9 +18,9 @@ package enum DiskCall: Equatable, Sendable {
 
 /// A disk with one file, or none.
 struct SimulatedDisk: Sendable {
-  /// How syncs end.
+  /// Whether syncs work.
   private enum Health {
-    /// Can move to: failing.
+    /// Syncs work. Can move to: failing.
     case sound
     /// The next sync fails. Can move to: forgetful, sound.
     case failing
@@ -29,31 +29,29 @@ struct SimulatedDisk: Sendable {
     case forgetful
   }
 
-  /// What survives; nil if there is no file.
+  /// The synced content of the file; nil if there is no file.
   private var file: [UInt8]?
-  /// Written, but not synced.
+  /// The writes that are not synced yet.
   private var written: [(offset: Int, bytes: [UInt8])] = []
-  /// Whether the file's name survives.
+  /// Whether the file's name is synced.
   private var isNamed = false
   private var health = Health.sound
-  /// Whether the disk is full. Even overwriting fails then, because some file systems write the new data elsewhere
-  /// first.
+  /// Whether the disk is full. Even overwriting fails then, as on copy-on-write file systems.
   var isFull = false
 
-  /// What a process reads: the kernel has everything written, even by a process that was killed.
+  /// The file as a process reads it: with all unsynced writes, even those of a killed process.
   var content: [UInt8]? {
     guard var content = file else { return nil }
     for (offset, bytes) in written { SimulatedDisk.put(bytes, at: offset, into: &content) }
     return content
   }
 
-  /// From now on syncs fail, or do nothing.
+  /// Makes the next sync fail, and later ones do nothing.
   mutating func fail() { health = .failing }
 
-  /// Syncs work again.
   mutating func repair() { health = .sound }
 
-  /// - Returns: why it failed, if it did.
+  /// Performs a call, and returns the error, if any.
   mutating func perform(_ call: DiskCall) -> String? {
     switch (call, health) {
     case (.write, _) where isFull: return "No space left on device"
@@ -78,7 +76,7 @@ struct SimulatedDisk: Sendable {
     return nil
   }
 
-  /// The power is cut.
+  /// Cuts the power: unsynced data may be lost.
   mutating func cut(using generator: inout Generator) {
     guard var left = file else { return }
     if generator.chance(0.4), !left.isEmpty { SimulatedDisk.damage(&left, using: &generator) }
@@ -100,7 +98,7 @@ struct SimulatedDisk: Sendable {
     put(repeatElement(0, count: 4096), at: place / 4096 * 4096, into: &file)
   }
 
-  /// A file grows when something is written past its end.
+  /// Writes bytes into a file, which grows if they reach past its end.
   private static func put(_ bytes: some Collection<UInt8>, at offset: Int, into file: inout [UInt8]) {
     let end = offset + bytes.count
     if file.count < end { file.append(contentsOf: repeatElement(0, count: end - file.count)) }

@@ -1,5 +1,5 @@
-// Encryption for simulated nodes. It is the real code (`UnumCore/Wire/Encryption`) with an insecure toy cipher: trials are
-// about who has which key when, and not about cryptography.
+// Encryption for simulated nodes: the real code (`UnumCore/Wire/Encryption`) with an insecure toy cipher. Trials test
+// who has which key when, and not cryptography.
 
 package import UnumCore
 

@@ -1,37 +1,34 @@
-// What can be wrong with a network as a whole. Conditions are values that we switch on and off, so that we can print,
-// replay and thin out a schedule of faults.
-
 internal import UnumCore
 
-/// How the network treats every datagram. Probabilities are per datagram.
+/// The faults of a network as a whole, which apply to every datagram. Probabilities are per datagram.
 package struct Conditions: Equatable, Sendable {
-  /// Lost, independently of others.
+  /// The probability of an independent loss.
   package var loss = 0.0
-  /// A burst begins in which everything to one host is lost, as when a queue overflows.
+  /// The probability that a burst begins, in which everything to one host is lost, as when a queue overflows.
   package var burst = 0.0
   package var burstLength: Duration = .milliseconds(50)
   /// The minimum one-way delay, and the most random jitter that is added to it.
   package var delay: Duration = .microseconds(300)
   package var jitter: Duration = .microseconds(700)
-  /// Held up for longer: at least `tailDelay`, and k times that with probability 1/k (a Pareto tail).
+  /// The probability of a long delay: at least `tailDelay`, and k times that with probability 1/k (a Pareto tail).
   package var tail = 0.0
   package var tailDelay: Duration = .milliseconds(20)
-  /// Arrives twice; the copy has its own delay.
+  /// The probability of arriving twice; the copy has its own delay.
   package var duplication = 0.0
-  /// Overtaken: waits up to `reorderDelay` more.
+  /// The probability of waiting up to `reorderDelay` more, and so being overtaken.
   package var reordering = 0.0
   package var reorderDelay: Duration = .milliseconds(30)
-  /// Some bits are flipped.
+  /// The probability of flipped bits.
   package var corruption = 0.0
-  /// The end is cut off.
+  /// The probability that the end is cut off.
   package var truncation = 0.0
-  /// An old datagram arrives again.
+  /// The probability that an old datagram arrives again.
   package var replay = 0.0
 
   /// A quiet local network: 0.3 to 1 ms one way, nothing lost.
   package static let lan = Conditions()
 
-  /// Nothing wrong and no delay: what other conditions are combined with.
+  /// Conditions without faults or delay, to which faults are added.
   package static var none: Conditions {
     var conditions = Conditions()
     conditions.delay = .zero

@@ -1,11 +1,11 @@
-/// Names something that was switched on, so that it can be switched off.
+/// The ID of a fault that was switched on, by which it is switched off.
 package struct FaultID: Hashable, Sendable {
   package var number: Int
   package init(_ number: Int) { self.number = number }
 
-  /// An episode of a kind of fault: the kind's place among all kinds, and the number of the episode.
+  /// The ID of an episode, from the kind's place among all kinds and the episode's number.
   init(kind: Int, episode: Int) { number = kind * FaultID.perKind + episode }
 
-  /// More episodes than one run has of any kind.
+  /// The IDs for each kind: more than one run has episodes.
   static let perKind = 10_000
 }

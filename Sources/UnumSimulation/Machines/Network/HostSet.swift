@@ -1,4 +1,3 @@
-/// Some of the hosts.
 package struct HostSet: Equatable, Sendable {
   private var isMember: [Bool]
 
@@ -9,6 +8,6 @@ package struct HostSet: Equatable, Sendable {
 
   package func includes(_ host: Int) -> Bool { host < isMember.count && isMember[host] }
 
-  /// Their numbers, in ascending order.
+  /// The hosts' numbers, in ascending order.
   var hosts: [Int] { isMember.indices.filter { isMember[$0] } }
 }

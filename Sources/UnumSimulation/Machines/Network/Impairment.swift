@@ -1,14 +1,11 @@
-// What can be wrong between some hosts and others.
-
-/// Datagrams from some hosts to some hosts are lost: all of them (a cut), a share, or the large ones.
+/// A fault of the paths from some hosts to others. It loses all datagrams (a cut), a share, or the large ones.
 package struct Impairment: Equatable, Sendable {
   package var from: HostSet
   package var to: HostSet
   package var loss: Double
-  /// Only datagrams with more bytes than this are lost, headers not counted, as on paths that drop fragments silently.
-  /// TCP finds out by itself what size passes.
+  /// The payload size above which datagrams are lost, as on paths that silently drop fragments. TCP is not affected.
   package var above = 0
-  /// Only datagrams are lost, and HTTP passes, as through a firewall that allows only TCP.
+  /// Whether HTTP still passes, as through a firewall that allows only TCP.
   package var sparesHTTP: Bool
 
   package init(from: [Int], to: [Int], loss: Double = 1, sparesHTTP: Bool = false) {

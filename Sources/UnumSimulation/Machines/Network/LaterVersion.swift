@@ -1,11 +1,8 @@
-// A made-up later version of the wire format: what its nodes would send to nodes of ours.
+// A made-up later version of the wire format, to test upgrades against a version that does not exist yet.
 //
-// Clusters are upgraded node by node, so this version must interoperate with the next, which does not exist yet. So we
-// take a datagram of ours and add whatever a later version may add: a higher highest version, flags, a kind, and extra
-// bytes after the body, after each record and after the last record. A node that ignores all of it behaves as if nobody
-// had been upgraded.
-//
-// A second encoder would have to follow every change of the first.
+// It rewrites our datagrams, because a second encoder would have to follow every change of the first. It adds whatever
+// a later version may add: a higher highest version, flags, a kind, and extra bytes after the body, after each record
+// and after the last record. A node that ignores all that behaves as if nobody had been upgraded.
 
 internal import UnumCore
 
@@ -14,8 +11,7 @@ package enum LaterVersion {
   package static let number = Wire.version + 1
   /// The kind number that this version uses for `gossip`. A node treats an unknown kind as `gossip`.
   package static let kind: UInt8 = 77
-  /// The release that its nodes name in their records, and the one that all others name. Neither follows the real
-  /// one, or each release would change every run.
+  /// The releases that upgraded and other nodes name. They are fixed, or each real release would change every run.
   static let release = SoftwareVersion(0, 2, 0)
   static let earlierRelease = SoftwareVersion(0, 1, 0)
 
@@ -38,8 +34,7 @@ package enum LaterVersion {
     return result + bigEndian(Checksum.crc32c(result[...]))
   }
 
-  /// Adds bytes after the records, each record and the body. It works backwards, so that the parts still to grow do not
-  /// move.
+  /// Adds bytes after the records, each record and the body. It works backwards, so that earlier offsets stay valid.
   private static func grow(_ bytes: inout [UInt8], _ message: Message) {
     var position = bytes.count
     bytes += filler(moreAtEnd)
@@ -62,7 +57,7 @@ package enum LaterVersion {
     return size <= Wire.safePlainSize ? Wire.safePlainSize : Wire.maximumPlainSize
   }
 
-  /// A timer and the time that is left, on the wire.
+  /// The bytes of a timer and its time left, on the wire.
   private static let timerSize = 16
 
   // About the bytes that a flag, an address and another field would take.

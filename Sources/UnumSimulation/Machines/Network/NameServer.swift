@@ -6,7 +6,6 @@
 
 internal import UnumCore
 
-/// The state of the name server.
 struct NameServer {
   var naming = NameServerBehaviour()
   private var silent: [FaultID] = []
@@ -20,7 +19,7 @@ struct NameServer {
   /// Whether every name resolves without delay to exactly the right hosts.
   var isHonest: Bool { silent.isEmpty && lies.isEmpty && delays.isEmpty && naming == NameServerBehaviour() }
 
-  /// How long an answer takes: usually as from a server in the same network.
+  /// How long an answer takes: usually a millisecond, as from a server in the same network.
   var delay: Duration { delays.last?.delay ?? .milliseconds(1) }
 
   mutating func slowDown(_ id: FaultID, to delay: Duration) { delays.append((id, delay)) }
@@ -55,12 +54,12 @@ struct NameServer {
     return Array(listed.prefix(naming.most ?? listed.count))
   }
 
-  /// 172.16.0.1 and up: no host has it.
+  /// An address that no host has: 172.16.0.1 and up.
   private static func stray(_ number: Int) -> Address {
     Address(ipv4: 0xAC10_0001 + UInt32(number), port: DefaultPort.gossip)
   }
 
-  /// 172.17 in place of 10.0.
+  /// A stale address for a host: 172.17 in place of 10.0.
   private static func former(_ address: Address) -> Address {
     Address(ipv4: 0xAC11_0000 | UInt32(truncatingIfNeeded: address.low) & 0xFFFF, port: DefaultPort.gossip)
   }

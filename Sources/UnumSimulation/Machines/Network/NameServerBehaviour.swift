@@ -1,5 +1,3 @@
-// How the name server answers, and how it lies.
-
 /// How the name server answers.
 package struct NameServerBehaviour: Equatable, Sendable {
   package enum Order: Equatable, Sendable {
@@ -14,7 +12,7 @@ package struct NameServerBehaviour: Equatable, Sendable {
   package var order: Order
   /// The most addresses in an answer; nil means no limit.
   package var most: Int?
-  /// Addresses that nobody has, listed before the others.
+  /// How many unused addresses are listed before the others.
   package var strays: Int
 
   package init(order: Order = .given, most: Int? = nil, strays: Int = 0) {
@@ -24,7 +22,7 @@ package struct NameServerBehaviour: Equatable, Sendable {
   }
 }
 
-/// What the name server says in place of the truth.
+/// A kind of false answer from the name server.
 package enum NameLie: Equatable, Sendable {
   /// The addresses that hosts had before they moved, or would have had.
   case stale

@@ -25,9 +25,9 @@ struct Network {
   private var duplicationGenerator: Generator
   private var damageGenerator: Generator
   private var replayGenerator: Generator
-  /// Until when each host's arrivals are lost in a burst.
+  /// When the burst of losses to each host ends.
   private var burstUntil: [Instant] = []
-  /// Datagrams of the past; new ones replace old ones at random, so that some very old ones stay.
+  /// Old datagrams to replay. New ones replace them at random, so that some very old ones stay.
   private var past: [(bytes: [UInt8], from: Address, to: Address)] = []
 
   init(seed: UInt64, conditions: Conditions) {
@@ -80,11 +80,8 @@ struct Network {
     return share
   }
 
-  /// Adds to `arrivals` the copies of a datagram that will arrive, if any.
-  ///
-  /// - Parameters:
-  ///   - sender: the host that sent it; nil for the adversary, which no impairment affects.
-  ///   - receiver: the host at the destination; nil when nobody is there.
+  /// Adds to `arrivals` the copies of a datagram that will arrive. `sender` is nil for the adversary, which no
+  /// impairment affects, and `receiver` is nil if no host has the address.
   mutating func carry(
     _ bytes: [UInt8], from: Address, _ sender: Int?, to: Address, _ receiver: Int?, at time: Instant,
     into arrivals: inout [Arrival]
@@ -109,7 +106,7 @@ struct Network {
     }
   }
 
-  /// A delay for anything that goes from one host to another.
+  /// Draws a one-way delay between two hosts.
   mutating func delay() -> Duration {
     var delay = conditions.delay.microseconds + Int64(delayGenerator.below(Int(conditions.jitter.microseconds) + 1))
     if delayGenerator.chance(conditions.tail) {

@@ -42,7 +42,7 @@ struct PortMappings {
 
   private static let port: UInt16 = 40_000
 
-  /// 203.0.113.0/24, which is reserved for documentation.
+  /// A host's gateway, in 203.0.113.0/24, which is reserved for documentation.
   private static func gateway(of host: Int, port: UInt16) -> Address {
     Address(ipv4: 0xCB00_7100 + UInt32(host), port: port)
   }

@@ -3,7 +3,6 @@
 internal import UnumCore
 
 extension Action {
-  /// For a line of a trace.
   var inWords: String {
     switch self {
     case .start(let host): "n\(host) starts"
@@ -83,7 +82,7 @@ extension OperationCondition {
 }
 
 extension FaultID {
-  /// `partition 2`, when a schedule made it.
+  /// The ID as a trace shows it, such as `partition 2`.
   fileprivate var inWords: String {
     let kind = number / FaultID.perKind
     return FaultKind.allCases.indices.contains(kind)
@@ -92,7 +91,7 @@ extension FaultID {
 }
 
 extension Impairment {
-  /// Names each of the groups that are cut from each other once, not every pair of them twice.
+  /// Describes impairments. A partition names each of its groups once, not every pair of them twice.
   fileprivate static func words(_ list: [Impairment]) -> String {
     let groups = list.reduce(into: [HostSet]()) { groups, entry in
       if !groups.contains(entry.from) { groups.append(entry.from) }
@@ -147,7 +146,6 @@ extension HostSet {
 }
 
 extension Conditions {
-  /// The faults of these conditions, in words.
   fileprivate var inWords: String {
     var words: [String] = []
     if loss > 0 { words.append("\(loss.inPercent) is lost") }

@@ -3,7 +3,7 @@
 internal import UnumCore
 
 extension Effect {
-  /// Whether it goes out, as a datagram, a post or a query.
+  /// Whether the effect goes out, as a datagram, a post or a query.
   var isForOthers: Bool {
     switch self {
     case .send, .notify, .resolve, .dial: true
@@ -13,7 +13,7 @@ extension Effect {
     }
   }
 
-  /// Whether a short trace shows it. Routine effects are left out, and so is what another line also says.
+  /// Whether a short trace shows the effect. Routine effects are left out, and so is what another line also says.
   func matters(after step: Step) -> Bool {
     switch self {
     // A name that does not resolve is reported when that begins.
@@ -34,7 +34,7 @@ extension Effect {
     if case .report(.valueChanged(_, stamp, _)) = self { true } else { isEnd(stamp) }
   }
 
-  /// Whether it reports that a timed write has ended in this stamp.
+  /// Whether the effect reports that a timed write has ended in this stamp.
   func isEnd(_ stamp: Stamp) -> Bool {
     if case .report(.timerEnded(let timed)) = self { timed.end == stamp } else { false }
   }

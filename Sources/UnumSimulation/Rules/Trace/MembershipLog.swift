@@ -1,9 +1,6 @@
-// What nodes said about each other in a run: which member's status changed in whose list and when, and whether they
-// were right.
-
 package import UnumCore
 
-/// Every change of a member in any node's list.
+/// Every change of a member's status in any node's list, and whether the node was right.
 package struct MembershipLog: Sendable {
   /// One change of one member in one node's list.
   package struct Change: Equatable, Sendable {
@@ -14,7 +11,7 @@ package struct MembershipLog: Sendable {
     package var from: MemberStatus?
     package var to: MemberStatus
     package var reason: StatusChangeReason
-    /// The member's process ran at this address at that time.
+    /// Whether the member's process ran at this address at that time.
     package var wasRunning: Bool
   }
 
@@ -22,11 +19,10 @@ package struct MembershipLog: Sendable {
   package private(set) var changes: [Change] = []
   /// Running members marked suspect or dead.
   package private(set) var falseAlarms = FalseAlarms()
-  /// Members marked dead whose process had ended.
+  /// How often a member whose process was not running was marked dead.
   package private(set) var trueDeaths = 0
 
-  /// Records one change. The change says whether the member was running, because passing in the cluster, which
-  /// contains this log, would copy all changes so far for each new one.
+  /// Records one change. It takes no cluster to find `wasRunning`, because that would copy this log each time.
   mutating func note(_ change: Change) {
     changes.append(change)
     switch (change.to, change.wasRunning) {

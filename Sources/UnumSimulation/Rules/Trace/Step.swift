@@ -1,23 +1,20 @@
-// One step of a run: a node handled one event.
-
 internal import UnumCore
 
-/// What went into a node and what came out.
+/// One step of a run: the event that a node handled, and its effects.
 struct Step {
   var host: Int
   var event: Event
   var effects: [Effect]
   /// The node's stamp after the event.
   var stamp: Stamp
-  /// What the next write will be made on top of: the node's last write, if its disk does not have it yet.
+  /// The base of the next write: the node's last write, if its disk does not have it yet.
   var latest: Stamp
-  /// The node is still due after the event.
+  /// Whether the node is still due after the event.
   var isOverdue: Bool
   var time: Instant
   /// The host's wall clock.
   var wall: UInt64
-  /// What the node thought of the sender before, if the datagram comes from a newer incarnation of it; nil if nothing
-  /// is in question.
+  /// The node's earlier record of the sender, if the datagram comes from a newer incarnation of it.
   var heldBefore: RecordSnapshot?
   var hasVoters = false
 

@@ -3,9 +3,8 @@
 
 package import UnumCore
 
-/// The record of a run.
 package struct Trace: Sendable {
-  /// Covers everything that went into nodes and came out of them.
+  /// A hash of everything that went into nodes and came out of them.
   package private(set) var hash: UInt64 = 0
   /// Steps so far: events that nodes handled.
   package private(set) var steps = 0
@@ -15,11 +14,9 @@ package struct Trace: Sendable {
 
   /// Which lines are written, and in which words.
   package struct Options: Sendable {
-    /// Whether to write every event and effect, or only what was done to the cluster, the answers to clients, and what
-    /// nodes report.
+    /// Whether to write every event and effect, or only actions, answers to clients and the nodes' reports.
     package var isWhole: Bool
-    /// What the log of a node with these seeds says about a report. The log has its own words, which we do not know
-    /// here.
+    /// Formats a report as the log lines of a node with these seeds. The log's wording is not part of this target.
     package var log: @Sendable (Report, _ seeds: [String]) -> [String]
 
     package init(isWhole: Bool = false, log: @escaping @Sendable (Report, [String]) -> [String]) {
@@ -30,7 +27,7 @@ package struct Trace: Sendable {
 
   init(tracing: Options?) { self.tracing = tracing }
 
-  /// - Parameter isDone: whether the action makes sense now; if not, it gets no line.
+  /// Records an action. A skipped one, which is not `isDone`, gets no line.
   mutating func note(_ action: Action, at time: Instant, isDone: Bool) {
     add(0xA, time)
     if isDone, tracing != nil { lines.append("\(time.inWords) -- \(action.inWords)") }
