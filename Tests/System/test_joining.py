@@ -19,7 +19,7 @@ def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
     one = start()
     lost = start("--join", one.address, "--advertise", "127.0.3.9:9")
     await_refusal(lost, f"member {one.address} cannot reach this node")
-    until(lambda: lost.log().count("advertise an address that leads here; see --advertise (ADVERTISE_ADDR)") > 1, within=60)
+    until(lambda: len(re.findall("cannot reach us at our advertised address; .*; see --advertise", lost.log())) > 1, within=60)
     metrics = lost.metrics()
     assert metrics["unum_advertised_address_unreachable"] == 1 and metrics["unum_advertised_address_failures_total"] >= 2
     assert one.statuses() == {"n1": "alive"} and one.ask("GET /readyz").status == 200
