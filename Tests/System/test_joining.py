@@ -61,7 +61,7 @@ def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_tells_it_
             node = start("--join", address)
             await_refusal(node, f"seed {address} speaks version 200 of the protocol, and this node version ")
             start("--join", f"{node.address},{address}", "--alone").writable()
-            until(lambda: node.stamp() == "1.42" and node.ask("POST /set/10").status == 200)
+            until(lambda: node.ask("GET /get").fields.get("etag") == '"1.42"' and node.ask("POST /set/10").status == 200)
 
 
 def test_a_notify_reaches_a_node_of_its_own_cluster_and_no_other(start):
