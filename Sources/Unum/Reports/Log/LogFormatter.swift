@@ -38,34 +38,28 @@ package struct LogFormatter: Sendable {
 
   private func line(for report: Report) -> LogLine {
     switch report {
-    case .valueChanged(_, let to, let notifier):
-      LogFormatter.newValueLine(to, notifier: LogFormatter.notifier(notifier))
+    case .valueChanged(_, let to, let notifier): Self.newValueLine(to, notifier: Self.notifier(notifier))
     case .timerEnded(let timed):
-      LogFormatter.newValueLine(
-        timed.end ?? timed, notifier: "\(LogFormatter.timer) (the end of the timed write \(timed.text))")
-    case .writeOverwritten(let write, let winner): LogFormatter.overwrittenLine(write, winner)
-    case .writesUnknown(let count, let stamp): LogFormatter.unknownLine(count, stamp)
-    case .stampGivenUp(let stamp, let other):
-      LogFormatter.discardedLine(stamp, other)
+      Self.newValueLine(
+        timed.end ?? timed, notifier: "\(Self.timer) (the end of the timed write \(timed.text))")
+    case .writeOverwritten(let write, let winner): Self.overwrittenLine(write, winner)
+    case .writesUnknown(let count, let stamp): Self.unknownLine(count, stamp)
+    case .stampGivenUp(let stamp, let other): Self.discardedLine(stamp, other)
     case .initialValuesDiffer(let name, let address, let theirs, let ours):
-      LogFormatter.initialLine(name, address, theirs, ours)
-    case .clocksDiffer(let name, let address, let duration):
-      LogFormatter.clockLine(name, address, duration)
+      Self.initialLine(name, address, theirs, ours)
+    case .clocksDiffer(let name, let address, let duration): Self.clockLine(name, address, duration)
     case .memberChanged(let name, let address, let from, let to, let reason):
-      LogFormatter.changeLine(name, address, from, to, reason)
+      Self.changeLine(name, address, from, to, reason)
     case .memberElsewhere(let name, let address, let source):
       LogLine(.info, "Member: \(UntrustedText.name(name)) \(address) sends from \(source) instead, which is harmless")
     case .memberForgotten(let name, let address):
       LogLine(
         .info, "Member: \(UntrustedText.name(name)) \(address) is removed from the list: its tombstone has expired")
-    case .ready(let readiness):
-      readyLine(readiness)
-    case .summary(let members, let active, _):
-      LogFormatter.membersLine(members, active: active)
+    case .ready(let readiness): readyLine(readiness)
+    case .summary(let members, let active, _): Self.membersLine(members, active: active)
     case .stalled(let duration):
       LogLine(.warning, "This process did not run for \(duration.inWords); no member is suspected because of it")
-    case .advertisedAddressRefused(let member, let why):
-      refusedLine(by: member, why)
+    case .advertisedAddressRefused(let member, let why): refusedLine(by: member, why)
     case .advertisedAddressReached(let member):
       LogLine(
         .notice,
@@ -76,13 +70,13 @@ package struct LogFormatter: Sendable {
     case .noSeedAnswered(let attempts): noSeedAnsweredLine(attempts, [:])
     case .heldBack(let obstacle): LogLine(.error, obstacle.whyNotReady, about: obstacle.settings + [.startsAlone])
     case .goesOn(let obstacle): LogLine(.warning, obstacle.whyAlone, about: obstacle.settings)
-    case .withoutMajority(let met, let needed): LogFormatter.majorityLine(met, needed)
-    case .unknownGroup(let address, let member): LogFormatter.mergeLine(through: address, member: member)
-    case .sizeTooSmall(let size): LogFormatter.sizeLine(size)
-    case .answersOnlyHTTP(let name, let address): LogFormatter.blockedLine(name, address)
-    case .storeFailed(let reason): LogFormatter.diskLine(reason)
+    case .withoutMajority(let met, let needed): Self.majorityLine(met, needed)
+    case .unknownGroup(let address, let member): Self.mergeLine(through: address, member: member)
+    case .sizeTooSmall(let size): Self.sizeLine(size)
+    case .answersOnlyHTTP(let name, let address): Self.blockedLine(name, address)
+    case .storeFailed(let reason): Self.diskLine(reason)
     case .storeRecovered: LogLine(.notice, "The disk has recovered: this node accepts writes again")
-    case .consensus(let report): LogFormatter.line(for: report)
+    case .consensus(let report): Self.line(for: report)
     case .refuted(let status, let incarnation):
       LogLine(.info, "Refuted a claim that this node is \(status.rawValue); our incarnation is now \(incarnation)")
     }
