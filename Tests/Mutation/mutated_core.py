@@ -4,6 +4,7 @@ Only the core is compiled anew. Everything else comes from the debug build, beca
 no declaration that others have seen.
 """
 
+import json
 import os
 import pathlib
 import re
@@ -49,10 +50,17 @@ def write_core(copy):
         write(NUMBER / name, text)
 
 
+def package_name():
+    """The name under which the debug build was compiled, which the core needs to see the `package` declarations of `UnumTypes`."""
+    commands = json.loads((ROOT / ".build/debug/description.json").read_text())["swiftCommands"].values()
+    words = next(command["otherArguments"] for command in commands if command["moduleName"] == "UnumTypes")
+    return words[words.index("-package-name") + 1]
+
+
 def compiler(folder, *options):
     """The command that compiles a copy of the core, with the language features that the package turns on."""
     command = ["swiftc", "-wmo", "-module-name", "UnumCore", "-parse-as-library", "-suppress-warnings", "-swift-version", "6"]
-    command += ["-package-name", "unum", "-I", str(NUMBER), "-I", str(ROOT / ".build" / "debug" / "Modules")]
+    command += ["-package-name", package_name(), "-I", str(NUMBER), "-I", str(ROOT / ".build" / "debug" / "Modules")]
     for feature in re.findall(r'enableUpcomingFeature\("(\w+)"\)', (ROOT / "Package.swift").read_text()):
         command += ["-enable-upcoming-feature", feature]
     return [*command, *options, *(str(path) for path in sorted(folder.rglob("*.swift")))]
