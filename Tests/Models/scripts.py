@@ -98,6 +98,20 @@ def retry_after_reconfiguration(world):
     world.play()
 
 
+def ballot_without_random(world):
+    _, b, c = world.proposer_first()
+    twin = world.start(b.name, blank(world.unique()))  # A second process has b's name.
+    twin.see(b.highest)
+    b.prepare()
+    twin.prepare()  # Both ballots have the same counter and the same seat.
+    world.play(duration=5)
+    world.lose = lambda sender, name, kind: kind == "submit" or kind == "commit" and name != (b if sender is b else c).name
+    for proposer, voter in (b, b), (twin, c):  # Each proposes another write in the same round.
+        world.ask(voter, "add")
+        proposer.on_submit(voter.name, voter.disk.identity, voter.batch)
+    world.play(world.lose, duration=5)
+
+
 def last_forwarding_token_only(world):
     voter, follower = world.voters[0], world.followers[0]
     early = voter.forwarding_token()
@@ -287,7 +301,7 @@ SCRIPTS = {
     for script in (
         *(read_from_prepare, retry_after_reconfiguration, last_forwarding_token_only, answer_before_sync, below_known, vacate_at_once),
         *(ready_without_seat, ready_before_commit, fixed_cap, failed_for_good, quorum_not_measured, ballots_need_quorum),
-        *(newer_forwarding_token, round_below_known, forget_claim, forget_while_awaited, ignores_own_disk),
+        *(newer_forwarding_token, round_below_known, forget_claim, forget_while_awaited, ignores_own_disk, ballot_without_random),
         *(takeover_restarts_count, only_proposer_ends, end_not_retried, time_left_not_sent, time_left_not_stored),
     )
 } | {"datagram_without_stamp": below_known, "any_commit_resets_timeout": fixed_cap}
