@@ -153,7 +153,12 @@ extension ClusterClient {
   private static func untilShutdown<Element: Sendable>(
     _ next: @escaping @Sendable @concurrent () async throws -> Element?
   ) -> AsyncThrowingStream<Element, any Error> {
-    AsyncThrowingStream { try await cancelWhenGracefulShutdown(next) }
+    AsyncThrowingStream {
+      try await cancelWhenGracefulShutdown {
+        // Cancelling the task cancels the request, whose failure may arrive before the end of the stream.
+        do { return try await next() } catch  where Task.isCancelled { return nil }
+      }
+    }
   }
 }
 

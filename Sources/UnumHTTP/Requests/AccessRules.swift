@@ -97,9 +97,9 @@ struct AccessRules: Equatable, Sendable {
 
   /// The token in the value of an Authorization field (RFC 6750, section 2.1); nil if it has none.
   static func token(in field: String) -> [UInt8]? {
-    guard field.matches("bearer ", asPrefix: true) else { return nil }
     let words = Array(field.utf8).split(separator: UInt8(ascii: " "))
-    return words.count == 2 ? Array(words[1]) : nil
+    guard words.count == 2, String(decoding: words[0], as: UTF8.self).matches("bearer") else { return nil }
+    return Array(words[1])
   }
 
   /// Compares in a time that depends only on the lengths.
