@@ -11,7 +11,7 @@ import UnumSimulation
 struct TrialPlan: Equatable, Sendable {
   var count = 1
   var first: UInt64 = 1
-  /// The size of each cluster; if nil, the seed decides (`TrialSweep.hosts`).
+  /// The size of each cluster; if nil, the seed decides (`TrialTotals.hosts`).
   var nodes: Int?
   var faults: Duration = TrialPlan.usualFaults
   var hasVoters = false
@@ -22,8 +22,8 @@ struct TrialPlan: Equatable, Sendable {
   func trial(_ number: Int) -> Trial {
     let seed = first + UInt64(number)
     return hasVoters
-      ? TrialSweep.trialWithVoters(seed, hosts: nodes, faults: faults)
-      : TrialSweep.trial(seed, hosts: nodes, faults: faults)
+      ? TrialTotals.trialWithVoters(seed, hosts: nodes, faults: faults)
+      : TrialTotals.trial(seed, hosts: nodes, faults: faults)
   }
 
   /// A line for each fault, each report of a node and each answer to a client in this trial.
@@ -43,18 +43,18 @@ struct TrialPlan: Equatable, Sendable {
   }
 
   /// Runs all trials, on as many threads as there are cores. Every few trials, `progress` gets the share that is done.
-  func run(progress: (Double) -> Void) async -> TrialSweep {
+  func run(progress: (Double) -> Void) async -> TrialTotals {
     let cores = ProcessInfo.processInfo.activeProcessorCount
-    var sweep = TrialSweep()
+    var sweep = TrialTotals()
     let size = max(1, min(TrialPlan.batch, count / (4 * cores)))
-    await withTaskGroup(of: TrialSweep.self) { group in
+    await withTaskGroup(of: TrialTotals.self) { group in
       var next = 0
       func addBatch() {
         guard next < count else { return }
         let batch = next..<min(next + size, count)
         next = batch.upperBound
         group.addTask {
-          var part = TrialSweep()
+          var part = TrialTotals()
           for number in batch { part.run(trial(number)) }
           return part
         }

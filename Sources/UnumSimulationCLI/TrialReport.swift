@@ -6,14 +6,14 @@ import UnumSimulation
 /// The result of trials, for people and for programs.
 struct TrialReport {
   var plan: TrialPlan
-  var sweep: TrialSweep
+  var sweep: TrialTotals
   /// How long the trials took in real time.
   var elapsed: Duration
 
   /// The report for people, in eighty columns.
   var text: String {
     let seeds = plan.count == 1 ? "seed \(plan.first)" : "seeds \(plan.first) to \(plan.first + UInt64(plan.count) - 1)"
-    let nodes = plan.nodes.map(String.init) ?? "\(TrialSweep.sizes.lowerBound) to \(TrialSweep.sizes.upperBound)"
+    let nodes = plan.nodes.map(String.init) ?? "\(TrialTotals.sizes.lowerBound) to \(TrialTotals.sizes.upperBound)"
     let trials = plan.count == 1 ? "1 trial" : "\(plan.count) trials"
     let voters = plan.hasVoters ? " with voters" : ""
     var lines = ["\(trials) of \(nodes) nodes\(voters), \(plan.faults.inLargestUnit) of faults, \(seeds)", ""]

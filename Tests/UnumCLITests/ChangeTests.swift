@@ -33,11 +33,11 @@ struct ChangeTests {
 
   @Test(arguments: [0, 42, -1, Int64.min, Int64.max])
   func `what get prints in hexadecimal or binary is the same value for set`(value: Int64) throws {
-    #expect(try change(Notation.hex.text(of: value)) == .set(value))
-    #expect(try change(Notation.binary.text(of: value)) == .set(value))
+    #expect(try change(BitNotation.hex.text(of: value)) == .set(value))
+    #expect(try change(BitNotation.binary.text(of: value)) == .set(value))
   }
 
   @Test func `the bits that are on are listed from the lowest`() {
-    #expect([42, 0, Int64.min].map(Notation.bits.text) == ["1 3 5", "", "63"])
+    #expect([42, 0, Int64.min].map(BitNotation.bits.text) == ["1 3 5", "", "63"])
   }
 }

@@ -20,7 +20,7 @@ import UnumText
     sample.members[1].lastHeard = nil
     sample.members[1].version = nil
     sample.overwrittenWrites = 1
-    let text = JSON.text(JSON.Members(Overview(sample.status(), cluster: "demo")))
+    let text = JSON.text(JSON.Members(NodeOverview(sample.status(), cluster: "demo")))
     #expect(text.contains(#""stamp":{"generation":3,"text":"-9223372036854775808","value":-9223372036854775808}"#))
     let json = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
     let members = try #require(json["members"] as? [[String: Any]])
@@ -38,7 +38,7 @@ import UnumText
     #expect(json["overwritten_writes"] as? Int == 1)
   }
 
-  private func text(of sample: Sample) -> String { MembersText.text(Overview(sample.status(), cluster: "demo")) }
+  private func text(of sample: Sample) -> String { MembersText.text(NodeOverview(sample.status(), cluster: "demo")) }
 
   @Test func `the table of members is aligned and ends with what is known of their copies`() {
     var sample = Sample()

@@ -19,13 +19,13 @@ import UnumSimulation
   }
 
   /// A result with one cluster that broke a rule: one of its five nodes reports a change, and then an older one.
-  private func broken(_ plan: TrialPlan) -> TrialSweep {
+  private func broken(_ plan: TrialPlan) -> TrialTotals {
     var mutation = Mutation()
     mutation.effects = { host, _, effects in
       host == 2 && effects.contains { if case .publish = $0 { true } else { false } }
         ? effects + [.publish(.initial)] : effects
     }
-    var sweep = TrialSweep()
+    var sweep = TrialTotals()
     sweep.count(plan.trial(0), plan.trial(0).run(mutation: mutation))
     return sweep
   }

@@ -51,7 +51,7 @@ private let isWanted = ProcessInfo.processInfo.environment["DETECTION"] != nil
     print(
       "csv: setting,ms,detection_median_s,detection_99_s,false_suspicions_per_node_hour,"
         + "false_deaths_per_node_hour,idle_packets_per_s,idle_bytes_per_s")
-    var lossy = Conditions.lan
+    var lossy = NetworkConditions.lan
     lossy.loss = 0.2
     for variant in DetectionSweep.variants() {
       var detection = Distribution()

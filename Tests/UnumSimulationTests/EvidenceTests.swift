@@ -8,7 +8,7 @@ import UnumSimulation
 @Suite(.long, .simulationThreads) struct EvidenceTests {
   /// An hour of a cluster in which every second the connections to some node are reset, and ports refuse for minutes.
   private static func alarms(of hosts: Int, loss: Double, minutes: Int, seed: UInt64) throws -> FalseAlarms {
-    var conditions = Conditions.lan
+    var conditions = NetworkConditions.lan
     conditions.loss = loss
     var cluster = Cluster(seed: seed, conditions: conditions)
     cluster.startHosts(hosts)

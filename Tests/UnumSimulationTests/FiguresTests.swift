@@ -6,8 +6,8 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-private func lossy(_ loss: Double) -> Conditions {
-  var conditions = Conditions.lan
+private func lossy(_ loss: Double) -> NetworkConditions {
+  var conditions = NetworkConditions.lan
   conditions.loss = loss
   return conditions
 }

@@ -16,13 +16,13 @@ private struct Firewalled: CustomStringConvertible {
   var notifyInterval = Settings().notifyInterval
 
   /// The bound on a death: the member's turn in two rounds of probes, and one more that it fails; its time to refute;
-  /// and the pings once more after one notify counted in its favour. All of it is stretched by the allowance for round
-  /// trips, ten at most. Runs take a sixth to a third of it; if suspicions never ended, there would be no bound.
+  /// and the pings before a death. All of it is stretched by the allowance for round trips, ten at most. If suspicions
+  /// never ended, there would be no bound.
   var bound: Duration {
     let settings = Settings()
     let timeLimit = delay > .milliseconds(20) ? 10 : 1
     let probes = settings.period * (2 * hosts + 1)
-    let suspicion = settings.suspicionMaximum + settings.suspectPingInterval * 2 * (settings.pingsBeforeDeath + 1)
+    let suspicion = settings.suspicionMaximum + settings.suspectPingInterval * (settings.pingsBeforeDeath + 1)
     return probes * timeLimit + suspicion * timeLimit
   }
 }
@@ -50,7 +50,7 @@ private struct Firewalled: CustomStringConvertible {
   private func `a member that answers only notifies is declared dead in the end, and is alive again soon after`(
     what: Firewalled, seed: UInt64
   ) throws {
-    var conditions = Conditions.lan
+    var conditions = NetworkConditions.lan
     conditions.delay = what.delay
     var cluster = Cluster(seed: seed, conditions: conditions)
     var settings = Settings()
@@ -78,5 +78,19 @@ private struct Firewalled: CustomStringConvertible {
     // Each contacts an entry of its address book once a second; on a slow network it takes three round trips more.
     let healed = cluster.settle(within: .seconds(30))
     #expect(healed != nil, "seed \(seed): \(cluster.violation.map { "\($0)" } ?? "")")
+  }
+
+  @Test(arguments: [1, 2, 3] as [UInt64])
+  func `a write crosses a one-way cut while the cut stands`(seed: UInt64) throws {
+    var cluster = Cluster(seed: seed, conditions: .lan)
+    cluster.startHosts(4, settings: Settings())
+    try #require(cluster.settle(within: .seconds(60)) != nil)
+    cluster.perform(.impair(FaultID(1), [Impairment(from: [2, 3], to: [0, 1])]))
+    cluster.run(for: .seconds(30))
+    try #require(statuses(of: 3, in: cluster).prefix(2) == [.dead, .dead])
+    cluster.perform(.set(0, 7))
+    cluster.run(for: .seconds(10))
+    #expect(cluster.hosts.indices.map { cluster.stamp(of: $0).value } == [7, 7, 7, 7])
+    try cluster.check()
   }
 }

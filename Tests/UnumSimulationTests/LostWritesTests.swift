@@ -58,7 +58,7 @@ import UnumSimulation
   func `every loss is counted in a stream whose branches overtake each other`(hosts: Int, rate: Double, loss: Double)
     throws
   {
-    var conditions = Conditions.lan
+    var conditions = NetworkConditions.lan
     conditions.loss = loss
     let found = try Experiment(hosts: hosts, conditions: conditions).stream(3000, perSecond: rate)
     #expect(found.overwritten > 0 && found.lost <= found.overwritten + found.unknown, "\(found)")

@@ -24,12 +24,14 @@ private let fourth = third + [.oddNames, .falseNames]
 
   /// A bug: nodes that started within a partition stopped following writes that all of their members held.
   @Test(arguments: [2337, 3192] as [UInt64]) func `no write is lost in silence`(seed: UInt64) {
-    expectHolds(TrialSweep.trial(seed).untimed)
+    expectHolds(TrialTotals.trial(seed).untimed)
   }
 
   /// Not a bug in the protocol: one step answered both a notify and a waiting write, and the rule mixed the two answers
   /// up.
-  @Test func `a write that is accepted in the step of a notify counts`() { expectHolds(TrialSweep.trial(6566).untimed) }
+  @Test func `a write that is accepted in the step of a notify counts`() {
+    expectHolds(TrialTotals.trial(6566).untimed)
+  }
 
   /// Not a bug in the protocol: the trial blamed accusations that were still due to the faults on the quiet time.
   @Test(arguments: [6, 94, 101] as [UInt64])
@@ -46,7 +48,7 @@ private let fourth = third + [.oddNames, .falseNames]
   /// Not a bug in the protocol: a liar spoke in a dead member's name, and its next process took the incarnation that
   /// the liar had given itself.
   @Test func `a process that takes a liar's incarnation did not hold what the liar did`() {
-    expectHolds(TrialSweep.trial(100_822, faults: .seconds(10)).untimed)
+    expectHolds(TrialTotals.trial(100_822, faults: .seconds(10)).untimed)
   }
 
   /// The same with a notify.
@@ -57,7 +59,7 @@ private let fourth = third + [.oddNames, .falseNames]
   /// Not a bug in the protocol: a liar with a member's cookie said that the member knows of no write, to a node that
   /// had not heard from it yet.
   @Test func `what a liar says of a member's copy is not the member's word`() {
-    expectHolds(TrialSweep.trial(1152, faults: .seconds(60)).untimed)
+    expectHolds(TrialTotals.trial(1152, faults: .seconds(60)).untimed)
   }
 
   /// Not a bug in the protocol: a node does not accept from others an incarnation more than a day ahead of its clock,
@@ -106,7 +108,7 @@ private let fourth = third + [.oddNames, .falseNames]
   /// A bug: a node took the time since a timer was due for a stall, though it had run since then and the timer had
   /// stayed due. Its clock stood still for as long, so that a member that was heard meanwhile was shown as unheard.
   @Test func `a busy node's clock does not stand still`() {
-    expectHolds(TrialSweep.trial(596).untimed)
+    expectHolds(TrialTotals.trial(596).untimed)
   }
 
   /// A wrong rule: after a write that others had replaced before the disk had it, it took the next write for one on top

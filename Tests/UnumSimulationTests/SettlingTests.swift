@@ -2,7 +2,7 @@
 // exact, and a protocol that is twice as slow fails.
 //
 // After a sweep's many faults most clusters have settled by the first check, and some take long for many reasons (see
-// `TrialSweep.slowness`, which holds a sweep to its pace). Here each figure has only one reason.
+// `TrialTotals.slowness`, which holds a sweep to its pace). Here each figure has only one reason.
 
 import Testing
 import UnumCore

@@ -125,7 +125,7 @@ private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0
   }
 
   @Test func `a far member that is killed is known to all within four round trips`() throws {
-    var far = Conditions.lan
+    var far = NetworkConditions.lan
     far.delay = .milliseconds(150)
     let deaths = try (1...9).map { (seed: UInt64) in
       var cluster = acquainted(6, Experiment(hosts: 6).settings, far, seed: seed, quiet: .seconds(60))

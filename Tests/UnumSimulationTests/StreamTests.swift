@@ -12,8 +12,8 @@ import UnumSimulation
   /// A few hundred writes from one client, each on a random node.
   private func stream(
     _ hosts: Int, perSecond rate: Double, writes: Int = 300, loss: Double = 0, _ settings: Settings = Settings()
-  ) throws -> WriteStream {
-    var conditions = Conditions.lan
+  ) throws -> WriteStreamResult {
+    var conditions = NetworkConditions.lan
     conditions.loss = loss
     return try Experiment(hosts: hosts, conditions: conditions, settings: settings).stream(writes, perSecond: rate)
   }
@@ -53,7 +53,7 @@ import UnumSimulation
           ]))
       cluster.run(for: .seconds(20))
       var generator = Generator(seed: 1)
-      return WriteStream.run(on: &cluster, writes: 2_000, perSecond: 200, using: &generator)
+      return WriteStreamResult.run(on: &cluster, writes: 2_000, perSecond: 200, using: &generator)
     }
     #expect(found.lost <= 4, "\(found)")
   }

@@ -30,7 +30,8 @@ func plainSwim() -> Settings {
 
 /// A cluster whose members know each other from the start, after it has run for this long.
 func acquainted(
-  _ hosts: Int, _ settings: Settings, _ conditions: Conditions = .lan, seed: UInt64 = 1, quiet: Duration = .seconds(3)
+  _ hosts: Int, _ settings: Settings, _ conditions: NetworkConditions = .lan, seed: UInt64 = 1,
+  quiet: Duration = .seconds(3)
 ) -> Cluster {
   var cluster = Cluster(seed: seed, conditions: conditions)
   cluster.startAcquainted(hosts, settings: settings)
@@ -176,7 +177,7 @@ func short(_ value: Double) -> String { Distribution.short(value) }
       settings.rumourFactor = 0
       settings.pushes = []
     }
-    var conditions = Conditions.lan
+    var conditions = NetworkConditions.lan
     conditions.loss = loss
     var cluster = acquainted(hosts, settings, conditions)
     let failed = { (cluster: borrowing Cluster) in

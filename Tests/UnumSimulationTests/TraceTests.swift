@@ -72,7 +72,7 @@ import UnumSimulation
   }
 
   @Test func `every fault of the network is described`() {
-    var conditions = Conditions.none
+    var conditions = NetworkConditions.none
     (conditions.loss, conditions.burst, conditions.burstLength) = (0.1, 0.004, .milliseconds(120))
     (conditions.delay, conditions.jitter) = (.milliseconds(30), .milliseconds(70))
     (conditions.tail, conditions.tailDelay, conditions.duplication) = (0.03, .milliseconds(12), 1)
@@ -98,7 +98,7 @@ import UnumSimulation
   }
 
   @Test func `small shares, whole seconds and empty groups are worded as people would word them`() {
-    var conditions = Conditions.none
+    var conditions = NetworkConditions.none
     (conditions.burst, conditions.burstLength) = (0.0004, .seconds(1))
     #expect(told(.worsen(FaultID(1), conditions)) == ["-- loss 1: 0.04 % starts an outage of 1 s"])
     #expect(told(.turnClock(0, by: .seconds(-7200))) == ["-- n0's wall clock is turned by -7200 s"])

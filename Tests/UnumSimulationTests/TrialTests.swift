@@ -41,7 +41,7 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
   /// `SWEEP=1-1000` runs that range, with every kind of fault and three to twenty hosts.
   @Test(arguments: replayed.map { [$0] } ?? sweep)
   func `a cluster comes together after everything at once`(seed: UInt64) {
-    expectHolds(TrialSweep.trial(seed))
+    expectHolds(TrialTotals.trial(seed))
   }
 
   @Test func `leaving out one kind of fault keeps the schedule of the others`() {
@@ -68,8 +68,8 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
   }
 
   @Test func `a few hundred seeds give clusters of every size, most of them small`() {
-    let sizes = (1...256 as ClosedRange<UInt64>).map { TrialSweep.trial($0).hosts }
-    #expect(Set(sizes) == Set(TrialSweep.sizes))
+    let sizes = (1...256 as ClosedRange<UInt64>).map { TrialTotals.trial($0).hosts }
+    #expect(Set(sizes) == Set(TrialTotals.sizes))
     #expect(sizes.count { $0 > 7 } == 16)
   }
 

@@ -36,21 +36,21 @@ import UnumSimulation
   func `what a later version adds to a datagram changes nothing that we read`(sender: Address) throws {
     for message in Self.messages(from: sender) {
       let ours = Wire.encode(message, cluster: Self.cluster)
-      let later = LaterVersion.rewritten(ours)
+      let later = FutureWireFormat.rewritten(ours)
       let limit = ours.count <= Wire.safePlainSize ? Wire.safePlainSize : Wire.maximumPlainSize
       #expect(later.count <= limit, "\(message)")
       #expect(later.count == ours.count || message.paddedSize == 0)
       var expected = message
-      expected.sender.highestVersion = LaterVersion.number
+      expected.sender.highestVersion = FutureWireFormat.number
       expected.paddedSize = later.count
       #expect(try Wire.decode(later, cluster: Self.cluster) == expected)
-      #expect(later[1] != 0 && (message.body != .gossip || later[Wire.kindOffset] == LaterVersion.kind))
+      #expect(later[1] != 0 && (message.body != .gossip || later[Wire.kindOffset] == FutureWireFormat.kind))
     }
   }
 
   @Test func `a header alone stays as it is`() {
     let header = Header(cluster: 1).bytes
-    #expect(LaterVersion.rewritten(header) == header)
+    #expect(FutureWireFormat.rewritten(header) == header)
   }
 
   /// Above 64 members, most learn of a newcomer only by hearsay. A host comes back before anybody has missed it.

@@ -73,11 +73,23 @@ import UnumCore
     #expect { try Disk("/dev/null/x", cluster: "unum") } throws: { ($0 as? StartError)?.cause == .machine }
   }
 
+  @Test func `a store that cannot be read leaves no file open`() throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+    let made = unsafe mkfifo(directory + "/value", 0o600)
+    try #require(made == 0)
+    #expect(throws: StartError.self) { try open() }
+    let paths = try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").compactMap { descriptor in
+      try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/\(descriptor)")
+    }
+    #expect(paths.filter { $0.hasPrefix(directory) } == [])
+  }
+
   @Test func `members last seen are found again, and an empty list does not replace them`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let members = [
-      LastSeen(address: Address(ipv4: 0x0A00_0001, port: 7946), lost: nil),
-      LastSeen(address: Address(high: 0xFD00 << 48, low: 5, port: 7946), lost: 1_699_999_980_000_000),
+      RememberedMember(address: Address(ipv4: 0x0A00_0001, port: 7946), lost: nil),
+      RememberedMember(address: Address(high: 0xFD00 << 48, low: 5, port: 7946), lost: 1_699_999_980_000_000),
     ]
     let first = try open()
     first.keep(members)
@@ -85,7 +97,7 @@ import UnumCore
     let second = try await reopen()
     #expect(second.lastSeen == members)
     second.keep(members.reversed())
-    second.keep(members.map { LastSeen(address: $0.address, lost: nil) })
+    second.keep(members.map { RememberedMember(address: $0.address, lost: nil) })
     second.keep(members)
     // A node that starts knows nobody yet.
     second.keep([])

@@ -21,7 +21,7 @@ final class Agent: Sendable {
   let log: NodeLog
   let tracer: Tracer
   let datagrams: UDPTransport
-  let joinPorts: JoinPorts
+  let joinPorts: EphemeralJoinSockets
   let encryption: DatagramEncryption
   let disk: Disk?
   let core: NIOLockedValueBox<AgentState>
@@ -50,7 +50,7 @@ final class Agent: Sendable {
     core = NIOLockedValueBox(
       AgentState(published: published, recorder: EventRecorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
-    joinPorts = JoinPorts(beside: datagrams)
+    joinPorts = EphemeralJoinSockets(beside: datagrams)
     datagramAddress = datagrams.localAddress
     tracer = Tracer(log: log)
     let identity = Identity(
@@ -92,7 +92,7 @@ final class Agent: Sendable {
 
   /// Calls back once enough members hold this stamp, or after this time, or as soon as the request is cancelled.
   func waitForCopies(
-    of stamp: Stamp, _ goal: CopyGoal, within time: Duration, until cancellation: Cancellation,
+    of stamp: Stamp, _ goal: CopyGoal, within time: Duration, until cancellation: RequestCancellation,
     completion: @escaping WriteCompletion
   ) {
     let client = AgentState.Client(request: .copies(of: stamp), completion: completion)

@@ -37,7 +37,7 @@ final class Tracer: Sendable {
       state.withLockedValue { $0.isRunning = false }
       throw .off
     }
-    let text = ReplayText(about: about, status: node.status(at: .system), log: log.text)
+    let text = TraceFormatter(about: about, status: node.status(at: .system), log: log.text)
     return Trace(replay, of: node, text, by: self)
   }
 
@@ -76,13 +76,13 @@ package final class Trace: Sendable {
   private let isOver = Latch()
   private let began = Instant.sinceBoot
   private let node: Node
-  private let formatter: ReplayText
+  private let formatter: TraceFormatter
   private let tracer: Tracer
 
   /// The number of events in one chunk, which is some 50 KB of text and a few milliseconds of work.
   private static let chunkSize = 256
 
-  fileprivate init(_ replay: EventRecorder.Replay, of node: Node, _ formatter: ReplayText, by tracer: Tracer) {
+  fileprivate init(_ replay: EventRecorder.Replay, of node: Node, _ formatter: TraceFormatter, by tracer: Tracer) {
     progress = NIOLockedValueBox((replay, 0))
     self.node = node
     self.formatter = formatter
@@ -118,7 +118,7 @@ package final class Trace: Sendable {
 }
 
 /// Formats a node's events and effects as the lines of a trace.
-struct ReplayText {
+struct TraceFormatter {
   /// The names of which a line must mention one to be shown; nil shows all lines.
   private let names: [String]?
   private let log: LogFormatter
@@ -135,18 +135,18 @@ struct ReplayText {
   func lines(_ entry: EventRecorder.Entry, _ effects: [Effect]) -> [Trace.Line] {
     var lines: [Trace.Line] = []
     func add(_ mark: String, _ text: String) {
-      guard names?.contains(where: { ReplayText.mentions($0, in: text) }) ?? true else { return }
+      guard names?.contains(where: { TraceFormatter.mentions($0, in: text) }) ?? true else { return }
       lines.append(Trace.Line(time: entry.now.wall, mark: mark, text: text))
     }
     switch entry.event {
-    case .received(let bytes, _): add("<<", entry.event.inWords + ReplayText.content(bytes))
+    case .received(let bytes, _): add("<<", entry.event.inWords + TraceFormatter.content(bytes))
     // A timer firing is of no interest; its effects are.
     case .timePassed: break
     default: add("<<", entry.event.inWords)
     }
     for effect in effects {
       switch effect {
-      case .send(let bytes, _): add(">>", effect.inWords + ReplayText.content(bytes))
+      case .send(let bytes, _): add(">>", effect.inWords + TraceFormatter.content(bytes))
       case .notify, .resolve, .dial: add(">>", effect.inWords)
       case .report(.summary): break
       case .report(let report): for line in log.lines(for: report) { add("", line.message) }

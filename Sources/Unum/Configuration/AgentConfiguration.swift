@@ -28,7 +28,7 @@ package struct AgentConfiguration: Sendable {
   /// The upper bound of the report interval.
   private static let longestInterval: Duration = .seconds(86_400)
 
-  /// The limit of the initial generation: below every clock's `Ceiling`, with room for 8 * 10^15 writes.
+  /// The limit of the initial generation: below every clock's `GenerationCeiling`, with room for 8 * 10^15 writes.
   private static let highestInitialGeneration: UInt64 = 1_000_000_000_000_000
 
   package init(_ given: NodeConfiguration) throws(StartError) {

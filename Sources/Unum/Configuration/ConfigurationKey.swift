@@ -5,7 +5,8 @@ public enum ConfigurationKey: String, Sendable {
   case bind, advertise, seeds, notifyPeers
   /// The node's name, and what all nodes of a cluster share. `initial` is the initial value with its generation.
   case name, cluster, size, voters, initial
-  /// Where the value is stored, whether the members stored there are ignored, and whether the node may start without a majority.
+  /// Where the value is stored, whether the members stored there are ignored, and whether the node may start without a
+  /// majority.
   case dataDirectory, forgetsMembers, startsAlone
   /// The keys that encrypt datagrams, and whether plain datagrams are accepted too.
   case keys, mode

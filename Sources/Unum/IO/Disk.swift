@@ -24,7 +24,7 @@ package final class Disk: Sendable {
     var content: [UInt8]
     /// The latency of each write and sync.
     var syncs = TimeHistogram()
-    var members: [LastSeen] = []
+    var members: [RememberedMember] = []
     /// Why the disk failed, if it did. We then stop writing, because the state of the file is unknown.
     var failure: String?
   }
@@ -40,7 +40,7 @@ package final class Disk: Sendable {
   /// Whether a record in the file was incomplete, as after a crash in the middle of a write.
   let wasTorn: Bool
   /// The members that the previous process knew.
-  let lastSeen: [LastSeen]
+  let lastSeen: [RememberedMember]
   /// How many stored members were discarded because of `forgetsMembers`.
   let forgotten: Int
   let path: String
@@ -70,7 +70,7 @@ package final class Disk: Sendable {
       timeLeft = found.store.last.timeLeft
       votes = found.store.last.votes
       state = NIOLockedValueBox(found)
-      if forgotten > 0 { try Disk.forgetMembers(in: directory) }
+      if forgotten > 0 { try Disk.forgetMembers(in: directory, closing: file) }
     } catch {
       try? lock.close()
       throw error
@@ -106,9 +106,9 @@ package final class Disk: Sendable {
       file = try FileDescriptor.own(path)
     } catch {
       guard error as? Errno == .noSuchFileOrDirectory else { throw .unusable(path, error) }
-      return try mappingErrors(path) { try create(path, in: directory, cluster: cluster) }
+      return try create(path, in: directory, cluster: cluster)
     }
-    var bytes = try mappingErrors(path) { try content(of: file) }
+    var bytes = try mappingErrors(path, closing: file) { try content(of: file) }
     var store: DiskFormat
     let wasTorn: Bool
     do {
@@ -117,10 +117,10 @@ package final class Disk: Sendable {
       try? file.close()
       guard error == .otherCluster else { throw .damaged(path, error, hasVoters: hasVoters) }
       try requireUnused(bytes, in: directory, for: cluster)
-      return try mappingErrors(path) { try create(path, in: directory, cluster: cluster) }
+      return try create(path, in: directory, cluster: cluster)
     }
     let (offset, slot) = store.again()
-    try mappingErrors(path) {
+    try mappingErrors(path, closing: file) {
       try file.overwrite(slot, at: offset)
       try file.sync()
       // Sync the file's name too: its creator may have been killed before syncing.
@@ -149,21 +149,29 @@ package final class Disk: Sendable {
   /// Creates a store. The file gets its final name only once all of it is on the disk, so there is never half a store.
   private static func create(
     _ path: String, in directory: String, cluster: String
-  ) throws -> (FileDescriptor, State, wasTorn: Bool) {
+  ) throws(StartError) -> (FileDescriptor, State, wasTorn: Bool) {
     var system = SystemRandomNumberGenerator()
     let store = DiskFormat(cluster: Hash.of(cluster), identityLow: system.next(), identityHigh: system.next())
-    let file = try FileDescriptor.ownNew(path + ".new")
-    try file.overwrite(store.image, at: 0)
-    try file.sync()
-    try Directory.move(path + ".new", to: path)
-    try Directory.sync(directory)
+    let file = try mappingErrors(path) { try FileDescriptor.ownNew(path + ".new") }
+    try mappingErrors(path, closing: file) {
+      try file.overwrite(store.image, at: 0)
+      try file.sync()
+      try Directory.move(path + ".new", to: path)
+      try Directory.sync(directory)
+    }
     return (file, State(store: store, content: store.image), false)
   }
 
+  /// Runs `body`. If that fails, closes `file`, and throws an error that names the path.
   private static func mappingErrors<Result>(
-    _ path: String, _ body: () throws -> Result
+    _ path: String, closing file: FileDescriptor? = nil, _ body: () throws -> Result
   ) throws(StartError) -> Result {
-    do { return try body() } catch { throw .unusable(path, error) }
+    do {
+      return try body()
+    } catch {
+      try? file?.close()
+      throw .unusable(path, error)
+    }
   }
 }
 
@@ -262,11 +270,11 @@ extension Disk {
   // MARK: Members last seen
 
   /// Stores the members' addresses, so that a node whose seeds are gone can find the others. Errors are ignored.
-  func keep(_ members: [LastSeen]) {
+  func keep(_ members: [RememberedMember]) {
     let minute: UInt64 = 60_000_000
     // Round to minutes, because the computed times differ by some microseconds at each call.
     let members = members.prefix(Disk.maximumMembers).map { member in
-      LastSeen(address: member.address, lost: member.lost.map { $0 / minute * minute })
+      RememberedMember(address: member.address, lost: member.lost.map { $0 / minute * minute })
     }
     // A process that knows no members must not overwrite the previous process's list.
     let isNew = state.withLockedValue { state in
@@ -296,21 +304,21 @@ extension Disk {
   }
 
   /// Reads the stored members, one per line: its address, and when it was lost, if it was.
-  private static func members(in directory: String) -> [LastSeen] {
+  private static func members(in directory: String) -> [RememberedMember] {
     (note(at: directory + "/members") ?? "").split(separator: "\n").compactMap { line in
       let words = line.split(separator: " ")
       guard let parts = words.first.flatMap({ HostPort(String($0), defaultPort: 0) }),
         let address = Address(ip: parts.host, port: parts.port), address.isReachable
       else { return nil }
-      return LastSeen(address: address, lost: words.count > 1 ? UInt64(words[1]) : nil)
+      return RememberedMember(address: address, lost: words.count > 1 ? UInt64(words[1]) : nil)
     }
   }
 
   /// Deletes the list. If we only ignored it, one later start without `--join none` would lead a copy of the
   /// directory back to the original cluster, with everything that was written to the copy meanwhile.
-  private static func forgetMembers(in directory: String) throws(StartError) {
+  private static func forgetMembers(in directory: String, closing file: FileDescriptor) throws(StartError) {
     let path = directory + "/members"
-    try mappingErrors(path) {
+    try mappingErrors(path, closing: file) {
       try Directory.remove(path)
       try Directory.sync(directory)
     }

@@ -19,7 +19,7 @@ extension UnumNode: ValueStore {
   ///
   /// Waits four seconds at most for a node that is starting. Cancellation ends a wait for copies early.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
-    let cancellation = Cancellation()
+    let cancellation = RequestCancellation()
     return try await withTaskCancellationHandler {
       await result { submit(write, by: .application, until: cancellation, completion: $0) }
     } onCancel: {
@@ -70,7 +70,8 @@ extension UnumNode {
 
   /// Makes a write, and calls back once it has the copies that it wants, or the wait for them is cancelled.
   package func submit(
-    _ write: Write, by writer: History.Source, until cancellation: Cancellation, completion: @escaping WriteCompletion
+    _ write: Write, by writer: History.Source, until cancellation: RequestCancellation,
+    completion: @escaping WriteCompletion
   ) {
     guard write.copies != .majority || knowsMajority else { return completion(.failure(.noSize)) }
     let began = Instant.sinceBoot

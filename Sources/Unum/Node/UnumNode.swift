@@ -264,7 +264,7 @@ extension UnumNode {
       + (agent?.metrics() ?? [])
   }
 
-  package func changes(of topics: Topics) -> ChangeSubscription { published.changes(of: topics) }
+  package func changes(of topics: ChangeKinds) -> ChangeSubscription { published.changes(of: topics) }
 
   /// Starts a replay of the events within `last`, about one member or all.
   package func trace(last: Duration, about member: String?) throws(Trace.Unavailable) -> Trace {

@@ -2,11 +2,11 @@
 
 /// The current element, and then the newest one after each change.
 public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
-  private let topic: Topics
+  private let topic: ChangeKinds
   private let published: StatePublisher
   private let read: @Sendable (StatePublisher) -> Element
 
-  init(of topic: Topics, in published: StatePublisher, _ read: @escaping @Sendable (StatePublisher) -> Element) {
+  init(of topic: ChangeKinds, in published: StatePublisher, _ read: @escaping @Sendable (StatePublisher) -> Element) {
     self.topic = topic
     self.published = published
     self.read = read

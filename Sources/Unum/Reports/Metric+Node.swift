@@ -103,13 +103,13 @@ extension Metric {
 
   private static func datagrams(_ counters: Counters, hasVoters: Bool) -> [Metric] {
     let kinds = Message.Kind.allCases.filter { hasVoters || $0 != .consensus }.flatMap { kind in
-      Direction.allCases.map {
+      TrafficDirection.allCases.map {
         counter(
           "unum_datagrams_total", "Datagrams, by kind and direction.", counters.datagrams(kind, $0),
           labels: [("kind", kind.name), ("direction", $0.rawValue)])
       }
     }
-    let bytes = [(Direction.sent, counters.bytesSent), (.received, counters.bytesReceived)].map {
+    let bytes = [(TrafficDirection.sent, counters.bytesSent), (.received, counters.bytesReceived)].map {
       counter(
         "unum_datagram_bytes_total", "Bytes of datagrams without headers, by direction.", $1,
         labels: [("direction", $0.rawValue)])

@@ -157,9 +157,9 @@ extension Setting {
       help: "Seconds between log lines of members and state; 0 means never."
     ) { $0.node.reportInterval = try $1.seconds() },
     Setting(
-      "trace-from", .choice("clients", of: Clients.self), variable: "TRACE_FROM", default: "loopback",
+      "trace-from", .choice("clients", of: TraceAccess.self), variable: "TRACE_FROM", default: "loopback",
       help: "Who may ask for /trace: loopback (this machine) or any."
-    ) { $0.server.routes.showsTraces = try $1.choice(of: Clients.self) == .any },
+    ) { $0.server.routes.showsTraces = try $1.choice(of: TraceAccess.self) == .any },
     Setting(
       "trace-memory", .text("MB"), variable: "TRACE_MEMORY", default: "8",
       help: "MB of memory for recent events, shown by /trace; 0 turns it off."
@@ -179,6 +179,7 @@ extension Setting {
   ) { $0.log.format = try $1.choice(of: LogFormat.self) }
 }
 
-private enum Clients: String, CaseIterable {
+/// The clients that may read `/trace`.
+private enum TraceAccess: String, CaseIterable {
   case loopback, any
 }

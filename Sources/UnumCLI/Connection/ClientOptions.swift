@@ -92,7 +92,7 @@ extension ClusterClient {
     } catch let error as NodeFailure {
       Terminal.printError(error.description)
       throw ExitCode(2)
-    } catch let error as OpenFiles.TooFew {
+    } catch let error as OpenFileLimit.TooFew {
       Terminal.printError("no node answered (\(addresses.joined(separator: ", ")): \(error)); raise the limit")
       throw ExitCode(2)
     } catch let error as SessionFile.Mismatch {
@@ -111,7 +111,7 @@ extension ClusterClient {
 extension MultiThreadedEventLoopGroup {
   /// The event loop of all clients. It is never shut down, because exiting the process is quicker.
   static let ofClients = Result {
-    try OpenFiles.raiseForClient()
+    try OpenFileLimit.raiseForClient()
     // NIO's shared group has a loop for each processor, and each loop takes three file descriptors.
     return MultiThreadedEventLoopGroup(numberOfThreads: 1)
   }

@@ -43,11 +43,11 @@ struct StandardErrorLogHandler: LogHandler {
     var all = metadata
     if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
     all.merge(shown(event.metadata ?? [:])) { $1 }
-    let pairs = all.map { ($0.key, MisplacedSecrets.removed(from: $0.value.description)) }.sorted { $0.0 < $1.0 }
+    let pairs = all.map { ($0.key, SecretRedactor.removed(from: $0.value.description)) }.sorted { $0.0 < $1.0 }
     for loss in writer.takeUnreported() {
       write(.warning, StandardErrorLogHandler.words(for: loss), [], reporting: loss)
     }
-    write(event.level, MisplacedSecrets.removed(from: event.message.description), pairs)
+    write(event.level, SecretRedactor.removed(from: event.message.description), pairs)
   }
 
   /// In text format, drops the fields that repeat an event's message: all but the client and its token's name.

@@ -36,7 +36,7 @@ enum Terminal {
   static func printError(_ text: String, level: Logger.Level = .error) {
     let log = LogWriter.standardError
     log.write(
-      log.mark(level) + "unum: " + UntrustedText.visible(MisplacedSecrets.removed(from: text), limit: .max) + "\n")
+      log.mark(level) + "unum: " + UntrustedText.visible(SecretRedactor.removed(from: text), limit: .max) + "\n")
     flushLog()
   }
 }

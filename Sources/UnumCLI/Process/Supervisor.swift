@@ -48,8 +48,8 @@ final class Supervisor: Sendable {
 
   /// Runs a command until its process group is empty. Returns how it ended, and whether it ran longer than `timeout`.
   /// - Throws: only if the command has not started.
-  func run(_ command: Command, adding variables: [String: String], timeout: Duration? = nil) async throws(Errno)
-    -> (termination: Launcher.Termination, isLate: Bool)
+  func run(_ command: ExternalCommand, adding variables: [String: String], timeout: Duration? = nil) async throws(Errno)
+    -> (termination: ProcessSpawner.Termination, isLate: Bool)
   {
     let started = loop.makePromise(of: Int32?.self)
     let (timeouts, running) = AsyncStream.makeStream(of: Void.self)
@@ -64,8 +64,8 @@ final class Supervisor: Sendable {
     }()
     // This has an effect only if the command could not be started.
     defer { started.succeed(nil) }
-    let placement = watchdog.map { Launcher.Placement.group($0.groupID) } ?? .ownSession
-    let termination = try await Launcher.shared.run(command, in: placement, adding: variables) { [self] process in
+    let placement = watchdog.map { ProcessSpawner.Placement.group($0.groupID) } ?? .ownSession
+    let termination = try await ProcessSpawner.shared.run(command, in: placement, adding: variables) { [self] process in
       watchdog?.follow(process)
       state.withLockedValue { $0.phase = .running(process: process) }
       started.succeed(process)

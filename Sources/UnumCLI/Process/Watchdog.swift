@@ -26,8 +26,8 @@ final class Watchdog: Sendable {
   init() async throws {
     let (input, output) = (try FileDescriptor.pipe(), try FileDescriptor.pipe())
     let leader = NIOLockedValueBox<Int32>(0)
-    _ = try await Launcher.shared.run(
-      Command(words: ["/bin/sh", "-c", Self.script].map { Array($0.utf8) }),
+    _ = try await ProcessSpawner.shared.run(
+      ExternalCommand(words: ["/bin/sh", "-c", Self.script].map { Array($0.utf8) }),
       in: .isolated(input: input.readEnd, output: output.writeEnd)
     ) { process in leader.withLockedValue { $0 = process } }
     try input.readEnd.close()

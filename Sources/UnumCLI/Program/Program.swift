@@ -27,7 +27,7 @@ enum Program {
       try UsageError.refuseUnknownCommand(in: CommandLine.arguments.dropFirst())
       var command = try RootCommand.parseAsRoot(ownArguments)
       try RepeatedOption.refuseAny(in: CommandLine.arguments.dropFirst())
-      if command is LockCommand || command is WatchCommand { _ = Launcher.shared }
+      if command is LockCommand || command is WatchCommand { _ = ProcessSpawner.shared }
       // Commands that run nodes warn in their log, which may be JSON.
       if !(command is ServeCommand || command is LocalCommand) {
         for warning in UnknownVariables.clientWarnings { Terminal.printError(warning) }

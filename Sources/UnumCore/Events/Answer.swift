@@ -15,7 +15,7 @@ package enum Answer: Equatable, Sendable {
   case timerRunning(Stamp)
   /// A notify is ahead of the stamp that we hold, and a cluster with voters never merges notifies.
   case notAgreed(current: Stamp)
-  /// The generation would be above this ceiling (see `Ceiling`).
+  /// The generation would be above this ceiling (see `GenerationCeiling`).
   case aboveCeiling(UInt64)
   /// Too many writes or clients are already waiting.
   case overloaded

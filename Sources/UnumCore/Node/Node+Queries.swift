@@ -31,7 +31,7 @@ extension Node {
     let consensus = consensusStatus
     for index in views.indices { views[index].role = consensus?.role(of: views[index]) }
     let count = ConvergenceCount(of: views.compactMap(\.convergence))
-    let ceiling = Ceiling(wall: real.wall, released: context.settings.released).tolerated
+    let ceiling = GenerationCeiling(wall: real.wall, released: context.settings.released).tolerated
     let clocksAhead = views.count { !$0.isSelf && $0.incarnation > ceiling && $0.isActive }
     return StatusSnapshot(
       stamp: register.stamp, timeLeft: timeLeft(at: real), readiness: lifecycle.reliability(context),
@@ -43,11 +43,11 @@ extension Node {
   }
 
   /// The addresses of active and lost members, ordered so that a short prefix includes some of both.
-  package var lastSeen: [LastSeen] {
-    let active = context.members.active(except: context.ourselves).map { LastSeen(address: $0, lost: nil) }
+  package var lastSeen: [RememberedMember] {
+    let active = context.members.active(except: context.ourselves).map { RememberedMember(address: $0, lost: nil) }
     let lost = lifecycle.book.gone.reversed().map { entry in
       let age = UInt64(clamping: (context.time - entry.since).microseconds)
-      return LastSeen(address: entry.address, lost: context.now.wall - min(age, context.now.wall))
+      return RememberedMember(address: entry.address, lost: context.now.wall - min(age, context.now.wall))
     }
     return active.prefix(32) + lost + active.dropFirst(32)
   }

@@ -17,7 +17,7 @@ package struct Node: Equatable, Sendable {
   private(set) var consensus: Consensus?
   var lifecycle: Lifecycle
   var gossip: Gossip
-  private var summaries: Summaries
+  private var summaries: SummaryReporter
 
   var context: Context
   private var generator: Generator
@@ -37,7 +37,7 @@ package struct Node: Equatable, Sendable {
   package init(
     identity: Identity, settings: Settings, seed: UInt64, key: SecretKey, now: Now,
     restored: StampWithLineage = .initial, timeLeft: Duration? = nil,
-    lastSeen: [LastSeen] = [], votes: VoterRecord? = nil
+    lastSeen: [RememberedMember] = [], votes: VoterRecord? = nil
   ) {
     let start = now.monotonic
     var identity = identity
@@ -55,7 +55,7 @@ package struct Node: Equatable, Sendable {
       restored, timeLeft: timeLeft, hasDisk: settings.hasDisk && consensus?.voter == nil, at: start, settings)
     gossip = Gossip(at: start, settings, using: &generator)
     lifecycle = Lifecycle(restored: restored.stamp, lastSeen: lastSeen, context)
-    summaries = Summaries(at: start, settings)
+    summaries = SummaryReporter(at: start, settings)
     self.generator = generator
     nextDeadline = start
   }

@@ -4,7 +4,7 @@
 // timed out, and be suspected. So its owner drops old datagrams unread, which is many times quicker. As in CoDel (RFC
 // 8289), only a standing queue counts: a node that catches up at once loses nothing, nor does the end of a queue.
 
-/// Decides when the owner of a node drops datagrams as `DropReason.stale`.
+/// Decides when an overloaded node drops datagrams unread (`DropReason.stale`).
 package struct LoadShedder: Sendable {
   /// How many datagrams one read takes from the socket. Under load, a wake-up then costs one system call for so many.
   /// With more, one busy node of `unum local` could hold up the others on its loop.

@@ -19,9 +19,9 @@ package enum ConsensusMessage: Equatable, Sendable {
   case forwardingTokenWanted
   case forwardingToken(ForwardingToken, VoterView)
   /// "Submit this for me." Answered by `verdict`.
-  case forward(Forward)
+  case forward(ForwardedBatch)
   /// The batch's result, and a forwarding token for the next one.
-  case verdict(ForwardID, Verdict, ForwardingToken)
+  case verdict(ForwardID, BatchVerdict, ForwardingToken)
 }
 
 /// Operations that take effect together, in this order, or not at all.
@@ -128,7 +128,7 @@ package struct ForwardID: Equatable, Sendable {
 }
 
 /// A batch on its way to a voter.
-package struct Forward: Equatable, Sendable {
+package struct ForwardedBatch: Equatable, Sendable {
   package var id: ForwardID
   package var forwardingToken: ForwardingToken
   /// How long the voter may take: whole milliseconds, up to `Settings.longestConsensusTimeout`.
@@ -144,7 +144,7 @@ package struct Forward: Equatable, Sendable {
 }
 
 /// What became of a batch, as a voter tells the node that forwarded it. Each client's `Answer` follows from it.
-package enum Verdict: Equatable, Sendable {
+package enum BatchVerdict: Equatable, Sendable {
   /// The operations were applied, beginning with this stamp.
   case applied(before: Stamp)
   case notApplied(ConsensusProblem)

@@ -15,7 +15,7 @@ package struct Message: Equatable, Sendable {
   /// The unguessable number that matches an answer to its request (see `Nonces`); zero if no answer is wanted.
   package var nonce: UInt64
   package var body: Body
-  /// In an `ack`: a nonce that the receiver may answer to get listed without a ping (see `Verifications`). Zero means
+  /// In an `ack`: a nonce that the receiver may answer to get listed without a ping (see `AddressVerifier`). Zero means
   /// that the sender does not list the receiver, and has seen it at an address other than its own.
   package var challenge: UInt64?
   /// News of members, most urgent first.
@@ -48,7 +48,7 @@ package struct Message: Equatable, Sendable {
     package var isHeldBack: Bool
     /// Whether the sender's datagrams often get lost, so that it needs several copies of a push (see `Probe.isLossy`).
     package var isLossy = false
-    package var durability = Durability.inMemory
+    package var durability = DurabilityState.inMemory
     /// The generation on the sender's disk, while the present stamp is still being stored.
     package var storedGeneration: UInt64?
     /// The hash of the stamp on that disk, as in a lineage. It is sent only with the generation.
@@ -120,7 +120,8 @@ package struct Message: Equatable, Sendable {
     case page(more: Bool)
     /// "Your advertised address does not lead to you", sent to the address that a newcomer's datagram came from.
     case notice(AdvertisedAddressProblem)
-    /// News whose sender sends its stamp to all members itself, so the receiver need not push it at once (see `Push`).
+    /// News whose sender sends its stamp to all members itself, so the receiver need not push it at once (see
+    /// `StampPush`).
     case directMail
     /// A message to or from a voter (see `Consensus`).
     indirect case consensus(ConsensusMessage)

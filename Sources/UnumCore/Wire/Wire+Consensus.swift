@@ -154,7 +154,7 @@ extension WireEncoder {
     put(token.problem?.rawValue ?? 0)
   }
 
-  private mutating func put(_ verdict: Verdict) {
+  private mutating func put(_ verdict: BatchVerdict) {
     let none = Stamp(generation: 0, value: 0)
     let (number, problem, stamp): (UInt8, UInt8, Stamp) =
       switch verdict {
@@ -205,7 +205,7 @@ extension WireDecoder {
     case 7: .forwardingToken(try forwardingToken(), try voterView())
     case 8:
       .forward(
-        Forward(
+        ForwardedBatch(
           id: try forwardID(), forwardingToken: try forwardingToken(), timeout: try timeout(),
           operations: try operations()))
     case 9: .verdict(try forwardID(), try verdict(), try forwardingToken())
@@ -298,7 +298,7 @@ extension WireDecoder {
     ForwardingToken(process: try integer(), expires: Instant(microseconds: try integer()), problem: try problem())
   }
 
-  private mutating func verdict() throws(DecodeError) -> Verdict {
+  private mutating func verdict() throws(DecodeError) -> BatchVerdict {
     switch (try integer(UInt8.self), try problem(), try stamp()) {
     case (0, nil, let stamp): .applied(before: stamp)
     case (1, let problem?, _): .notApplied(problem)

@@ -65,7 +65,7 @@ package enum Wire {
   /// The largest datagram that we make, unencrypted.
   package static let maximumPlainSize = maximumSize - encryptionOverhead
   /// The size that every path lets through, unencrypted: a packet of 576 bytes, which every host must accept (RFC 1122,
-  /// section 3.3.2), less the headers of IPv4 and UDP and the encryption. See `PathSize`.
+  /// section 3.3.2), less the headers of IPv4 and UDP and the encryption. See `PathMTU`.
   package static let safePlainSize = 576 - 28 - encryptionOverhead
   /// The longest name of a member, in bytes of UTF-8: the longest DNS label is 63.
   package static let maximumName = 64
@@ -95,7 +95,7 @@ package enum Wire {
   static let introductionFlag: UInt8 = 2
   static let heldBackFlag: UInt8 = 4
   static let lossyFlag: UInt8 = 32
-  /// The position of the two bits that say how the sender keeps its stamp (`Durability`).
+  /// The position of the two bits that say how the sender keeps its stamp (`DurabilityState`).
   static let durabilityShift: UInt8 = 3
   /// The value of those bits if the stamp is on its way to the disk and the disk's generation follows.
   static let storingWithGeneration: UInt8 = 3

@@ -65,7 +65,7 @@ struct WireDecoder {
       wantsIntroduction: flags & Wire.introductionFlag != 0, isHeldBack: flags & Wire.heldBackFlag != 0)
     sender.isLossy = flags & Wire.lossyFlag != 0
     let durability = flags >> Wire.durabilityShift & 3
-    sender.durability = Durability(rawValue: durability) ?? .storing
+    sender.durability = DurabilityState(rawValue: durability) ?? .storing
     sender.highestVersion = highestVersion
     sender.cookie = cookie
     stamp.timer = try timer(announcedBy: generation)

@@ -17,7 +17,7 @@ struct EventStream: Sendable {
 
   let node: UnumNode
   let members: MemberListCache
-  let topics: Topics
+  let topics: ChangeKinds
   /// Whether the client is an OpenFeature provider, which listens only to events without a name.
   let isForFlags: Bool
   /// The greatest stamp that the client has, from here or from another node.
@@ -33,7 +33,7 @@ struct EventStream: Sendable {
   /// Writes events until the wait is cancelled, the client disconnects or the node stops.
   /// - Parameter isAllowed: whether the client may still read. A client that lags may have lost its token long ago.
   @concurrent func write(
-    with write: RouteResponse.Writer, until cancellation: Cancellation, while isAllowed: () -> Bool
+    with write: RouteResponse.Writer, until cancellation: RequestCancellation, while isAllowed: () -> Bool
   )
     async throws
   {
@@ -121,7 +121,8 @@ extension Stamp {
   /// value; or if `known` is above the ceiling, and so a mistake or a stamp that the cluster has discarded.
   func isNews(after known: Stamp) -> Bool {
     self > known || known.generation == 0 && self != known
-      || self < known && known.generation > Ceiling(wall: Now.timeOfDay, released: Settings().released).forMembers
+      || self < known
+        && known.generation > GenerationCeiling(wall: Now.timeOfDay, released: Settings().released).forMembers
   }
 }
 

@@ -25,7 +25,7 @@ extension JSON {
     let consensus: Consensus?
     let warning: String?
 
-    init(_ overview: Overview, httpsPort: UInt16? = nil) {
+    init(_ overview: NodeOverview, httpsPort: UInt16? = nil) {
       let status = overview.status
       self.httpsPort = httpsPort
       cluster = overview.cluster

@@ -6,7 +6,7 @@ import UnumText
 
 enum MembersText {
   /// The whole report: the cluster's name, a warning, the table, and lines on convergence, timer, voters, lost writes.
-  static func text(_ overview: Overview) -> String {
+  static func text(_ overview: NodeOverview) -> String {
     let status = overview.status
     let size = overview.size.map { ", of size \($0)" } ?? ""
     let heading =
@@ -71,7 +71,7 @@ enum MembersText {
   }
 
   /// One line about how many members hold this node's value.
-  static func convergence(_ overview: Overview) -> String {
+  static func convergence(_ overview: NodeOverview) -> String {
     guard overview.knowsValue else { return "This node does not know the value yet.\n" }
     let status = overview.status
     let count = status.convergence

@@ -10,7 +10,7 @@ import UnumText
 
 enum PageText {
   /// The page, with the last lines of the log, which are given oldest first.
-  static func page(_ overview: Overview, _ lines: [LogLine]) -> RouteResponse {
+  static func page(_ overview: NodeOverview, _ lines: [LogLine]) -> RouteResponse {
     let status = overview.status
     let own = status.members.first(where: \.isSelf)
     return page([

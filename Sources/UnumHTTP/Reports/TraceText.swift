@@ -3,7 +3,7 @@ import UnumText
 
 /// `/trace`: what a node did lately, and why. A busy node's trace has a hundred megabytes, so it is streamed.
 enum TraceText {
-  static func response(_ trace: Trace, about member: String?, _ format: Format) -> RouteResponse {
+  static func response(_ trace: Trace, about member: String?, _ format: ResponseFormat) -> RouteResponse {
     var response = RouteResponse(type: format == .text ? RouteResponse.plainText : "application/json")
     response.stream = { write in
       switch format {

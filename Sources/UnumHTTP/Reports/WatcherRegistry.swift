@@ -11,7 +11,7 @@ final class WatcherRegistry: Sendable {
     let client: Client
     let machine: Address
     let hasWritten: Bool
-    let cancellation: Cancellation
+    let cancellation: RequestCancellation
   }
 
   private struct State {
@@ -44,10 +44,10 @@ final class WatcherRegistry: Sendable {
   /// One client's slot. It is freed when the wait ends, or on deinit.
   final class Slot: Sendable {
     /// Ends the wait: when it is cancelled, the client gets its response.
-    let cancellation: Cancellation
+    let cancellation: RequestCancellation
     let leave: @Sendable () -> Void
 
-    fileprivate init(cancellation: Cancellation, leave: @escaping @Sendable () -> Void) {
+    fileprivate init(cancellation: RequestCancellation, leave: @escaping @Sendable () -> Void) {
       self.cancellation = cancellation
       self.leave = leave
     }
@@ -69,7 +69,8 @@ final class WatcherRegistry: Sendable {
   /// Takes a slot, if need be from another machine, or throws `overloaded`.
   func enter(_ client: Client, hasWritten: Bool = false) throws(HTTPProblem) -> Slot {
     let entry = Entry(
-      client: client, machine: Client.machine(at: client.address), hasWritten: hasWritten, cancellation: Cancellation())
+      client: client, machine: Client.machine(at: client.address), hasWritten: hasWritten,
+      cancellation: RequestCancellation())
     let (number, displaced) = state.withLockedValue { state -> (Int?, Entry?) in
       let displaced = state.entries.count >= limit ? state.makeRoom(for: entry.machine, share: share) : nil
       guard state.entries.count < limit else { return (nil, nil) }

@@ -61,7 +61,8 @@ extension RouteRequest {
 
   /// Parses `bit-3/on` or `bit-3/off`. Bits are named as their flags are.
   private func bitState() throws(HTTPProblem) -> (bit: Int, isOn: Bool) {
-    guard arguments.count == 2, case .bit(let bit) = Flag.named(arguments[0]), ["on", "off"].contains(arguments[1])
+    guard arguments.count == 2, case .bit(let bit) = FeatureFlag.named(arguments[0]),
+      ["on", "off"].contains(arguments[1])
     else {
       throw .badRequest(
         "Nothing was done: a single bit is one of bit-0 to bit-63 and then on or off, as in "

@@ -15,7 +15,7 @@ final class RouteRequest: Sendable {
   let fields: RequestFields
   let body: ByteBuffer?
   let client: Client
-  let format: Format
+  let format: ResponseFormat
   let began = Instant.sinceBoot
 
   init(
@@ -29,7 +29,7 @@ final class RouteRequest: Sendable {
     self.body = body
     self.client = client
     arguments = argumentCount == 0 ? [] : target.segments.suffix(argumentCount).map(RequestTarget.decoded)
-    format = Format(of: target, fields)
+    format = ResponseFormat(of: target, fields)
   }
 
   var isHead: Bool { method == .HEAD }
@@ -39,7 +39,7 @@ final class RouteRequest: Sendable {
 
   /// Whether the client wants the page: every browser accepts `text/html` when it opens an address.
   var wantsPage: Bool {
-    route == .summary && self["format"] == nil && Format.names(["text/html"], in: fields["accept"])
+    route == .summary && self["format"] == nil && ResponseFormat.names(["text/html"], in: fields["accept"])
   }
 
   /// Refuses a request that is meant for another cluster. This comes before any check of tokens, because a notifier
@@ -90,7 +90,7 @@ final class RouteRequest: Sendable {
         throw .badRequest("Nothing was done: \(name)= is given more than once.")
       }
     }
-    _ = try parameter("format", is: "json or text", Format.init(rawValue:))
+    _ = try parameter("format", is: "json or text", ResponseFormat.init(rawValue:))
   }
 
   /// Refuses a parameter in the body, or `curl -d for=30m` would write for ever. Other bodies, as of webhooks, pass.

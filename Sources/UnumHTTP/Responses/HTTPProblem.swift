@@ -99,7 +99,7 @@ extension HTTPProblem: Encodable {
 }
 
 extension RouteResponse {
-  init(_ problem: HTTPProblem, _ format: Format, timeLeft: Duration? = nil) {
+  init(_ problem: HTTPProblem, _ format: ResponseFormat, timeLeft: Duration? = nil) {
     switch format {
     case .text: self.init(problem.detail + "\n", type: RouteResponse.plainText)
     case .json: self.init(JSON.text(JSON.WithTimeLeft(problem, timeLeft)) + "\n", type: "application/problem+json")

@@ -9,7 +9,7 @@ final class PreparedResponses: Sendable {
   enum Kind: Equatable {
     case value(isJSON: Bool)
     /// One flag, with its variant or its error.
-    case flag(Flag, outcome: String)
+    case flag(FeatureFlag, outcome: String)
     /// All flags, with the outcome of the rollout, and the path of the stream that they name.
     case allFlags(outcome: String, stream: String?)
   }

@@ -27,7 +27,7 @@ package struct RouteResponse: Sendable {
   }
 
   /// A response in text or JSON. The caller ends its sentences with a newline.
-  init(_ format: Format, text: @autoclosure () -> String, json: @autoclosure () -> some Encodable) {
+  init(_ format: ResponseFormat, text: @autoclosure () -> String, json: @autoclosure () -> some Encodable) {
     switch format {
     case .text: self.init(text(), type: RouteResponse.plainText)
     case .json: self.init(JSON.text(json()) + "\n", type: "application/json")
@@ -36,7 +36,7 @@ package struct RouteResponse: Sendable {
 
   /// A response with a stamp. As text it is the bare value, as in the Go tutorial. Without a timer we write the JSON by
   /// hand, because `Codable` would take longer than the whole write.
-  init(_ stamp: Stamp, _ format: Format, timeLeft: Duration? = nil) {
+  init(_ stamp: Stamp, _ format: ResponseFormat, timeLeft: Duration? = nil) {
     let value = String(stamp.value)
     fields = format == .text ? Self.plainTextFields : Self.jsonFields
     body =

@@ -14,8 +14,8 @@ extension UnumRoutes {
       let type = "sse"
       let endpoint: [String: String]
     }
-    let flags: [Evaluation]
-    let metadata: FlagMetadata
+    let flags: [FlagEvaluation]
+    let metadata: FeatureFlagMetadata
     let eventStreams: [Stream]?
   }
 
@@ -25,9 +25,9 @@ extension UnumRoutes {
     func failure(_ status: HTTPResponse.Status, _ code: String, _ details: String) -> RouteResponse {
       // A long key may be a token that somebody put in the wrong place.
       let shown = key.map { $0.utf8.count < AccessToken.shortest ? $0 : "…" }
-      return response(Evaluation(shown, error: code, details), status)
+      return response(FlagEvaluation(shown, error: code, details), status)
     }
-    let flag = key.flatMap(Flag.named)
+    let flag = key.flatMap(FeatureFlag.named)
     guard key == nil || flag != nil else {
       return failure(.notFound, "FLAG_NOT_FOUND", "The flags are value, text, on, rollout, and bit-0 to bit-63.")
     }
@@ -38,7 +38,7 @@ extension UnumRoutes {
       )
     }
     let stamp = node.current
-    let metadata = FlagMetadata(state: node.servingState, generation: stamp.generation)
+    let metadata = FeatureFlagMetadata(state: node.servingState, generation: stamp.generation)
     let evaluation = (flag ?? .rollout).evaluate(stamp.value, for: request.body).with(metadata)
     guard let flag else { return allFlags(request, of: stamp, metadata, rollout: evaluation) }
     return prepared.response(.flag(flag, outcome: evaluation.outcome), at: stamp, in: metadata.state) {
@@ -46,7 +46,9 @@ extension UnumRoutes {
     }
   }
 
-  private func allFlags(_ request: RouteRequest, of stamp: Stamp, _ metadata: FlagMetadata, rollout: Evaluation)
+  private func allFlags(
+    _ request: RouteRequest, of stamp: Stamp, _ metadata: FeatureFlagMetadata, rollout: FlagEvaluation
+  )
     -> RouteResponse
   {
     // A web client keeps its ETag when another user signs in, so the tag must cover all that depends on the context.
@@ -55,7 +57,7 @@ extension UnumRoutes {
     if request.fields["if-none-match"]?.contains(tag) != true {
       let stream = streamPath(for: request)
       answer = prepared.response(.allFlags(outcome: rollout.outcome, stream: stream), at: stamp, in: metadata.state) {
-        let flags = Flag.all.map { $0 == .rollout ? rollout : $0.evaluate(stamp.value, for: nil).with(metadata) }
+        let flags = FeatureFlag.all.map { $0 == .rollout ? rollout : $0.evaluate(stamp.value, for: nil).with(metadata) }
         let streams = stream.map { [Evaluations.Stream(endpoint: ["requestUri": $0])] }
         return response(Evaluations(flags: flags, metadata: metadata, eventStreams: streams), .ok)
       }

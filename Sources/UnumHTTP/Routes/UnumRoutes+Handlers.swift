@@ -46,13 +46,13 @@ extension UnumRoutes {
       node.lacksValue(holding: stamp) ? nil : stamp, timeLeft: node.timeLeft(of: stamp), hasVoters: node.hasVoters)
   }
 
-  private func overview(_ status: StatusSnapshot) -> Overview {
-    Overview(
+  private func overview(_ status: StatusSnapshot) -> NodeOverview {
+    NodeOverview(
       status.sortedByName, cluster: node.configuration.cluster, size: node.configuration.size, warning: warning(status),
       knowsValue: !node.lacksValue(holding: status.stamp))
   }
 
-  private func memberList(_ overview: Overview, _ format: Format) -> RouteResponse {
+  private func memberList(_ overview: NodeOverview, _ format: ResponseFormat) -> RouteResponse {
     var response = RouteResponse(
       format, text: MembersText.text(overview),
       json: JSON.Members(overview, httpsPort: securePort.withLockedValue { $0 }))
@@ -80,7 +80,7 @@ extension UnumRoutes {
     return all.isEmpty ? nil : all.joined(separator: ". ")
   }
 
-  private func history(_ format: Format) async -> RouteResponse {
+  private func history(_ format: ResponseFormat) async -> RouteResponse {
     await node.waitBrieflyForStart()
     let history = NodeHistory(
       address: node.address?.description ?? "", httpsPort: securePort.withLockedValue { $0 }, entries: node.history)
@@ -238,7 +238,7 @@ extension UnumRoutes {
     }
   }
 
-  private func value(_ stamp: Stamp, _ format: Format) -> RouteResponse {
+  private func value(_ stamp: Stamp, _ format: ResponseFormat) -> RouteResponse {
     func make() -> RouteResponse {
       response(about: stamp) { RouteResponse(stamp, format, timeLeft: $0) }
     }
@@ -273,9 +273,9 @@ extension UnumRoutes {
   }
 
   private func watch(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
-    var topics = Topics.value
-    for (name, topic) in [("state", Topics.readiness), ("members", .members), ("log", .log)] where request[name] != nil
-    {
+    var topics = ChangeKinds.value
+    for (name, topic) in [("state", ChangeKinds.readiness), ("members", .members), ("log", .log)]
+    where request[name] != nil {
       topics.insert(topic)
     }
     if request["flags"] != nil { topics.insert(.readiness) }

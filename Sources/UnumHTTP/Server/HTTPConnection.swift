@@ -215,7 +215,7 @@ final class HTTPConnection: ChannelInboundHandler {
     isHTTP10 = request.isHTTP10
     isLast = request.isLast
     guard let route = request.route else {
-      let response = RouteResponse(.noSuchPath, Format(of: request.target, request.fields))
+      let response = RouteResponse(.noSuchPath, ResponseFormat(of: request.target, request.fields))
       return answer(table.routes.finished(response, of: nil, after: .zero), isHead: request.method == .HEAD)
     }
     let request = RouteRequest(

@@ -7,7 +7,7 @@ package final class Client: Sendable {
   /// The client's address; nil if the server does not report it.
   let address: Address?
   /// Ends the client's waits. It is cancelled once the client has closed its side, or the server stops.
-  package let cancellation = Cancellation()
+  package let cancellation = RequestCancellation()
   /// How many slots the client has in the `WatcherRegistry`: one while it waits.
   let slots = NIOLockedValueBox(0)
   /// Whether the client uses TLS with `UnumServer`.

@@ -65,7 +65,7 @@ extension Cluster {
   private func identity(of host: Int) -> Identity {
     Identity(
       address: hosts[host].advertised ?? hosts[host].address, name: name(of: host), httpPort: DefaultPort.http,
-      version: hosts[host].speaksLaterVersion ? LaterVersion.release : LaterVersion.earlierRelease)
+      version: hosts[host].speaksLaterVersion ? FutureWireFormat.release : FutureWireFormat.earlierRelease)
   }
 
   private mutating func makeNode(on host: Int, restored: StampWithLineage) -> Node {
@@ -83,7 +83,8 @@ extension Cluster {
 
   /// The generation this far below the highest that a host accepts from outside.
   private func generation(_ below: Int64, belowTheCeilingOf host: Int) -> UInt64 {
-    let ceiling = Ceiling(wall: readClock(of: host).wall, released: hosts[host].settings.released).forUnverifiedPeers
+    let ceiling = GenerationCeiling(wall: readClock(of: host).wall, released: hosts[host].settings.released)
+      .forUnverifiedPeers
     return UInt64(clamping: Int64(clamping: ceiling) - below)
   }
 
@@ -296,7 +297,7 @@ extension Cluster {
 
   // MARK: The adversary
 
-  var targets: Targets { Targets(hosts: hosts, incarnations: invariants.incarnations, time: time) }
+  var targets: AdversaryView { AdversaryView(hosts: hosts, incarnations: invariants.incarnations, time: time) }
 
   private mutating func forge(to host: Int, as liar: Int) {
     let cookie = nodes[liar].cookie(for: hosts[host].address)

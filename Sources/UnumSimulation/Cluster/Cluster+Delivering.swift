@@ -7,7 +7,7 @@ extension Cluster {
   mutating func perform(_ effect: Effect, of host: Int) {
     switch effect {
     case .send(let ours, let to):
-      let bytes = encrypted(hosts[host].speaksLaterVersion ? LaterVersion.rewritten(ours) : ours, by: host)
+      let bytes = encrypted(hosts[host].speaksLaterVersion ? FutureWireFormat.rewritten(ours) : ours, by: host)
       hosts[host].sent.add(bytes: bytes.count)
       transmit(bytes, from: mappings.source(of: host, at: hosts[host].address, to: to), host, to: to)
     case .notify(.member(let member, let http), let stamp, let lineage):

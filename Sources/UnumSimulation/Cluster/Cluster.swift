@@ -18,7 +18,7 @@ package struct Cluster {
   /// A planted bug.
   package var mutation: Mutation?
   /// When each stamp reached each host; nil unless it is being measured.
-  var publications: [Publication]?
+  var publications: [StampAdoption]?
   /// The answer to the last client that waited for copies.
   package internal(set) var lastReceipt: Receipt?
   var invariants = Invariants()
@@ -37,7 +37,7 @@ package struct Cluster {
   var adversary: Adversary
   var floods = ActiveFloods()
   var queue = EventQueue()
-  var wakeUps = WakeUps()
+  var wakeUps = WakeUpQueue()
   var runQueues: [FaultID: RunQueue] = [:]
   /// The host that has each address; nil when it moved away.
   var owners: [Int?] = []
@@ -52,7 +52,7 @@ package struct Cluster {
   var diskGenerator: Generator
   private var requests: UInt64 = 0
 
-  package init(seed: UInt64, conditions: Conditions = .lan, tracing: Trace.Options? = nil) {
+  package init(seed: UInt64, conditions: NetworkConditions = .lan, tracing: Trace.Options? = nil) {
     trace = Trace(tracing: tracing)
     network = Network(seed: seed, conditions: conditions)
     nameServer = NameServer(seed: seed)
@@ -152,7 +152,7 @@ package struct Cluster {
     trace.note(step, seeds: hosts[host].settings.seeds)
     if invariants.published(host) != published {
       hosts[host].stampSince = time
-      publications?.append(Publication(time: time, host: host, stamp: invariants.published(host)))
+      publications?.append(StampAdoption(time: time, host: host, stamp: invariants.published(host)))
     }
     for effect in effects { perform(effect, of: host) }
     rearm(host)
@@ -165,7 +165,7 @@ package struct Cluster {
     return mutation.event(host, event)
   }
 
-  /// Records an event for `ReplayCheck`, if recording is on.
+  /// Records an event for `TraceReplayCheck`, if recording is on.
   private mutating func record(_ event: Event, on host: Int, at now: Now, moreFollow: Bool) {
     guard let isDue = replays?.isDue(host, at: now.monotonic) else { return }
     if isDue { replays?.begin(host, with: nodes[host], at: now.monotonic) }
@@ -211,7 +211,7 @@ package struct Cluster {
   // MARK: Convergence
 
   /// What still keeps the cluster from converging, and on which host; nil if it has (see `ConvergenceRules`).
-  func disagreement() -> (host: Int, finding: Findings.Finding)? {
+  func disagreement() -> (host: Int, finding: ViolationCollector.Finding)? {
     let views = running.map { host in
       NodeView(
         host: host, address: hosts[host].address, isLeaving: hosts[host].isLeaving,

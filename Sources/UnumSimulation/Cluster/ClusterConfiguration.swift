@@ -3,7 +3,7 @@ package import UnumCore
 /// The initial state of a cluster: its seed, its network, and what each host starts with.
 package struct ClusterConfiguration: Sendable {
   package var seed: UInt64
-  package var conditions = Conditions.lan
+  package var conditions = NetworkConditions.lan
   /// The settings of every host; only the names of its seeds come from `seeds`.
   package var settings = Settings()
   /// For each host, the hosts that each of its seeds' names resolves to.
@@ -16,7 +16,7 @@ package struct ClusterConfiguration: Sendable {
   package var clockOffsets: [Duration] = []
   /// The keys that all hosts encrypt with.
   package var keys: KeyRing<SimulatedKey>?
-  /// Whether `ReplayCheck` can run the processes again. It takes memory for each host.
+  /// Whether `TraceReplayCheck` can run the processes again. It takes memory for each host.
   package var isRecorded = false
 
   package init(seed: UInt64, seeds: [[[Int]]]) {

@@ -1,4 +1,4 @@
-// The pending events of a simulation, earliest first. Deadlines, which move all the time, are in `WakeUps`.
+// The pending events of a simulation, earliest first. Deadlines, which move all the time, are in `WakeUpQueue`.
 //
 // The queue is not generic: debug builds would look its type up at each step, which costs a fifth of a trial's time.
 

@@ -17,9 +17,9 @@ extension Experiment {
   }
 
   /// Writes this many times, at this rate per second.
-  package func stream(_ writes: Int, perSecond rate: Double) throws(Violation) -> WriteStream {
+  package func stream(_ writes: Int, perSecond rate: Double) throws(Violation) -> WriteStreamResult {
     var generator = self.generator
-    return try measure { WriteStream.run(on: &$0, writes: writes, perSecond: rate, using: &generator) }
+    return try measure { WriteStreamResult.run(on: &$0, writes: writes, perSecond: rate, using: &generator) }
   }
 
   /// Writes on one node after the other, each on top of the one before, with this gap, and counts how many were

@@ -8,7 +8,7 @@ package struct Experiment: Sendable {
   package var configuration: ClusterConfiguration
 
   package init(
-    hosts: Int, conditions: Conditions = .lan, settings: Settings = Settings(), seed: UInt64 = 1
+    hosts: Int, conditions: NetworkConditions = .lan, settings: Settings = Settings(), seed: UInt64 = 1
   ) {
     configuration = ClusterConfiguration(seed: seed, hosts: hosts)
     configuration.conditions = conditions

@@ -10,12 +10,12 @@ package enum QuiescenceCheck {
     guard cluster.violation == nil else { return }
     checkLosses(&cluster)
     // Voters that have lost their majority keep trying.
-    if cluster.roles == nil || VotingCheck.canDecide(cluster) { checkTraffic(&cluster) }
+    if cluster.roles == nil || ConvergedVotersCheck.canDecide(cluster) { checkTraffic(&cluster) }
     let accusations = cluster.membershipLog.falseAlarms.suspicions
     if cluster.roles == nil {
       for host in cluster.running where cluster.violation == nil { checkWrite(on: host, &cluster) }
     } else {
-      VotingCheck.run(on: &cluster)
+      ConvergedVotersCheck.run(on: &cluster)
       if let host = cluster.running.last { checkMajority(on: host, &cluster) }
     }
     if cluster.violation == nil, cluster.membershipLog.falseAlarms.suspicions > accusations {

@@ -13,7 +13,7 @@ struct QuorumCheck {
   /// Begins a fault that the seed chooses, and checks the cluster under it.
   static func run(on cluster: inout Cluster, seed: UInt64) {
     guard cluster.violation == nil, let roles = cluster.roles else { return }
-    guard VotingCheck.canDecide(cluster) else { return checkProblemIsShown(&cluster) }
+    guard ConvergedVotersCheck.canDecide(cluster) else { return checkProblemIsShown(&cluster) }
     var generator = Generator(seed: seed, for: "quorum")
     var voters = roles.voters.filter(cluster.running.contains)
     generator.shuffle(&voters)
@@ -28,15 +28,15 @@ struct QuorumCheck {
       // Two voters cannot reach each other, and each has a quorum with the rest.
       QuorumCheck(groups: [[voters[0]], [voters[1]]]).begin(&cluster)
       cluster.run(for: .seconds(generator.below(6)))
-      return VotingCheck.checkAdds(on: voters + followers, &cluster)
+      return ConvergedVotersCheck.checkAdds(on: voters + followers, &cluster)
     default: check.groups = [quorum, Array(voters.dropFirst(quorum.count))]
     }
     check.begin(&cluster)
     demand(&cluster, check.isTrue)
     let working = check.groups[0].filter { check.disks[$0] == nil }
-    guard cluster.violation == nil, VotingCheck.canDecide(cluster, among: working) else { return }
+    guard cluster.violation == nil, ConvergedVotersCheck.canDecide(cluster, among: working) else { return }
     if generator.chance(0.5), working == quorum { startOnceWithoutDisk(working[0], &cluster) }
-    VotingCheck.checkAdds(on: working + followers, &cluster)
+    ConvergedVotersCheck.checkAdds(on: working + followers, &cluster)
     if generator.chance(0.1) { checkSlowDisks(working, &cluster) }
   }
 
@@ -65,7 +65,7 @@ struct QuorumCheck {
       // Only voters that wait at the same time can preempt each other's ballots.
       cluster.perform(.operate(voter, .add(1), if: nil, within: Settings.longestConsensusTimeout))
     }
-    VotingCheck.checkAdds(on: voters, timeout: Settings.longestConsensusTimeout, &cluster)
+    ConvergedVotersCheck.checkAdds(on: voters, timeout: Settings.longestConsensusTimeout, &cluster)
   }
 
   private static func checkProblemIsShown(_ cluster: inout Cluster) {

@@ -80,11 +80,11 @@ package struct Trial: Sendable {
     cluster.run(until: cluster.lastSync)
     let settling = settle(&cluster, after: schedule)
     // The checks let a node leave, which may be the only voter.
-    let hasMajority = VotingCheck.canDecide(cluster)
-    VotingCheck.checkEnd(on: cluster.running, &cluster)
+    let hasMajority = ConvergedVotersCheck.canDecide(cluster)
+    ConvergedVotersCheck.checkEnd(on: cluster.running, &cluster)
     QuiescenceCheck.run(on: &cluster)
     QuorumCheck.run(on: &cluster, seed: seed)
-    ReplayCheck.run(on: &cluster)
+    TraceReplayCheck.run(on: &cluster)
     return Summary(
       violation: cluster.violation ?? cluster.invariants.checkHistory(at: cluster.time), settling: settling,
       trace: cluster.trace, membershipLog: cluster.membershipLog,

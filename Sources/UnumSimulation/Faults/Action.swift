@@ -68,7 +68,7 @@ package enum Action: Equatable, Sendable {
   /// These impairments begin.
   case impair(FaultID, [Impairment])
   /// These conditions are added to those that hold.
-  case worsen(FaultID, Conditions)
+  case worsen(FaultID, NetworkConditions)
   /// Changes how the name server answers.
   case name(NameServerBehaviour)
   /// Names do not resolve.

@@ -2,7 +2,7 @@ internal import UnumCore
 
 /// Plans the faults of processes and machines: restarts, pauses, overload, clocks, disks and keys.
 enum HostFaults {
-  static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
+  static func plan(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     switch kind {
     case .pause, .longPause, .busyHost, .clockJump: planStops(kind, &episodes)
     case .refusedHTTP: planRefusals(&episodes)
@@ -39,7 +39,7 @@ enum HostFaults {
     }
   }
 
-  private static func planRestarts(_ kind: FaultKind, _ episodes: inout Episodes) {
+  private static func planRestarts(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 20, lasting: 10) { episodes, begin, end in
       var targets = [episodes.randomHost()]
       // All end at once, and then all join at once.
@@ -61,7 +61,7 @@ enum HostFaults {
     }
   }
 
-  private static func planStops(_ kind: FaultKind, _ episodes: inout Episodes) {
+  private static func planStops(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 15, lasting: kind == .longPause ? 30 : 3) { episodes, begin, end in
       let host = episodes.randomHost()
       switch kind {
@@ -78,7 +78,7 @@ enum HostFaults {
   }
 
   /// Plans hosts that share one core, which handles from 50 to 2,000 datagrams a second.
-  private static func planOverload(_ episodes: inout Episodes) {
+  private static func planOverload(_ episodes: inout EpisodeGenerator) {
     episodes.planSwitch(every: 20, lasting: 5) { episodes, id in
       let first = episodes.randomHost()
       let sharers = (0..<episodes.hosts).filter { $0 == first || episodes.generator.chance(0.3) }
@@ -88,7 +88,7 @@ enum HostFaults {
   }
 
   /// Plans ports that refuse connections: for a while, or until their process ends, even after the faults.
-  private static func planRefusals(_ episodes: inout Episodes) {
+  private static func planRefusals(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 30, lasting: 20) { episodes, begin, end in
       let host = episodes.randomHost()
       episodes.add(.refuseHTTP(host, true), at: begin)
@@ -97,7 +97,7 @@ enum HostFaults {
   }
 
   /// Plans failed and full disks. The process restarts afterwards, or it would take no writes after the faults.
-  private static func planDisks(_ kind: FaultKind, _ episodes: inout Episodes) {
+  private static func planDisks(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 40, lasting: 10) { episodes, begin, end in
       let host = episodes.randomHost()
       if kind == .fullDisk {
@@ -117,7 +117,7 @@ enum HostFaults {
   }
 
   /// Plans syncs of 0.1 to 3 s, on one disk or on all; or a sync that succeeds after its node has given up on it.
-  private static func planSlowDisks(_ kind: FaultKind, _ episodes: inout Episodes) {
+  private static func planSlowDisks(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     episodes.plan(every: kind == .slowDisk ? 20 : 60, lasting: 5) { episodes, begin, end in
       let milliseconds = kind == .slowDisk ? 100 + episodes.generator.below(2900) : 31_000
       let isShared = kind == .slowDisk && episodes.generator.chance(0.5)
@@ -130,7 +130,7 @@ enum HostFaults {
 
   /// Plans key rotations in three steps, each at its own time on each host. In the first episode a cluster that has a
   /// key begins to encrypt with it; later ones bring new keys.
-  private static func planRotations(_ episodes: inout Episodes) {
+  private static func planRotations(_ episodes: inout EpisodeGenerator) {
     var key = SimulatedKey.first
     var isFirst = true
     episodes.plan(every: 15, lasting: 10) { episodes, begin, end in
@@ -150,7 +150,7 @@ enum HostFaults {
   }
 
   /// Plans processes that advertise another's address. They never become members, so each ends with its episode.
-  private static func planDuplicates(_ episodes: inout Episodes) {
+  private static func planDuplicates(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 40, lasting: 15) { episodes, begin, end in
       let host = episodes.randomHost()
       let other = episodes.randomHost()

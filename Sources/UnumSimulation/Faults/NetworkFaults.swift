@@ -2,12 +2,12 @@ internal import UnumCore
 
 /// Plans the faults of the network as a whole: loss, delay and damage.
 enum NetworkFaults {
-  static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
+  static func plan(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     episodes.planSwitch(every: 20, lasting: 10) { episodes, id in .worsen(id, conditions(of: kind, &episodes)) }
   }
 
-  private static func conditions(of kind: FaultKind, _ episodes: inout Episodes) -> Conditions {
-    var conditions = Conditions.none
+  private static func conditions(of kind: FaultKind, _ episodes: inout EpisodeGenerator) -> NetworkConditions {
+    var conditions = NetworkConditions.none
     let strength = Double(1 + episodes.generator.below(100)) / 100
     switch kind {
     case .loss: conditions.loss = 0.5 * strength

@@ -2,7 +2,7 @@ internal import UnumCore
 
 /// Plans what comes from outside the cluster: name servers, the adversary, and clients.
 enum OutsideFaults {
-  static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
+  static func plan(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     switch kind {
     case .flood: planFloods(&episodes)
     case .lostNames, .slowNames, .oddNames, .falseNames: planNames(kind, &episodes)
@@ -11,7 +11,7 @@ enum OutsideFaults {
   }
 
   /// Plans floods. They are short, because each costs as many steps as the rest of the cluster takes in half a minute.
-  private static func planFloods(_ episodes: inout Episodes) {
+  private static func planFloods(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 20, lasting: 1) { episodes, begin, end in
       let id = episodes.nextID()
       let host = episodes.randomHost()
@@ -29,7 +29,7 @@ enum OutsideFaults {
     }
   }
 
-  private static func planNames(_ kind: FaultKind, _ episodes: inout Episodes) {
+  private static func planNames(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 40, lasting: 20) { episodes, begin, end in
       let id = episodes.nextID()
       switch kind {
@@ -51,7 +51,7 @@ enum OutsideFaults {
     }
   }
 
-  private static func planLoad(_ kind: FaultKind, _ episodes: inout Episodes) {
+  private static func planLoad(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     let gap: Int64 =
       switch kind {
       case .noise, .lies: 1

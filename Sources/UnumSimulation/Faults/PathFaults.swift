@@ -5,7 +5,7 @@ internal import UnumCore
 
 /// Plans the faults between some hosts and others.
 enum PathFaults {
-  static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
+  static func plan(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     switch kind {
     case .flappingLink: planFlapping(&episodes)
     case .smallPaths: planSmallPaths(&episodes)
@@ -16,7 +16,7 @@ enum PathFaults {
   }
 
   /// Plans a link that keeps going down and up, each time for 0.1 to 2 s.
-  private static func planFlapping(_ episodes: inout Episodes) {
+  private static func planFlapping(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 30, lasting: 15) { episodes, begin, end in
       let cut = impairments(of: .partialPartition, &episodes)
       var time = begin
@@ -31,7 +31,7 @@ enum PathFaults {
   }
 
   /// Plans paths that silently lose large datagrams. Any that are active when the faults end stay: nodes must cope.
-  private static func planSmallPaths(_ episodes: inout Episodes) {
+  private static func planSmallPaths(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 30, lasting: 15) { episodes, begin, end in
       let id = episodes.nextID()
       episodes.add(.impair(id, smallPaths(&episodes)), at: begin)
@@ -40,7 +40,7 @@ enum PathFaults {
   }
 
   /// A size limit on all paths, or on those between some hosts and the others.
-  private static func smallPaths(_ episodes: inout Episodes) -> [Impairment] {
+  private static func smallPaths(_ episodes: inout EpisodeGenerator) -> [Impairment] {
     // Every path lets through the size that a node falls back to, plus the encryption overhead.
     let least = Wire.safePlainSize + Wire.encryptionOverhead
     let size = least + episodes.generator.below(1201 - least)
@@ -51,14 +51,14 @@ enum PathFaults {
   }
 
   /// All hosts in random order, cut in two at a random place.
-  private static func split(_ episodes: inout Episodes) -> ([Int], [Int]) {
+  private static func split(_ episodes: inout EpisodeGenerator) -> ([Int], [Int]) {
     var all = Array(0..<episodes.hosts)
     episodes.generator.shuffle(&all)
     let count = 1 + episodes.generator.below(max(episodes.hosts - 1, 1))
     return (Array(all[..<count]), Array(all[count...]))
   }
 
-  private static func impairments(of kind: FaultKind, _ episodes: inout Episodes) -> [Impairment] {
+  private static func impairments(of kind: FaultKind, _ episodes: inout EpisodeGenerator) -> [Impairment] {
     let (some, others) = split(&episodes)
     let all = some + others
     switch kind {
@@ -77,7 +77,7 @@ enum PathFaults {
     }
   }
 
-  private static func planMappings(_ episodes: inout Episodes) {
+  private static func planMappings(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 40, lasting: 20) { episodes, begin, end in
       let id = episodes.nextID()
       let host = episodes.randomHost()

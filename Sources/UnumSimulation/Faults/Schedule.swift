@@ -27,13 +27,13 @@ package struct Schedule: Sendable {
   ) {
     end = start + duration
     for kind in kinds {
-      var episodes = Episodes(of: kind, seed: seed, hosts: hosts, from: start, to: end, drawsRate: drawsRates)
+      var episodes = EpisodeGenerator(of: kind, seed: seed, hosts: hosts, from: start, to: end, drawsRate: drawsRates)
       Schedule.plan(kind, roles, &episodes)
       planned += episodes.planned
       counts.append((kind, episodes.count))
     }
     if roles != nil {
-      addClients(Episodes(of: .operations, seed: ~seed, hosts: hosts, from: start, to: end, drawsRate: false))
+      addClients(EpisodeGenerator(of: .operations, seed: ~seed, hosts: hosts, from: start, to: end, drawsRate: false))
     }
     var generator = Generator(seed: seed, for: "end")
     for host in 0..<hosts {
@@ -43,7 +43,7 @@ package struct Schedule: Sendable {
     }
   }
 
-  private static func plan(_ kind: FaultKind, _ roles: ConsensusRoles?, _ episodes: inout Episodes) {
+  private static func plan(_ kind: FaultKind, _ roles: ConsensusRoles?, _ episodes: inout EpisodeGenerator) {
     switch kind {
     case .loss, .burstLoss, .slowNetwork, .heavyTail, .duplication, .reordering, .corruption, .truncation, .replay:
       NetworkFaults.plan(kind, &episodes)
@@ -57,7 +57,7 @@ package struct Schedule: Sendable {
     case .lostNames, .oddNames, .falseNames, .noise, .lies, .forgeries, .flood, .writes, .notifies, .highNotifies,
       .copies, .slowNames:
       OutsideFaults.plan(kind, &episodes)
-    case .timedWrites: TimedWrites.plan(hasVoters: roles != nil, &episodes)
+    case .timedWrites: TimedWriteEpisodes.plan(hasVoters: roles != nil, &episodes)
     case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes, .voterPartition, .emptyStart,
       .restoredDisk:
       guard let roles else { preconditionFailure("\(kind) needs voters") }
@@ -66,7 +66,7 @@ package struct Schedule: Sendable {
   }
 
   /// Sends clients to the voters just before faults, and gives each set a value of its own (see `ClientHistory`).
-  private mutating func addClients(_ episodes: Episodes) {
+  private mutating func addClients(_ episodes: EpisodeGenerator) {
     var episodes = episodes
     for (time, action) in planned {
       switch action {

@@ -8,7 +8,7 @@ internal import UnumCore
 
 /// Plans faults and load for voters.
 enum VoterEpisodes {
-  static func plan(_ kind: FaultKind, _ roles: ConsensusRoles, _ episodes: inout Episodes) {
+  static func plan(_ kind: FaultKind, _ roles: ConsensusRoles, _ episodes: inout EpisodeGenerator) {
     switch kind {
     case .operations:
       episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
@@ -43,7 +43,7 @@ enum VoterEpisodes {
   }
 }
 
-extension Episodes {
+extension EpisodeGenerator {
   /// A time up to this long after another.
   private mutating func time(within span: Duration, of time: Instant) -> Instant {
     time + .microseconds(generator.below(Int(span.microseconds)))
@@ -142,7 +142,7 @@ extension Episodes {
 
   /// Adds constant client load, a network that duplicates and reorders, and one short fault after another.
   fileprivate mutating func addTurmoil(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
-    var conditions = Conditions.none
+    var conditions = NetworkConditions.none
     conditions.loss = generator.pick([0, 0.05, 0.3])
     conditions.duplication = generator.pick([0, 0.1, 0.3])
     conditions.reordering = generator.pick([0, 0.05, 0.3])

@@ -8,7 +8,7 @@
 
 internal import UnumCore
 
-/// An accusation that was really made, by its accuser or by a liar in its name that nodes could believe.
+/// A claim that a member has failed, which its accuser has really sent, or a credible liar in the accuser's name.
 struct Accusation: Hashable {
   var accuser: Address
   var accused: Address
@@ -24,7 +24,9 @@ struct AccusationRules {
 
   init(_ settings: Settings = Settings()) { cluster = Hash.of(settings.clusterIdentity) }
 
-  mutating func check(_ step: Step, _ node: Node, _ accusations: inout Set<Accusation>, _ findings: inout Findings) {
+  mutating func check(
+    _ step: Step, _ node: Node, _ accusations: inout Set<Accusation>, _ findings: inout ViolationCollector
+  ) {
     if case .received = step.event { failuresInSilence = 0 }
     // Datagrams of this step may have left before its probe failed.
     let isIsolated = failuresInSilence > 1
@@ -55,7 +57,7 @@ struct AccusationRules {
 
   private func checkAccusation(
     _ record: Record, by accuser: Address, _ ourselves: Address, _ accusations: inout Set<Accusation>,
-    _ findings: inout Findings
+    _ findings: inout ViolationCollector
   ) {
     // A process that names itself is an accuser: its own probe of an already suspect member has failed too.
     let accusation = Accusation(accuser: accuser, accused: record.address, incarnation: record.incarnation)

@@ -9,7 +9,7 @@ struct AnswerRules {
   var owesAnswer: Bool { !outstanding.isEmpty }
 
   /// Checks a step's answers. `held` is the stamp that was published before the step.
-  mutating func check(_ step: Step, held: Stamp, _ history: inout WriteHistory, _ findings: inout Findings) {
+  mutating func check(_ step: Step, held: Stamp, _ history: inout WriteHistory, _ findings: inout ViolationCollector) {
     note(step.event, held: held, &history)
     var held = held
     for effect in step.effects {

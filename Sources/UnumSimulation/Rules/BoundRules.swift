@@ -4,7 +4,7 @@ internal import UnumCore
 struct BoundRules {
   private var overdueWakeUps = 0
 
-  mutating func check(_ step: Step, members: Int, _ findings: inout Findings) {
+  mutating func check(_ step: Step, members: Int, _ findings: inout ViolationCollector) {
     if step.event == .timePassed {
       overdueWakeUps = step.isOverdue ? overdueWakeUps + 1 : 0
       if overdueWakeUps > BoundRules.mostOverdueWakeUps {

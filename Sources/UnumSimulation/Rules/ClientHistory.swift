@@ -68,7 +68,7 @@ package struct ClientHistory: Sendable {
         var matching = HistoryMatching(self)
         try matching.run()
       } else {
-        var sweep = HistorySweep(initial: initial)
+        var sweep = LinearizabilitySweep(initial: initial)
         try sweep.run(entries)
       }
       return nil
@@ -91,7 +91,7 @@ package struct ClientHistory: Sendable {
 struct HistoryFlaw: Error { var words: String }
 
 /// One pass through a history, in the order of time.
-private struct HistorySweep {
+private struct LinearizabilitySweep {
   /// The values that answers show or imply, by generation.
   private var values: [UInt64: Int64]
   /// The generations that answered writes made.

@@ -59,7 +59,7 @@ struct CommitLedger {
   }
 
   /// Notes and checks a synced record. Returns whether that commits its stamp for the first time.
-  mutating func note(synced record: VoterRecord, _ findings: inout Findings) -> Bool {
+  mutating func note(synced record: VoterRecord, _ findings: inout ViolationCollector) -> Bool {
     if let old = records.updateValue(record, forKey: record.identity),
       record.promised < old.promised || (record.accepted, record.state.round) < (old.accepted, old.state.round)
     {
@@ -82,7 +82,7 @@ struct CommitLedger {
   }
 
   /// Notes and checks a commit. A slow disk may complete a quorum long after a later ballot has built on that state.
-  private mutating func commit(_ state: ConsensusState, in ballot: Ballot, _ findings: inout Findings) {
+  private mutating func commit(_ state: ConsensusState, in ballot: Ballot, _ findings: inout ViolationCollector) {
     let old = last ?? state
     let oldBallot = lastBallot ?? ballot
     let isLater = state.round > old.round
@@ -102,7 +102,7 @@ struct CommitLedger {
 
   /// Checks that the quorums of consecutive states intersect. Schedules that break this and also lose a write are too
   /// rare to wait for, so we check the cause.
-  private mutating func checkSeats(of state: ConsensusState, in id: ProposalID, _ findings: inout Findings) {
+  private mutating func checkSeats(of state: ConsensusState, in id: ProposalID, _ findings: inout ViolationCollector) {
     seatings[state.round, default: []].insert(state.holders)
     guard state.round > 1 else { return }
     seated.formUnion(state.holders)

@@ -20,10 +20,12 @@ enum ConvergenceRules {
   /// everything else too. The time grows with the square of the hosts, so do not call this at each step.
   static func difference(
     of views: [NodeView], ignoring ignored: Set<Violation.Rule>
-  ) -> (host: Int, finding: Findings.Finding)? {
-    func first(_ check: (NodeView, inout Findings) -> Void) -> (host: Int, finding: Findings.Finding)? {
+  ) -> (host: Int, finding: ViolationCollector.Finding)? {
+    func first(_ check: (NodeView, inout ViolationCollector) -> Void) -> (
+      host: Int, finding: ViolationCollector.Finding
+    )? {
       for view in views {
-        var findings = Findings(ignoring: ignored)
+        var findings = ViolationCollector(ignoring: ignored)
         check(view, &findings)
         if let found = findings.first { return (view.host, found) }
       }
@@ -36,7 +38,7 @@ enum ConvergenceRules {
       ?? first { if !$0.isLeaving { checkMembers($0, staying, &$1) } }
   }
 
-  private static func checkReady(_ view: NodeView, _ findings: inout Findings) {
+  private static func checkReady(_ view: NodeView, _ findings: inout ViolationCollector) {
     if view.isLeaving {
       findings.broken(.leaveEnds, "was asked to leave and has not")
     } else if view.status.readiness == nil {
@@ -47,19 +49,19 @@ enum ConvergenceRules {
     if !view.isLeaving, view.owesAnswer { findings.broken(.answeredOnce, "owes an answer") }
   }
 
-  private static func checkKnown(_ view: NodeView, _ staying: [NodeView], _ findings: inout Findings) {
+  private static func checkKnown(_ view: NodeView, _ staying: [NodeView], _ findings: inout ViolationCollector) {
     for peer in staying where !view.status.members.contains(where: { $0.address == peer.address }) {
       findings.broken(.neverIsolated, "does not know n\(peer.host)")
     }
   }
 
-  private static func checkStamp(_ view: NodeView, _ first: NodeView, _ findings: inout Findings) {
+  private static func checkStamp(_ view: NodeView, _ first: NodeView, _ findings: inout ViolationCollector) {
     guard view.status.stamp != first.status.stamp else { return }
     findings.broken(.oneValue, "holds \(view.status.stamp), n\(first.host) holds \(first.status.stamp)")
   }
 
   /// Compares one node's member list with the running processes.
-  private static func checkMembers(_ view: NodeView, _ staying: [NodeView], _ findings: inout Findings) {
+  private static func checkMembers(_ view: NodeView, _ staying: [NodeView], _ findings: inout ViolationCollector) {
     for member in view.status.members {
       guard let peer = staying.first(where: { $0.address == member.address }) else {
         if member.status.isActive {

@@ -39,7 +39,7 @@ struct CopyRules {
   }
 
   /// Records what this step changed, and checks what the node shows then.
-  mutating func check(_ step: Step, _ node: Node, _ lives: inout StampHistory, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ node: Node, _ lives: inout StampHistory, _ findings: inout ViolationCollector) {
     noteLife(of: node, &lives)
     for effect in step.effects { if case .publish(let stamp) = effect { noteCopy(stamp, at: step.time, &lives) } }
     for case .report(.stalled) in step.effects { stalled = step.time }
@@ -63,7 +63,7 @@ struct CopyRules {
   }
 
   private func checkCopy(
-    _ shown: PeerCopySnapshot, _ step: Step, _ node: Node, _ lives: StampHistory, _ findings: inout Findings
+    _ shown: PeerCopySnapshot, _ step: Step, _ node: Node, _ lives: StampHistory, _ findings: inout ViolationCollector
   ) {
     guard shown.address != node.identity.address else { return }
     // An incarnation that a liar gave it belongs to nobody.
@@ -75,7 +75,7 @@ struct CopyRules {
   }
 
   /// Checks everything in the node's status.
-  func check(_ view: StatusSnapshot, _ findings: inout Findings) {
+  func check(_ view: StatusSnapshot, _ findings: inout ViolationCollector) {
     for member in view.members where !member.isSelf {
       let shown = PeerCopySnapshot(
         address: member.address, incarnation: member.incarnation, stamp: member.stamp, convergence: member.convergence)
@@ -83,7 +83,7 @@ struct CopyRules {
     }
   }
 
-  private func checkClass(_ shown: PeerCopySnapshot, holding stamp: Stamp, _ findings: inout Findings) {
+  private func checkClass(_ shown: PeerCopySnapshot, holding stamp: Stamp, _ findings: inout ViolationCollector) {
     guard let what = misplaced(shown, holding: stamp) else { return }
     findings.broken(.copiesAreShownTruly, "shows \(shown.address) \(what)")
   }
@@ -106,7 +106,7 @@ struct CopyRules {
 
   /// Checks that a member is not shown as unheard after a datagram with its cookie has just arrived.
   private func checkHeard(
-    _ shown: PeerCopySnapshot, _ bytes: [UInt8], _ step: Step, _ node: Node, _ findings: inout Findings
+    _ shown: PeerCopySnapshot, _ bytes: [UInt8], _ step: Step, _ node: Node, _ findings: inout ViolationCollector
   ) {
     guard shown.convergence == .unheard, shown.stamp != nil,
       // Two microseconds of true time may be just one on a slow clock.

@@ -33,7 +33,7 @@ struct CountdownRules {
     punctualFrom = isHealthy ? min(punctualFrom, time + CountdownRules.longestLateness) : .distantFuture
   }
 
-  mutating func check(_ step: Step, _ node: Node, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ node: Node, _ findings: inout ViolationCollector) {
     if !hasVoters { checkEnd(step, &findings) }
     for effect in step.effects {
       switch effect {
@@ -49,7 +49,7 @@ struct CountdownRules {
   }
 
   /// Checks that a timed write ends on time, or in the first step of a process that was held up.
-  private func checkEnd(_ step: Step, _ findings: inout Findings) {
+  private func checkEnd(_ step: Step, _ findings: inout ViolationCollector) {
     guard let (stamp, end) = count, step.time > end + CountdownRules.rounding,
       step.stamp == stamp || step.time > punctualFrom && end > punctualFrom
     else { return }
@@ -67,7 +67,7 @@ struct CountdownRules {
     count = (stamp, min(end, self.end(after: left, from: step.time)))
   }
 
-  private func checkStored(_ effect: Effect, at time: Instant, _ findings: inout Findings) {
+  private func checkStored(_ effect: Effect, at time: Instant, _ findings: inout ViolationCollector) {
     switch effect {
     case .store(let stamp, _, let left), .storeVotes(_, let stamp, let left):
       check(left, of: stamp, "stores", at: time, &findings)
@@ -76,14 +76,16 @@ struct CountdownRules {
   }
 
   /// Checks the time left in a step's first datagram. Decoding is slow, and the others say the same.
-  private func checkSent(_ step: Step, _ findings: inout Findings) {
+  private func checkSent(_ step: Step, _ findings: inout ViolationCollector) {
     for case .send(let bytes, _) in step.effects where DatagramPreview(bytes)?.stamp == count?.stamp {
       guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
       return check(message.timeLeft, of: message.stamp, "sends", at: step.time, &findings)
     }
   }
 
-  private func check(_ left: Duration?, of stamp: Stamp, _ verb: String, at time: Instant, _ findings: inout Findings) {
+  private func check(
+    _ left: Duration?, of stamp: Stamp, _ verb: String, at time: Instant, _ findings: inout ViolationCollector
+  ) {
     guard let count, count.stamp == stamp, let left = left ?? stamp.timer?.duration else { return }
     let excess = end(after: left, from: time) - max(count.end, time)
     guard excess > CountdownRules.rounding else { return }

@@ -12,7 +12,7 @@ struct DatagramRules {
   /// How long a datagram counts as credit. The pings to a claimed address end within three seconds.
   private static let memory = Duration.seconds(10)
 
-  mutating func check(_ step: Step, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     // A running process has something to do every second.
     ran += min(step.time - last, .seconds(1))
     last = step.time

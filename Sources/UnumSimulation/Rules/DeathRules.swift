@@ -29,7 +29,7 @@ struct DeathRules {
   }
 
   /// Checks that each death follows a suspicion and enough unanswered pings. `slots` counts all addresses ever used.
-  mutating func check(_ step: Step, slots: Int, _ findings: inout Findings) {
+  mutating func check(_ step: Step, slots: Int, _ findings: inout ViolationCollector) {
     if case .portAnswered(let address, let isOpen) = step.event {
       if isOpen { refused.remove(address) } else { refused.insert(address) }
     }

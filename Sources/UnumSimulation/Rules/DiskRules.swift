@@ -12,12 +12,12 @@ struct DiskRules: Sendable {
   mutating func note(synced stamp: Stamp) { synced = stamp }
 
   /// Checks that a new process starts with no less than the greatest answered write.
-  func checkStart(_ stamp: Stamp, _ findings: inout Findings) {
+  func checkStart(_ stamp: Stamp, _ findings: inout ViolationCollector) {
     guard synced != nil, stamp < answered else { return }
     findings.broken(.writesAreStored, "starts with \(stamp), and had answered \(answered)")
   }
 
-  mutating func check(_ step: Step, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     guard let synced else { return }
     for effect in step.effects {
       switch effect {

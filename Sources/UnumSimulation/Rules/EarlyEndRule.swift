@@ -24,7 +24,7 @@ struct EarlyEndRule {
   }
 
   /// Checks the ends that a step publishes, without voters. Nobody wrote an end, but nodes may hold it once it appears.
-  mutating func check(_ step: Step, _ history: inout WriteHistory, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ history: inout WriteHistory, _ findings: inout ViolationCollector) {
     for case .publish(let stamp) in step.effects {
       began(stamp, at: step.time)
       history.noteEnd(of: stamp)
@@ -35,7 +35,7 @@ struct EarlyEndRule {
   }
 
   /// Checks the first appearance of a stamp, if it is an end.
-  func check(_ stamp: Stamp, at time: Instant, _ findings: inout Findings) {
+  func check(_ stamp: Stamp, at time: Instant, _ findings: inout ViolationCollector) {
     guard let due = starts[stamp]?.values.map(earliestEnd).min(), time + EarlyEndRule.rounding < due else { return }
     findings.broken(.timersAreNeverEarly, "\(stamp.inWords) ends a timed write \((due - time).inWords) early")
   }

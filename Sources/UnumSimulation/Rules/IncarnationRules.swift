@@ -13,13 +13,15 @@ struct IncarnationRules {
     tombstoneLifetime = settings.tombstoneLifetime
   }
 
-  func check(_ step: Step, _ node: Node, _ incarnations: Incarnations, _ findings: inout Findings) {
+  func check(_ step: Step, _ node: Node, _ incarnations: IncarnationLedger, _ findings: inout ViolationCollector) {
     checkOwnRecord(step, node, &findings)
     checkHeld(step, node, incarnations, &findings)
   }
 
   /// Checks the incarnations of all members after a datagram; in large clusters, a few at each step.
-  private func checkHeld(_ step: Step, _ node: Node, _ incarnations: Incarnations, _ findings: inout Findings) {
+  private func checkHeld(
+    _ step: Step, _ node: Node, _ incarnations: IncarnationLedger, _ findings: inout ViolationCollector
+  ) {
     guard case .received = step.event else { return }
     let count = node.memberCount
     let first = count <= IncarnationRules.checkedPerStep ? 0 : Int(truncatingIfNeeded: step.time.microseconds) % count
@@ -46,7 +48,7 @@ struct IncarnationRules {
   }
 
   /// Checks that the node lists an active member as alive after getting its own newer record with a valid cookie.
-  private func checkOwnRecord(_ step: Step, _ node: Node, _ findings: inout Findings) {
+  private func checkOwnRecord(_ step: Step, _ node: Node, _ findings: inout ViolationCollector) {
     guard let before = step.heldBefore, before.address != node.identity.address,
       case .received(let bytes, _) = step.event, let message = try? Wire.decode(bytes, cluster: cluster),
       let record = message.rumours.first(where: { $0.address == before.address }), record.state == .alive,

@@ -2,7 +2,7 @@
 // they do not depend on the node being right. `ConvergenceRules` checks the state after the faults.
 //
 // Each rule, or group of rules, is a type with its own state, and knows no other rule. Here they get the step, the
-// node, and the shared ground truth (`WriteHistory`, `Incarnations`, `Accusation`, `StampHistory`).
+// node, and the shared ground truth (`WriteHistory`, `IncarnationLedger`, `Accusation`, `StampHistory`).
 
 internal import UnumCore
 
@@ -37,7 +37,7 @@ struct Invariants {
   /// The rules about voters; nil without voters.
   var voting: VotingRules?
   private(set) var history = WriteHistory()
-  private(set) var incarnations = Incarnations()
+  private(set) var incarnations = IncarnationLedger()
   private var accusations: Set<Accusation> = []
   private var lives = StampHistory()
   private var reach = WriteBaseRule()
@@ -88,7 +88,7 @@ struct Invariants {
 
   /// Checks the votes that a host's disk has now.
   mutating func check(synced votes: VoterRecord, on host: Int, at time: Instant) -> Violation? {
-    var findings = Findings(ignoring: ignored)
+    var findings = ViolationCollector(ignoring: ignored)
     if voting?.note(synced: votes, &findings) == true {
       ends.began(votes.state.stamp, at: time)
       ends.check(votes.state.stamp, at: time, &findings)
@@ -101,7 +101,7 @@ struct Invariants {
 
   /// Checks the stamp that a host's new process begins with.
   mutating func checkStart(of host: Int, with stamp: Stamp, at time: Instant) -> Violation? {
-    var findings = Findings(ignoring: ignored)
+    var findings = ViolationCollector(ignoring: ignored)
     disks[host].checkStart(stamp, &findings)
     voting?.started(host, with: stamp, at: time, &findings)
     return violation(findings, host, at: time)
@@ -149,7 +149,7 @@ struct Invariants {
   mutating func check(_ step: Step, _ node: Node, slots: Int, _ now: HostsSnapshot) -> Violation? {
     let host = step.host
     let members = now.hosts.count
-    var findings = Findings(ignoring: ignored)
+    var findings = ViolationCollector(ignoring: ignored)
     noteOwnIncarnation(of: node, host)
     let held = published(host)
     let released = processes[host].settings.released
@@ -178,14 +178,14 @@ struct Invariants {
 
   /// Checks the history of the voters' clients. No single host is to blame for a violation.
   func checkHistory(at time: Instant) -> Violation? {
-    var findings = Findings(ignoring: ignored)
+    var findings = ViolationCollector(ignoring: ignored)
     voting?.checkHistory(&findings)
     return violation(findings, 0, at: time)
   }
 
   /// Checks a node's status.
   func check(_ view: StatusSnapshot, of host: Int, at time: Instant) -> Violation? {
-    var findings = Findings(ignoring: ignored)
+    var findings = ViolationCollector(ignoring: ignored)
     processes[host].copies.check(view, &findings)
     return violation(findings, host, at: time)
   }
@@ -195,7 +195,7 @@ struct Invariants {
     ignored.contains(rule) ? nil : Violation(rule: rule, host: host, time: time, detail: detail)
   }
 
-  private func violation(_ findings: Findings, _ host: Int, at time: Instant) -> Violation? {
+  private func violation(_ findings: ViolationCollector, _ host: Int, at time: Instant) -> Violation? {
     findings.first.map { Violation(rule: $0.rule, host: host, time: time, detail: $0.detail) }
   }
 

@@ -5,7 +5,7 @@ struct LifecycleRules {
   private var isReady = false
   private var isAskedToLeave = false
 
-  mutating func check(_ step: Step, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     if step.event == .leaveRequested { isAskedToLeave = true }
     for effect in step.effects {
       switch effect {

@@ -15,7 +15,7 @@ struct LoadRule {
 
   mutating func started(_ host: Int, at time: Instant) { starts[host] = time }
 
-  mutating func check(_ step: Step, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     if step.time - since >= .seconds(1) {
       since = step.time
       requests = [:]

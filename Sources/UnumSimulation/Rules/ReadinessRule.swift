@@ -32,7 +32,7 @@ struct ReadinessRule {
   private static func early(_ time: Duration) -> Duration { time * 99 / 100 }
 
   /// Checks every datagram and accepted write of a process until it may be authoritative.
-  mutating func check(_ step: Step, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     guard !mayBeAuthoritative else { return }
     note(step)
     mayBeAuthoritative =

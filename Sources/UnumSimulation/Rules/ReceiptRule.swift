@@ -36,7 +36,7 @@ struct ReceiptRule: Sendable {
   mutating func note(accepted stamp: Stamp, on host: Int) { accepted[host] = max(accepted[host] ?? stamp, stamp) }
 
   /// Checks a step's receipts. `hosts` is the true size of the cluster.
-  mutating func check(_ step: Step, _ history: WriteHistory, hosts: Int, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ history: WriteHistory, hosts: Int, _ findings: inout ViolationCollector) {
     if let process = current[step.host], processes[process].held.last != step.stamp {
       processes[process].held.append(step.stamp)
     }
@@ -64,7 +64,7 @@ struct ReceiptRule: Sendable {
     }
   }
 
-  private func check(_ receipt: Receipt, _ holders: [Process], _ findings: inout Findings) {
+  private func check(_ receipt: Receipt, _ holders: [Process], _ findings: inout ViolationCollector) {
     let shown = holders.count { $0.stored.map { $0 >= receipt.stamp } ?? false }
     let stored = max(shown, accepted.values.count { $0 >= receipt.stamp })
     guard receipt.copies > holders.count || receipt.onDisk > stored else { return }

@@ -18,7 +18,7 @@ struct ReflectionRule {
     if answered.insert(address).inserted { all -= sent.removeValue(forKey: address) ?? 0 }
   }
 
-  mutating func check(_ step: Step, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     if step.time - since >= .seconds(1) {
       since = step.time
       sent = [:]

@@ -25,7 +25,9 @@ struct StampRules {
   }
 
   /// Checks a step's stamps. `released` is the setting from which the node derives its ceiling.
-  mutating func check(_ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout Findings) {
+  mutating func check(
+    _ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout ViolationCollector
+  ) {
     noteBase(step)
     if case .writeRequested(let change, let request) = step.event { changes[request] = change }
     var before = published
@@ -36,7 +38,7 @@ struct StampRules {
         checkPublished(stamp, history, isLatest: step.latest == step.stamp, &findings)
         published = stamp
       case .retract(let stamp):
-        let ceiling = Ceiling(wall: step.wall, released: released).forMembers
+        let ceiling = GenerationCeiling(wall: step.wall, released: released).forMembers
         checkRetracted(to: stamp, ceiling: ceiling, &history, &findings)
         published = stamp
         ownWrite = nil
@@ -78,7 +80,8 @@ struct StampRules {
   }
 
   /// Checks what depends on the stamp before a write: its place above an end, what follows by default, the other bits.
-  private func check(_ stamp: Stamp, of change: Write.Change, onTopOf base: Stamp, _ findings: inout Findings) {
+  private func check(_ stamp: Stamp, of change: Write.Change, onTopOf base: Stamp, _ findings: inout ViolationCollector)
+  {
     if let end = base.end, stamp.generation <= end.generation {
       return findings.broken(.endsUndoNoWrite, "\(stamp) is written on top of \(base), whose end may replace it")
     }
@@ -90,7 +93,7 @@ struct StampRules {
   /// Checks a published stamp. `isLatest` is false while a write waits for the disk; such a write is on top of the
   /// earlier ones, and keeps them from being lost.
   private func checkPublished(
-    _ stamp: Stamp, _ history: WriteHistory, isLatest: Bool, _ findings: inout Findings
+    _ stamp: Stamp, _ history: WriteHistory, isLatest: Bool, _ findings: inout ViolationCollector
   ) {
     if stamp <= published { findings.broken(.stampsGrow, "\(stamp) published after \(published)") }
     if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
@@ -102,7 +105,7 @@ struct StampRules {
   /// Checks a retraction. A node gives up a stamp only if its clock no longer allows it, and then takes one that was
   /// written, or the first generation of the value that it had.
   private func checkRetracted(
-    to stamp: Stamp, ceiling: UInt64, _ history: inout WriteHistory, _ findings: inout Findings
+    to stamp: Stamp, ceiling: UInt64, _ history: inout WriteHistory, _ findings: inout ViolationCollector
   ) {
     if published.generation <= ceiling || stamp.generation > ceiling {
       findings.broken(.stampsGrow, "\(published) was given up for \(stamp)")

@@ -16,7 +16,7 @@ struct TrafficRule {
 
   init(_ settings: Settings = Settings()) { self.settings = settings }
 
-  mutating func check(_ step: Step, members: Int, _ findings: inout Findings) {
+  mutating func check(_ step: Step, members: Int, _ findings: inout ViolationCollector) {
     if step.time - since >= .seconds(1) {
       since = step.time
       sent = 0
@@ -39,7 +39,7 @@ struct TrafficRule {
   }
 
   /// Rounds come as fast as clients ask, so consensus has a limit of its own.
-  private mutating func checkConsensus(_ step: Step, _ findings: inout Findings) {
+  private mutating func checkConsensus(_ step: Step, _ findings: inout ViolationCollector) {
     switch step.event {
     case .operationRequested, .writeRequested, .stored: agreeing.causes += 1
     case .received(let bytes, _) where DatagramPreview(bytes)?.kind == .consensus: agreeing.causes += 1

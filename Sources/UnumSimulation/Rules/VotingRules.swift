@@ -42,7 +42,7 @@ struct VotingRules {
   }
 
   /// Notes a new process, and checks its stamp. The clients of the previous one never get an answer.
-  mutating func started(_ host: Int, with stamp: Stamp, at time: Instant, _ findings: inout Findings) {
+  mutating func started(_ host: Int, with stamp: Stamp, at time: Instant, _ findings: inout ViolationCollector) {
     waiting[host] = []
     processes[host] = tick()
     starts[host] = time
@@ -51,7 +51,7 @@ struct VotingRules {
   }
 
   /// Notes a synced record. Returns whether that commits its stamp for the first time.
-  mutating func note(synced record: VoterRecord, _ findings: inout Findings) -> Bool {
+  mutating func note(synced record: VoterRecord, _ findings: inout ViolationCollector) -> Bool {
     guard ledger.note(synced: record, &findings) else { return false }
     let end = tick()
     history.entries.append(.init(ConsensusOperation(.read), start: -end, end: end, outcome: .done(record.state.stamp)))
@@ -59,7 +59,7 @@ struct VotingRules {
   }
 
   /// Checks a step. `shown` was published before it, and `disk` is the identity of the node's disk, if it votes.
-  mutating func check(_ step: Step, shown: Stamp, disk: UInt64?, _ findings: inout Findings) {
+  mutating func check(_ step: Step, shown: Stamp, disk: UInt64?, _ findings: inout ViolationCollector) {
     checkTime(step, &findings)
     if let disk, !ledger.hasSeated(disk) { checkUnready(step, &findings) }
     switch step.event {
@@ -84,19 +84,19 @@ struct VotingRules {
   }
 
   /// Checks the whole history. Once is enough, at the end: no later event can make up for a flaw.
-  func checkHistory(_ findings: inout Findings) {
+  func checkHistory(_ findings: inout ViolationCollector) {
     guard let flaw = history.flaw else { return }
     findings.broken(history.withoutPromises.flaw == nil ? .notAppliedIsTrue : .historyIsLinearizable, flaw)
   }
 
-  private func checkShown(_ stamp: Stamp, _ findings: inout Findings) {
+  private func checkShown(_ stamp: Stamp, _ findings: inout ViolationCollector) {
     guard !ledger.isCommitted(stamp) else { return }
     findings.broken(.onlyCommittedIsShown, "shows \(stamp), and the disks have decided \(ledger.stamp)")
   }
 
   /// Checks that a voter that never had a seat is ready only after it has timed out waiting for a sign of the
   /// bootstrap. We check when its timers run, which a node may put off while more datagrams wait.
-  private mutating func checkUnready(_ step: Step, _ findings: inout Findings) {
+  private mutating func checkUnready(_ step: Step, _ findings: inout ViolationCollector) {
     for case .readiness(let state) in step.effects {
       if case .ready = state { ready.insert(step.host) } else { ready.remove(step.host) }
     }
@@ -107,7 +107,7 @@ struct VotingRules {
 
   /// Checks that no two processes begin the same ballot; they would rarely get as far as two proposals for one round.
   /// Decoding is slow, so we look only at steps that store a promise, as a proposer does when it begins.
-  private mutating func checkBallots(in step: Step, _ findings: inout Findings) {
+  private mutating func checkBallots(in step: Step, _ findings: inout ViolationCollector) {
     for case .send(let bytes, _) in step.effects {
       guard case .consensus(.prepare(let ballot))? = try? Wire.decode(bytes, cluster: cluster).body else { continue }
       let author = authors.updateValue(processes[step.host], forKey: [ballot.counter, ballot.proposer])
@@ -118,7 +118,7 @@ struct VotingRules {
   }
 
   /// Checks that no answer is late. Time in which the process did not run does not count.
-  private mutating func checkTime(_ step: Step, _ findings: inout Findings) {
+  private mutating func checkTime(_ step: Step, _ findings: inout ViolationCollector) {
     guard !waiting[step.host].isEmpty else { return }
     for case .report(.stalled(let stall)) in step.effects {
       for index in waiting[step.host].indices {
@@ -138,7 +138,9 @@ struct VotingRules {
     history.entries.append(.init(operation, start: tick()))
   }
 
-  private mutating func end(_ request: RequestID, with answer: Answer, _ step: Step, _ findings: inout Findings) {
+  private mutating func end(
+    _ request: RequestID, with answer: Answer, _ step: Step, _ findings: inout ViolationCollector
+  ) {
     guard let index = waiting[step.host].firstIndex(where: { $0.request == request }) else { return }
     let asked = waiting[step.host].remove(at: index)
     let entry = asked.entry

@@ -12,13 +12,13 @@ internal import UnumCore
 
 /// The rule about what a client's write goes on top of.
 struct WriteBaseRule {
-  private var paths = PathState()
+  private var paths = PathHistory()
   /// The view of each host's process.
-  private var reaches: [ProcessView] = []
+  private var reaches: [ProcessHistory] = []
 
-  mutating func addHost() { reaches.append(ProcessView()) }
+  mutating func addHost() { reaches.append(ProcessHistory()) }
 
-  mutating func started(_ host: Int, at time: Instant) { reaches[host] = ProcessView(at: time) }
+  mutating func started(_ host: Int, at time: Instant) { reaches[host] = ProcessHistory(at: time) }
 
   /// Updates the paths after an action.
   mutating func note(_ now: HostsSnapshot, _ network: Network, isQuiet: Bool, namesAreTrue: Bool) {
@@ -26,17 +26,17 @@ struct WriteBaseRule {
   }
 
   /// If the process accepted a client's write, checks that the write went on top of what others certainly held.
-  mutating func check(_ step: Step, _ node: Node, _ now: HostsSnapshot, _ findings: inout Findings) {
-    if now.hosts.count <= PathState.mostHosts, now.isHealthy(step.host), let base = base(of: step) {
+  mutating func check(_ step: Step, _ node: Node, _ now: HostsSnapshot, _ findings: inout ViolationCollector) {
+    if now.hosts.count <= PathHistory.mostHosts, now.isHealthy(step.host), let base = base(of: step) {
       checkWrite(step, on: base, now, &findings)
     }
     reaches[step.host].note(
       step, own: node.identity.address, tombstoneLifetime: now.hosts[step.host].settings.tombstoneLifetime)
   }
 
-  private func checkWrite(_ step: Step, on base: UInt64, _ now: HostsSnapshot, _ findings: inout Findings) {
+  private func checkWrite(_ step: Step, on base: UInt64, _ now: HostsSnapshot, _ findings: inout ViolationCollector) {
     // A node does not accept a generation that its clock does not allow.
-    let ceiling = Ceiling(wall: step.wall, released: now.hosts[step.host].settings.released).forMembers
+    let ceiling = GenerationCeiling(wall: step.wall, released: now.hosts[step.host].settings.released).forMembers
     for other in now.hosts.indices where other != step.host && now.isHealthy(other) {
       guard let stamp = certain(for: step.host, from: other, above: base, now), base < stamp.generation,
         stamp.generation <= ceiling

@@ -24,7 +24,8 @@ public struct Member: Equatable, Sendable {
   public var version: String?
   /// A number that rises when the member restarts or refutes a suspicion (SWIM, section 4.2).
   public var incarnation: UInt64
-  /// The greatest stamp that the member sent this node in this incarnation; nil if it sent none.
+  /// The greatest stamp that the member sent this node in this incarnation; nil if it sent none. `/members` leaves out
+  /// the stamp's timer.
   public var stamp: Stamp?
   /// The time since this node last heard from the member; nil if it never did, and zero for the node itself.
   public var lastHeard: Duration?

@@ -69,8 +69,8 @@ extension FuzzInput {
     return Array(repeating: first, count: min(count, Wire.batchRoom / Wire.size(of: [first])))
   }
 
-  mutating func forward(_ forwardingToken: ForwardingToken, near clock: UInt64) -> Forward {
-    Forward(
+  mutating func forward(_ forwardingToken: ForwardingToken, near clock: UInt64) -> ForwardedBatch {
+    ForwardedBatch(
       id: forwardID(), forwardingToken: forwardingToken, timeout: .milliseconds(below(8) * 500),
       operations: operations(near: clock))
   }
@@ -101,7 +101,7 @@ extension FuzzInput {
     ConsensusProblem.allCases[below(ConsensusProblem.allCases.count)]
   }
 
-  mutating func verdict(near clock: UInt64) -> Verdict {
+  mutating func verdict(near clock: UInt64) -> BatchVerdict {
     switch below(3) {
     case 0: .applied(before: encodableStamp(near: clock))
     case 1: .notApplied(problem())

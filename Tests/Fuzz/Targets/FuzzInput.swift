@@ -51,7 +51,7 @@ struct FuzzInput {
 
   /// A value near the limits that the code compares against, or anything.
   mutating func number(near clock: UInt64) -> UInt64 {
-    let ceiling = Ceiling(wall: clock, released: Settings().released)
+    let ceiling = GenerationCeiling(wall: clock, released: Settings().released)
     switch below(12) {
     case 0: return 0
     case 1...4: return clock &+ UInt64(byte())

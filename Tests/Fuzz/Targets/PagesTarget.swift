@@ -30,7 +30,7 @@ enum PagesTarget {
   /// Adds claims and takes them for datagrams. Each is sent at most as often as it may be, the least sent go first,
   /// those that do not fit stay, and the queue keeps to its limit.
   private static func fuzzRumours(_ input: inout FuzzInput) throws(BrokenRule) {
-    var rumours = Rumours()
+    var rumours = RumourQueue()
     var sent: [UInt64: Int] = [:]
     var next: UInt64 = 1
     let (limit, transmissions) = (1 + input.below(40), 1 + input.below(8))
@@ -181,7 +181,7 @@ private struct PageReader {
   }
 }
 
-extension Rumours {
+extension RumourQueue {
   /// The count, found by taking everything.
   fileprivate var countedByHand: Int {
     var copy = self

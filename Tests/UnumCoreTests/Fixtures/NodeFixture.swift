@@ -83,7 +83,7 @@ struct NodeFixture {
 
   init(
     seed: UInt64 = 1, wall: UInt64 = NodeFixture.wall, address: Address = Peer(0).address, name: String = "self",
-    lastSeen: [LastSeen] = [], restored: Stamp = .initial, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
+    lastSeen: [RememberedMember] = [], restored: Stamp = .initial, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
     _ change: (inout Settings) -> Void = { _ in }
   ) {
     var settings = Settings()

@@ -60,7 +60,7 @@ struct TwinValue {
   }
 
   /// A write is certainly overwritten if another one of the same generation takes its place. Nobody can say what came
-  /// before that, as nothing here has a lineage (`OwnWritesTests` has them): all other writes are unknown.
+  /// before that, as nothing here has a lineage (`OwnWriteOutcomesTests` has them): all other writes are unknown.
   private mutating func merge(_ generation: Int, _ value: Int) {
     guard TwinValue.isGreater(generation, value, than: self.generation, self.value) else { return }
     for own in kept {

@@ -208,8 +208,8 @@ extension [Effect] {
   var forwardingTokens: [ForwardingToken] {
     distinct { if case .forwardingToken(let forwardingToken, _) = $0 { forwardingToken } else { nil } }
   }
-  var forwards: [Forward] { distinct { if case .forward(let forward) = $0 { forward } else { nil } } }
-  var verdicts: [Verdict] { distinct { if case .verdict(_, let verdict, _) = $0 { verdict } else { nil } } }
+  var forwards: [ForwardedBatch] { distinct { if case .forward(let forward) = $0 { forward } else { nil } } }
+  var verdicts: [BatchVerdict] { distinct { if case .verdict(_, let verdict, _) = $0 { verdict } else { nil } } }
 
   var consensusReports: [ConsensusReport] {
     reports.compactMap { if case .consensus(let news) = $0 { news } else { nil } }

@@ -92,10 +92,10 @@ import Testing
 
   @Test func `no notify that is accepted can make the value unwritable`() {
     var generator = Generator(seed: 4)
-    let ceiling = Ceiling(wall: NodeFixture.wall, released: Settings().released).forUnverifiedPeers
+    let ceiling = GenerationCeiling(wall: NodeFixture.wall, released: Settings().released).forUnverifiedPeers
     var fixture = NodeFixture()
     fixture.pass(.seconds(2))
-    let top = Ceiling(wall: fixture.now.wall, released: Settings().released).forUnverifiedPeers
+    let top = GenerationCeiling(wall: fixture.now.wall, released: Settings().released).forUnverifiedPeers
     let generations =
       [0, 1, ceiling - 1, top, top + 1, top + 2, 1 << 53, .max] + (0..<40).map { _ in generator.next() >> 8 }
     for generation in generations {

@@ -89,7 +89,10 @@ import Testing
       ("vote", .vote(VoterFixture.record(0x1111, promised: ballot, accepted: earlier, state))),
       ("submit", .submit(identity: 0x1111, Batch(id: 41, after: 29, operations: operations))),
       ("token", .forwardingToken(token, VoterView(states: [.voting, .diskHung, .noSeat], proposer: 0))),
-      ("forward", .forward(Forward(id: id, forwardingToken: token, timeout: .seconds(2), operations: operations))),
+      (
+        "forward",
+        .forward(ForwardedBatch(id: id, forwardingToken: token, timeout: .seconds(2), operations: operations))
+      ),
       ("verdict", .verdict(id, .applied(before: timed), token)), ("poll", .poll(nonce: 12)),
       ("poll_answer", .pollAnswer(answer)),
     ]

@@ -9,20 +9,20 @@ import ServiceLifecycle
 import UnumCore
 
 /// The kinds of change that somebody can wait for.
-package struct Topics: OptionSet, Sendable {
+package struct ChangeKinds: OptionSet, Sendable {
   package let rawValue: UInt8
   package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-  package static let value = Topics(rawValue: 1)
-  package static let readiness = Topics(rawValue: 2)
-  package static let members = Topics(rawValue: 4)
-  package static let log = Topics(rawValue: 8)
+  package static let value = ChangeKinds(rawValue: 1)
+  package static let readiness = ChangeKinds(rawValue: 2)
+  package static let members = ChangeKinds(rawValue: 4)
+  package static let log = ChangeKinds(rawValue: 8)
 }
 
 final class StatePublisher: Sendable {
   private struct State {
     var published: PublishedState
-    var listeners: [Int: (topics: Topics, wakeup: ChangeSubscription.Wakeup)] = [:]
+    var listeners: [Int: (topics: ChangeKinds, wakeup: ChangeSubscription.Wakeup)] = [:]
     var lastListener = 0
     var isOver = false
   }
@@ -39,13 +39,14 @@ final class StatePublisher: Sendable {
   var lines: [LogLine] { state.withLockedValue { $0.published.lines } }
 
   /// Changes the state, and wakes the subscribers to this topic.
-  func change(_ topic: Topics, _ body: (inout PublishedState) -> Void = { _ in }) {
+  func change(_ topic: ChangeKinds, _ body: (inout PublishedState) -> Void = { _ in }) {
     for wakeup in wakeupsAfterChanging(topic, body) { wakeup.yield() }
   }
 
   /// Changes the state for a caller that holds a lock, and returns the wakeups to yield after releasing it. Waking a
   /// task takes the task's own lock, which is also held while the task's cancellation calls the node.
-  func wakeupsAfterChanging(_ topic: Topics, _ body: (inout PublishedState) -> Void) -> [ChangeSubscription.Wakeup] {
+  func wakeupsAfterChanging(_ topic: ChangeKinds, _ body: (inout PublishedState) -> Void) -> [ChangeSubscription.Wakeup]
+  {
     state.withLockedValue { state in
       body(&state.published)
       guard !state.listeners.isEmpty else { return [] }
@@ -64,7 +65,7 @@ final class StatePublisher: Sendable {
     for listener in listeners { listener.wakeup.finish() }
   }
 
-  func changes(of topics: Topics) -> ChangeSubscription {
+  func changes(of topics: ChangeKinds) -> ChangeSubscription {
     let listener = state.withLockedValue { state in
       state.lastListener += 1
       return state.lastListener

@@ -13,7 +13,7 @@ struct GetCommand: AsyncParsableCommand {
   @Option(help: ArgumentHelp("How long to wait for the voters, up to 2m; 2s if unset.", valueName: "time"))
   var timeout: String?
   @Flag(help: "Print the stamp, <generation>.<value>, as --if and --initial take it.") var etag = false
-  @Flag var notation: Notation?
+  @Flag var notation: BitNotation?
   @OptionGroup var options: ClientOptions
 
   func run() async throws {
@@ -39,10 +39,10 @@ struct GetCommand: AsyncParsableCommand {
 }
 
 /// Ways to print a value as its 64 bits, in two's complement. `unum set` reads the first two.
-enum Notation: EnumerableFlag {
+enum BitNotation: EnumerableFlag {
   case hex, binary, bits
 
-  static func help(for notation: Notation) -> ArgumentHelp? {
+  static func help(for notation: BitNotation) -> ArgumentHelp? {
     switch notation {
     case .hex: "Print the value in hexadecimal, such as 0x2a."
     case .binary: "Print the value in binary, such as 0b101010."

@@ -1,4 +1,4 @@
-// `unum health`: asks the local node's `/readyz`, or runs a `VoterCheck`. The exit status is the answer.
+// `unum health`: asks the local node's `/readyz`, or runs a `VoterHealthCheck`. The exit status is the answer.
 //
 // It is for health checks that run a command, such as Docker's, so the image needs no other HTTP client. Asking over
 // HTTP also catches a hung server. A marker file would outlast a hang, and the image is read-only.
@@ -49,7 +49,7 @@ struct HealthCommand: AsyncParsableCommand {
     let isLocal = http != nil || addresses.isEmpty && (CurrentProcess.variable("UNUM_ADDR") ?? "").isEmpty
     let asked = isLocal ? ["\(try HealthCommand.target(.ofProcess(["http": http])))"] : addresses
     try await ClusterClient.run(asked, trust: trust) { client in
-      let problem = try await VoterCheck(name: name, client: client).problem()
+      let problem = try await VoterHealthCheck(name: name, client: client).problem()
       HealthCommand.say(problem.map { "not voting: \($0)" } ?? "voting: \(UntrustedText.name(name)) holds its seat")
       if problem != nil { throw ExitCode.failure }
     }

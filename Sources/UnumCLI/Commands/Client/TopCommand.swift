@@ -22,7 +22,7 @@ struct TopCommand: AsyncParsableCommand {
     try await ClusterClient.run(addresses, trust: trust) { client in
       // If nobody answers, exit before we take over the terminal.
       let text = try await client.members(as: .text)
-      guard let screen = Screen() else {
+      guard let screen = TerminalScreen() else {
         try Terminal.answer(text)
         return
       }
@@ -34,7 +34,7 @@ struct TopCommand: AsyncParsableCommand {
   }
 
   /// Draws until the user types q or a signal arrives.
-  private func show(_ client: ClusterClient, on screen: Screen, until signals: UnixSignalsSequence) async {
+  private func show(_ client: ClusterClient, on screen: TerminalScreen, until signals: UnixSignalsSequence) async {
     let picture = Shared(TopView(of: client.addresses[0], at: .now))
     let shown = ShownNode(nil)
     let isOver = NIOLockedValueBox(false)
@@ -102,7 +102,7 @@ struct TopCommand: AsyncParsableCommand {
     }
   }
 
-  private static func draw(_ picture: Shared, on screen: Screen, until isOver: NIOLockedValueBox<Bool>) async {
+  private static func draw(_ picture: Shared, on screen: TerminalScreen, until isOver: NIOLockedValueBox<Bool>) async {
     var drawn: [String] = []
     while !screen.isQuitRequested, !isOver.withLockedValue({ $0 }) {
       let (rows, columns) = screen.size

@@ -57,7 +57,7 @@ struct LockCommand: AsyncParsableCommand {
   static func beginsCommand(_ word: String) -> Bool { word == "--" }
 
   func run() async throws {
-    guard let command = Command.after(Self.beginsCommand) else {
+    guard let command = ExternalCommand.after(Self.beginsCommand) else {
       throw ConfigurationError(given: "lock", problem: "names no command", remedy: "give one after --")
     }
     let (duration, limit) = (try leaseDuration(), try waitLimit())
@@ -97,7 +97,7 @@ struct LockCommand: AsyncParsableCommand {
   }
 
   private func takeTurn(
-    running command: Command, under lease: Lease, with client: ClusterClient, within limit: Duration?,
+    running command: ExternalCommand, under lease: Lease, with client: ClusterClient, within limit: Duration?,
     atLeast least: Duration
   ) async -> LockHolder.Outcome {
     await withSignals { forWait, forCommand in

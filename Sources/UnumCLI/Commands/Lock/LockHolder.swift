@@ -11,19 +11,19 @@ import UnixSignals
 final class LockHolder: Sendable {
   enum Outcome {
     /// The command ran to its end under the lock, as far as the holder knows.
-    case ended(Launcher.Termination)
+    case ended(ProcessSpawner.Termination)
     /// The command did not start, or was ended because the lock was lost. The reason has been printed.
     case failed(status: Int32)
   }
 
-  private let command: Command
+  private let command: ExternalCommand
   private let lease: Lease
   private let watchdog: Watchdog
   private let loop: any EventLoop
   private let supervisor: Supervisor
   private let isLost = NIOLockedValueBox(false)
 
-  init(_ command: Command, lease: Lease, watchdog: Watchdog, on loop: any EventLoop) {
+  init(_ command: ExternalCommand, lease: Lease, watchdog: Watchdog, on loop: any EventLoop) {
     self.command = command
     self.lease = lease
     self.watchdog = watchdog

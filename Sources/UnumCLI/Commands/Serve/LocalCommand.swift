@@ -37,7 +37,7 @@ struct LocalCommand: AsyncParsableCommand {
     defaults.log.level = .warning
     let options = OptionSources.ofProcess([Setting.logLevel.name: logLevel, Setting.logFormat.name: logFormat])
     let log = try options.resolve([.logLevel, .logFormat], onto: defaults).log
-    let openFiles = try OpenFiles.raiseForNode()
+    let openFiles = try OpenFileLimit.raiseForNode()
     let signals = await StopSignals()
     let logger = makeLogger(log)
     UnknownVariables.warn(logger, options: options, read: [.logLevel, .logFormat])

@@ -25,12 +25,12 @@ struct ServeCommand: AsyncParsableCommand {
 
   // The groups are not nested in one: a debug build of ArgumentParser checks each level of groups four times over, so a
   // node would take four times as long to start in tests.
-  @OptionGroup(title: "Network") private var network: GroupOptions<Network>
-  @OptionGroup(title: "Cluster") private var cluster: GroupOptions<Cluster>
-  @OptionGroup(title: "Security") private var security: GroupOptions<Security>
-  @OptionGroup(title: "TLS") private var tls: GroupOptions<TLS>
-  @OptionGroup(title: "Clients") private var clients: GroupOptions<Clients>
-  @OptionGroup(title: "Log and trace") private var diagnostics: GroupOptions<Diagnostics>
+  @OptionGroup(title: "Network") private var network: SettingOptionGroup<Network>
+  @OptionGroup(title: "Cluster") private var cluster: SettingOptionGroup<Cluster>
+  @OptionGroup(title: "Security") private var security: SettingOptionGroup<Security>
+  @OptionGroup(title: "TLS") private var tls: SettingOptionGroup<TLS>
+  @OptionGroup(title: "Clients") private var clients: SettingOptionGroup<Clients>
+  @OptionGroup(title: "Log and trace") private var diagnostics: SettingOptionGroup<Diagnostics>
 
   /// The flags that were given, by name.
   private var flags: [String: String] {
@@ -48,7 +48,7 @@ struct ServeCommand: AsyncParsableCommand {
 
   func run() async throws {
     var configuration = try OptionSources.ofProcess(flags).resolve()
-    configuration.server.openFiles = try OpenFiles.raiseForNode()
+    configuration.server.openFiles = try OpenFileLimit.raiseForNode()
     let logger = makeLogger(configuration.log)
     UnknownVariables.warn(logger, options: .ofProcess(flags))
     let secrets = try NodeSecrets(loadingInto: &configuration)

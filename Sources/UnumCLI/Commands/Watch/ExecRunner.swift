@@ -19,14 +19,14 @@ final class ExecRunner: Sendable {
   /// The bounds of the backoff between retries: a transient failure costs 1 s, a lasting one logs two lines a minute.
   private static let pauses = Duration.seconds(1)...Duration.seconds(30)
 
-  private let command: Command
+  private let command: ExternalCommand
   private let timeout: Duration
   private let supervisor: Supervisor
   private let newest = NIOLockedValueBox<Stamp?>(nil)
   /// Signals that a run may be due.
   private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
-  init(_ command: Command, timeout: Duration, supervisor: Supervisor) {
+  init(_ command: ExternalCommand, timeout: Duration, supervisor: Supervisor) {
     self.command = command
     self.timeout = timeout
     self.supervisor = supervisor

@@ -28,7 +28,7 @@ struct WatchCommand: AsyncParsableCommand {
   var file: String?
   @Option(help: ArgumentHelp("How long one run of the command may take; 60s if unset.", valueName: "time"))
   var timeout: String?
-  // Declared only for the help: `Command.after` reads these words.
+  // Declared only for the help: `ExternalCommand.after` reads these words.
   @Option(
     parsing: .remaining,
     help: ArgumentHelp(
@@ -50,14 +50,14 @@ struct WatchCommand: AsyncParsableCommand {
       guard !options.json else {
         throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
       }
-      try await withTaskExecutorPreference(LoopExecutor(client.loop)) {
+      try await withTaskExecutorPreference(EventLoopExecutor(client.loop)) {
         try await act(on: client, keeping: file, running: command, under: supervisor)
       }
     }
   }
 
   private func command(under supervisor: Supervisor) throws(ConfigurationError) -> ExecRunner? {
-    guard let command = Command.after(Self.beginsCommand) else {
+    guard let command = ExternalCommand.after(Self.beginsCommand) else {
       if CommandLine.arguments.contains(where: Self.beginsCommand) {
         throw ConfigurationError(given: "--exec", problem: "names no command", remedy: "give one after it")
       }
@@ -113,7 +113,7 @@ struct WatchCommand: AsyncParsableCommand {
       tasks.addTask {
         while true {
           try await Task.sleep(for: Self.upkeepInterval)
-          Launcher.shared.reapOrphans()
+          ProcessSpawner.shared.reapOrphans()
           try file?.repair()
         }
       }

@@ -40,7 +40,7 @@ struct Context: Equatable, Sendable {
     isLarge ? .microseconds(generator.below(Int(window.microseconds))) : .zero
   }
 
-  var ceiling: Ceiling { Ceiling(wall: now.wall, released: settings.released) }
+  var ceiling: GenerationCeiling { GenerationCeiling(wall: now.wall, released: settings.released) }
 
   var retention: TombstonePolicy { TombstonePolicy(ourselves: ourselves, settings, ceiling: ceiling.forHearsay) }
 
@@ -80,7 +80,7 @@ struct Context: Equatable, Sendable {
     return members.active(UInt64(number % 2 == 0 ? number / 2 : others - 1 - number / 2), after: ourselves)
   }
 
-  /// The receivers of a push: our ring neighbours, and random members, of which `fewer` are left out (see `Push`).
+  /// The receivers of a push: our ring neighbours, and random members, of which `fewer` are left out (see `StampPush`).
   func pushTargets(_ fanout: Int, fewer: Int = 0, using generator: inout Generator, where wants: (MemberEntry) -> Bool)
     -> [Address]
   {

@@ -8,7 +8,7 @@ struct MessageBuilder {
   private(set) var room: Int
 
   /// Starts from `envelope`, the message without records; nil if even that exceeds the datagram's limit.
-  /// - Parameter newsLimit: the largest datagram that paths are believed to carry, in bytes (see `PathSize`).
+  /// - Parameter newsLimit: the largest datagram that paths are believed to carry, in bytes (see `PathMTU`).
   @inline(__always)
   init?(_ datagram: Outgoing, from envelope: consuming Message, newsLimit: @autoclosure () -> Int) {
     let size = Wire.size(of: envelope)

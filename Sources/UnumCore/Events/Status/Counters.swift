@@ -1,13 +1,13 @@
 // A node's counters. A counter is a field or an array slot: the core needs no names, no locks and no library for it.
 
-package enum Direction: String, CaseIterable, Sendable {
+package enum TrafficDirection: String, CaseIterable, Sendable {
   case sent = "sent"
   case received = "received"
 }
 
 /// All counters of one node. They only grow.
 package struct Counters: Equatable, Sendable {
-  private var datagrams = [UInt64](repeating: 0, count: Message.Kind.allCases.count * Direction.allCases.count)
+  private var datagrams = [UInt64](repeating: 0, count: Message.Kind.allCases.count * TrafficDirection.allCases.count)
   private var drops = [UInt64](repeating: 0, count: DropReason.allCases.count)
   /// Probes that ended without an answer, direct or indirect.
   package internal(set) var failedProbes: UInt64 = 0
@@ -32,13 +32,13 @@ package struct Counters: Equatable, Sendable {
 
   package init() {}
 
-  package func datagrams(_ kind: Message.Kind, _ direction: Direction) -> UInt64 {
+  package func datagrams(_ kind: Message.Kind, _ direction: TrafficDirection) -> UInt64 {
     datagrams[Counters.slot(kind, direction)]
   }
 
   package func dropped(_ reason: DropReason) -> UInt64 { drops[reason.index] }
 
-  mutating func count(_ kind: Message.Kind, _ direction: Direction, bytes: Int) {
+  mutating func count(_ kind: Message.Kind, _ direction: TrafficDirection, bytes: Int) {
     datagrams[Counters.slot(kind, direction)] += 1
     switch direction {
     case .sent: bytesSent += UInt64(bytes)
@@ -56,7 +56,7 @@ package struct Counters: Equatable, Sendable {
 
   mutating func drop(_ reason: DropReason) { drops[reason.index] += 1 }
 
-  private static func slot(_ kind: Message.Kind, _ direction: Direction) -> Int {
-    (Int(kind.rawValue) - 1) * Direction.allCases.count + (direction == .sent ? 0 : 1)
+  private static func slot(_ kind: Message.Kind, _ direction: TrafficDirection) -> Int {
+    (Int(kind.rawValue) - 1) * TrafficDirection.allCases.count + (direction == .sent ? 0 : 1)
   }
 }

@@ -13,7 +13,7 @@ struct MemberEntry: Equatable, Sendable {
   private(set) var answers: UInt8 = 0
   private var traits: Traits = []
   /// How durably the member stores the stamp that it sent last.
-  private(set) var durability = Durability.inMemory
+  private(set) var durability = DurabilityState.inMemory
   private(set) var incarnation: UInt64
   private(set) var name: String
   /// When the member entered this state; if it is dead and answers notifies, when it last did.
@@ -57,7 +57,7 @@ struct MemberEntry: Equatable, Sendable {
   /// Whether the member has answered us at its address. Until then we list and ping it, and send it nothing else.
   var isReached: Bool { cookie != 0 }
 
-  /// Whether we list the member only because a sample answered, until our first ping to it (see `Verifications`).
+  /// Whether we list the member only because a sample answered, until our first ping to it (see `AddressVerifier`).
   var isPresumed: Bool { traits.contains(.presumed) }
 
   /// Whether others reach the member, but it has not answered us.
@@ -72,7 +72,7 @@ struct MemberEntry: Equatable, Sendable {
   var http: Address { address.with(port: httpPort) }
 
   /// Records a datagram from the member, with the durability of its stamp and whether its link is lossy.
-  mutating func spoke(at now: Instant, durability: Durability, isLossy: Bool = false) {
+  mutating func spoke(at now: Instant, durability: DurabilityState, isLossy: Bool = false) {
     lastHeard = now
     self.durability = durability
     if isLossy { traits.insert(.lossy) } else { traits.remove(.lossy) }
@@ -157,7 +157,7 @@ struct MemberEntry: Equatable, Sendable {
   /// its round trip returns sooner, and its answers must count.
   private static let absence: Duration = .seconds(3)
 
-  /// Stands for "no stamp". No node can hold this one: generations stay below 2^53 (see `Ceiling`).
+  /// Stands for "no stamp". No node can hold this one: generations stay below 2^53 (see `GenerationCeiling`).
   private static let noStamp = Stamp(generation: .max, value: .min)
 }
 

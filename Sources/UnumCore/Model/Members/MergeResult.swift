@@ -1,10 +1,10 @@
 // Merging a claim about a member: one pure function from the record held, the claim and its sender to a change.
 //
 // Five rules apply on top of SWIM's order of claims (see `Record`). A death that others report becomes a suspicion (see
-// `Suspicion`). A report that an unlisted or gone member runs is only a hint, which we check (see `Verifications`). An
-// incarnation that no clock can have reached counts only from the member itself, so we ping it. A sender that accuses a
-// member that has left missed the announcement, and we tell it. And a tombstone of an unknown member is dropped, or
-// each node that forgot one would learn it again from another, and it would never expire.
+// `Suspicion`). A report that an unlisted or gone member runs is only a hint, which we check (see `AddressVerifier`).
+// An incarnation that no clock can have reached counts only from the member itself, so we ping it. A sender that
+// accuses a member that has left missed the announcement, and we tell it. And a tombstone of an unknown member is
+// dropped, or each node that forgot one would learn it again from another, and it would never expire.
 
 /// The result of merging a claim.
 enum MergeResult: Equatable, Sendable {

@@ -38,7 +38,7 @@ struct Admission: Equatable, Sendable {
   /// The hash of the cluster's name, which every datagram carries.
   let cluster: UInt64
   let cookies: Cookies
-  private(set) var verifications = Verifications()
+  private(set) var verifications = AddressVerifier()
   private var requests: PendingRequests
   private var rateLimiter: SourceRateLimiter
 
@@ -183,7 +183,7 @@ struct Admission: Equatable, Sendable {
       return
     }
     if let record = budget.expectedRecord {
-      let claim = Verifications.Claim(
+      let claim = AddressVerifier.Claim(
         incarnation: sender.incarnation, source: peer.source, join: budget.join,
         credit: budget.credit(after: spent ?? 0))
       verifications.verify(sender.address, because: .claimed, claim: claim, expecting: record, context)
@@ -369,5 +369,5 @@ struct Admission: Equatable, Sendable {
   mutating func sentJoin(_ bytes: [UInt8], nonce: UInt64) { requests.sent(bytes, nonce: nonce) }
 
   /// Ends all verifications, because we have moved to another address.
-  mutating func restart() { verifications = Verifications() }
+  mutating func restart() { verifications = AddressVerifier() }
 }

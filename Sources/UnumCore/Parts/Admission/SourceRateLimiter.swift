@@ -20,13 +20,13 @@
 // Rejected: one share for all, with which 3,000 small datagrams a second keep newcomers out for minutes.
 
 struct SourceRateLimiter: Equatable, Sendable {
-  private var known: FairShare
-  private var unknown: FairShare
-  private var pings: FairShare
-  private var challenges: FairShare
-  private var proven: FairShare
-  private var hearsay: FairShare
-  private var foreign: FairShare
+  private var known: FairShareLimiter
+  private var unknown: FairShareLimiter
+  private var pings: FairShareLimiter
+  private var challenges: FairShareLimiter
+  private var proven: FairShareLimiter
+  private var hearsay: FairShareLimiter
+  private var foreign: FairShareLimiter
   private var challenged = ChallengeCounts()
   private let key: SecretKey
 
@@ -34,43 +34,43 @@ struct SourceRateLimiter: Equatable, Sendable {
   init(key: SecretKey, at now: Instant, _ settings: Settings) {
     let rate = settings.unverifiedPeerRate
     self.key = key
-    known = FairShare(perSecond: rate, key: key.derived(for: 1), at: now)
-    unknown = FairShare(perSecond: rate, key: key.derived(for: 2), at: now)
-    challenges = FairShare(perSecond: settings.challengeRate, key: key.derived(for: 3), at: now)
+    known = FairShareLimiter(perSecond: rate, key: key.derived(for: 1), at: now)
+    unknown = FairShareLimiter(perSecond: rate, key: key.derived(for: 2), at: now)
+    challenges = FairShareLimiter(perSecond: settings.challengeRate, key: key.derived(for: 3), at: now)
     // One machine has thousands of ports, and can prove them all.
-    proven = FairShare(perSecond: settings.newcomerRate, openRate: rate, key: key.derived(for: 4), at: now)
-    hearsay = FairShare(
+    proven = FairShareLimiter(perSecond: settings.newcomerRate, openRate: rate, key: key.derived(for: 4), at: now)
+    hearsay = FairShareLimiter(
       perSecond: rate / SourceRateLimiter.hearsayRateDivisor, burst: rate * 9 / 5, key: key.derived(for: 5), at: now)
-    foreign = FairShare(perSecond: rate, key: key.derived(for: 6), at: now)
-    pings = FairShare(perSecond: settings.newcomerRate, key: key.derived(for: 7), at: now)
+    foreign = FairShareLimiter(perSecond: rate, key: key.derived(for: 6), at: now)
+    pings = FairShareLimiter(perSecond: settings.newcomerRate, key: key.derived(for: 7), at: now)
   }
 
   /// Whether to process a datagram from this address. Each known address has its own share, and so has each unknown
   /// machine: forging one known address crowds out no other.
   mutating func admits(_ source: Address, isKnown: Bool, isPing: Bool = false, at now: Instant) -> Bool {
-    if isKnown, known.take(for: FairShare.Source(exactly: source), at: now) { return true }
-    let machine = FairShare.Source(machineAt: source)
+    if isKnown, known.take(for: FairShareLimiter.Source(exactly: source), at: now) { return true }
+    let machine = FairShareLimiter.Source(machineAt: source)
     return isPing ? pings.take(for: machine, at: now) : !isKnown && unknown.take(for: machine, at: now)
   }
 
   /// Whether to verify an address because this member mentions it.
   mutating func admitsHearsay(from member: Address, at now: Instant) -> Bool {
-    hearsay.take(for: FairShare.Source(exactly: member), at: now)
+    hearsay.take(for: FairShareLimiter.Source(exactly: member), at: now)
   }
 
   /// Refunds a member's share, because the address that it mentioned has answered or needs no ping.
   mutating func returnHearsay(to member: Address, at now: Instant) {
-    hearsay.giveBack(to: FairShare.Source(exactly: member), at: now)
+    hearsay.giveBack(to: FairShareLimiter.Source(exactly: member), at: now)
   }
 
   /// Whether to admit an address that answered a challenge.
   mutating func admitsProven(_ address: Address, at now: Instant) -> Bool {
-    proven.take(for: FairShare.Source(machineAt: address), at: now)
+    proven.take(for: FairShareLimiter.Source(machineAt: address), at: now)
   }
 
   /// Whether to answer a node that we cannot understand.
   mutating func admitsForeign(_ source: Address, at now: Instant) -> Bool {
-    foreign.take(for: FairShare.Source(machineAt: source), at: now)
+    foreign.take(for: FairShareLimiter.Source(machineAt: source), at: now)
   }
 
   /// The nonce of a challenge to the address that a datagram from this source claims; nil when the limit is used up.
@@ -78,7 +78,8 @@ struct SourceRateLimiter: Equatable, Sendable {
     let slot = SourceRateLimiter.slot(of: now)
     let nonce = nonce(for: address, in: slot)
     // Only challenges that are sent count.
-    guard challenged.hasRoom(for: nonce, in: slot), challenges.take(for: FairShare.Source(machineAt: source), at: now)
+    guard challenged.hasRoom(for: nonce, in: slot),
+      challenges.take(for: FairShareLimiter.Source(machineAt: source), at: now)
     else { return nil }
     challenged.count(nonce)
     return nonce

@@ -88,12 +88,12 @@ struct ConsensusOutput {
   }
 
   var messages: [(message: ConsensusMessage, to: Recipient)] = []
-  var verdicts: [(group: OperationGroup, verdict: Verdict)] = []
+  var verdicts: [(group: OperationGroup, verdict: BatchVerdict)] = []
 
   var isEmpty: Bool { messages.isEmpty && verdicts.isEmpty }
 
   mutating func send(_ message: ConsensusMessage, to seat: Int) { messages.append((message, .seat(seat))) }
   mutating func send(_ message: ConsensusMessage, toNode node: Address) { messages.append((message, .node(node))) }
   mutating func broadcast(_ message: ConsensusMessage) { messages.append((message, .allSeats)) }
-  mutating func decide(_ group: OperationGroup, _ verdict: Verdict) { verdicts.append((group, verdict)) }
+  mutating func decide(_ group: OperationGroup, _ verdict: BatchVerdict) { verdicts.append((group, verdict)) }
 }

@@ -19,7 +19,7 @@ struct Consensus: Equatable, Sendable {
   /// Exactly one of `voter` and `forwarder` is set.
   private(set) var voter: Voter?
   private var forwarder: Forwarder?
-  private var reports = ConsensusReports()
+  private var reports = ConsensusReporter()
   private var outcomes = OutcomeCounts()
   /// Until when we count as just started, so that voters that we have not met are no reason to fail early.
   private var settledAt: Instant
@@ -139,7 +139,7 @@ struct Consensus: Equatable, Sendable {
   }
 
   private mutating func take(
-    _ forward: Forward, from node: Address, _ context: Context, into output: inout ConsensusOutput
+    _ forward: ForwardedBatch, from node: Address, _ context: Context, into output: inout ConsensusOutput
   ) {
     let group = OperationGroup(
       owner: .forwarder(forward.id, at: node), operations: forward.operations,
@@ -286,7 +286,7 @@ struct Consensus: Equatable, Sendable {
   }
 
   private mutating func give(
-    _ verdict: Verdict, on group: OperationGroup, shown: Stamp, _ context: Context,
+    _ verdict: BatchVerdict, on group: OperationGroup, shown: Stamp, _ context: Context,
     _ output: inout ConsensusOutput, _ outbox: inout Outbox
   ) {
     switch group.owner {
@@ -304,7 +304,7 @@ struct Consensus: Equatable, Sendable {
 }
 
 extension ConsensusOperation {
-  fileprivate func outcome(of verdict: Verdict) -> Answer {
+  fileprivate func outcome(of verdict: BatchVerdict) -> Answer {
     switch verdict {
     case .applied(var stamp): apply(to: &stamp)
     case .notApplied(let problem): .notApplied(problem)

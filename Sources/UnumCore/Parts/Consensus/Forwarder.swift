@@ -20,7 +20,7 @@ struct Forwarder: Equatable, Sendable {
   private(set) var survey: VoterSurvey
   private var last: ForwardID
   private var offer: Offer?
-  private var batch: Forward?
+  private var batch: ForwardedBatch?
   private var voter: Address?
   private var resends = Forwarder.usualResends
   private var sendAt = Instant.distantFuture
@@ -57,7 +57,7 @@ struct Forwarder: Equatable, Sendable {
     offer = Offer(forwardingToken: token, voter: sender, until: now + Forwarder.freshness)
   }
 
-  private mutating func endBatch(_ verdict: Verdict, into output: inout ConsensusOutput) {
+  private mutating func endBatch(_ verdict: BatchVerdict, into output: inout ConsensusOutput) {
     pending.endBatch(verdict, into: &output)
     batch = nil
     voter = nil
@@ -114,7 +114,7 @@ struct Forwarder: Equatable, Sendable {
     let left = (pending.batchDeadline ?? now) - now
     let timeout = Duration.milliseconds((left - min(left / 10, Forwarder.longestMargin)).microseconds / 1000)
     last.number += 1
-    batch = Forward(id: last, forwardingToken: offer.forwardingToken, timeout: timeout, operations: operations)
+    batch = ForwardedBatch(id: last, forwardingToken: offer.forwardingToken, timeout: timeout, operations: operations)
     voter = offer.voter
     self.offer = nil
     sendAt = .distantFuture
@@ -135,14 +135,14 @@ struct ForwardDeduplicator: Equatable, Sendable {
     var id: ForwardID
     /// When the forwarding tokens of all its batches so far have expired, and it has stopped waiting.
     var until: Instant
-    var verdict: Verdict?
+    var verdict: BatchVerdict?
   }
 
   enum Decision {
     case new
     /// The batch is in progress, or nobody waits for it.
     case ignored
-    case decided(Verdict)
+    case decided(BatchVerdict)
   }
 
   private let process: UInt64
@@ -158,7 +158,7 @@ struct ForwardDeduplicator: Equatable, Sendable {
       problem: isClosing ? problem ?? .timeout : problem)
   }
 
-  mutating func admit(_ forward: Forward, _ context: Context) -> Decision {
+  mutating func admit(_ forward: ForwardedBatch, _ context: Context) -> Decision {
     let now = context.time
     let expires = forward.forwardingToken.expires
     entries.removeAll { $0.until <= now }
@@ -183,7 +183,7 @@ struct ForwardDeduplicator: Equatable, Sendable {
   }
 
   /// Keeps a verdict, in case its datagram is lost.
-  mutating func note(_ verdict: Verdict, on id: ForwardID) {
+  mutating func note(_ verdict: BatchVerdict, on id: ForwardID) {
     if let index = entries.firstIndex(where: { $0.id == id }) { entries[index].verdict = verdict }
   }
 

@@ -53,7 +53,7 @@ struct PendingOperations: Equatable, Sendable {
   }
 
   /// Gives each group in flight its share of the batch's verdict.
-  mutating func endBatch(_ verdict: Verdict, into output: inout ConsensusOutput) {
+  mutating func endBatch(_ verdict: BatchVerdict, into output: inout ConsensusOutput) {
     var verdict = verdict
     for group in inFlight {
       if !group.isExpired { output.decide(group, verdict) }

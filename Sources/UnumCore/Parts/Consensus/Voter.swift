@@ -5,9 +5,9 @@ struct Voter: Equatable, Sendable {
   let seat: Int
   var acceptor: Acceptor
   var deduplicator: ForwardDeduplicator
-  private(set) var submitter: Submitter
+  private(set) var submitter: BatchSubmitter
   private(set) var proposer: Proposer?
-  private var poller: Poller
+  private var poller: VoterPoller
   private var monitor: QuorumMonitor
   /// The highest ballot that we have seen. Batches go to its seat.
   private(set) var highest: Ballot
@@ -23,8 +23,8 @@ struct Voter: Equatable, Sendable {
     self.seat = seat
     acceptor = Acceptor(record, shown: shown)
     deduplicator = ForwardDeduplicator(process: generator.next())
-    submitter = Submitter(seat: seat, identity: record.identity)
-    poller = Poller(nonce: generator.next(), at: now)
+    submitter = BatchSubmitter(seat: seat, identity: record.identity)
+    poller = VoterPoller(nonce: generator.next(), at: now)
     monitor = QuorumMonitor(ownSeat: seat, voters)
     highest = record.promised
     hasHeldSeat = record.state.round > 1 && record.state.holder(of: seat) == record.identity

@@ -38,7 +38,7 @@ struct AntiEntropy: Equatable, Sendable {
   private var number: UInt64 = 0
   /// Whether our list is out of date after a rejoin. Until we have pulled a new one, we answer no pulls.
   private(set) var isRestarting = false
-  private(set) var pathSize: PathSize
+  private(set) var pathSize: PathMTU
   /// Until when we count as a new node.
   private var joinsUntil: Instant
   /// `Context.window` with its slowdown, when the list last changed.
@@ -48,7 +48,7 @@ struct AntiEntropy: Equatable, Sendable {
     notBefore = now
     joinsUntil = now + AntiEntropy.joining
     wait = AntiEntropy.quickInterval
-    pathSize = PathSize(at: now)
+    pathSize = PathMTU(at: now)
   }
 
   /// How long a difference that began at this time must last before we pull.
@@ -140,7 +140,7 @@ struct AntiEntropy: Equatable, Sendable {
   }
 
   /// Returns to large datagrams, because a large page has come, even if too late for its pull.
-  mutating func receivedLargePage(at now: Instant) { pathSize = PathSize(at: now) }
+  mutating func receivedLargePage(at now: Instant) { pathSize = PathMTU(at: now) }
 
   /// Starts over, because our list is out of date. If there is nobody to join, we still answer pulls with it.
   mutating func restart(at now: Instant, _ settings: Settings, canJoin: Bool) {
@@ -226,7 +226,7 @@ struct AntiEntropy: Equatable, Sendable {
       peer: peer, after: after, number: number, tries: tries, peersLeft: peersLeft, due: context.time + wait,
       learnt: pull?.learnt ?? false, pages: pull?.pages ?? 0)
     let size = pathSize.sizeOfPull(ofTry: tries, at: context.time)
-    let buckets = context.members.buckets(foldedTo: PathSize.buckets(in: size))
+    let buckets = context.members.buckets(foldedTo: PathMTU.buckets(in: size))
     var request = Outgoing(
       body: .pull(after: after, buckets: buckets), destination: peer, purpose: .pull(number))
     request.limit = size

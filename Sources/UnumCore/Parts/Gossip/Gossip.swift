@@ -2,14 +2,14 @@
 // replies to senders that are behind, anti-entropy, and the Go tutorial's notifies.
 
 struct Gossip: Equatable, Sendable {
-  private(set) var push: Push
-  var rumours = Rumours()
+  private(set) var push: StampPush
+  var rumours = RumourQueue()
   private var newsRounds: RumourPush
   private(set) var antiEntropy: AntiEntropy
   private(set) var ticker: NotifyTicker
 
   init(at now: Instant, _ settings: Settings, using generator: inout Generator) {
-    push = Push(at: now, settings)
+    push = StampPush(at: now, settings)
     newsRounds = RumourPush(at: now, settings)
     antiEntropy = AntiEntropy(at: now, settings)
     // A random phase; otherwise nodes that start together would notify together for ever.
@@ -209,7 +209,7 @@ struct Gossip: Equatable, Sendable {
   }
 
   /// Drops the rumours, which may be about our former address.
-  mutating func moved() { rumours = Rumours() }
+  mutating func moved() { rumours = RumourQueue() }
 
   mutating func leave() { ticker.stop() }
 }

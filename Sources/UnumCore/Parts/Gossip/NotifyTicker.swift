@@ -1,7 +1,7 @@
-// The Go tutorial's ticker: every two seconds a node posts its stamp over HTTP to two active members and to the extra
-// peers. It is the only protocol that the tutorial understands, and the fallback if datagrams get lost, which no node
-// can rule out. One of the two is the monitored member whose turn it is, because these posts keep its connection open
-// (see `ConnectionMonitor`); the other is random.
+// Gossip over HTTP: every two seconds a node posts its stamp to `/notify` on two active members and on the extra peers.
+// It is the only protocol that the Go tutorial understands, and the fallback if datagrams get lost, which no node can
+// rule out. One of the two is the monitored member whose turn it is, because these posts keep its connection open (see
+// `ConnectionMonitor`); the other is random.
 //
 // If a firewall blocks datagrams, all members behind it are soon dead, and then the fallback matters most. So now and
 // then we also post to a dead member, and report it if it answers.

@@ -1,11 +1,11 @@
 // Pushes of news about members, under a budget.
 //
-// A single change is pushed like a stamp: at once, and twice more to make up for loss (see `Push`). But members often
-// change in bursts. If each change had its own rounds, a mass failure would keep every node pushing, and the load would
-// cause more suspicions. So rounds share a budget, much smaller than that of the stamp's pushes. News that has to wait
-// shares a datagram with later news, and a thousand changes take only as many rounds as they fill.
+// A single change is pushed like a stamp: at once, and twice more to make up for loss (see `StampPush`). But members
+// often change in bursts. If each change had its own rounds, a mass failure would keep every node pushing, and the load
+// would cause more suspicions. So rounds share a budget, much smaller than that of the stamp's pushes. News that has to
+// wait shares a datagram with later news, and a thousand changes take only as many rounds as they fill.
 
-/// When the next push of rumours goes out. `Rumours` decides what it carries.
+/// When the next push of rumours goes out. `RumourQueue` decides what it carries.
 struct RumourPush: Equatable, Sendable {
   /// When the next round is due; `distantFuture` when there is nothing to push.
   private(set) var deadline = Instant.distantFuture

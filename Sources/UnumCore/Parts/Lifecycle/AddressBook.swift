@@ -6,7 +6,7 @@
 // partition would never heal) and gossiping the book (nobody could ever forget an address).
 
 /// Where a member was when this node last ran.
-package struct LastSeen: Equatable, Sendable {
+package struct RememberedMember: Equatable, Sendable {
   package var address: Address
   /// When it was lost, in microseconds since 1970; nil if it was active.
   package var lost: UInt64?
@@ -95,7 +95,7 @@ struct AddressBook: Equatable, Sendable {
   }
 
   /// Restores the members from this node's last run. Those that were active when it ended count as lost now.
-  mutating func restore(_ members: [LastSeen], except ourselves: Address, at now: Now, _ settings: Settings) {
+  mutating func restore(_ members: [RememberedMember], except ourselves: Address, at now: Now, _ settings: Settings) {
     let inOrder = members.sorted { ($0.lost ?? .max, $0.address) < ($1.lost ?? .max, $1.address) }
     for member in inOrder where member.address != ourselves {
       let age = now.wall - min(member.lost ?? now.wall, now.wall)

@@ -5,18 +5,18 @@
 struct Lifecycle: Equatable, Sendable {
   private(set) var book: AddressBook
   private(set) var gate: ReadinessGate
-  private(set) var reachability: Reachability
-  private var leaving = Leaving()
-  private var mergeWarning = MergeWarning()
+  private(set) var reachability: ReachabilityMonitor
+  private var leaving = GracefulLeave()
+  private var mergeWarning = ClusterMergeDetector()
   /// The readiness that was announced last.
   private(set) var readiness = DetailedNodeState.starting
   private var hasBeenReady = false
 
-  init(restored: Stamp, lastSeen: [LastSeen], _ context: Context) {
+  init(restored: Stamp, lastSeen: [RememberedMember], _ context: Context) {
     book = AddressBook(seeds: context.settings.seeds.count, at: context.time)
     book.restore(lastSeen, except: context.ourselves, at: context.now, context.settings)
     gate = ReadinessGate(restored: restored, at: context.time, context.settings)
-    reachability = Reachability(at: context.time)
+    reachability = ReachabilityMonitor(at: context.time)
   }
 
   var isLeaving: Bool { leaving.isUnderWay }
@@ -185,7 +185,7 @@ struct Lifecycle: Equatable, Sendable {
   /// Starts over at our new address, which may have been a lost member's.
   mutating func moved(_ context: Context) {
     book.remove(context.ourselves)
-    reachability = Reachability(at: context.time)
+    reachability = ReachabilityMonitor(at: context.time)
   }
 
   mutating func leave(_ context: Context) {

@@ -71,7 +71,7 @@ struct PendingWrites: Equatable, Sendable {
     return early
   }
 
-  func durability(of stamp: Stamp) -> Durability {
+  func durability(of stamp: Stamp) -> DurabilityState {
     hasDisk ? failure == nil && stamp <= stored ? .stored : .storing : .inMemory
   }
 

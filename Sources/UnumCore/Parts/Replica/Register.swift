@@ -1,7 +1,7 @@
 // This node's copy of the value: the stamp, what led to it, and the outcomes of the writes that this node accepted.
 //
 // The greater stamp wins, whatever its lineage says: the order must not depend on what a node happens to know. The
-// lineage only says what the winner replaced (see `OwnWrites`).
+// lineage only says what the winner replaced (see `OwnWriteOutcomes`).
 //
 // Generation 0 is the exception. Nobody wrote it: it is each node's own setting, and is never adopted. Otherwise one
 // node that starts without the setting would turn a whole cluster's 0 into 42.
@@ -10,7 +10,7 @@ package struct Register: Equatable, Sendable {
   private(set) var held: StampWithLineage
   /// When we adopted this stamp. A member that has shown an older one since then is behind.
   private(set) var changed: Instant
-  package private(set) var ownWrites = OwnWrites()
+  package private(set) var ownWrites = OwnWriteOutcomes()
   private(set) var ancestry: Ancestry
   /// How often this node retracted a stamp that was above the ceiling.
   package private(set) var retractions: UInt64 = 0
@@ -71,10 +71,10 @@ package struct Register: Equatable, Sendable {
   }
 
   /// Returns the writes of ours that were lost since the last call.
-  mutating func judge() -> OwnWrites.Losses { ownWrites.judge { ancestry.stillContains($0) } }
+  mutating func judge() -> OwnWriteOutcomes.Losses { ownWrites.judge { ancestry.stillContains($0) } }
 
   /// Replaces our stamp with a lesser one. The ancestry is lost, so the outcomes of our writes become unknown.
-  mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWrites.Losses {
+  mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWriteOutcomes.Losses {
     hold(StampWithLineage(other), at: now)
     ancestry = Ancestry(of: held, isAgreed: ancestry.isAgreed)
     unaccepted = nil

@@ -15,17 +15,17 @@ package struct Replica: Equatable, Sendable {
   var copies = CopyWaits()
   private var writes: PendingWrites
   private var propagationTimer = PropagationTimer()
-  private var skew: SkewReports
+  private var skew: SkewReporter
   /// Nil unless the stamp that we hold is timed.
-  private var countdown: Countdown?
+  private var countdown: TimedWriteCountdown?
   private let processStart: Instant
 
   init(_ restored: StampWithLineage, timeLeft: Duration? = nil, hasDisk: Bool, at now: Instant, _ settings: Settings) {
     register = Register(restored, isAgreed: settings.voters != nil, at: now)
     writes = PendingWrites(hasDisk: hasDisk, stored: restored.stamp)
-    skew = SkewReports(at: now)
+    skew = SkewReporter(at: now)
     processStart = now
-    countdown = restored.stamp.timer.map { Countdown(timeLeft ?? $0.duration, at: now, processStart: now) }
+    countdown = restored.stamp.timer.map { TimedWriteCountdown(timeLeft ?? $0.duration, at: now, processStart: now) }
   }
 
   var diskFailure: String? { writes.failure }
@@ -244,7 +244,7 @@ package struct Replica: Equatable, Sendable {
     store(context, into: &outbox)
   }
 
-  private func report(_ losses: OwnWrites.Losses, into outbox: inout Outbox) {
+  private func report(_ losses: OwnWriteOutcomes.Losses, into outbox: inout Outbox) {
     for write in losses.overwritten { outbox.report(.writeOverwritten(write, by: register.stamp)) }
     if losses.unknown > 0 { outbox.report(.writesUnknown(losses.unknown, since: register.stamp)) }
   }
@@ -262,7 +262,7 @@ package struct Replica: Equatable, Sendable {
   /// Starts the countdown of a new stamp, if it is timed, and cancels that of the last one.
   private mutating func beginCountdown(_ context: Context) {
     countdown = register.stamp.timer.map { [processStart] in
-      Countdown($0.duration, at: context.uptime, processStart: processStart)
+      TimedWriteCountdown($0.duration, at: context.uptime, processStart: processStart)
     }
   }
 

@@ -61,8 +61,8 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
     if bytes.count >= EncryptedDatagram.leastSize { decryptor.prove(bytes, at: now) }
   }
 
-  package var keysInUse: KeysInUse {
-    KeysInUse(own: ring.mode == .accept ? nil : ring.firstID, others: decryptor.uses)
+  package var keysInUse: KeyUsageSnapshot {
+    KeyUsageSnapshot(own: ring.mode == .accept ? nil : ring.firstID, others: decryptor.uses)
   }
 }
 
@@ -75,7 +75,7 @@ struct KeyUse: Sendable {
 }
 
 /// The key that each process last used. It is a copy, so that datagrams need not wait while members are looked up.
-package struct KeysInUse: Sendable {
+package struct KeyUsageSnapshot: Sendable {
   /// This node's key; nil while it does not encrypt.
   let own: KeyID?
   let others: [KeyUse]

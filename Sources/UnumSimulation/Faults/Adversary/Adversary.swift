@@ -41,7 +41,7 @@ struct Adversary {
   }
 
   /// A well-formed datagram with false claims. `held` is the host's stamp.
-  mutating func lie(to host: Int, holding held: Stamp, _ targets: Targets) -> Datagram {
+  mutating func lie(to host: Int, holding held: Stamp, _ targets: AdversaryView) -> Datagram {
     let source = ownAddress()
     let victim = targets.address(of: generator.below(targets.hosts.count))
     let wall = targets.wall(of: host)
@@ -88,7 +88,7 @@ struct Adversary {
   ///
   /// The lie says that a host is suspect, dead, gone or alive at an incarnation that the host never had, or that
   /// members run at addresses that no host ever had. Joining is open, so nothing keeps liars out, but no lie may last.
-  mutating func forgery(to host: Int, as liar: Int, cookie: UInt64, _ targets: Targets) -> Datagram {
+  mutating func forgery(to host: Int, as liar: Int, cookie: UInt64, _ targets: AdversaryView) -> Datagram {
     if generator.chance(0.25) { return ghosts(to: host, as: liar, cookie: cookie, targets) }
     let victim = generator.below(targets.hosts.count)
     let state = Record.State(rawValue: UInt8(generator.below(4))) ?? .dead
@@ -111,7 +111,7 @@ struct Adversary {
   }
 
   /// A member's lie about a dozen members that do not exist.
-  private mutating func ghosts(to host: Int, as liar: Int, cookie: UInt64, _ targets: Targets) -> Datagram {
+  private mutating func ghosts(to host: Int, as liar: Int, cookie: UInt64, _ targets: AdversaryView) -> Datagram {
     let source = targets.address(of: liar)
     var sender = Message.Sender(
       address: source, incarnation: max(1, targets.incarnations.highest(of: source)), isAuthoritative: false)
@@ -129,7 +129,9 @@ struct Adversary {
   // MARK: Consensus
 
   /// A forged consensus message that has a voter's address and incarnation and fits its disk, but lacks the cookie.
-  mutating func forgedVote(to host: Int, as voter: Int, knowing record: VoterRecord, _ targets: Targets) -> Datagram {
+  mutating func forgedVote(to host: Int, as voter: Int, knowing record: VoterRecord, _ targets: AdversaryView)
+    -> Datagram
+  {
     let claimed = generator.chance(0.8) ? targets.address(of: voter) : ownAddress()
     let source = generator.chance(0.5) ? claimed : ownAddress()
     let incarnation = max(1, targets.incarnations.highest(of: claimed))
@@ -161,7 +163,7 @@ struct Adversary {
       .submit(identity: record.identity, Batch(id: 1, after: record.state.round, operations: operations)),
       .forwardingTokenWanted, .forwardingToken(forwardingToken, view), .poll(nonce: generator.next()),
       .pollAnswer(answer),
-      .forward(Forward(id: id, forwardingToken: forwardingToken, timeout: .seconds(2), operations: operations)),
+      .forward(ForwardedBatch(id: id, forwardingToken: forwardingToken, timeout: .seconds(2), operations: operations)),
       .verdict(id, .applied(before: next.state.stamp), forwardingToken),
     ]
     return generator.pick(messages)
@@ -176,7 +178,7 @@ struct Adversary {
   }
 
   /// The next datagram of a flood, after this many.
-  mutating func floodDatagram(of flood: Flood, to host: Int, sent: Int, _ targets: Targets) -> Datagram {
+  mutating func floodDatagram(of flood: Flood, to host: Int, sent: Int, _ targets: AdversaryView) -> Datagram {
     let source = source(of: flood, to: host, sent: sent, targets)
     let isHost = targets.isHost(source)
     // The sender claims its own address or, half of the time, somebody else's: often that of the same third party.
@@ -195,7 +197,7 @@ struct Adversary {
     return Datagram(bytes: Wire.encode(message, cluster: targets.cluster(of: host)), source: source)
   }
 
-  private mutating func source(of flood: Flood, to target: Int, sent: Int, _ targets: Targets) -> Address {
+  private mutating func source(of flood: Flood, to target: Int, sent: Int, _ targets: AdversaryView) -> Address {
     switch flood.source {
     case .one: return Adversary.floodAddress(0)
     case .some(let count): return Adversary.floodAddress(sent % max(count, 1))

@@ -47,7 +47,7 @@ package struct Host: Sendable {
   var isBehindProxy = false
   /// Whether the machine is gone, and not only its process: nothing answers at its address until it starts again.
   var isGone = false
-  /// Whether the process speaks `LaterVersion`.
+  /// Whether the process speaks `FutureWireFormat`.
   var speaksLaterVersion = false
   /// The keys that its process has, and that the next one starts with; nil if datagrams are not encrypted.
   package internal(set) var keys: KeyRing<SimulatedKey>?

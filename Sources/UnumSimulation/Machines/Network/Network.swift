@@ -15,10 +15,10 @@ struct Network {
     var after: Duration
   }
 
-  private let base: Conditions
-  private var added: [(id: FaultID, conditions: Conditions)] = []
+  private let base: NetworkConditions
+  private var added: [(id: FaultID, conditions: NetworkConditions)] = []
   private var impairments: [(id: FaultID, list: [Impairment])] = []
-  private(set) var conditions: Conditions
+  private(set) var conditions: NetworkConditions
   private var lossGenerator: Generator
   private var burstGenerator: Generator
   private var delayGenerator: Generator
@@ -30,7 +30,7 @@ struct Network {
   /// Old datagrams to replay. New ones replace them at random, so that some very old ones stay.
   private var past: [(bytes: [UInt8], from: Address, to: Address)] = []
 
-  init(seed: UInt64, conditions: Conditions) {
+  init(seed: UInt64, conditions: NetworkConditions) {
     base = conditions
     self.conditions = conditions
     lossGenerator = Generator(seed: seed, for: "loss")
@@ -45,7 +45,7 @@ struct Network {
 
   mutating func impair(_ id: FaultID, _ list: [Impairment]) { impairments.append((id, list)) }
 
-  mutating func worsen(_ id: FaultID, _ conditions: Conditions) {
+  mutating func worsen(_ id: FaultID, _ conditions: NetworkConditions) {
     added.append((id, conditions))
     combine()
   }

@@ -145,7 +145,7 @@ extension HostSet {
   fileprivate var inWords: String { hosts.map { "n\($0)" }.joined(separator: " ") }
 }
 
-extension Conditions {
+extension NetworkConditions {
   fileprivate var inWords: String {
     var words: [String] = []
     if loss > 0 { words.append("\(loss.inPercent) is lost") }

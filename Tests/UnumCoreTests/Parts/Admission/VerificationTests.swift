@@ -53,7 +53,7 @@ import Testing
   @Test(arguments: [(10, 190), (450, 0)])
   func `a better reason to verify an address waits for a ping that is under way, but ends a rest`(after: Int, wait: Int)
   {
-    var verifications = Verifications()
+    var verifications = AddressVerifier()
     var outbox = Outbox()
     verifications.verify(Peer(9).address, because: .told(by: Peer(1).address), Context.withPeers(2))
     for time in 0...after { _ = verifications.advance(Context.withPeers(2, at: .milliseconds(time)), into: &outbox) }
@@ -62,7 +62,7 @@ import Testing
   }
 
   @Test func `a question about a member ends with the answer to our ping, and not with an earlier one`() {
-    var verifications = Verifications()
+    var verifications = AddressVerifier()
     var outbox = Outbox()
     let context = Context.withPeers(2)
     verifications.verify(Peer(1).address, because: .known, context)
@@ -259,9 +259,9 @@ import Testing
   /// Verifies an address that two senders claim, and returns the notices that go out if nobody answers there.
   private static func notices(after claims: [(source: Address, join: UInt64)]) -> [(to: Address, nonce: UInt64)] {
     var context = NodeFixture.settled(1).node.context
-    var verifications = Verifications()
+    var verifications = AddressVerifier()
     for (source, join) in claims {
-      let claim = Verifications.Claim(incarnation: 5, source: source, join: join, credit: 300)
+      let claim = AddressVerifier.Claim(incarnation: 5, source: source, join: join, credit: 300)
       verifications.verify(Peer(9).address, because: .claimed, claim: claim, context)
     }
     var outbox = Outbox()
@@ -289,7 +289,7 @@ import Testing
       context.members.answered(
         at: index, after: .milliseconds(roundTrip), at: Instant(microseconds: Int64(second) * 1_000_000))
     }
-    var verifications = Verifications()
+    var verifications = AddressVerifier()
     var pings = [Int]()
     verifications.verify(Peer(9).address, because: .told(by: Peer(1).address), context)
     for millisecond in 0..<1_500 {

@@ -17,8 +17,8 @@ import Testing
     nonce: 12, identity: 100, accepted: VoterFixture.ballot, round: 5, highest: ballot, disk: .hung, holdsSeat: true,
     isProposing: false, heard: SeatSet(bits: 6), impasse: .belowKnown)
 
-  private static func forward(_ operations: [ConsensusOperation]) -> Forward {
-    Forward(id: id, forwardingToken: forwardingToken, timeout: .seconds(2), operations: operations)
+  private static func forward(_ operations: [ConsensusOperation]) -> ForwardedBatch {
+    ForwardedBatch(id: id, forwardingToken: forwardingToken, timeout: .seconds(2), operations: operations)
   }
 
   private static func words(_ words: Int64...) -> [UInt8] { words.flatMap(\.bigEndianBytes) }

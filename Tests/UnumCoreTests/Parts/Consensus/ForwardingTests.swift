@@ -14,7 +14,7 @@ import Testing
     _ number: UInt64, _ forwardingToken: ForwardingToken, process: UInt64 = 1, timeout: Duration = .seconds(2),
     to voting: inout VoterFixture
   ) -> [Effect] {
-    let forward = Forward(
+    let forward = ForwardedBatch(
       id: ForwardID(process: process, number: number), forwardingToken: forwardingToken, timeout: timeout,
       operations: [.init(.add(1))])
     return voting.hear(.forward(forward), from: VoterFixture.follower)
@@ -141,7 +141,7 @@ import Testing
 
   /// A follower that has sent this change to p1.
   private func forwarding(_ change: ConsensusOperation.Change = .add(1), seed: UInt64 = 1) throws -> (
-    VoterFixture, Forward
+    VoterFixture, ForwardedBatch
   ) {
     var voting = VoterFixture(name: "follower", seed: seed)
     #expect(

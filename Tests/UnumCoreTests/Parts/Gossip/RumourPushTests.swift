@@ -1,4 +1,4 @@
-// The budget for news of members. `PushTests` has the rounds of a single change.
+// The budget for news of members. `StampPushTests` has the rounds of a single change.
 
 import Testing
 

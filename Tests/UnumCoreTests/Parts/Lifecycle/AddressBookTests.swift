@@ -47,7 +47,7 @@ import Testing
 
   @Test(arguments: [[], ["gone"]])
   func `a node looks for the members of its last run, with or without seeds`(seeds: [String]) {
-    var fixture = NodeFixture(lastSeen: [LastSeen(address: Peer(3).address, lost: nil)]) { $0.seeds = seeds }
+    var fixture = NodeFixture(lastSeen: [RememberedMember(address: Peer(3).address, lost: nil)]) { $0.seeds = seeds }
     #expect(!fixture.pass(.seconds(10)).sent(.join, to: Peer(3).address).isEmpty)
   }
 
@@ -127,7 +127,7 @@ import Testing
 
   /// A seed that restarts may know nobody, and takes writes after 1.5 s.
   @Test func `a missing seed is contacted every second, however long the book is`() {
-    let lost = (10..<60).map { LastSeen(address: Peer($0).address, lost: nil) }
+    let lost = (10..<60).map { RememberedMember(address: Peer($0).address, lost: nil) }
     var fixture = NodeFixture(lastSeen: lost) { $0.seeds = ["seed"] }
     fixture.join([Peer(2), Peer(3)])
     _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
@@ -146,7 +146,7 @@ import Testing
   }
 
   @Test func `another address of an active member is no missing seed, until that member dies`() throws {
-    let lost = (10..<60).map { LastSeen(address: Peer($0).address, lost: nil) }
+    let lost = (10..<60).map { RememberedMember(address: Peer($0).address, lost: nil) }
     var fixture = NodeFixture(lastSeen: lost) { $0.seeds = ["service"] }
     fixture.join([Peer(1), Peer(2)])
     fixture.pass(.seconds(2))
@@ -201,7 +201,7 @@ import Testing
 
   @Test func `members of the last run are restored in the order they were lost, active ones last`() {
     let members = [(9, 500), (2, nil), (7, 100), (1, 300)].map { (peer: Int, lost: UInt64?) in
-      LastSeen(address: Peer(peer).address, lost: lost)
+      RememberedMember(address: Peer(peer).address, lost: lost)
     }
     let now = Now(monotonic: at(0), wall: 1_000)
     for first in members.indices {

@@ -157,8 +157,8 @@ import Testing
     #expect(fixture.handle(.stored).answers == [.done(stamp(1, 5))])
   }
 
-  @Test(arguments: [Durability.inMemory, .storing, .stored])
-  func `every datagram says how its sender keeps the stamp`(durability: Durability) throws {
+  @Test(arguments: [DurabilityState.inMemory, .storing, .stored])
+  func `every datagram says how its sender keeps the stamp`(durability: DurabilityState) throws {
     var message = Peer(1).message(.ack)
     message.sender.durability = durability
     if durability == .storing { message.sender.storedGeneration = 7 }

@@ -20,13 +20,13 @@ extension Register {
 
   /// Merges a stamp, and returns the verdict on our own writes.
   @discardableResult
-  mutating func hear(_ stamp: Stamp, _ lineage: Lineage = .unknown) -> OwnWrites.Losses {
+  mutating func hear(_ stamp: Stamp, _ lineage: Lineage = .unknown) -> OwnWriteOutcomes.Losses {
     _ = merge(StampWithLineage(stamp, lineage), at: Instant(microseconds: 0))
     return judge()
   }
 
   @discardableResult
-  mutating func hear(_ other: Register) -> OwnWrites.Losses { hear(other.stamp, other.lineage) }
+  mutating func hear(_ other: Register) -> OwnWriteOutcomes.Losses { hear(other.stamp, other.lineage) }
 }
 
 @Suite struct RegisterTests {

@@ -17,8 +17,8 @@ import Testing
     return fixture
   }
 
-  @Test(arguments: [Durability.inMemory, .stored])
-  func `a member that holds a greater rival is no copy, until it takes our later write`(durability: Durability) {
+  @Test(arguments: [DurabilityState.inMemory, .stored])
+  func `a member that holds a greater rival is no copy, until it takes our later write`(durability: DurabilityState) {
     var fixture = Self.waiting()
     fixture.write(1)
     #expect(fixture.hear(Self.rival, durability).results == [])
@@ -138,7 +138,7 @@ extension NodeFixture {
 
   /// The first peer shows that it holds this write.
   @discardableResult
-  fileprivate mutating func hear(_ write: StampWithLineage, _ durability: Durability = .inMemory) -> [Effect] {
+  fileprivate mutating func hear(_ write: StampWithLineage, _ durability: DurabilityState = .inMemory) -> [Effect] {
     var peer = Peer(1)
     (peer.stamp, peer.lineage) = (write.stamp, write.lineage)
     var message = peer.message(.gossip)

@@ -1,0 +1,99 @@
+// Sends some of the joins to seeds from short-lived sockets. All work is on the loop of the usual socket.
+//
+// A seed's address may be load-balanced over many nodes, as a Kubernetes service is. Connection tracking picks a
+// backend for the first datagram from a port, and keeps it while more follow. If every join left from the node's own
+// port, all would reach one backend, often the node itself. So most joins leave from a new port. Not all do, because a
+// stateless firewall lets answers in only at the node's own port.
+
+import NIOCore
+import NIOPosix
+import UnumCore
+
+final class EphemeralJoinSockets: Sendable {
+  typealias Batch = [(bytes: [UInt8], to: Address)]
+
+  private let usual: UDPTransport
+  private let lifetime: TimeAmount
+  private let state: NIOLoopBoundBox<State>
+
+  private struct State {
+    /// Each seed address's position in its cycle. At 0 or below, the next join leaves from the usual socket.
+    var turns: [Address: Int] = [:]
+    var open: [any Channel] = []
+    var opening = 0
+    var isClosed = false
+  }
+
+  /// One in this many joins to an address leaves from the usual socket. With a longer cycle, a node behind a stateless
+  /// firewall would wait longer after a lost join.
+  private static let cycle = 3
+  /// The most open sockets: enough for a few seeds contacted every second. Each takes a file descriptor from clients.
+  static let maximumOpen = 8
+  /// The size at which `turns` is cleared: twice the addresses of one name, so only seeds that keep moving reach it.
+  private static let maximumTurns = 8192
+
+  /// `lifetime` is how long a socket waits for answers. The last answer is a seed's notice that it cannot reach our
+  /// advertised address, after a second or two.
+  init(beside usual: UDPTransport, lifetime: TimeAmount = .seconds(3)) {
+    self.usual = usual
+    self.lifetime = lifetime
+    state = .makeBoxSendingValue(State(), eventLoop: usual.loop)
+  }
+
+  /// Separates the joins whose turn it is to leave from a new port. The datagrams must not be encrypted yet.
+  /// - Parameter seeds: the addresses that may belong to a load balancer.
+  func divide(_ batch: Batch, seeds: () -> Set<Address>) -> (usual: Batch, joins: Batch) {
+    guard batch.contains(where: { DatagramPreview($0.bytes)?.kind == .join }) else { return (batch, []) }
+    if state.value.turns.count > EphemeralJoinSockets.maximumTurns { state.value.turns = [:] }
+    let seeds = seeds()
+    var parts: (usual: Batch, joins: Batch) = ([], [])
+    for datagram in batch {
+      let isToSeed = DatagramPreview(datagram.bytes)?.kind == .join && seeds.contains(datagram.to)
+      if isToSeed, takeTurn(of: datagram.to) > 0 { parts.joins.append(datagram) } else { parts.usual.append(datagram) }
+    }
+    return parts
+  }
+
+  /// Sends the next joins to this address from the usual socket, after an undecryptable datagram from there. Nodes with
+  /// different keys know each other only by the source of their joins, and need a few of them to stay unready.
+  func keepUsualPort(for source: Address) {
+    if state.value.turns[source] != nil { state.value.turns[source] = 1 - EphemeralJoinSockets.cycle }
+  }
+
+  private func takeTurn(of seed: Address) -> Int {
+    let turn = state.value.turns[seed] ?? 0
+    state.value.turns[seed] = (turn + 1) % EphemeralJoinSockets.cycle
+    return turn
+  }
+
+  /// Sends datagrams from one new port, or from the usual socket if no new one can be bound.
+  func send(_ batch: Batch) {
+    guard !state.value.isClosed, state.value.open.count + state.value.opening < EphemeralJoinSockets.maximumOpen,
+      let anyPort = try? SocketAddress(usual.localAddress.with(port: 0))
+    else { return usual.send(batch) }
+    state.value.opening += 1
+    UDPTransport.bootstrap(for: usual.localAddress, loop: usual.loop).bind(to: anyPort).whenComplete { [self] result in
+      state.value.opening -= 1
+      guard case .success(let channel) = result else { return usual.send(batch) }
+      guard !state.value.isClosed else { return channel.close(promise: nil) }
+      state.value.open.append(channel)
+      let end = usual.loop.scheduleTask(in: lifetime) { channel.close(promise: nil) }
+      usual.readDatagrams(from: channel) { [self] in
+        end.cancel()
+        state.value.open.removeAll { $0 === channel }
+      }
+      usual.transmit(batch, on: channel)
+    }
+  }
+
+  /// Closes all sockets, and opens no more.
+  func close() async {
+    let closing = usual.loop.flatSubmit { [self] in
+      state.value.isClosed = true
+      let open = state.value.open
+      return EventLoopFuture.andAllComplete(open.map { $0.close() }, on: usual.loop)
+    }
+    // This fails only if the loop is gone.
+    _ = try? await closing.get()
+  }
+}

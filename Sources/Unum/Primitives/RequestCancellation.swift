@@ -1,0 +1,33 @@
+import NIOConcurrencyHelpers
+
+/// Lets a departing client cancel one request. Every method may be called on any thread.
+package final class RequestCancellation: Sendable {
+  private enum State {
+    case open((@Sendable () -> Void)?)
+    case cancelled
+  }
+
+  private let state = NIOLockedValueBox(State.open(nil))
+
+  package init() {}
+
+  /// Cancels the request: the client no longer wants an answer, or wants it now.
+  package func cancel() {
+    let action = state.withLockedValue { state -> (@Sendable () -> Void)? in
+      guard case .open(let action) = state else { return nil }
+      state = .cancelled
+      return action
+    }
+    action?()
+  }
+
+  /// Calls `action` once the request is cancelled, which may be now. It replaces any earlier action.
+  package func whenCancelled(_ action: @escaping @Sendable () -> Void) {
+    let isCancelled = state.withLockedValue { state in
+      guard case .open = state else { return true }
+      state = .open(action)
+      return false
+    }
+    if isCancelled { action() }
+  }
+}

@@ -1,0 +1,32 @@
+// Raises the limit on open files as far as it goes, and checks that it is enough for a node or a client.
+
+import Unum
+
+enum OpenFileLimit {
+  /// The lowest limit for a node. Sockets, event loops, log and DNS lookups take about 20, and clients the rest. With a
+  /// dozen the event loops trap, and with a few more, sockets fail in misleading ways.
+  private static let leastForNode = 64
+  /// The lowest limit for a client: three standard descriptors, and eight without which its event loop traps.
+  private static let leastForClient = 12
+
+  /// The error for a limit that is too low for a client.
+  struct TooFew: Error, CustomStringConvertible {
+    let allowed: Int
+    var description: String { "this process may open \(allowed) files, and needs \(leastForClient) to ask" }
+  }
+
+  static func raiseForNode() throws(StartError) -> Int {
+    let allowed = CurrentProcess.raiseOpenFiles()
+    guard allowed >= leastForNode else {
+      throw StartError(
+        .machine, "this process may open \(allowed) files, and a node needs at least \(leastForNode)",
+        remedy: "raise the limit (ulimit -n, or LimitNOFILE= of a systemd unit)")
+    }
+    return allowed
+  }
+
+  static func raiseForClient() throws(TooFew) {
+    let allowed = CurrentProcess.raiseOpenFiles()
+    guard allowed >= leastForClient else { throw TooFew(allowed: allowed) }
+  }
+}

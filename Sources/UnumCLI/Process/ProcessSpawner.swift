@@ -1,0 +1,181 @@
+// Starts child processes and waits for them, one at a time, on a dedicated thread.
+//
+// A command inherits what our caller gave us: descriptors, limits, priority, and the bytes of the variables.
+// swift-subprocess cannot do that: it closes all descriptors but three, passes the variables through Swift's strings,
+// and starts the child from a thread whose priority is not the caller's.
+
+import NIOConcurrencyHelpers
+import NIOPosix
+import SystemPackage
+
+#if canImport(Glibc)
+  import Glibc
+#else
+  import Darwin
+#endif
+
+final class ProcessSpawner: Sendable {
+  enum Termination: Equatable {
+    case exited(Int32)
+    case signaled(Int32)
+
+    /// The exit status that a shell would report.
+    var status: Int32 {
+      switch self {
+      case .exited(let status): status
+      case .signaled(let number): 128 + number
+      }
+    }
+  }
+
+  enum Placement {
+    /// In a new session, with `/dev/null` as its input.
+    case ownSession
+    /// In this process group, with our input.
+    case group(Int32)
+    /// In a new process group, with only these two descriptors and no variables.
+    case isolated(input: FileDescriptor, output: FileDescriptor)
+  }
+
+  /// The only launcher. Its first use records the caller's descriptors, limit and priority, so it must come before any
+  /// socket is open, and on the main thread: Swift gives its own threads other priorities.
+  static let shared = ProcessSpawner()
+
+  /// `POSIX_SPAWN_SETSID`, which glibc's headers hide from Swift.
+  private static let newSessionFlag: Int32 = 0x80
+  /// How many free descriptors a child closes too, because another thread may open connections while the child starts.
+  private static let spareDescriptors: Int32 = 64
+
+  private let thread = NIOThreadPool(numberOfThreads: 1)
+  private let inherited = CurrentProcess.openDescriptors.filter { fcntl($0, F_GETFD) == 0 }
+  private let openFilesLimit = CurrentProcess.openFilesLimit
+  private let isReapingDue = NIOLockedValueBox(false)
+
+  private init() {
+    // If our caller ignores this signal, the kernel would discard the exit statuses of our children.
+    _ = signal(SIGCHLD, SIG_DFL)
+    thread.start()
+  }
+
+  /// Runs a command to its end, even if the task is cancelled. Calls `started` with the process ID.
+  /// - Throws: only if the command has not started.
+  func run(
+    _ command: ExternalCommand, in placement: Placement, adding variables: [String: String] = [:],
+    started: @escaping @Sendable (Int32) -> Void
+  ) async throws(Errno) -> Termination {
+    let result: Result<Termination, Errno> = await withCheckedContinuation { continuation in
+      thread.submit { [self] _ in
+        let child = Result { () throws(Errno) in try start(command.words, in: placement, adding: variables) }
+        if case .success(let child) = child { started(child) }
+        continuation.resume(returning: child.map(Self.wait))
+      }
+    }
+    return try result.get()
+  }
+
+  /// Reaps orphans once no command runs. PID 1 of a container or a subreaper adopts them, and they would stay zombies.
+  func reapOrphans() {
+    guard !isReapingDue.exchange(true) else { return }
+    thread.submit { [isReapingDue] _ in
+      isReapingDue.withLockedValue { $0 = false }
+      while waitpid(-1, nil, WNOHANG) > 0 {}
+    }
+  }
+
+  /// Waits for this child, and reaps orphans meanwhile.
+  private static func wait(for child: Int32) -> Termination {
+    var status: Int32 = 0
+    while case let ended = unsafe waitpid(-1, &status, 0), ended != child {
+      precondition(ended > 0 || errno == EINTR, "another thread took the status")
+    }
+    // This is `WTERMSIG` and `WEXITSTATUS`, which are macros that Swift cannot import.
+    return status & 0x7F == 0 ? .exited(status >> 8 & 0xFF) : .signaled(status & 0x7F)
+  }
+
+  private func start(_ words: [[UInt8]], in placement: Placement, adding variables: [String: String]) throws(Errno)
+    -> Int32
+  {
+    var actions = unsafe posix_spawn_file_actions_t()
+    var attributes = posix_spawnattr_t()
+    unsafe posix_spawn_file_actions_init(&actions)
+    unsafe posix_spawnattr_init(&attributes)
+    defer {
+      unsafe posix_spawn_file_actions_destroy(&actions)
+      unsafe posix_spawnattr_destroy(&attributes)
+    }
+    var child: pid_t = 0
+    let (environment, limit) =
+      switch placement {
+      case .isolated: ([[UInt8]](), CurrentProcess.openFilesLimit)
+      case .ownSession, .group: (Self.environment(adding: variables), openFilesLimit)
+      }
+    unsafe chooseDescriptors(for: placement, below: limit, &actions)
+    Self.chooseGroupAndSignals(for: placement, &attributes)
+    // `posix_spawn` has no attribute for a limit, so this process takes the child's limit for a moment.
+    let error = CurrentProcess.withOpenFilesLimit(limit) {
+      unsafe Self.withCStrings(words) { arguments in
+        unsafe Self.withCStrings(environment) { variables in
+          unsafe posix_spawnp(
+            &child, words[0].map(CChar.init(truncatingIfNeeded:)) + [0], &actions, &attributes, arguments, variables)
+        }
+      }
+    }
+    // As for `execvp` and `flock`, a file without a first line of `#!` is a shell script.
+    let shell = ["/bin/sh", "-c", #"exec "$0" "$@""#].map { Array($0.utf8) }
+    if error == ENOEXEC, words[0] != shell[0] { return try start(shell + words, in: placement, adding: variables) }
+    guard error == 0 else { throw Errno(rawValue: error) }
+    return child
+  }
+
+  /// Makes the child close all descriptors that we opened ourselves. NIO's lack close-on-exec.
+  private func chooseDescriptors(
+    for placement: Placement, below limit: rlim_t, _ actions: inout posix_spawn_file_actions_t
+  ) {
+    var kept = inherited
+    switch placement {
+    case .group: break
+    case .ownSession: unsafe posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
+    case .isolated(let input, let output):
+      unsafe posix_spawn_file_actions_adddup2(&actions, input.rawValue, STDIN_FILENO)
+      unsafe posix_spawn_file_actions_adddup2(&actions, output.rawValue, STDOUT_FILENO)
+      unsafe posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0)
+      kept = []
+    }
+    let open = CurrentProcess.openDescriptors
+    for descriptor in open.union(0..<Int32(open.count) + Self.spareDescriptors).subtracting(kept)
+    where descriptor > STDERR_FILENO {
+      // Closing a free descriptor above the child's limit would be an error.
+      if descriptor < limit {
+        unsafe posix_spawn_file_actions_addclose(&actions, descriptor)
+      } else if !inherited.contains(descriptor) {
+        _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
+      }
+    }
+  }
+
+  /// Sets the child's process group and signals. No signal is blocked, and none is ignored except SIGHUP under `nohup`.
+  private static func chooseGroupAndSignals(for placement: Placement, _ attributes: inout posix_spawnattr_t) {
+    var (blocked, reset) = (sigset_t(), sigset_t())
+    // `sigfillset` leaves out two signals of glibc's own, and `posix_spawn` would then make the child ignore them.
+    unsafe memset(&reset, 0xFF, MemoryLayout<sigset_t>.size)
+    unsafe sigdelset(&reset, SIGHUP)
+    unsafe posix_spawnattr_setsigmask(&attributes, &blocked)
+    unsafe posix_spawnattr_setsigdefault(&attributes, &reset)
+    if case .group(let group) = placement { unsafe posix_spawnattr_setpgroup(&attributes, group) }
+    let flag = if case .ownSession = placement { newSessionFlag } else { POSIX_SPAWN_SETPGROUP }
+    unsafe posix_spawnattr_setflags(&attributes, Int16(flag | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
+  }
+
+  private static func environment(adding variables: [String: String]) -> [[UInt8]] {
+    let kept = CurrentProcess.environment.filter { entry in
+      !variables.keys.contains { entry.starts(with: "\($0)=".utf8) }
+    }
+    return kept + variables.map { Array("\($0)=\($1)".utf8) }
+  }
+
+  private static func withCStrings(_ texts: [[UInt8]], _ body: ([UnsafeMutablePointer<CChar>?]) -> Int32) -> Int32 {
+    let copies = unsafe texts.map { unsafe strdup($0.map(CChar.init(truncatingIfNeeded:)) + [0]) }
+    defer { unsafe copies.forEach { unsafe free($0) } }
+    return unsafe body(copies + [nil])
+  }
+}

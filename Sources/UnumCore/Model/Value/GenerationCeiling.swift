@@ -1,0 +1,46 @@
+// What depends on wall clocks, and how wrong they may be.
+//
+// Two limits depend on them: the highest generation that we accept, because an absurd one would freeze the value; and
+// the highest incarnation that we accept from others, because an absurd one would keep a member out. Otherwise only the
+// order of half of the probes uses them. Each clock may be wrong by this much, so two may differ by twice as much:
+//
+//   a day    nothing is lost: joining, detection and writes work as with correct clocks
+//   a year   all nodes converge on one value and one list, but may have to ask for what others would tell them
+//   more     they may refuse each other's generations, and report it (`SkewReporter`); once the clocks are set
+//            right, they continue without a restart (`Replica.checkCeiling`)
+//
+// A clock before the day of the release counts as that day: many machines start in 1970. Rejected: limits relative to
+// what a node holds (one message could make nodes disagree for ever about what to accept), and an effective clock that
+// never goes back (after one wrong reading, all others would refuse a node until it restarts).
+
+/// The highest generations and incarnations that a node accepts now. They rise with the clock by a million a second,
+/// faster than anyone can write, so the value stays writable. They stay below 2^53, so JSON readers get them exactly.
+package struct GenerationCeiling: Equatable, Sendable {
+  /// The wall clock as far as a node trusts it: never before the day when the program was released.
+  package let effectiveClock: UInt64
+
+  /// Takes the wall clock and the release date, both in microseconds since 1970.
+  package init(wall: UInt64, released: UInt64) {
+    effectiveClock = min(max(wall, released), GenerationCeiling.latestClock)
+  }
+
+  /// The ceiling for stamps from outside the cluster (`/notify`): the clock plus a day. Honest clients never get there.
+  package var forUnverifiedPeers: UInt64 { effectiveClock + GenerationCeiling.day }
+
+  /// The ceiling for stamps from members and for our own writes. A node whose clock is a year behind accepts a stamp
+  /// that a client gave to a node whose clock is a year ahead. That still leaves a day's room, 86 billion writes, on
+  /// top of it. More would cost nothing, because writable generations follow a member's lie at once.
+  package var forMembers: UInt64 { effectiveClock + 2 * GenerationCeiling.year + 2 * GenerationCeiling.day }
+
+  /// The highest incarnation that we accept from anyone but the member itself. We check a higher one by pinging the
+  /// member, and then accept what others say about the incarnation that it shows.
+  package var forHearsay: UInt64 { effectiveClock + GenerationCeiling.day }
+
+  /// The highest incarnation that a member can start with while both its clock and ours are within a day of the truth.
+  var tolerated: UInt64 { effectiveClock + 2 * GenerationCeiling.day }
+
+  private static let day: UInt64 = 86_400_000_000
+  private static let year: UInt64 = 365 * day
+  /// The cap on the clock, the year 2200, so that generations stay below 2^53 whatever the machine believes.
+  private static let latestClock: UInt64 = 7_258_118_400_000_000
+}

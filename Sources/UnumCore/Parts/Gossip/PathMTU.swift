@@ -1,0 +1,31 @@
+// Path MTU black-hole detection: how large our datagrams may be.
+//
+// Some paths silently lose large datagrams: tunnels, and firewalls that drop fragments. Critical datagrams are always
+// small, or a probe that got lost because of the news on it would get its target accused. Pulls and gossip are large by
+// default: small ones would triple the pages of a long list, and a hundred returning members would take 2 s to heal,
+// not 0.3. An unanswered pull is repeated at the small size. If that is answered, all datagrams are small for a minute.
+//
+// The whole node uses one size. The hop that loses large datagrams is usually close to the node; if it is not, the
+// other paths carry small datagrams for a minute, which costs packets and loses nothing. There are no sizes in between:
+// each would take another try, and paths that lose datagrams of 1,232 bytes are rare.
+
+struct PathMTU: Equatable, Sendable {
+  /// Until this time all datagrams are small.
+  private var smallUntil: Instant
+
+  init(at now: Instant) { smallUntil = now }
+
+  /// The size limit of a datagram that may be lost.
+  func limit(at now: Instant) -> Int { now < smallUntil ? Wire.safePlainSize : Wire.maximumPlainSize }
+
+  /// The size of the pull that is try number `number` for its page at this peer.
+  func sizeOfPull(ofTry number: Int, at now: Instant) -> Int { number > 1 ? Wire.safePlainSize : limit(at: now) }
+
+  /// Notes a page that arrived after this many tries. A pull that is never answered says nothing about sizes.
+  mutating func receivedPage(afterTries tries: Int, at now: Instant, _ settings: Settings) {
+    if tries > 1 { smallUntil = now + settings.smallPathLifetime }
+  }
+
+  /// How many digests a pull of this size has. 32 leave room for the longest header.
+  static func buckets(in size: Int) -> Int { size < Wire.maximumPlainSize ? Wire.buckets / 4 : Wire.buckets }
+}

@@ -1,0 +1,59 @@
+// News of members is piggybacked on every datagram: the least-sent first, each sent a number of times that grows with
+// the logarithm of the cluster's size (SWIM, section 4.1).
+//
+// A rumour here is only the key of a claim. We look up the record when we send it, and drop a claim that was outranked
+// meanwhile when its turn comes, so that we need no search when a newer one arrives. Rumours are kept in rows by how
+// often they were sent: the cost of taking the least-sent ones and putting them back depends on how many are taken, not
+// on how many wait. Rejected: one sorted queue, which needs a tree (as in memberlist) or a full scan for each change.
+
+struct RumourQueue: Equatable, Sendable {
+  /// The claims in `rows[i]` were sent `i` times; the oldest is first.
+  private var rows: [[Rumour]] = []
+  private(set) var count = 0
+
+  /// Adds a rumour, which goes out before all that were sent already. Above `limit`, the most-sent ones are dropped.
+  mutating func add(_ claim: Rumour, limit: Int) {
+    if rows.isEmpty { rows.append([]) }
+    rows[0].append(claim)
+    count += 1
+    while count > limit, let last = rows.lastIndex(where: { !$0.isEmpty }) {
+      rows[last].removeFirst()
+      count -= 1
+    }
+  }
+
+  /// Takes rumours for one datagram.
+  /// - Parameters:
+  ///   - transmissions: how many times each rumour is sent before it is dropped.
+  ///   - record: the record to send for a claim; nil when the claim is outdated, which drops it.
+  ///   - fits: whether this record still fits; the first that does not ends the datagram.
+  mutating func take(
+    transmissions: Int, record: (Rumour) -> Record?, fits: (Record) -> Bool
+  ) -> [Record] {
+    guard count > 0 else { return [] }
+    var taken: [Record] = []
+    var sent: [(row: Int, claims: ArraySlice<Rumour>)] = []
+    var isFull = false
+    for row in rows.indices where !isFull {
+      var used = 0
+      var kept: [Rumour] = []
+      for claim in rows[row] {
+        if let record = record(claim) {
+          guard fits(record) else { isFull = true; break }
+          taken.append(record)
+          kept.append(claim)
+        }
+        used += 1
+      }
+      rows[row].removeFirst(used)
+      count -= used
+      sent.append((row + 1, kept[...]))
+    }
+    for (row, claims) in sent where row < transmissions && !claims.isEmpty {
+      while rows.count <= row { rows.append([]) }
+      rows[row].append(contentsOf: claims)
+      count += claims.count
+    }
+    return taken
+  }
+}

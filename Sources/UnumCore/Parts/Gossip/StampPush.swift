@@ -1,0 +1,149 @@
+// Eager pushes: a node sends each new stamp at once to a few random active members, which do the same, so that it
+// reaches everybody in a few one-way delays (a push epidemic; Demers and others 1987, section 1.4). Probes and
+// anti-entropy reach the members that pushes missed.
+//
+// In a small cluster that loses hardly any datagrams, a node sends its clients' writes to all others itself (direct
+// mail, section 1.2 of the same paper). A write then takes one delay instead of three, and in a stream a quarter of the
+// datagrams. The datagram says so, and its receivers push only later, to members that it may have missed. Where
+// datagrams get lost, a member may need several copies, and gets them soonest if many nodes push.
+//
+// If a single member has a bad link, the others seldom notice. But the member itself notices and says so in each of its
+// datagrams. It then gets several copies of direct mail, while the rate limit allows. With one copy, each lost datagram
+// would cost it a write of a fast stream, since nobody repeats a write that a newer one has replaced.
+//
+// Rejected: pushing until no member is known to lag (from 20 members on, learning that takes longer than pushing) and
+// acknowledging pushes (twice the packets, no gain).
+//
+// Some receivers of a push are our neighbours in address order, and the rest are random. Random ones alone miss a node
+// with probability e^-4, one in 55, and neighbours alone would take n/2 hops. But a missed node has a neighbour that
+// was reached, so without loss the first round reaches every node (Voulgaris, van Steen 2007, RingCast).
+//
+// In a stream of writes, the first round of the newest stamp matters most: until it has arrived, the next write may
+// start on a node that does not know it, and then one of the two is lost. So first rounds wait only for the rate limit,
+// and repeats leave them enough of it. Each write also repeats the news of the one before. So with fan-out, a stamp
+// that follows another within a tenth of a second is repeated only once, after 30 ms: usually a newer one comes first.
+// After direct mail, each receiver also pushes the stamp to one member after 10 ms.
+//
+// Where many nodes share a processor, each runs late, and handles several waiting datagrams before it pushes. For each
+// further member that sent it the same stamp, it pushes to one random member fewer, as in Trickle (RFC 6206);
+// neighbours that lack the stamp always get it. So nodes on one machine send a quarter fewer datagrams, which keeps
+// overloaded ones from falling seconds behind.
+
+/// When the next push of the stamp goes out. Each newer stamp restarts it.
+struct StampPush: Equatable, Sendable {
+  struct Round: Equatable, Sendable {
+    var receivers: [Address] = []
+    /// Whether the receivers are all the members that lack the stamp.
+    var isDirectMail = false
+  }
+
+  /// When the next round is due; `distantFuture` when there is nothing to push.
+  private(set) var deadline = Instant.distantFuture
+  /// When the stamp last changed.
+  private var began: Instant
+  private var round = 0
+  /// How many more members have sent us the newest stamp before its first round.
+  private var duplicates = 0
+  /// The cause of the newest change. Once we have sent our own write to all members, it becomes `.directMail` too.
+  private var cause = PushCause.stamp
+  /// Whether the newest stamp is part of a stream (see `streamGap`).
+  private var isStreaming = false
+  private var last: Instant
+  private var tokens: TokenBucket
+  private var replies: TokenBucket
+
+  init(at now: Instant, _ settings: Settings) {
+    began = now - StampPush.streamGap
+    last = now - settings.pushInterval
+    tokens = TokenBucket(perSecond: settings.pushRate, burst: settings.pushBurst, at: now)
+    replies = TokenBucket(perSecond: settings.replyRate, burst: settings.replyBurst, at: now)
+  }
+
+  /// Starts all rounds over, because the stamp changed.
+  mutating func changed(_ cause: PushCause, at now: Instant, _ settings: Settings) {
+    isStreaming = now - began < StampPush.streamGap
+    self.cause = cause
+    // The writer has sent the first round for us.
+    round = cause == .directMail ? 1 : 0
+    began = now
+    duplicates = 0
+    schedule(settings)
+  }
+
+  /// Counts a member that has sent us, for the first time, the stamp that we hold already.
+  mutating func receivedDuplicate() { duplicates += 1 }
+
+  /// Whether we may send a single datagram to a member that reported an older stamp or an older claim. These have a
+  /// limit of their own: otherwise a stream of stale datagrams would starve the pushes.
+  mutating func allowsReply(at now: Instant) -> Bool { replies.take(at: now) }
+
+  /// Starts a round of pushes, if one is due, to members that may lack this stamp.
+  /// - Parameter loss: the share of pings that got lost lately.
+  mutating func advance(
+    _ stamp: Stamp, loss: Double, _ context: Context, using generator: inout Generator
+  ) -> Round {
+    guard deadline <= context.time else { return Round() }
+    if loss < StampPush.lossForDirectMail, let everyone = sendDirectMail(stamp, context) {
+      return Round(receivers: everyone, isDirectMail: true)
+    }
+    // In a stream, one neighbour is enough to repeat a write that went to everybody.
+    let fanout = cause == .directMail && isStreaming && round == 1 ? 1 : context.settings.fanout
+    let peers = context.pushTargets(fanout, fewer: round == 0 ? duplicates : 0, using: &generator) { $0.mayLack(stamp) }
+    return Round(receivers: begin(peers.count, at: context.time, context.settings) ? peers : [])
+  }
+
+  /// Starts the first round of our own write with all members that lack it, if they are few enough.
+  private mutating func sendDirectMail(_ stamp: Stamp, _ context: Context) -> [Address]? {
+    let settings = context.settings
+    // If there are no repeats, nobody would make up for a lost datagram.
+    guard cause == .write, round == 0, !context.isLarge, settings.pushes.count > 1 else { return nil }
+    for copies in [StampPush.copiesForLossy, 1] {
+      var receivers = context.members.lacking(stamp, except: context.ourselves, copies: copies)
+      // The voters have it from the commit.
+      if let voters = settings.voters {
+        receivers.removeAll { context.record(of: $0).flatMap { voters.seat(of: $0.name) } != nil }
+      }
+      // Leave the reserve for the next writes, which may follow at once.
+      guard tokens.take(receivers.count, leaving: settings.pushReserve, at: context.time) else { continue }
+      cause = .directMail
+      round = 1
+      last = context.time
+      schedule(settings)
+      return receivers
+    }
+    return nil
+  }
+
+  /// Starts the round that is due, with this many pushes. Returns false when it has to wait for the rate limit.
+  mutating func begin(_ pushes: Int, at now: Instant, _ settings: Settings) -> Bool {
+    let reserve = round == 0 ? 0 : settings.pushReserve
+    guard tokens.take(pushes, leaving: reserve, at: now) else {
+      deadline = tokens.ready(pushes + reserve, at: now)
+      return false
+    }
+    last = now
+    round = round == 0 && isStreaming ? max(1, settings.pushes.count - 1) : round + 1
+    schedule(settings)
+    return true
+  }
+
+  private mutating func schedule(_ settings: Settings) {
+    guard round < settings.pushes.count else { return deadline = .distantFuture }
+    let spacing = round == 0 ? settings.pushSpacing : settings.pushInterval
+    deadline = max(began + settings.pushes[round], last + spacing)
+  }
+
+  /// The share of lost pings below which a node uses direct mail: the first ping of each of its last dozen probes was
+  /// answered. It is strict because at 200 writes a second the next write comes before the repeat, so a node that
+  /// misses a write never gets it, and may overwrite it. A new node assumes loss, and starts with fan-out.
+  private static let lossForDirectMail = 0.02
+
+  /// How many copies of direct mail go to a lossy member. In a fast stream, a member that loses a fifth of its
+  /// datagrams misses a fifth of the writes with one copy, and one in 125 with three.
+  private static let copiesForLossy = 3
+
+  /// The gap below which stamps count as a stream. With fan-out, from 34 writes a second on, the late repeat never goes
+  /// out, and a write costs a node four datagrams instead of eight. In the simulation no write is lost either way, even
+  /// at 20 % packet loss. With a longer gap, more writes that have no successor would go without their first repeat.
+  private static let streamGap: Duration = .milliseconds(100)
+}

@@ -1,0 +1,62 @@
+// Counts down the timer of the timed stamp that this node holds.
+//
+// One wrong wall clock would end a write early, or never. So nodes exchange the time that is left, rounded up, and
+// never a time of day. A node counts from when it learnt the stamp, and keeps the earliest end that a member tells it.
+// Each step can only make it late, so no node ends a timer before the cluster's fastest clock has counted all of it.
+// The clock is the monotonic one, including this process's stalls and the machine's sleep.
+
+struct TimedWriteCountdown: Equatable, Sendable {
+  /// When the timer ends. All instants here are on the clock of `Context.uptime`.
+  private var end: Instant
+  /// When to announce the end. It is later than `end` only while the voters have yet to agree on it.
+  private var announceAt: Instant
+  /// When to store the time that is left.
+  private var storeAt: Instant
+  private let processStart: Instant
+
+  init(_ left: Duration, at now: Instant, processStart: Instant) {
+    self.processStart = processStart
+    end = now + left
+    announceAt = end
+    storeAt = TimedWriteCountdown.nextStore(after: now, processStart: processStart)
+  }
+
+  var deadline: Instant { min(announceAt, storeAt) }
+
+  func timeLeft(at now: Instant) -> Duration { max(end - now, .zero) }
+
+  /// Shortens the countdown if a member reports less time left.
+  mutating func shorten(to left: Duration, at now: Instant) {
+    guard now + left < end else { return }
+    end = now + left
+    announceAt = end
+  }
+
+  /// Whether the time is up. It is true again after each `retryInterval`, for voters that could not agree at once.
+  mutating func takeExpiry(at now: Instant) -> Bool {
+    guard announceAt <= now else { return false }
+    announceAt = now + TimedWriteCountdown.retryInterval
+    return true
+  }
+
+  /// Whether it is time to store the time that is left.
+  mutating func takeStoreRequest(at now: Instant) -> Bool {
+    guard storeAt <= now else { return false }
+    storeAt = TimedWriteCountdown.nextStore(after: now, processStart: processStart)
+    return true
+  }
+
+  /// When to store next. A new process stores after 1, 2, 4 … s, so that a timer also ends if each run is short.
+  private static func nextStore(after now: Instant, processStart: Instant) -> Instant {
+    now + min(max(now - processStart, .seconds(1)), storeInterval)
+  }
+
+  /// Stores the time left at once, because the node is about to stop.
+  mutating func storeSoon(at now: Instant) { storeAt = now }
+
+  /// How often to store the time left. If all nodes crash, a timer is late by this much at most, plus the downtime.
+  /// More often would keep disks busy for the thirty days that a timer may run.
+  private static let storeInterval: Duration = .seconds(60)
+  /// How often to ask the voters again to end a timer. It is short because an attempt without a quorum costs nothing.
+  private static let retryInterval: Duration = .milliseconds(250)
+}

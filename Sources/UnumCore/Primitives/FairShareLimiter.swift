@@ -1,0 +1,84 @@
+// A rate limit shared by many sources, in which a source that takes all it can get still leaves the others their share.
+//
+// Some tokens, usually half, go to the sources that come first. The rest are reserved for sources that have taken
+// little recently, so that a few flooding sources crowd out only themselves. Rejected: a queue for each source (a
+// forger fills any number) and a limit for each (a hundred newcomers behind one address would join one by one).
+
+/// A token bucket with a share for each source.
+struct FairShareLimiter: Equatable, Sendable {
+  private var all: TokenBucket
+  /// The limit on what all sources may take outside their shares; nil if that is everything but the reserve.
+  private var open: TokenBucket?
+  /// How many tokens are kept for sources that have not used up their share.
+  private let reserve: Int
+  private let key: SecretKey
+  /// When each slot of the table has its whole share again, in microseconds; empty until first needed.
+  private var fullAt: [Int64] = []
+
+  /// - Parameters:
+  ///   - openRate: the most tokens a second that go to the sources that come first, even if no other source wants one.
+  ///   - burst: how many tokens there are after a quiet time; one second's worth by default.
+  init(perSecond: Int, burst: Int? = nil, openRate: Int? = nil, key: SecretKey, at now: Instant) {
+    let burst = burst ?? perSecond
+    all = TokenBucket(perSecond: perSecond, burst: burst, at: now)
+    open = openRate.map { TokenBucket(perSecond: $0, burst: $0, at: now) }
+    reserve = burst / 2
+    self.key = key
+  }
+
+  /// Takes one token for this source.
+  mutating func take(for source: Source, at now: Instant) -> Bool {
+    if open == nil ? all.take(leaving: reserve, at: now) : open?.take(at: now) == true && all.take(at: now) {
+      return true
+    }
+    if fullAt.isEmpty { fullAt = Array(repeating: 0, count: FairShareLimiter.slots) }
+    let slot = slot(of: source, at: now)
+    let free = max(fullAt[slot], now.microseconds)
+    guard free - now.microseconds < FairShareLimiter.perSource * FairShareLimiter.spacing, all.take(at: now) else {
+      return false
+    }
+    fullAt[slot] = free + FairShareLimiter.spacing
+    return true
+  }
+
+  /// Gives back a token that this source took.
+  mutating func giveBack(to source: Source, at now: Instant) {
+    all.giveBack(at: now)
+    guard !fullAt.isEmpty else { return }
+    let slot = slot(of: source, at: now)
+    fullAt[slot] = max(fullAt[slot] - FairShareLimiter.spacing, 0)
+  }
+
+  /// The slot of a source in the table. A source that shares a slot with a flood shares its limit too. Without the key
+  /// nobody can pick a victim's slot, and slots change every minute.
+  private func slot(of source: Source, at now: Instant) -> Int {
+    let minute = UInt64(bitPattern: now.microseconds / 60_000_000)
+    let hash = SipHash.hash(of: SipHash.hash(of: source.high, key: key) ^ source.low, key: key)
+    return Int(SipHash.hash(of: hash ^ minute, key: key) % UInt64(FairShareLimiter.slots))
+  }
+
+  /// The party that a limit applies to.
+  struct Source: Equatable, Sendable {
+    fileprivate let high: UInt64
+    fileprivate let low: UInt64
+
+    /// A machine: its IPv4 address, or the /64 network of its IPv6 address, because one sender can use all of that.
+    init(machineAt address: Address) {
+      high = address.high
+      low = address.isIPv4 ? address.low : 0
+    }
+
+    /// An address with its port.
+    init(exactly address: Address) {
+      high = address.high
+      low = SipHash.hash(of: address.low, key: SecretKey(low: UInt64(address.port), high: 0))
+    }
+  }
+
+  /// The number of slots, of eight bytes each. However many sources are forged, each slot gets a few tokens a second.
+  private static let slots = 1024
+  /// How many tokens one source may take from the reserve at once: a newcomer needs a `join`, a pull and two answers.
+  private static let perSource: Int64 = 4
+  /// The microseconds in which a source regains a token. Newcomers retry each second; less would only help flooders.
+  private static let spacing: Int64 = 1_000_000
+}

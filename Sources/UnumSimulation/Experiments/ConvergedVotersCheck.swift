@@ -1,0 +1,149 @@
+// After the faults, voters must serve again, unless too many of their disks are gone. Then the history is checked.
+
+internal import UnumCore
+
+/// Counts of what clients and voters did in some trials. They show whether the trials tested anything.
+package struct VotingTally: Equatable, Sendable {
+  /// Operations, by their outcome. A failed condition, an overflow and a running timer are refusals; no answer counts
+  /// as unknown.
+  package private(set) var done = 0
+  package private(set) var refused = 0
+  package private(set) var notApplied = 0
+  package private(set) var unknown = 0
+  /// How often the proposer changed, and how often a seat was vacated or filled.
+  package private(set) var takeovers = 0
+  package private(set) var reconfigurations = 0
+  /// Clusters that had too few seated disks after the faults.
+  package private(set) var lost = 0
+
+  init() {}
+
+  init(of cluster: borrowing Cluster, hasMajority: Bool) {
+    guard let voting = cluster.invariants.voting else { return }
+    takeovers = voting.ledger.takeovers
+    reconfigurations = voting.ledger.reconfigurations
+    lost = hasMajority ? 0 : 1
+    // Entries with a negative start stand for commits, not for clients' operations.
+    for entry in voting.history.entries where entry.start > 0 {
+      switch entry.outcome {
+      case .done: done += 1
+      case .conditionFailed, .overflow, .timerRunning: refused += 1
+      case .notApplied: notApplied += 1
+      default: unknown += 1
+      }
+    }
+  }
+
+  mutating func add(_ other: VotingTally) {
+    done += other.done
+    refused += other.refused
+    notApplied += other.notApplied
+    unknown += other.unknown
+    takeovers += other.takeovers
+    reconfigurations += other.reconfigurations
+    lost += other.lost
+  }
+}
+
+/// Checks that the voters of a cluster that has converged serve again.
+enum ConvergedVotersCheck {
+  /// Whether these hosts, or all running ones, are a quorum of the newest state that they have. After a disk was
+  /// restored, that state may be below what nodes show, and then they must not decide.
+  static func canDecide(_ cluster: borrowing Cluster, among hosts: [Int]? = nil) -> Bool {
+    guard let roles = cluster.roles, let ledger = cluster.invariants.voting?.ledger else { return false }
+    let disks = (hosts ?? cluster.running).compactMap { cluster.votingDisk(of: $0) }
+    let state = ledger.newest(on: disks)
+    guard cluster.running.allSatisfy({ cluster.stamp(of: $0) <= max(state.stamp, roles.initial) }) else { return false }
+    return state.round == 0 ? disks.count == roles.voters.count : CommitLedger.isQuorum(disks, of: state)
+  }
+
+  /// Adds on every node, checks that all show the result, and reads on every node.
+  static func run(on cluster: inout Cluster) {
+    checkAdds(on: cluster.running, &cluster)
+    guard canDecide(cluster) else { return }
+    cluster.run(for: .milliseconds(400))
+    let disks = cluster.running.compactMap { cluster.votingDisk(of: $0) }
+    guard let decided = cluster.invariants.voting?.ledger.newest(on: disks).stamp else { return }
+    for host in cluster.running {
+      if cluster.stamp(of: host) != decided {
+        cluster.breaks(.consensusResumes, host, "shows \(cluster.stamp(of: host)), and the disks have \(decided)")
+      }
+      if case .ready = cluster.nodes[host].readinessState { continue }
+      cluster.breaks(.readyInTheEnd, host, "serves writes, and is not ready")
+    }
+    checkReads(&cluster)
+  }
+
+  /// Checks that an add succeeds on each host while they can decide. A given `timeout` must suffice for the first try.
+  static func checkAdds(on hosts: [Int], timeout: Duration? = nil, _ cluster: inout Cluster) {
+    var end = cluster.time + recovery
+    for host in hosts {
+      for tries in 1... {
+        let outcome = ask(.add(1), on: host, within: timeout, &cluster)
+        guard cluster.violation == nil, canDecide(cluster, among: hosts) else { return }
+        if case .done = outcome { break }
+        // The add has completed a round that the faults had interrupted, with a timed write in it.
+        if case .timerRunning = outcome, tries <= leastTries {
+          checkEnd(on: hosts, &cluster)
+          end = cluster.time + recovery
+        }
+        if cluster.time >= end, tries >= leastTries || timeout != nil {
+          let why = outcome?.inWords ?? "no answer"
+          return cluster.breaks(.consensusResumes, host, "an add on a quiet network fails: \(why)")
+        }
+        cluster.run(for: .milliseconds(100))
+      }
+    }
+  }
+
+  /// Checks that the voters end these hosts' timed writes without a client's help, as long as they can decide.
+  static func checkEnd(on hosts: [Int], _ cluster: inout Cluster) {
+    for host in hosts where cluster.stamp(of: host).timer != nil {
+      let stamp = cluster.stamp(of: host)
+      let left = hosts.compactMap { cluster.status(of: $0).timeLeft }.max() ?? .zero
+      // An attempt from the time of the faults may have to time out first.
+      let end = cluster.time + left + cluster.hosts[host].settings.consensusTimeout + recovery
+      while cluster.violation == nil, cluster.stamp(of: host) == stamp, canDecide(cluster, among: hosts) {
+        guard cluster.time < end else {
+          return cluster.breaks(.timersEndWithQuorum, host, "shows \(stamp.inWords) long after its time")
+        }
+        cluster.run(for: .milliseconds(100))
+      }
+    }
+  }
+
+  private static func checkReads(_ cluster: inout Cluster) {
+    // A voter stores the stamp that it shows a moment after the last round.
+    while cluster.violation == nil, cluster.time < cluster.lastSync + .milliseconds(200) {
+      cluster.run(for: .milliseconds(200))
+    }
+    let lastSync = cluster.lastSync
+    for host in cluster.running {
+      let outcome = ask(.read, on: host, &cluster)
+      if outcome != .done(cluster.stamp(of: host)) {
+        cluster.breaks(.consensusResumes, host, "a read on a quiet network fails: \(outcome?.inWords ?? "no answer")")
+      }
+      if cluster.lastSync != lastSync { cluster.breaks(.readsNeedNoSync, host, "a read makes a disk sync") }
+    }
+  }
+
+  /// How long voters may take to recover: to notice that a duplicate name is gone, to take over and to fill a seat.
+  private static let recovery: Duration = .seconds(5)
+  /// The fewest tries of an add, because a slow sync may outlast a short timeout even after `recovery`.
+  private static let leastTries = 4
+
+  /// Requests an operation, and waits until its answer comes or is overdue.
+  private static func ask(
+    _ change: ConsensusOperation.Change, on host: Int, within timeout: Duration? = nil, _ cluster: inout Cluster
+  ) -> Answer? {
+    guard cluster.violation == nil, let entry = cluster.invariants.voting?.history.entries.count else { return nil }
+    cluster.perform(.operate(host, change, if: nil, within: timeout))
+    guard canDecide(cluster) else { return nil }
+    let end = cluster.time + (timeout ?? cluster.hosts[host].settings.consensusTimeout) * 2 + .seconds(2)
+    // `run` moves the time to its end, so we take short steps.
+    while cluster.violation == nil, cluster.time < end, cluster.invariants.owesAnswer(host) {
+      cluster.run(for: .milliseconds(5))
+    }
+    return cluster.invariants.voting?.history.entries.dropFirst(entry).first?.outcome
+  }
+}

@@ -1,0 +1,14 @@
+// Runs the last minute of each process again, as `/trace` does in production. That takes a twentieth of a trial's time.
+
+internal import UnumCore
+
+/// The rule about replays (see `ReplayRecorders`).
+enum TraceReplayCheck {
+  static func run(on cluster: inout Cluster) {
+    for host in cluster.running where cluster.violation == nil {
+      let now = cluster.readClock(of: host).monotonic
+      guard cluster.replays?.endsIn(cluster.nodes[host], on: host, at: now) == false else { continue }
+      cluster.breaks(.replaysAreExact, host, "the same events made another node")
+    }
+  }
+}

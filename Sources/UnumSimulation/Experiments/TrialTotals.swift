@@ -1,0 +1,158 @@
+// Many trials with every kind of fault, added up: how many passed, which faults occurred, how long they took to settle.
+//
+// Trials are independent, and the sum does not depend on their order, so they may run in parallel. A sweep goes on
+// after a violation, because the share of failing seeds shows how rare a bug is.
+
+internal import UnumCore
+
+/// The totals of some trials.
+package struct TrialTotals: Sendable {
+  /// A trial that broke a rule.
+  package struct Broken: Equatable, Sendable {
+    package var seed: UInt64
+    package var violation: Violation
+  }
+
+  package private(set) var trials = 0
+  /// The trials that broke a rule, in the order of their seeds.
+  package private(set) var broken: [Broken] = []
+  /// How often each kind of fault set in, in the order of `FaultKind.allCases`.
+  package private(set) var faults = [Int](repeating: 0, count: FaultKind.allCases.count)
+  /// Simulated time, of clusters and of all their nodes.
+  package private(set) var time = Duration.zero
+  package private(set) var nodeTime = Duration.zero
+  /// How long clusters took to converge after the faults, in seconds.
+  package private(set) var settling = Distribution()
+  /// Events that nodes handled, each followed by a check of the rules.
+  package private(set) var steps = 0
+  package private(set) var tally = VotingTally()
+  /// A hash of everything that happened in all trials, whatever order they ran in.
+  package private(set) var hash: UInt64 = 0
+
+  package init() {}
+
+  /// The trial of a seed, with every kind of fault at its own rate. The seed also decides the number of hosts, unless
+  /// that is given, and whether there are timed writes.
+  package static func trial(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
+    var trial = Trial(seed: seed, hosts: hosts ?? TrialTotals.hosts(of: seed), kinds: FaultKind.plain, faults: faults)
+    trial.drawsRates = true
+    var timers = Generator(seed: seed, for: "timers")
+    if !timers.chance(TrialTotals.shareWithTimers) { trial = trial.untimed }
+    var shape = Generator(seed: seed, for: "shape")
+    if shape.chance(0.3) { trial.seedless = 1 + shape.below(2) }
+    if shape.chance(0.2) {
+      trial.settings.tombstoneLifetime = .seconds(5 + shape.below(16))
+      trial.settings.longGoneAfter = .seconds(5 + shape.below(16))
+      trial.isIntroduced = trial.hosts > 3 && shape.chance(0.5)
+    }
+    if shape.chance(0.3) { trial.disks = (0..<trial.hosts).filter { _ in shape.chance(0.5) } }
+    // These clusters begin to encrypt when their keys first change.
+    if shape.chance(0.3) { trial.keys = KeyRing([.first], mode: .accept) }
+    trial.sharesName = shape.chance(0.15)
+    trial.hasWrongClocks = shape.chance(0.15)
+    if shape.chance(0.5) { trial.settings.size = trial.hosts }
+    // With these settings, a few nodes behave as hundreds do.
+    if shape.chance(0.25) {
+      trial.settings.smallCluster = 2 + shape.below(3)
+      trial.settings.witnesses = 1 + shape.below(3)
+      trial.settings.turnSpacing = .milliseconds(50)
+    }
+    return trial
+  }
+
+  /// The trial of a seed with one, three or five voters. Under all faults at once voters rarely have a quorum, and so
+  /// rarely a chance to go wrong. So two trials in three leave out most of the faults that need no voters.
+  package static func trialWithVoters(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
+    var shape = Generator(seed: seed, for: "voters")
+    let wanted = shape.chance(0.05) ? 1 : shape.chance(0.65) ? 3 : 5
+    let drawn = wanted + (wanted == 1 ? 2 : 1) + shape.below(2)
+    let hosts = hosts ?? (seed.isMultiple(of: 64) ? TrialTotals.hosts(of: seed / 4) : drawn)
+    var trial = TrialTotals.trial(seed, hosts: hosts, faults: faults)
+    trial.isIntroduced = false
+    let share = [0.1, 0.3, 1][shape.below(3)]
+    let hasTimers = trial.kinds.contains(.timedWrites)
+    trial.kinds = FaultKind.allCases.filter {
+      $0 == .timedWrites ? hasTimers : shape.chance(share) || !FaultKind.plain.contains($0)
+    }
+    // A restored disk voids the guarantees of Paxos, and so disables most of the checks.
+    if !shape.chance(0.2) { trial.kinds.removeAll { $0 == .restoredDisk } }
+    var order = Array(0..<hosts)
+    shape.shuffle(&order)
+    let voters = VoterSet.sizes.last { $0 <= min(wanted, hosts) } ?? 1
+    var roles = ConsensusRoles(voters: Array(order.prefix(voters)), hosts: hosts)
+    if shape.chance(0.3) { roles.initial = Stamp(generation: 1 << UInt64(shape.below(50)), value: 7) }
+    roles.sparesMajority = shape.chance(0.8)
+    trial.roles = roles
+    if shape.chance(0.2) { trial.grace = .zero }
+    // Short deadlines pass in the middle of a round, and long ones outlast a voter's seat.
+    trial.settings.consensusTimeout = .milliseconds([100, 2000, 2000, 10_000][shape.below(4)])
+    return trial
+  }
+
+  /// The share of trials with timed writes. Only without them is the check of a history exact (see `ClientHistory`).
+  private static let shareWithTimers = 0.4
+
+  /// The range of cluster sizes.
+  package static let sizes = 3...20
+
+  /// The number of hosts for a seed: three to seven, or eight to twenty with every sixteenth seed.
+  ///
+  /// Most protocol bugs show up with few nodes. Others need many (missed leaves, a choice of helpers, pages of several
+  /// buckets), but a few large trials find them. Twenty nodes take thirteen times as long as five, so a large cluster
+  /// in every sixteenth trial makes a sweep a third longer.
+  package static func hosts(of seed: UInt64) -> Int {
+    seed.isMultiple(of: 16) ? 8 + Int(seed / 16 % 13) : 3 + Int(seed % 5)
+  }
+
+  /// Describes how these trials settled too slowly; nil if they did not, or if they are too few to tell. The limits
+  /// depend on how long the `faults` lasted, because longer faults leave more to repair.
+  package func slowness(after faults: Duration) -> String? {
+    guard settling.count >= TrialTotals.enough else { return nil }
+    let ofLong = settling.count < TrialTotals.many ? TrialTotals.pace : TrialTotals.paceOfMany
+    let pace = faults <= .seconds(10) ? TrialTotals.paceAfterShortFaults : ofLong
+    let ninetyNine = settling.percentile(99)
+    if settling.median > pace.median { return "median \(Distribution.short(settling.median)) s, above \(pace.median)" }
+    return ninetyNine > pace.most ? "99 % \(Distribution.short(ninetyNine)) s, above \(pace.most)" : nil
+  }
+
+  /// The fewest trials whose settling is judged. With fewer, the 99th percentile is mostly noise.
+  private static let enough = 200
+  /// The limits of the median and the 99th percentile of settling in seconds, after faults of 10 s and of a minute. In
+  /// 200 trials, the usual figures are 0.25 and 7.9 s after short faults, and 0.85 and 18 s after long ones. Settling
+  /// that is twice as slow exceeds the limits, and another draw of the same faults does not.
+  private static let paceAfterShortFaults = (median: 0.4, most: 12.0)
+  private static let pace = (median: 1.3, most: 30.0)
+  /// The limits for `many` trials with a minute of faults. The usual figures of 3,000 trials are 0.7 and 9.3 s.
+  private static let paceOfMany = (median: 1.3, most: 16.0)
+  private static let many = 1_000
+
+  /// Runs one more trial and counts it.
+  package mutating func run(_ trial: Trial) { count(trial, trial.run()) }
+
+  package mutating func count(_ trial: Trial, _ outcome: Trial.Summary) {
+    trials += 1
+    steps += outcome.trace.steps
+    tally.add(outcome.tally)
+    hash &+= Hash.mix(outcome.trace.hash)
+    let elapsed = Duration.microseconds(outcome.time.microseconds)
+    time += elapsed
+    nodeTime += elapsed * trial.hosts
+    if let settled = outcome.settling { settling.add(settled.inSeconds) }
+    for (kind, episodes) in outcome.faults {
+      if let index = FaultKind.allCases.firstIndex(of: kind) { faults[index] += episodes }
+    }
+    if let violation = outcome.violation { broken.append(Broken(seed: trial.seed, violation: violation)) }
+  }
+
+  package mutating func add(_ other: TrialTotals) {
+    trials += other.trials
+    steps += other.steps
+    tally.add(other.tally)
+    hash &+= other.hash
+    time += other.time
+    nodeTime += other.nodeTime
+    settling.add(other.settling)
+    for index in faults.indices { faults[index] += other.faults[index] }
+    broken = (broken + other.broken).sorted { $0.seed < $1.seed }
+  }
+}

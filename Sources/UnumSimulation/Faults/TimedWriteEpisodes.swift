@@ -1,0 +1,55 @@
+internal import UnumCore
+
+/// Plans timed writes and changes of single bits. Timers are short, so that many end before other load overwrites them.
+enum TimedWriteEpisodes {
+  static func plan(hasVoters: Bool, _ episodes: inout EpisodeGenerator) {
+    episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
+      guard episodes.generator.chance(0.8) else {
+        return episodes.addWrite(episodes.randomBit(hasVoters), hasVoters, at: begin)
+      }
+      let duration = episodes.randomDuration(hasVoters)
+      let value = Int64(episodes.generator.below(1000))
+      episodes.addWrite(episodes.timed(value, for: duration), hasVoters, at: begin)
+      // Sometimes another node gets a write at the same moment, which differs only in its timer.
+      if episodes.generator.chance(0.15) {
+        episodes.addWrite(episodes.timed(value, for: .seconds(1)), hasVoters, at: begin)
+      }
+      guard episodes.generator.chance(0.5) else { return }
+      let changes = [episodes.timed(value, for: duration), .set(value + 1), episodes.randomBit(hasVoters)]
+      let change = episodes.generator.pick(changes)
+      let wait = episodes.randomWait(within: duration)
+      episodes.addWrite(change, hasVoters, at: begin + wait)
+    }
+  }
+}
+
+extension EpisodeGenerator {
+  /// A timer's duration. Without voters a few outlast the trial. With voters all must end, because the last checks add.
+  fileprivate mutating func randomDuration(_ hasVoters: Bool) -> Duration {
+    if !hasVoters, generator.chance(0.05) { return Stamp.Timer.durations.upperBound }
+    return .milliseconds(1000 + generator.below(generator.pick([1, 1000, 7000])))
+  }
+
+  /// Any time while a timer runs, or within two milliseconds of its end.
+  fileprivate mutating func randomWait(within duration: Duration) -> Duration {
+    if generator.chance(0.4) { return duration + .microseconds(generator.below(4000) - 2000) }
+    return .microseconds(generator.below(Int(duration.microseconds)))
+  }
+
+  fileprivate mutating func timed(_ value: Int64, for duration: Duration) -> Write.Change {
+    .setTimed(value, for: duration, then: generator.chance(0.5) ? nil : Int64(generator.below(3)))
+  }
+
+  /// A change of a random bit; with voters, one that keeps the value positive and far from an overflow.
+  fileprivate mutating func randomBit(_ hasVoters: Bool) -> Write.Change {
+    .setBit(hasVoters ? 40 + generator.below(4) : generator.below(64), to: generator.chance(0.5))
+  }
+
+  fileprivate mutating func addWrite(_ change: Write.Change, _ hasVoters: Bool, at time: Instant) {
+    guard time < end else { return }
+    let host = randomHost()
+    let condition: OperationCondition? = generator.chance(0.2) ? .shown : nil
+    add(hasVoters ? .operate(host, change, if: condition) : .write(host, change), at: time)
+    if !hasVoters, generator.chance(0.1) { add(.awaitCopies(host, .majority), at: time + .microseconds(1)) }
+  }
+}

@@ -1,0 +1,17 @@
+internal import UnumCore
+
+/// The ground truth about incarnations: the highest that each address got from its process or from a credible liar.
+struct IncarnationLedger {
+  private var bySlot: [UInt64] = []
+
+  /// The highest incarnation of an address; 0 if it never had one.
+  func highest(of address: Address) -> UInt64 {
+    Host.slot(of: address).flatMap { $0 < bySlot.count ? bySlot[$0] : nil } ?? 0
+  }
+
+  mutating func note(_ incarnation: UInt64, of address: Address) {
+    guard let slot = Host.slot(of: address) else { return }
+    while bySlot.count <= slot { bySlot.append(0) }
+    bySlot[slot] = max(bySlot[slot], incarnation)
+  }
+}

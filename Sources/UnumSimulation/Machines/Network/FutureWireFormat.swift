@@ -1,0 +1,74 @@
+// A made-up later version of the wire format, to test upgrades against a version that does not exist yet.
+//
+// It rewrites our datagrams, because a second encoder would have to follow every change of the first. It adds whatever
+// a later version may add: a higher highest version, flags, a kind, and extra bytes after the body, after each record
+// and after the last record. A node that ignores all that behaves as if nobody had been upgraded.
+
+internal import UnumCore
+
+/// The made-up version. Its nodes are our nodes, whose datagrams pass through here.
+package enum FutureWireFormat {
+  package static let number = Wire.version + 1
+  /// The kind number that this version uses for `gossip`. A node treats an unknown kind as `gossip`.
+  package static let kind: UInt8 = 77
+  /// The releases that upgraded and other nodes name. They are fixed, or each real release would change every run.
+  static let release = SoftwareVersion(0, 2, 0)
+  static let earlierRelease = SoftwareVersion(0, 1, 0)
+
+  /// A datagram of ours as a node of the made-up version would send it. It has the same size if it was padded, and is
+  /// no longer than a node sends on this path; if there is no room for more bytes, only kinds and flags are new.
+  package static func rewritten(_ bytes: [UInt8]) -> [UInt8] {
+    // A header alone never changes, and nobody can decode it.
+    guard var header = Header(bytes), let message = try? Wire.decode(bytes, cluster: header.cluster)
+    else { return bytes }
+    let end = message.rumours.reduce(Wire.size(of: message) - Wire.checksumSize) { $0 + Wire.size(of: $1) }
+    header.flags |= 0b10
+    var result = header.bytes + bytes[Wire.headerSize..<end]
+    result[Wire.highestVersionOffset] = number
+    if message.body == .gossip { result[Wire.kindOffset] = kind }
+    let added = moreOfBody + message.rumours.count * moreOfRecord + moreAtEnd
+    let limit = limit(bytes.count, isPadded: message.paddedSize > 0)
+    if end + added + Wire.checksumSize <= limit { grow(&result, message) }
+    let padding = bytes.count - Wire.checksumSize - result.count
+    if padding > 0 { result += Array(repeating: 0, count: padding) }
+    return result + bigEndian(Checksum.crc32c(result[...]))
+  }
+
+  /// Adds bytes after the records, each record and the body. It works backwards, so that earlier offsets stay valid.
+  private static func grow(_ bytes: inout [UInt8], _ message: Message) {
+    var position = bytes.count
+    bytes += filler(moreAtEnd)
+    for record in message.rumours.reversed() {
+      bytes.insert(contentsOf: filler(moreOfRecord), at: position)
+      position -= Wire.size(of: record)
+      // A record begins with its size.
+      bytes[position] += UInt8(moreOfRecord)
+    }
+    // The body sits between its size, which follows the sender's address and any timer, and the number of records.
+    let timer = message.stamp.timer == nil ? 0 : timerSize
+    let size = Wire.addressOffset + Wire.size(of: message.sender.address) + timer
+    let body = size + 2..<position - 1
+    bytes.insert(contentsOf: filler(moreOfBody), at: body.upperBound)
+    bytes.replaceSubrange(size..<body.lowerBound, with: bigEndian(UInt16(body.count + moreOfBody)))
+  }
+
+  private static func limit(_ size: Int, isPadded: Bool) -> Int {
+    if isPadded { return size }
+    return size <= Wire.safePlainSize ? Wire.safePlainSize : Wire.maximumPlainSize
+  }
+
+  /// The bytes of a timer and its time left, on the wire.
+  private static let timerSize = 16
+
+  // About the bytes that a flag, an address and another field would take.
+  private static let moreOfBody = 3
+  private static let moreOfRecord = 5
+  private static let moreAtEnd = 16
+
+  /// Bytes that are not zero, and so not padding.
+  private static func filler(_ count: Int) -> [UInt8] { Array(repeating: 0xA5, count: count) }
+
+  private static func bigEndian(_ value: some FixedWidthInteger) -> [UInt8] {
+    stride(from: value.bitWidth - 8, through: 0, by: -8).map { UInt8(truncatingIfNeeded: value >> $0) }
+  }
+}

@@ -1,0 +1,305 @@
+// A voter on behalf of its clients: what it tells them, by when, and how long it waits for a proposer.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct BatchSubmitterTests {
+  private let state = VoterFixture.state()
+
+  @Test func `operations that wait share the next batch, and each gets its own answer`() throws {
+    var voting = VoterFixture.seated()
+    let asked = voting.ask(.add(1))
+    #expect(asked.messages.map(\.to) == [Peer(1).address])
+    let first = state.next(applying: try #require(asked.batches.first))
+    let waiting = [
+      voting.ask(.set(.max), if: first.stamp), voting.ask(.add(1)), voting.ask(.set(0), if: first.stamp),
+      voting.fixture.handle(.setRequested(7, RequestID(9))),
+    ]
+    #expect(waiting.flatMap { $0 }.messages.isEmpty)
+    let committed = voting.hear(.commit(first), from: 1)
+    #expect(committed.answers == [.done(first.stamp)] && committed.batches.map(\.after) == [first.round])
+    let (second, full) = (
+      first.next(applying: try #require(committed.batches.first)), Stamp(generation: 5, value: .max)
+    )
+    #expect(
+      voting.hear(.commit(second), from: 1).answers == [
+        .done(full), .overflow(full), .conditionFailed(full), .done(Stamp(generation: 6, value: 7)),
+      ])
+    let counts = try #require(voting.status?.outcomes)
+    #expect(
+      [counts.done, counts.overflow, counts.conditionFailed, counts.notApplied, counts.unknown] == [3, 1, 1, 0, 0])
+  }
+
+  @Test func `a batch holds no more than fits a small datagram, and the rest follows`() throws {
+    var (voting, state) = (VoterFixture.seated(), state)
+    var effects = (0..<100).flatMap { _ in voting.ask(.add(1)) }
+    var sizes: [Int] = []
+    while let batch = effects.batches.first {
+      sizes.append(batch.operations.count)
+      state = state.next(applying: batch)
+      effects = voting.hear(.commit(state), from: 1)
+    }
+    #expect(sizes == [1, 36, 36, 27] && voting.fixture.node.stamp.value == 145)
+  }
+
+  @Test func `a commit in which our seat has not moved decides nothing, nor does an old one`() throws {
+    var voting = VoterFixture.seated()
+    let batch = try #require(voting.ask(.add(1)).batches.first)
+    let effects = [7, 4].flatMap { voting.hear(.commit(VoterFixture.state(round: $0)), from: 1) } + voting.pass(10)
+    #expect(effects.answers.isEmpty && effects.batches == [batch] && voting.status?.round == 7)
+  }
+
+  @Test func `if another batch of ours has taken the round, the operations go into a new one`() throws {
+    var voting = VoterFixture.seated()
+    let batch = try #require(voting.ask(.add(1)).batches.first)
+    let effects = voting.hear(.commit(state.next(batch: batch.id &+ 2)), from: 1)
+    let again = try #require(effects.batches.first)
+    #expect(effects.answers.isEmpty && again.operations == batch.operations && again.id != batch.id && again.after == 6)
+  }
+
+  @Test func `a batch whose receipt went with the seat is not tried again`() throws {
+    var voting = VoterFixture.seated()
+    let applied = state.next(applying: try #require(voting.ask(.add(1)).batches.first))
+    let reconfigured = applied.next(holder: Seat.vacant, batch: 0).next(batch: 0)
+    let effects = voting.hear(.commit(reconfigured), from: 1)
+    #expect(effects.answers == [.unknown(.noSeat)] && (effects + voting.pass(100)).batches.isEmpty)
+  }
+
+  // MARK: Deadlines
+
+  @Test func `at the deadline a write that was sent is unknown, and one that was not is not applied`() {
+    var voting = VoterFixture.seated()
+    voting.ask(.add(1))
+    voting.ask(.add(2))
+    #expect(voting.pass(1999).answers.isEmpty)
+    let effects = voting.pass(1) + voting.pass(1000)
+    #expect(effects.answers == [.unknown(.timeout), .notApplied(.timeout)])
+    #expect(effects.batches.allSatisfy { !$0.operations.contains(ConsensusOperation(.add(2))) })
+  }
+
+  @Test func `each operation has its own deadline, in flight or not`() throws {
+    var voting = VoterFixture.seated()
+    let first = state.next(applying: try #require(voting.askForRound().batches.first))
+    voting.ask(.add(1), within: .seconds(30))
+    voting.ask(.add(10), within: .milliseconds(15))
+    voting.ask(.add(100), within: .milliseconds(5))
+    #expect(voting.pass(5).answers == [.notApplied(.timeout)])
+    let second = first.next(applying: try #require(voting.hear(.commit(first), from: 1).batches.first))
+    #expect(voting.pass(10).answers == [.unknown(.timeout)] && voting.pass(20_000).answers.isEmpty)
+    #expect(voting.hear(.commit(second), from: 1).answers == [.done(Stamp(generation: 4, value: 46))])
+  }
+
+  @Test func `no client waits longer than two minutes`() {
+    var voting = VoterFixture.seated()
+    voting.ask(.add(1), within: .seconds(1000))
+    #expect(voting.pass(119_999).answers.isEmpty && voting.pass(1).answers == [.unknown(.timeout)])
+  }
+
+  @Test func `a read that fails is never unknown`() {
+    var voting = VoterFixture.seated()
+    voting.ask(.read)
+    #expect(voting.pass(2000).answers == [.notApplied(.timeout)])
+  }
+
+  @Test func `a write that is applied after its deadline is not answered twice, and later ones count it`() throws {
+    var voting = VoterFixture.seated()
+    let first = state.next(applying: try #require(voting.askForRound().batches.first))
+    voting.ask(.add(1))
+    voting.pass(5)
+    voting.ask(.add(10))
+    let second = first.next(applying: try #require(voting.hear(.commit(first), from: 1).batches.first))
+    #expect(voting.pass(1996).answers == [.unknown(.timeout)])
+    #expect(voting.hear(.commit(second), from: 1).answers == [.done(Stamp(generation: 5, value: 56))])
+  }
+
+  @Test func `a voter without a seat applies nothing, and says why`() {
+    var voting = VoterFixture.seated()
+    let vacated = voting.hear(.commit(state.next(holder: Seat.vacant, batch: 0)), from: 1)
+    #expect(vacated.batches.map(\.after) == [0])
+    let effects = voting.ask(.add(1)) + voting.pass(2000)
+    #expect(effects.answers == [.notApplied(.noSeat)] && effects.batches.allSatisfy { $0.after == 0 })
+  }
+
+  @Test func `just after the start, an operation waits for voters that the node has yet to meet`() {
+    var fixture = NodeFixture(
+      seed: 1, name: "p0", restored: VoterFixture.stamp, votes: VoterFixture.record(VoterFixture.disk(0))
+    ) {
+      $0.voters = VoterSet(["p0", "p1", "p2"])
+    }
+    #expect(fixture.handle(.operationRequested(ConsensusOperation(.add(1)), RequestID(1))).answers.isEmpty)
+    #expect(fixture.pass(.seconds(2)).answers == [.notApplied(.noMajority)])
+  }
+
+  @Test func `without a majority an operation is refused at once`() {
+    var voting = VoterFixture.seated()
+    voting.bury(Peer(1), Peer(2))
+    #expect(voting.ask(.add(1)).answers == [.notApplied(.noMajority)] && voting.states == [.voting, .away, .away])
+    guard case .ready = voting.fixture.node.readinessState else {
+      Issue.record("local reads have gone with the majority")
+      return
+    }
+  }
+
+  @Test func `a voter refuses more operations than may wait, and any while it leaves`() {
+    var voting = VoterFixture.seated { $0.maximumWaitingWrites = 2 }
+    #expect((0..<3).flatMap { _ in voting.ask(.add(1)) }.answers == [.overloaded])
+    _ = voting.fixture.handle(.leaveRequested)
+    #expect(voting.ask(.add(1)).answers == [.notReady(.leaving)])
+  }
+
+  @Test func `a notify is never merged`() {
+    var voting = VoterFixture.seated()
+    let ahead = voting.fixture.handle(.notified(Stamp(generation: 4, value: 1), by: "", RequestID(1)))
+    #expect(
+      ahead.answers == [.notAgreed(current: VoterFixture.stamp)] && voting.fixture.node.stamp == VoterFixture.stamp)
+    #expect(
+      voting.fixture.handle(.notified(VoterFixture.stamp, by: "", RequestID(2))).answers == [
+        .done(VoterFixture.stamp)
+      ])
+  }
+
+  // MARK: The takeover timeout
+
+  /// The milliseconds until the voter begins a ballot.
+  private func patience(of voting: inout VoterFixture) throws -> Int64 {
+    let start = voting.fixture.time
+    _ = try voting.takeOver()
+    return (voting.fixture.time - start) / 1000
+  }
+
+  @Test func `a voter waits 20 to 30 ms for a proposer, and not each for the same time`() throws {
+    let waits = try (1...20 as ClosedRange<UInt64>).map { seed in
+      var voting = VoterFixture.seated(seed: seed)
+      voting.ask(.add(1))
+      return try patience(of: &voting)
+    }
+    #expect(waits.allSatisfy { 20 <= $0 && $0 <= 30 } && Set(waits).count > 3)
+  }
+
+  @Test(arguments: [(1000, 3000...3001), (nil, 8000...8001)] as [(Int?, ClosedRange<Int64>)])
+  func `a voter whose own disk is slow waits four syncs for the proposer, unless that disk hangs`(
+    sync: Int?, rest: ClosedRange<Int64>
+  ) throws {
+    var voting = VoterFixture.seated()
+    voting.fixture.syncsAtOnce = false
+    try depose(&voting)
+    voting.ask(.add(1), within: .seconds(60))
+    if let sync {
+      #expect(voting.pass(sync).prepares.isEmpty)
+      voting.fixture.syncsAtOnce = true
+      #expect(voting.fixture.handle(.stored).prepares.isEmpty)
+    }
+    #expect(rest.contains(try patience(of: &voting)))
+  }
+
+  /// Another voter begins the next ballot.
+  @discardableResult
+  private func depose(_ voting: inout VoterFixture) throws -> Ballot {
+    let ballot = Ballot(counter: try #require(voting.status?.ballot) + 1, seat: 1, random: 0)
+    voting.hear(.prepare(ballot), from: 1)
+    return ballot
+  }
+
+  @Test func `the timeout doubles with each ballot that decides nothing, far beyond a slow round`() throws {
+    var voting = VoterFixture()
+    for least: Int64 in [20, 80, 320, 1280, 5120, 20_480] {
+      #expect((least...least * 3 / 2).contains(try patience(of: &voting)))
+      try depose(&voting)
+    }
+  }
+
+  @Test(arguments: ["says so", "is gone", "is heard by nobody"])
+  func `a long timeout is cut short when it is known that nobody proposes`(proposer: String) throws {
+    var voting = VoterFixture()
+    let ballot = try (0..<12).map { _ in try depose(&voting) }[11]
+    var (first, second) = (VoterFixture.answer(1), VoterFixture.answer(2))
+    (first.highest, first.isProposing, second.heard) = (ballot, false, SeatSet(bits: 0b101))
+    voting.fixture.pollAnswers[Peer(1).address] = nil
+    // Another voter still hears it.
+    #expect(voting.pass(10_000).prepares.isEmpty)
+    let effects =
+      switch proposer {
+      case "says so": voting.report(first, from: Peer(1))
+      case "is gone": voting.bury(Peer(1))
+      default: voting.report(second, from: Peer(2))
+      }
+    #expect(effects.prepares.count == 1)
+  }
+
+  @Test func `a voter begins no ballot and answers no read before it has heard what the cluster holds`() {
+    var fixture = NodeFixture(
+      seed: 1, name: "p0", restored: VoterFixture.stamp, votes: VoterFixture.record(VoterFixture.disk(0))
+    ) {
+      $0.voters = VoterSet(["p0", "p1", "p2"])
+    }
+    var peer = Peer(1)
+    peer.isAuthoritative = false
+    fixture.pollAnswers[peer.address] = VoterFixture.answer(1, VoterFixture.state())
+    fixture.join([peer])
+    var effects = [ConsensusOperation(.read), ConsensusOperation(.add(1))].enumerated().flatMap {
+      fixture.handle(.operationRequested($1, RequestID(UInt64($0))))
+    }
+    effects += fixture.pass(.milliseconds(1400))
+    #expect(effects.prepares.isEmpty && effects.answers.isEmpty)
+    effects = fixture.pass(.milliseconds(110))
+    #expect(effects.prepares.count == 1 && effects.answers == [.done(VoterFixture.stamp)])
+  }
+
+  @Test func `an impasse does not count as the time of a round`() throws {
+    var voting = VoterFixture.seated()
+    let later = VoterFixture.state(round: 15, stamp: Stamp(generation: 13, value: 55))
+    voting.gossip(later.stamp)
+    let ballot = try voting.takeOver()
+    voting.promise(ballot, from: 1)
+    voting.pass(20_000)
+    voting.store(try #require(voting.promise(ballot, from: 2, later).proposals.first), in: ballot, from: 2)
+    try depose(&voting)
+    voting.ask(.add(1))
+    #expect(try patience(of: &voting) <= 30)
+  }
+
+  @Test func `the timeout is four times what the last batch took`() throws {
+    var voting = VoterFixture.seated()
+    let batch = try #require(voting.ask(.add(1)).batches.first)
+    voting.pass(15)
+    voting.hear(.commit(state.next(applying: batch)), from: 1)
+    voting.ask(.add(1))
+    #expect((60...90).contains(try patience(of: &voting)))
+  }
+
+  @Test func `a voter with nothing to do only polls`() {
+    var voting = VoterFixture.seated()
+    #expect(voting.pass(5000).messages.isEmpty)
+  }
+
+  // MARK: Reports
+
+  @Test func `a lost majority is reported once it has lasted, and so is its end`() throws {
+    var voting = VoterFixture.seated()
+    #expect((voting.bury(Peer(1), Peer(2)) + voting.pass(2999)).consensusReports.isEmpty)
+    #expect(
+      voting.pass(10_000).consensusReports == [.failing(.noMajority, voters: try #require(voting.status?.voters))])
+    #expect(voting.fixture.join([Peer(21, named: "p1")]).consensusReports.isEmpty)
+    #expect(voting.report(VoterFixture.answer(1), from: Peer(21, named: "p1")).consensusReports == [.recovered])
+  }
+
+  @Test func `a problem that passes quickly is not reported`() {
+    var voting = VoterFixture.seated()
+    let effects = voting.bury(Peer(1), Peer(2)) + voting.pass(1000) + voting.fixture.join([Peer(21, named: "p1")])
+    voting.report(VoterFixture.answer(1), from: Peer(21, named: "p1"))
+    #expect((effects + voting.pass(5000)).consensusReports.isEmpty)
+  }
+
+  @Test func `two members with one voter's name are reported once`() {
+    var voting = VoterFixture.seated()
+    #expect((voting.fixture.join([Peer(20, named: "p2")]) + voting.pass(2999)).consensusReports.isEmpty)
+    #expect(voting.pass(10_000).consensusReports == [.duplicateName("p2", [Peer(2).address, Peer(20).address])])
+  }
+
+  @Test func `a voter reports once that it has its seat`() {
+    var voting = VoterFixture()
+    #expect(
+      [5, 6].flatMap { voting.hear(.commit(VoterFixture.state(round: $0)), from: 1) }.consensusReports == [.seated])
+  }
+}

@@ -1,0 +1,254 @@
+import Testing
+
+@testable import UnumCore
+
+@Suite struct ReachabilityMonitorTests {
+  private static let told = Report.advertisedAddressRefused(by: Peer(1).address, .unreachable)
+
+  /// A node that lists a member, which has answered its join but does not ping it.
+  private static func fixture() -> NodeFixture {
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    fixture.join([Peer(1)])
+    return fixture
+  }
+
+  /// Lets time pass, with a member that acks each join, and says 0.6 s later that nobody is at our address.
+  private static func refused(
+    _ fixture: inout NodeFixture, for duration: Duration, _ why: AdvertisedAddressProblem = .unreachable
+  )
+    -> [(at: Int, effect: Effect)]
+  {
+    var notices: [(at: Int, nonce: UInt64)] = []
+    var line: [(at: Int, effect: Effect)] = []
+    var millisecond = 0
+    let end = Int(duration.microseconds / 1000)
+    while millisecond < end {
+      let quiet = min(fixture.quietMilliseconds, (notices.first?.at ?? end) - millisecond, end - millisecond)
+      millisecond += quiet
+      var effects = fixture.pass(.milliseconds(quiet))
+      while notices.first?.at == millisecond {
+        effects += fixture.receive(.notice(why), from: Peer(1), nonce: notices.removeFirst().nonce)
+      }
+      for sent in effects.sent(.join, to: Peer(1).address) {
+        notices.append((millisecond + 600, sent.message.nonce))
+      }
+      line += effects.map { (millisecond, $0) }
+    }
+    return line
+  }
+
+  @Test func `a notice that follows the ack of the same join counts, but only once`() {
+    var fixture = Self.fixture()
+    let nonces = (0..<2).map { _ in
+      fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0].message.nonce
+    }
+    for nonce in nonces { fixture.receive(.ack, from: Peer(2), nonce: nonce) }
+    for _ in 0..<3 { #expect(fixture.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[0]).reports == []) }
+    let effects = fixture.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[1])
+    #expect(effects.reports == [.advertisedAddressRefused(by: Peer(2).address, .unreachable)])
+    #expect(effects.contains(.readiness(.unreachable(.unreachable, by: Peer(2).address))))
+    #expect(fixture.status.counters.addressNotices == 2)
+    // A notice that answers no join of ours is ignored.
+    #expect(fixture.receive(.notice(.taken), from: Peer(2), nonce: 99).reports == [])
+  }
+
+  @Test func `a node that no member reaches says so within three seconds, and then more and more rarely`() {
+    var fixture = Self.fixture()
+    let line = Self.refused(&fixture, for: .seconds(600))
+    let told = line.filter { $0.effect == .report(Self.told) }.map { $0.at / 1_000 }
+    #expect(told.first.map { $0 < 3 } ?? false)
+    let gaps = zip(told.dropFirst(), told).map { $0 - $1 }
+    #expect(zip(gaps, [5, 10, 20, 40, 80, 160]).allSatisfy { ($1...$1 + 6).contains($0) }, "\(gaps)")
+    #expect(gaps.count == 6)
+    #expect(fixture.status.addressProblem == .unreachable)
+    #expect(fixture.node.readinessState == .unreachable(.unreachable, by: Peer(1).address))
+    #expect(fixture.status.counters.addressNotices > 100)
+  }
+
+  /// Members that do not list a node take no stamp from its datagrams.
+  @Test func `a node that no member reaches refuses writes until one does`() {
+    var fixture = Self.fixture()
+    _ = Self.refused(&fixture, for: .seconds(4))
+    let refused = fixture.handle(.setRequested(5, RequestID(1)))
+    #expect(refused.answers == [.notReady(.unreachable(.unreachable, by: Peer(1).address))])
+    #expect(fixture.node.stamp == .initial)
+    fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
+    #expect(fixture.handle(.setRequested(6, RequestID(2))).answers == [.done(Stamp(generation: 1, value: 6))])
+  }
+
+  @Test func `a member's ping clears the address problem at once, and the node reports that`() {
+    var fixture = Self.fixture()
+    _ = Self.refused(&fixture, for: .seconds(4))
+    #expect(fixture.status.addressProblem == .unreachable)
+    // An unverified peer's ping does not, nor a ping meant for another node, nor one in the member's name without its
+    // cookie.
+    fixture.receive(.ping(target: Peer(0).address), from: Peer(9), nonce: 1)
+    fixture.receive(.ping(target: Peer(5).address), from: Peer(1), nonce: 1)
+    var impostor = Peer(1)
+    impostor.cookie = 1
+    fixture.receive(.ping(target: Peer(0).address), from: impostor, nonce: 1)
+    // A join also goes to a seed's address, which need not be the one that we advertise.
+    fixture.receive(.join, from: Peer(1), nonce: 1, wantsIntroduction: true, padded: Wire.introductionSize)
+    #expect(fixture.status.addressProblem == .unreachable)
+    let effects = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
+    #expect(effects.reports == [.advertisedAddressReached(by: Peer(1).address)])
+    let state = fixture.status.readiness.map { DetailedNodeState.ready($0) }
+    #expect(effects.contains { if case .readiness(let told) = $0 { told == state } else { false } })
+    #expect(fixture.status.addressProblem == nil)
+    #expect(fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).reports == [])
+    // If the address is refused again, the node reports that at once.
+    fixture.pass(.seconds(6))
+    let again = Self.refused(&fixture, for: .seconds(15)).filter { $0.effect == .report(Self.told) }
+    #expect(!again.isEmpty)
+  }
+
+  @Test func `a node that moves leaves its address problem behind`() {
+    var fixture = Self.fixture()
+    _ = Self.refused(&fixture, for: .seconds(4))
+    #expect(fixture.status.addressProblem == .unreachable)
+    _ = fixture.handle(.moved(to: Identity(address: Peer(99).address, name: "self", httpPort: 8080)))
+    #expect(fixture.status.addressProblem == nil)
+    #expect(fixture.handle(.setRequested(6, RequestID(1))).answers == [.done(Stamp(generation: 1, value: 6))])
+  }
+
+  @Test func `an address problem ends half a minute after the last notice`() {
+    var fixture = Self.fixture()
+    _ = Self.refused(&fixture, for: .seconds(4))
+    fixture.answering = []
+    let line = fixture.timeline(.seconds(40))
+    let ended = line.first { $0.effect == .report(.advertisedAddressReached(by: nil)) }?.at ?? 0
+    #expect((25_000...36_000).contains(ended), "\(ended)")
+    #expect(line.contains { if case .readiness(.ready) = $0.effect { $0.at >= ended } else { false } })
+    #expect(fixture.status.addressProblem == nil)
+  }
+
+  @Test func `a node that other members ping ignores one that cannot reach it`() {
+    var fixture = Self.fixture()
+    fixture.join([Peer(2)])
+    for _ in 0..<40 {
+      fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1)
+      let contact = fixture.handle(.resolved(seed: 0, [Peer(3).address], failure: nil)).sent(.join)[0]
+      fixture.receive(.notice(.unreachable), from: Peer(3), nonce: contact.message.nonce)
+      #expect(fixture.pass(.milliseconds(400)).sent(.join, to: Peer(1).address).isEmpty)
+    }
+    #expect(fixture.status.addressProblem == nil)
+    #expect(fixture.status.counters.addressNotices == 40)
+  }
+
+  @Test func `a single notice of an unreachable address is ignored, but one of a taken address counts`() {
+    for (why, isBelieved) in [(AdvertisedAddressProblem.unreachable, false), (.taken, true)] {
+      var fixture = Self.fixture()
+      let contact = fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
+      let effects = fixture.receive(.notice(why), from: Peer(2), nonce: contact.message.nonce)
+      #expect(effects.reports.isEmpty == !isBelieved)
+      #expect(fixture.status.addressProblem == (isBelieved ? why : nil))
+    }
+  }
+
+  @Test(arguments: [AdvertisedAddressProblem.unreachable, .taken])
+  func `one liar among the members that list us is ignored, however often it sends a notice`(
+    why: AdvertisedAddressProblem
+  ) {
+    var fixture = Self.fixture()
+    fixture.join([Peer(2)])
+    var refusals = 0
+    var unready = 0
+    for _ in 1...60_000 {
+      for sent in fixture.pass(.milliseconds(1)).sent(.join, to: Peer(1).address) {
+        fixture.receive(.notice(why), from: Peer(1), nonce: sent.message.nonce)
+        refusals += 1
+      }
+      if fixture.status.addressProblem != nil { unready += 1 }
+    }
+    #expect(refusals > 1 && unready == 0, "\(refusals) refusals, unready for \(unready) ms")
+  }
+
+  @Test func `after two members refuse our address, it takes three answers without a notice to clear it`() {
+    var reachability = ReachabilityMonitor(at: Instant(microseconds: 0))
+    func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
+    for (second, member) in [(1, 1), (2, 2)] {
+      _ = reachability.noticed(.unreachable, by: Peer(member).address, among: 2, at: at(Int64(second)))
+    }
+    #expect(reachability.complaint?.by == Peer(2).address)
+    for number in 1...3 {
+      reachability.answered(by: Peer(1).address)
+      let listing = reachability.listing()
+      #expect((listing != nil) == (number == 3))
+      reachability.checked(asking: true, at: at(5))
+    }
+  }
+
+  @Test func `a further notice makes the count of answers start over`() {
+    var reachability = ReachabilityMonitor(at: start)
+    for member in [1, 2, 1] {
+      _ = reachability.noticed(.unreachable, by: Peer(member).address, among: 2, at: start)
+      for _ in 1...2 where member == 2 {
+        reachability.answered(by: Peer(1).address)
+        #expect(reachability.listing() == nil)
+      }
+    }
+    reachability.answered(by: Peer(1).address)
+    #expect(reachability.listing() == nil)
+  }
+
+  @Test func `reports of an address problem back off to one every ten minutes`() {
+    var reachability = ReachabilityMonitor(at: Instant(microseconds: 0))
+    let told = (1...40_000).filter { second in
+      let now = Instant(microseconds: Int64(second) * 1_000_000)
+      return reachability.noticed(.unreachable, by: Peer(1).address, among: 1, at: now)
+    }
+    let gaps = zip(told.dropFirst(), told).map { $0 - $1 }
+    #expect(gaps.prefix(9) == [5, 10, 20, 40, 80, 160, 320, 600, 600] && gaps.allSatisfy { $0 <= 600 })
+  }
+
+  @Test func `an address problem that returns is reported at once, however long it lasted before`() {
+    var reachability = ReachabilityMonitor(at: Instant(microseconds: 0))
+    var outbox = Outbox()
+    func isTold(at second: Int64) -> Bool {
+      let now = Instant(microseconds: second * 1_000_000)
+      return reachability.noticed(.unreachable, by: Peer(1).address, among: 1, at: now)
+    }
+    #expect((1...1_000).count { isTold(at: $0) } > 5)
+    reachability.reached(by: Peer(1).address, at: Instant(microseconds: 1_000_000_000), into: &outbox)
+    #expect((1_001...1_010).contains { isTold(at: $0) })
+  }
+
+  @Test func `a node that is alone or leaving does not check its address`() {
+    var fixture = NodeFixture()
+    #expect(fixture.pass(.seconds(30)).sent(.join).isEmpty)
+    fixture.join([Peer(1)])
+    _ = fixture.handle(.leaveRequested)
+    #expect(fixture.pass(.seconds(30)).sent(.join).isEmpty)
+    #expect(fixture.node.readinessState == .leaving)
+  }
+
+  @Test func `a node that no member pings sends at most one join every five seconds`() {
+    var fixture = Self.fixture()
+    let contacts = fixture.timeline(.seconds(60)).filter { ![$0.effect].sent(.join, to: Peer(1).address).isEmpty }
+    #expect((5...14).contains(contacts.count), "\(contacts.map(\.at))")
+  }
+
+  @Test func `readiness is published at each change, and only then`() {
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    let said = { (effects: [Effect]) in
+      effects.compactMap { if case .readiness(let state) = $0 { state } else { nil } }
+    }
+    #expect(fixture.node.readinessState == .starting)
+    #expect(said(fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))) == [])
+    #expect(said(fixture.pass(.seconds(4))) == [.ready(.alone)])
+    #expect(said(fixture.pass(.seconds(4))) == [])
+    #expect(said(fixture.handle(.leaveRequested)) == [.leaving])
+    #expect(said(fixture.pass(.seconds(4))) == [])
+  }
+
+  @Test func `a node that no member pings asks three members a second apart, then one every five seconds`() {
+    var reachability = ReachabilityMonitor(at: start)
+    var gaps: [Int64] = []
+    for _ in 1...6 {
+      let due = reachability.deadline
+      reachability.checked(asking: true, at: due)
+      gaps.append((reachability.deadline - due).microseconds / 1_000_000)
+    }
+    #expect(gaps == [1, 1, 1, 5, 5, 5])
+  }
+}

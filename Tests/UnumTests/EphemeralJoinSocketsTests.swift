@@ -1,0 +1,69 @@
+// The short-lived sockets from which joins leave.
+
+import NIOCore
+import NIOPosix
+import TestHelpers
+import Testing
+import UnumCore
+
+@testable import Unum
+
+@Suite(.ownThreads) struct EphemeralJoinSocketsTests {
+  private typealias Received = Collected<(bytes: [UInt8], from: Address)>
+
+  private func open() async throws -> (UDPTransport, Received) {
+    let datagrams = try await UDPTransport.bind(to: Loopback.address, loop: Loopback.group.next())
+    let received = Received()
+    datagrams.open { bytes, sender, _ in received.add((bytes, sender)) }
+    return (datagrams, received)
+  }
+
+  /// Whether the port can be bound again.
+  private func isFree(_ address: Address) async -> Bool {
+    await (try? UDPTransport.bind(to: address, loop: Loopback.group.next()))?.close() != nil
+  }
+
+  @Test func `the first join to a seed and every third leave from the node's port, the others from new ones`()
+    async throws
+  {
+    let (seed, received) = try await open()
+    let one = try await TestNode.start { $0.seeds = ["\(seed.localAddress)"] }
+    try await eventually("four joins arrive") { received.all.count >= 4 }
+    try await one.stop()
+    #expect(received.all.prefix(4).map { $0.from == one.address } == [true, false, false, true])
+    for join in received.all { #expect(await isFree(join.from)) }
+    await seed.close()
+  }
+
+  @Test func `a batch shares a port, answers come back, and beyond the limit the usual socket sends`() async throws {
+    let (usual, answers) = try await open()
+    let (seed, received) = try await open()
+    let ports = EphemeralJoinSockets(beside: usual, lifetime: .hours(1))
+    let batches = UInt8(EphemeralJoinSockets.maximumOpen + 1)
+    // One after the other: if the machine stalls, a read that is full is dropped as stale.
+    for number in 0..<batches {
+      usual.loop.execute { ports.send([([number], seed.localAddress), ([number], seed.localAddress)]) }
+      try await eventually("both arrive") { received.all.count == 2 * Int(number + 1) }
+    }
+    #expect(Set(received.all.map(\.from)).count == Int(batches))
+    #expect(received.all.filter { $0.from == usual.localAddress }.map(\.bytes) == [[batches - 1], [batches - 1]])
+    seed.send(received.all.map { ($0.bytes, $0.from) })
+    try await eventually("all are answered") { answers.all.count == 2 * Int(batches) }
+    await ports.close()
+    await usual.close()
+    await seed.close()
+  }
+
+  @Test func `a port closes by itself`() async throws {
+    let (usual, _) = try await open()
+    let (seed, received) = try await open()
+    let ports = EphemeralJoinSockets(beside: usual, lifetime: .milliseconds(1))
+    try await usual.loop.submit { ports.send([([1], seed.localAddress)]) }.get()
+    try await eventually("it arrives") { !received.all.isEmpty }
+    // Timers fire in order, so the port's has by then.
+    try await usual.loop.scheduleTask(in: .milliseconds(2)) {}.futureResult.get()
+    #expect(await isFree(received.all[0].from))
+    await usual.close()
+    await seed.close()
+  }
+}
