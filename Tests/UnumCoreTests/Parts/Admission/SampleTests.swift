@@ -134,6 +134,19 @@ import Testing
     #expect(sent.sent.count == 1 && fixture.node.recognizes(peer.cookie, of: peer.address))
   }
 
+  @Test func `a presumed member is pinged for others four times a second, however often they ask`() throws {
+    var fixture = Self.told().fixture
+    let peer = try #require(Self.presumed(fixture).first)
+    fixture.answering.removeAll { $0 == peer }
+    var pings = 0
+    for nonce in 1...20 as ClosedRange<UInt64> {
+      let effects = fixture.receive(.pingRequest(target: peer.address, deadline: 40), from: Peer(1), nonce: nonce)
+      pings += effects.sent(.ping, to: peer.address).count
+      _ = fixture.pass(.milliseconds(50))
+    }
+    #expect(pings == 4)
+  }
+
   @Test func `we answer the challenge in the ack of a probe`() throws {
     var fixture = Self.told().fixture
     let peer = try #require(Self.presumed(fixture).first)
