@@ -1,6 +1,7 @@
 // The HTTP server: any bytes as the input of one connection, through the decoder, the connection handler and the routes.
 
 import Logging
+import NIOConcurrencyHelpers
 import NIOCore
 import NIOEmbedded
 import Unum
@@ -19,17 +20,16 @@ enum ServerTarget {
     let whole = try statuses(in: output(for: input, readSize: max(input.count, 1)))
     let parted = try statuses(in: output(for: input, readSize: Int(bytes.first ?? 0) + 1))
     try expect(whole == parted, "in one read the statuses are \(whole), and in several \(parted)")
-    try expect(routes.watchers.count == 0, "a closed connection keeps a watcher's slot")
   }
 
-  private static func output(for input: ArraySlice<UInt8>, readSize: Int) -> [UInt8] {
+  private static func output(for input: ArraySlice<UInt8>, readSize: Int) throws(BrokenRule) -> [UInt8] {
     let loop = EmbeddedEventLoop()
     let (jobs, queue) = AsyncThrowingStream.makeStream(
       of: ConnectionTable.Job.self, bufferingPolicy: .bufferingNewest(0))
     let limits = HTTPLimits(openFiles: 1024, watchers: 1, share: nil)
     let table = ConnectionTable(routes: routes, limits: limits, loop: loop, jobs: queue)
-    let channel = EmbeddedChannel(
-      handlers: HTTPConnection(client: Client(address: nil), table: table).handlers, loop: loop)
+    let client = Client(address: nil)
+    let channel = EmbeddedChannel(handlers: HTTPConnection(client: client, table: table).handlers, loop: loop)
     for start in stride(from: input.startIndex, to: input.endIndex, by: readSize) {
       _ = try? channel.writeInbound(ByteBuffer(bytes: input[start...].prefix(readSize)))
       loop.run()
@@ -37,6 +37,8 @@ enum ServerTarget {
     var output: [UInt8] = []
     while let bytes = try? channel.readOutbound(as: ByteBuffer.self) { output += bytes.readableBytesView }
     withExtendedLifetime(jobs) { _ = try? channel.finish() }
+    // Count this client's slots only, because tests that run at the same time share the routes.
+    try expect(client.slots.withLockedValue { $0 } == 0, "a closed connection keeps a watcher's slot")
     return output
   }
 
