@@ -3,11 +3,11 @@
 //
 //   a client's operation waits with others              PendingOperations
 //   at a node that does not vote, they go to a voter    Forwarder, ForwardDeduplicator
-//   reads end there, if a poll confirms the state       Poller
-//   the voter sends them to the proposer as a batch     Submitter
+//   reads end there, if a poll confirms the state       VoterPoller
+//   the voter sends them to the proposer as a batch     BatchSubmitter
 //   the proposer applies it, and asks all to store that Proposer
 //   they answer once their disks have it                Acceptor
-//   a commit tells the voter, and gossip all the others Submitter, Replica
+//   a commit tells the voter, and gossip all the others BatchSubmitter, Replica
 //
 // `QuorumMonitor` at a voter, and `VoterSurvey` at other nodes, measure whether any of that can work now.
 //

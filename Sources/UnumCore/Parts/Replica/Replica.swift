@@ -7,8 +7,8 @@
 //   waits for the disk, if there is one; nobody sees it yet  PendingWrites
 //   is accepted: shown, answered and pushed                  Register
 //   its client may wait until others hold it                 CopyWaits
-//   ends by itself, if it is timed                           Countdown
-//   may be overwritten by a concurrent write                 OwnWrites
+//   ends by itself, if it is timed                           TimedWriteCountdown
+//   may be overwritten by a concurrent write                 OwnWriteOutcomes
 
 package struct Replica: Equatable, Sendable {
   package private(set) var register: Register
