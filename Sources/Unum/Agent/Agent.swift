@@ -178,19 +178,16 @@ extension Agent {
   ///   - sender: the client whose notify caused these effects.
   ///   - datagram: the datagram that caused them, as it was before decryption.
   func perform(_ outcome: AgentState.PendingWork, via sender: History.Client? = nil, received datagram: [UInt8] = []) {
-    let hasVoters = configuration.settings.voters != nil
     for wakeup in outcome.wakeups { wakeup.yield() }
     var outgoing: [(bytes: [UInt8], to: Address)] = []
-    var hasAgreed = false
-    var beginsRound = false
     for effect in outcome.effects {
       switch effect {
       case .send(let bytes, let target): outgoing.append((bytes, target))
       case .publish, .retract, .readiness, .publishMembers: break
       case .confirmFresh: encryption.prove(datagram)
-      case .answer where hasVoters: hasAgreed = true
-      case .report(let report) where hasVoters && report.newStamp != nil: hasAgreed = true
       case .answer(let request, let answer):
+        dispatch(outgoing, mustArm: false)
+        outgoing.removeAll()
         let client = core.withLockedValue { $0.waiting.removeValue(forKey: request) }
         give(answer, to: client)
       case .notify(let target, let stamp, let lineage): workers?.notifier.post(stamp, lineage, to: target)
@@ -200,26 +197,13 @@ extension Agent {
           self?.handle(.portAnswered(member, isOpen: isOpen))
         }
       case .store(let stamp, let lineage, let timeLeft): store(stamp, lineage, timeLeft: timeLeft, votes: nil)
-      case .storeVotes(let votes, let stamp, let timeLeft):
-        store(stamp, .unknown, timeLeft: timeLeft, votes: votes)
-        beginsRound = true
+      case .storeVotes(let votes, let stamp, let timeLeft): store(stamp, .unknown, timeLeft: timeLeft, votes: votes)
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
       case .report(let report): note(report, via: sender)
       case .left: left.open()
       }
     }
-    // If another round begins, the voters can sync it while we answer. Otherwise our clients' answers go first.
-    if hasAgreed, !beginsRound { announceAgreed(outcome.effects) }
     dispatch(outgoing, mustArm: outcome.mustArm)
-    if hasAgreed, beginsRound { announceAgreed(outcome.effects) }
-  }
-
-  /// Answers clients in a cluster with voters, and then logs new values, so the log knows which were written here.
-  private func announceAgreed(_ effects: [Effect]) {
-    for case .answer(let request, let answer) in effects {
-      give(answer, to: core.withLockedValue { $0.waiting.removeValue(forKey: request) })
-    }
-    for case .report(let report) in effects where report.newStamp != nil { note(report, via: nil) }
   }
 
   private func note(_ report: Report, via sender: History.Client?) {

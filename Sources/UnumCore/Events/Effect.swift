@@ -1,4 +1,5 @@
-// A node's output: everything that it wants done, named in the imperative. Datagrams come last in each event's effects.
+// A node's output: everything that it wants done, named in the imperative. Datagrams come last in each event's effects,
+// except that a voter may send a round before it answers its clients (`Outbox.orderAgreedResults`).
 
 /// The receiver of a `/notify/<value>/<generation>`.
 package enum NotifyTarget: Equatable, Sendable {
@@ -100,6 +101,15 @@ package enum Report: Equatable, Sendable {
   /// We refuted a record of us that claimed this status, and now have this incarnation.
   case refuted(MemberStatus, incarnation: UInt64)
   case consensus(ConsensusReport)
+
+  /// The stamp that the node holds now, if this reports a new value.
+  package var newStamp: Stamp? {
+    switch self {
+    case .valueChanged(_, let stamp, _): stamp
+    case .timerEnded(let timed): timed.end
+    default: nil
+    }
+  }
 }
 
 /// Why a member's status changed.

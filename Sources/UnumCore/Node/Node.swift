@@ -311,7 +311,7 @@ package struct Node: Equatable, Sendable {
 
   // MARK: The outbox
 
-  /// Returns the effects of this event, followed by its datagrams.
+  /// Returns the effects of this event, together with its datagrams.
   private mutating func emptyOutbox() -> [Effect] {
     assert(outbox.news.isEmpty, "a part has not heard what another one found out")
     for index in outbox.datagrams.indices {
@@ -319,6 +319,7 @@ package struct Node: Equatable, Sendable {
       send(outbox.datagrams[index])
     }
     outbox.datagrams.removeAll(keepingCapacity: true)
+    if context.settings.voters != nil { outbox.orderAgreedResults() }
     defer { outbox.effects = [] }
     return outbox.effects
   }

@@ -90,14 +90,3 @@ final class NodeLog: Sendable {
     return fields.compactMapValues { $0.map(Logger.MetadataValue.string) }
   }
 }
-
-extension Report {
-  /// The stamp that the node holds now, if this reports a new value.
-  var newStamp: Stamp? {
-    switch self {
-    case .valueChanged(_, let stamp, _): stamp
-    case .timerEnded(let timed): timed.end
-    default: nil
-    }
-  }
-}

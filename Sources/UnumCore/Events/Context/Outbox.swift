@@ -118,4 +118,19 @@ struct Outbox: Equatable, Sendable {
   mutating func tell(_ item: News) { news.append(item) }
 
   mutating func report(_ report: Report) { emit(.report(report)) }
+
+  /// Orders the effects of a node in a cluster with voters, once its datagrams are among them.
+  ///
+  /// Answers come before the reports of new values, so that the log knows which values were written here. Both come
+  /// before the datagrams, unless a round begins: then the other voters can sync it while we answer.
+  mutating func orderAgreedResults() {
+    let answers = effects.filter { if case .answer = $0 { true } else { false } }
+    guard !answers.isEmpty else { return }
+    let reportsValue = { (effect: Effect) in if case .report(let it) = effect { it.newStamp != nil } else { false } }
+    let results = answers + effects.filter(reportsValue)
+    effects.removeAll { if case .answer = $0 { true } else { reportsValue($0) } }
+    let beginsRound = effects.contains { if case .storeVotes = $0 { true } else { false } }
+    let firstDatagram = effects.firstIndex { if case .send = $0 { true } else { false } }
+    effects.insert(contentsOf: results, at: beginsRound ? effects.endIndex : firstDatagram ?? effects.endIndex)
+  }
 }

@@ -1,0 +1,34 @@
+// The order of a voter's answers, reports and datagrams, which its owner keeps.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct EffectOrderTests {
+  /// The effects of the vote that commits a client's addition, as words, without repetitions.
+  private func committing(whileAnotherWaits: Bool) throws -> [String] {
+    var (voting, ballot, _) = try VoterFixture.proposing()
+    let state = try #require(voting.ask(.add(1)).proposals.first)
+    voting.fixture.syncsAtOnce = false
+    if whileAnotherWaits { voting.ask(.add(1)) }
+    let words = voting.store(state, in: ballot, from: 1).compactMap { effect in
+      switch effect {
+      case .publish: "publish"
+      case .storeVotes: "store"
+      case .send: "send"
+      case .answer: "answer"
+      case .report(.valueChanged): "report"
+      default: nil as String?
+      }
+    }
+    return words.reduce(into: []) { if $0.last != $1 { $0.append($1) } }
+  }
+
+  @Test func `a client is answered before the value is reported, and before the commit is sent`() throws {
+    #expect(try committing(whileAnotherWaits: false) == ["publish", "answer", "report", "send"])
+  }
+
+  @Test func `the next round is stored and sent before the last one is answered`() throws {
+    #expect(try committing(whileAnotherWaits: true) == ["publish", "store", "send", "answer", "report"])
+  }
+}
