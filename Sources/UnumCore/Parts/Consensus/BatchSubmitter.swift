@@ -34,6 +34,7 @@ struct BatchSubmitter: Equatable, Sendable {
 
   /// Begins a batch with the waiting operations. Even an empty one takes a round, or claims our seat.
   mutating func beginBatch(at now: Instant, using generator: inout Generator) {
+    assert(isIdle, "one batch at a time, because a seat holds one receipt")
     batch = Batch(id: generator.next() | 1, after: isSeated ? committed.round : 0, operations: pending.beginBatch())
     if waitingSince == nil { beginWait(at: now, using: &generator) }
     sentFirstAt = now
@@ -71,6 +72,7 @@ struct BatchSubmitter: Equatable, Sendable {
 
   /// Takes a later commit than the last. If our seat has moved in it, that decides the batch.
   mutating func learn(_ state: ConsensusState, endsImpasse: Bool, at now: Instant, into output: inout ConsensusOutput) {
+    assert(state.round > committed.round, "the committed round never falls")
     let after = batch?.after ?? committed.round
     let receipt = state.seats[seat]
     committed = state
