@@ -59,7 +59,7 @@ package struct PollAnswer: Equatable, Sendable {
   /// The highest ballot that the voter has seen.
   package var highest: Ballot
   package var disk: DiskHealth
-  /// Whether the voter's disk holds its seat, in the latest state that it knows.
+  /// Whether the voter's disk holds its seat in the latest state that it knows, and has synced some state.
   package var holdsSeat: Bool
   /// Whether the voter proposes in the highest ballot, and hears enough voters to finish a round.
   package var isProposing: Bool

@@ -77,7 +77,7 @@ struct QuorumMonitor: Equatable, Sendable {
       < majority
   }
 
-  /// The state of a seat, judged by the latest state that we know. A voter that knows a later one judges its own seat.
+  /// The state of a seat. Its voter must say that it holds the seat, and our latest state must agree, unless it is older.
   func state(of seat: Int, in known: ConsensusState, _ activeVoters: ActiveVoters) -> VoterState {
     guard let answer = entries[seat]?.answer else { return activeVoters.addresses[seat].isEmpty ? .away : .cutOff }
     switch answer.disk {
@@ -85,8 +85,9 @@ struct QuorumMonitor: Equatable, Sendable {
     case .hung: return .diskHung
     case .working: break
     }
-    let holdsSeat = answer.round > known.round ? answer.holdsSeat : known.holder(of: seat) == answer.identity
-    guard holdsSeat else { return .noSeat }
+    guard answer.holdsSeat, answer.round > known.round || known.holder(of: seat) == answer.identity else {
+      return .noSeat
+    }
     return activeVoters.hasMajority && max(heard.count, answer.heard.count) < majority ? .cutOff : .voting
   }
 

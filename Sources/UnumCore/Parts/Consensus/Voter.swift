@@ -12,7 +12,7 @@ struct Voter: Equatable, Sendable {
   /// The highest ballot that we have seen. Batches go to its seat.
   private(set) var highest: Ballot
   /// Whether our disk has been seen to hold our seat in a round after the bootstrap.
-  private(set) var hasHeldSeat: Bool
+  private var wasSeated: Bool
   /// Why no round can commit although enough voters answer, as our last attempt has shown.
   private var impasse: ConsensusProblem?
 
@@ -27,7 +27,7 @@ struct Voter: Equatable, Sendable {
     poller = VoterPoller(nonce: generator.next(), at: now)
     monitor = QuorumMonitor(ownSeat: seat, voters)
     highest = record.promised
-    hasHeldSeat = record.state.round > 1 && record.state.holder(of: seat) == record.identity
+    wasSeated = record.state.round > 1 && record.state.holder(of: seat) == record.identity
   }
 
   // MARK: What it knows
@@ -40,6 +40,12 @@ struct Voter: Equatable, Sendable {
   }
 
   private var holdsSeat: Bool { known.holder(of: seat) == identity }
+
+  /// Whether a restart would keep our identity. A commit may give us the seat before our disk has synced anything.
+  private var keepsIdentity: Bool { acceptor.synced.state.round > 0 }
+
+  /// Whether our disk has had our seat, and would still have it after a restart.
+  var hasHeldSeat: Bool { wasSeated && keepsIdentity }
 
   /// Whether anything shows that the voters have all met, and finished the bootstrap.
   func isBootstrapped(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
@@ -80,7 +86,7 @@ struct Voter: Equatable, Sendable {
   private func answer(to nonce: UInt64, at now: Instant) -> PollAnswer {
     PollAnswer(
       nonce: nonce, identity: identity, accepted: acceptor.synced.accepted, round: acceptor.synced.state.round,
-      highest: highest, disk: acceptor.health(at: now), holdsSeat: holdsSeat,
+      highest: highest, disk: acceptor.health(at: now), holdsSeat: holdsSeat && keepsIdentity,
       isProposing: proposer != nil && monitor.canBeginRound, heard: monitor.heard, impasse: impasse)
   }
 
@@ -144,12 +150,12 @@ struct Voter: Equatable, Sendable {
   ) {
     outbox.tell(.agreed(state.stamp, isOurs: isOurs))
     guard state.round > submitter.committed.round else { return }
-    let wasSeated = submitter.isSeated
+    let hadSeat = submitter.isSeated
     submitter.learn(state, endsImpasse: impasse != nil, at: now, into: &output)
     impasse = nil
     monitor.forgetImpasses()
-    if submitter.isSeated, state.round > 1 { hasHeldSeat = true }
-    if submitter.isSeated, !wasSeated { outbox.report(.consensus(.seated)) }
+    if submitter.isSeated, state.round > 1 { wasSeated = true }
+    if submitter.isSeated, !hadSeat { outbox.report(.consensus(.seated)) }
   }
 
   private mutating func see(_ ballot: Ballot, at now: Instant, using generator: inout Generator) {
@@ -167,7 +173,7 @@ struct Voter: Equatable, Sendable {
   /// because we have stored a stamp that nobody shows. Its proposer may have answered a client and died, and then it
   /// would stay hidden until the next write. We do not take over from a proposer that other voters still reach.
   private func wantsRound(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
-    if !submitter.isSeated || !hasHeldSeat || impasse != nil { return true }
+    if !submitter.isSeated || !wasSeated || acceptor.record.state.round == 0 || impasse != nil { return true }
     if isBehind(shown: shown) { return monitor.heard.contains(highest.seat) || !mayHaveProposer(activeVoters) }
     return acceptor.record.state.stamp > shown && !mayHaveProposer(activeVoters)
   }
