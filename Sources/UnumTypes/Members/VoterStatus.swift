@@ -14,6 +14,8 @@ public enum VoterState: String, Codable, CaseIterable, Sendable {
   case diskHung = "disk_hung"
   /// The voter's disk does not hold its seat: the disk is new, or the voters have not bootstrapped yet.
   case noSeat = "no_seat"
+  /// The voter has no seat, and its disk has the identity of another voter's, because a data directory was copied.
+  case diskCopied = "disk_copied"
 }
 
 /// One of the voters, and its state.

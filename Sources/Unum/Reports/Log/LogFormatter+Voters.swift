@@ -15,6 +15,7 @@ extension VoterStatus {
     case .diskFailed: "the disk of \(name) has failed"
     case .diskHung: "the disk of \(name) hangs"
     case .noSeat: "\(name) has no seat"
+    case .diskCopied: "\(name) has a copy of another voter's data directory"
     }
   }
 }
@@ -80,6 +81,12 @@ extension LogFormatter {
         .error,
         "Voters: the live members \(addresses.map(\.description).joined(separator: " and ")) have the same voter's "
           + "name, \(UntrustedText.name(name)); stop all but one, or give them another name", about: [.name])
+    case .copiedDisk(let names, let addresses):
+      LogLine(
+        .error,
+        "Voters: \(zip(names, addresses).map { "\(UntrustedText.name($0)) at \($1)" }.joined(separator: " and ")) "
+          + "have disks with the same identity, so a data directory was copied; keep the original, and start each "
+          + "copy again on an empty directory, one at a time")
     }
   }
 

@@ -41,6 +41,7 @@ extension LogLine {
     case .consensus(.failing): event("consensus_failing")
     case .consensus(.recovered): event("consensus_recovered")
     case .consensus(.duplicateName(let name, _)): event("duplicate_voter", ["member": name])
+    case .consensus(.copiedDisk(let names, _)): event("copied_disk", ["members": names.joined(separator: ",")])
     }
   }
 

@@ -63,4 +63,6 @@ package enum ConsensusReport: Equatable, Sendable {
   case recovered
   /// The active members at these addresses have shared one voter's name for some seconds.
   case duplicateName(String, [Address])
+  /// The voters with these names, at these addresses, have each shared a disk's identity for some seconds.
+  case copiedDisk([String], [Address])
 }

@@ -125,6 +125,9 @@ struct Consensus: Equatable, Sendable {
     case (.submit, _) where !context.members[member].isActive: return
     case (_, let seat?):
       guard isPlausible(message, from: seat, context) else { return refuse(incoming, as: .stamp, into: &outbox) }
+      if case .pollAnswer(let answer) = message, activeVoters.addresses[seat].contains(incoming.sender) {
+        reports.note(disk: answer.identity, in: seat, at: incoming.sender, now: context.time)
+      }
       voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
       forwarder?.receive(message, from: incoming.sender, context, into: &output)
     }
@@ -243,6 +246,9 @@ struct Consensus: Equatable, Sendable {
   ) {
     let now = context.time
     voter?.measure(activeVoters, at: now)
+    if let seat = voter?.seat, let identity = voter?.identity {
+      reports.note(disk: identity, in: seat, at: context.ourselves, now: now)
+    }
     if settledAt <= now, let problem = problem(shown: shown), voter?.refusesAtOnce(problem) == true {
       voter?.refuseWaiting(because: problem, into: &output)
     }

@@ -23,12 +23,31 @@ struct ConsensusReporter: Equatable, Sendable {
     }
   }
 
+  /// The disk that the voter at an address has lately answered with.
+  private struct Disk: Equatable, Sendable {
+    let identity: UInt64
+    let seat: Int
+    let address: Address
+    let until: Instant
+  }
+
   private var problems = Debouncer()
   private var duplicates = Debouncer()
+  private var copies = Debouncer()
+  /// Sorted by address, so that the same facts make the same report.
+  private var disks: [Disk] = []
 
-  var deadline: Instant { min(problems.deadline, duplicates.deadline) }
+  var deadline: Instant { min(problems.deadline, duplicates.deadline, copies.deadline) }
 
-  /// Reports lasting problems and duplicate names. `failure` is a `ConsensusReport.failing` if operations fail now.
+  /// Notes the identity of a voter's disk, which may be our own.
+  mutating func note(disk identity: UInt64, in seat: Int, at address: Address, now: Instant) {
+    disks.removeAll { $0.address == address }
+    let disk = Disk(identity: identity, seat: seat, address: address, until: now + ConsensusReporter.diskLifetime)
+    disks.insert(disk, at: disks.firstIndex { address < $0.address } ?? disks.endIndex)
+  }
+
+  /// Reports lasting problems, duplicate names and copied disks.
+  /// - Parameter failure: a `ConsensusReport.failing` if operations fail now.
   mutating func advance(
     _ failure: ConsensusReport?, _ activeVoters: ActiveVoters, at now: Instant, into outbox: inout Outbox
   ) {
@@ -38,8 +57,14 @@ struct ConsensusReporter: Equatable, Sendable {
       ConsensusReport.duplicateName(activeVoters.voters.names[$0], activeVoters.addresses[$0])
     }
     for report in duplicates.news(names, at: now) ?? [] { outbox.report(.consensus(report)) }
+    disks.removeAll { $0.until <= now }
+    let copied = disks.filter { disk in disks.count { $0.identity == disk.identity } > 1 }
+    let report = ConsensusReport.copiedDisk(copied.map { activeVoters.voters.names[$0.seat] }, copied.map(\.address))
+    for report in copies.news(copied.isEmpty ? [] : [report], at: now) ?? [] { outbox.report(.consensus(report)) }
   }
 
   /// How long a problem must last: longer than failure detection takes, and than a new cluster's first node waits.
   private static let delay: Duration = .seconds(3)
+  /// How long we remember a disk: above two polls, and below `delay`, so that a disk that has moved is no copy.
+  private static let diskLifetime: Duration = .milliseconds(2500)
 }

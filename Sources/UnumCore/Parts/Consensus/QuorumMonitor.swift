@@ -73,8 +73,11 @@ struct QuorumMonitor: Equatable, Sendable {
   /// Whether so many voters answer with other disks that the rest are no majority. A voter that has its seat begins no
   /// round without a quorum, so it cannot learn this as a proposer does.
   func hasLostDisks(of known: ConsensusState, _ activeVoters: ActiveVoters) -> Bool {
-    entries.indices.count { state(of: $0, in: known, activeVoters) != .noSeat || activeVoters.isDuplicated($0) }
-      < majority
+    let lost = entries.indices.count { seat in
+      let state = state(of: seat, in: known, activeVoters)
+      return (state == .noSeat || state == .diskCopied) && !activeVoters.isDuplicated(seat)
+    }
+    return lost >= majority
   }
 
   /// The state of a seat. Its voter must say that it holds the seat, and our latest state must agree, unless it is older.
@@ -86,7 +89,7 @@ struct QuorumMonitor: Equatable, Sendable {
     case .working: break
     }
     guard answer.holdsSeat, answer.round > known.round || known.holder(of: seat) == answer.identity else {
-      return .noSeat
+      return entries.count { $0?.answer.identity == answer.identity } > 1 ? .diskCopied : .noSeat
     }
     return activeVoters.hasMajority && max(heard.count, answer.heard.count) < majority ? .cutOff : .voting
   }

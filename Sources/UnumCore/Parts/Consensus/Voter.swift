@@ -32,7 +32,7 @@ struct Voter: Equatable, Sendable {
 
   // MARK: What it knows
 
-  private var identity: UInt64 { acceptor.record.identity }
+  var identity: UInt64 { acceptor.record.identity }
 
   /// The latest state that we have accepted or seen committed.
   private var known: ConsensusState {
