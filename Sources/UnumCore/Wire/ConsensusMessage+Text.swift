@@ -42,7 +42,7 @@ extension ConsensusMessage {
     case .poll: "polls"
     case .pollAnswer(let answer):
       "has synced round \(answer.round) of ballot \(answer.accepted.counter) (\(answer.disk))"
-    case .forwardingToken(let token, _):
+    case .forwardingToken(let token, _, _):
       token.problem.map { "gives no forwarding token (\($0))" } ?? "gives a forwarding token"
     case .forward(let forward): "forwards its batch \(forward.id.number), of \(forward.operations.count)"
     case .verdict(let id, .applied(let before), _): "batch \(id.number) was applied to \(before.inWords)"

@@ -12,12 +12,13 @@ package enum ConsensusMessage: Equatable, Sendable {
   case commit(ConsensusState)
   /// "Put this into a round", from the voter with this disk to the proposer. Answered by `commit`.
   case submit(identity: UInt64, Batch)
-  /// "What has your disk synced, and what is your status?" Answered by `pollAnswer`, without a sync.
-  case poll(nonce: UInt64)
+  /// "What has your disk synced, and what is your status?" Answered by `pollAnswer`, without a sync. The answer repeats
+  /// the time by the sender's clock, as TCP's timestamps do, so that every copy of a poll measures its own round trip.
+  case poll(nonce: UInt64, sentAt: Instant)
   case pollAnswer(PollAnswer)
-  /// "Give me a forwarding token", from a node that does not vote. Answered by `forwardingToken`.
-  case forwardingTokenWanted
-  case forwardingToken(ForwardingToken, VoterView)
+  /// "Give me a forwarding token", from a node that does not vote. Answered by `forwardingToken`, with the same time.
+  case forwardingTokenWanted(sentAt: Instant)
+  case forwardingToken(ForwardingToken, VoterView, askedAt: Instant)
   /// "Submit this for me." Answered by `verdict`.
   case forward(ForwardedBatch)
   /// The batch's result, and a forwarding token for the next one.
@@ -67,11 +68,14 @@ package struct PollAnswer: Equatable, Sendable {
   package var heard: SeatSet
   /// Why no round can commit although enough voters answer, if the voter has found that.
   package var impasse: ConsensusProblem?
+  /// When the poll was sent, by the asker's clock.
+  package var askedAt = Instant.distantFuture
+  /// The voter's distance to the farthest member of its nearest quorum; nil if it knows of no quorum.
+  package var quorumDistance: Duration?
 
   package init(
     nonce: UInt64, identity: UInt64, accepted: Ballot, round: UInt64, highest: Ballot, disk: DiskHealth,
-    holdsSeat: Bool,
-    isProposing: Bool, heard: SeatSet, impasse: ConsensusProblem? = nil
+    holdsSeat: Bool, isProposing: Bool, heard: SeatSet, impasse: ConsensusProblem? = nil
   ) {
     self.nonce = nonce
     self.identity = identity

@@ -5,17 +5,19 @@
 //   3 vote           8 bytes of identity, promised ballot, accepted ballot, state
 //   4 commit         state
 //   5 submit         8 bytes each of identity, id and after; operations
-//   6 token wanted   nothing
+//   6 token wanted   time
 //   7 token          token; 1 byte, the number of seats; 1 of `VoterState` for each; 1, the proposer's seat plus one,
-//                    or 0
+//                    or 0; the time of the question
 //   8 forward        8 bytes each of process and number; token; 4 bytes of timeout in ms; operations
 //   9 verdict        8 bytes each of process and number; 1 byte (0 applied, 1 not applied, 2 unknown); 1 byte of
 //                    `ConsensusProblem`, or 0; the stamp before, or zeros; token
-//  10 poll           8 bytes of nonce
+//  10 poll           8 bytes of nonce; time
 //  11 poll answer    8 bytes each of nonce, identity and round; accepted and highest ballot; 1 byte of `DiskHealth`;
 //                    1 byte (bit 0: it holds its seat; bit 1: it proposes); 1 byte with a bit for each seat that it
-//                    hears; 1 byte of `ConsensusProblem`, or 0
+//                    hears; 1 byte of `ConsensusProblem`, or 0; the time of the poll; 4 bytes, the distance to its
+//                    quorum in microseconds, or all ones
 //
+//   time        8 bytes, which mean something only to the asker
 //   ballot      8 bytes of counter; 1 of seat and 7 random ones
 //   state       1 byte, the number of seats; 8 of round; stamp; for each seat 8 each of holder, round and batch, and a
 //               stamp
@@ -61,10 +63,10 @@ extension Wire {
     case .vote(let record): return 1 + word + 2 * pair + size(of: record.state)
     case .commit(let state): return 1 + size(of: state)
     case .submit(_, let batch): return 1 + 3 * word + 2 + size(of: batch.operations)
-    case .forwardingTokenWanted: return 1
-    case .poll: return 1 + word
-    case .pollAnswer: return 1 + 3 * word + 2 * pair + 4
-    case .forwardingToken(_, let view): return 1 + token + 2 + view.states.count
+    case .forwardingTokenWanted: return 1 + word
+    case .poll: return 1 + 2 * word
+    case .pollAnswer: return 1 + 3 * word + 2 * pair + 4 + word + 4
+    case .forwardingToken(_, let view, _): return 1 + token + 2 + view.states.count + word
     case .forward(let forward): return 1 + pair + token + 4 + 2 + size(of: forward.operations)
     case .verdict(_, .applied(let before), _): return 1 + pair + 2 + size(of: before) + token
     case .verdict: return 1 + pair + 2 + pair + token
@@ -90,11 +92,14 @@ extension WireEncoder {
     case .submit(let identity, let batch):
       begin(5, identity, batch.id, batch.after)
       put(batch.operations)
-    case .forwardingTokenWanted: begin(6)
-    case .forwardingToken(let token, let view):
+    case .forwardingTokenWanted(let sentAt):
+      begin(6)
+      put(sentAt.microseconds)
+    case .forwardingToken(let token, let view, let askedAt):
       begin(7)
       put(token)
       put(view)
+      put(askedAt.microseconds)
     case .forward(let forward):
       begin(8, forward.id.process, forward.id.number)
       put(forward.forwardingToken)
@@ -104,7 +109,9 @@ extension WireEncoder {
       begin(9, id.process, id.number)
       put(verdict)
       put(token)
-    case .poll(let nonce): begin(10, nonce)
+    case .poll(let nonce, let sentAt):
+      begin(10, nonce)
+      put(sentAt.microseconds)
     case .pollAnswer(let answer): put(answer)
     }
   }
@@ -117,6 +124,8 @@ extension WireEncoder {
     put(UInt8((answer.holdsSeat ? 1 : 0) | (answer.isProposing ? 2 : 0)))
     put(answer.heard.bits)
     put(answer.impasse?.rawValue ?? 0)
+    put(answer.askedAt.microseconds)
+    put(UInt32(clamping: answer.quorumDistance?.microseconds ?? .max))
   }
 
   private mutating func put(_ view: VoterView) {
@@ -201,15 +210,15 @@ extension WireDecoder {
     case 5:
       .submit(
         identity: try identifier(), Batch(id: try identifier(), after: try integer(), operations: try operations()))
-    case 6: .forwardingTokenWanted
-    case 7: .forwardingToken(try forwardingToken(), try voterView())
+    case 6: .forwardingTokenWanted(sentAt: try instant())
+    case 7: .forwardingToken(try forwardingToken(), try voterView(), askedAt: try instant())
     case 8:
       .forward(
         ForwardedBatch(
           id: try forwardID(), forwardingToken: try forwardingToken(), timeout: try timeout(),
           operations: try operations()))
     case 9: .verdict(try forwardID(), try verdict(), try forwardingToken())
-    case 10: .poll(nonce: try integer())
+    case 10: .poll(nonce: try integer(), sentAt: try instant())
     case 11: .pollAnswer(try pollAnswer())
     default: throw DecodeError(.unsupported)
     }
@@ -221,6 +230,8 @@ extension WireDecoder {
     guard number != 0 else { throw DecodeError(.malformed) }
     return number
   }
+
+  private mutating func instant() throws(DecodeError) -> Instant { Instant(microseconds: try integer()) }
 
   private mutating func ballot() throws(DecodeError) -> Ballot {
     Ballot(counter: try integer(), proposer: try integer())
@@ -271,10 +282,14 @@ extension WireDecoder {
     let highest = try ballot()
     let disk = DiskHealth(rawValue: try integer()) ?? .failed
     let flags = try integer(UInt8.self)
-    return PollAnswer(
+    var answer = PollAnswer(
       nonce: nonce, identity: identity, accepted: accepted, round: round, highest: highest, disk: disk,
       holdsSeat: flags & 1 != 0, isProposing: flags & 2 != 0, heard: SeatSet(bits: try integer()),
       impasse: try problem())
+    answer.askedAt = try instant()
+    let distance = try integer(UInt32.self)
+    answer.quorumDistance = distance == .max ? nil : .microseconds(distance)
+    return answer
   }
 
   /// Reads the voters' states. An unknown state, from a later version, counts as away.
@@ -295,7 +310,7 @@ extension WireDecoder {
   }
 
   private mutating func forwardingToken() throws(DecodeError) -> ForwardingToken {
-    ForwardingToken(process: try integer(), expires: Instant(microseconds: try integer()), problem: try problem())
+    ForwardingToken(process: try integer(), expires: try instant(), problem: try problem())
   }
 
   private mutating func verdict() throws(DecodeError) -> BatchVerdict {

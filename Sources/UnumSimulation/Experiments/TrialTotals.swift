@@ -71,8 +71,14 @@ package struct TrialTotals: Sendable {
     trial.isIntroduced = false
     let share = [0.1, 0.3, 1][shape.below(3)]
     let hasTimers = trial.kinds.contains(.timedWrites)
-    trial.kinds = FaultKind.allCases.filter {
-      $0 == .timedWrites ? hasTimers : shape.chance(share) || !FaultKind.plain.contains($0)
+    // Distant sites make rounds rare, so only some trials have them.
+    var sites = Generator(seed: seed, for: "distant sites")
+    trial.kinds = FaultKind.allCases.filter { kind in
+      switch kind {
+      case .timedWrites: hasTimers
+      case .sites: sites.chance(0.3)
+      default: shape.chance(share) || !FaultKind.plain.contains(kind)
+      }
     }
     // A restored disk voids the guarantees of Paxos, and so disables most of the checks.
     if !shape.chance(0.2) { trial.kinds.removeAll { $0 == .restoredDisk } }

@@ -6,6 +6,16 @@ enum NetworkFaults {
     episodes.planSwitch(every: 20, lasting: 10) { episodes, id in .worsen(id, conditions(of: kind, &episodes)) }
   }
 
+  /// Spreads the hosts over three sites, up to 160 ms of round trip apart, for long enough to move the proposer.
+  static func planSites(_ episodes: inout EpisodeGenerator) {
+    episodes.planSwitch(every: 6, lasting: 10) { episodes, id in
+      let places = [0, episodes.generator.below(20), 20 + episodes.generator.below(60)]
+      var conditions = NetworkConditions.none
+      conditions.sites = (0..<episodes.hosts).map { _ in .milliseconds(episodes.generator.pick(places)) }
+      return .worsen(id, conditions)
+    }
+  }
+
   private static func conditions(of kind: FaultKind, _ episodes: inout EpisodeGenerator) -> NetworkConditions {
     var conditions = NetworkConditions.none
     let strength = Double(1 + episodes.generator.below(100)) / 100

@@ -57,6 +57,7 @@ package struct Schedule: Sendable {
     case .lostNames, .oddNames, .falseNames, .noise, .lies, .forgeries, .flood, .writes, .notifies, .highNotifies,
       .copies, .slowNames:
       OutsideFaults.plan(kind, &episodes)
+    case .sites: NetworkFaults.planSites(&episodes)
     case .timedWrites: TimedWriteEpisodes.plan(hasVoters: roles != nil, &episodes)
     case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes, .voterPartition, .emptyStart,
       .restoredDisk:

@@ -21,10 +21,10 @@ extension FuzzInput {
     case 4:
       let batch = Batch(id: UInt64(byte()) + 1, after: count(near: clock), operations: operations(near: clock))
       return .submit(identity: FuzzInput.disk(below(8)), batch)
-    case 5: return .forwardingTokenWanted
-    case 6: return .forwardingToken(forwardingToken(), view(seats: seats))
+    case 5: return .forwardingTokenWanted(sentAt: .distantFuture)
+    case 6: return .forwardingToken(forwardingToken(), view(seats: seats), askedAt: .distantFuture)
     case 7: return .forward(forward(forwardingToken(), near: clock))
-    case 9: return .poll(nonce: UInt64(byte()))
+    case 9: return .poll(nonce: UInt64(byte()), sentAt: .distantFuture)
     case 10: return .pollAnswer(pollAnswer(near: clock))
     default: return .verdict(forwardID(), verdict(near: clock), forwardingToken())
     }

@@ -133,15 +133,18 @@ private struct VoterHistory {
       state.seats[0] = Seat(
         holder: identity, round: state.round, batch: [batch.id, 0, 2][input.below(3)], before: state.stamp)
       return .commit(state)
-    case .poll(let nonce):
-      return .pollAnswer(
-        PollAnswer(
-          nonce: nonce, identity: disk, accepted: record.accepted, round: state.round + UInt64(input.below(2)),
-          highest: record.promised, disk: .working, holdsSeat: true, isProposing: input.flag(),
-          heard: SeatSet(bits: .max)))
-    case .pollAnswer: return .poll(nonce: 1)
-    case .forwardingTokenWanted: return .forwardingToken(input.forwardingToken(), input.view(seats: voters.names.count))
-    case .forwardingToken(let forwardingToken, _), .verdict(_, _, let forwardingToken):
+    case .poll(let nonce, let sentAt):
+      var answer = PollAnswer(
+        nonce: nonce, identity: disk, accepted: record.accepted, round: state.round + UInt64(input.below(2)),
+        highest: record.promised, disk: .working, holdsSeat: true, isProposing: input.flag(), heard: SeatSet(bits: .max)
+      )
+      answer.askedAt = input.flag() ? sentAt : Instant(microseconds: input.integer())
+      answer.quorumDistance = [nil, .zero, .milliseconds(80), .microseconds(UInt32.max - 1)][input.below(4)]
+      return .pollAnswer(answer)
+    case .pollAnswer: return .poll(nonce: 1, sentAt: .distantFuture)
+    case .forwardingTokenWanted(let sentAt):
+      return .forwardingToken(input.forwardingToken(), input.view(seats: voters.names.count), askedAt: sentAt)
+    case .forwardingToken(let forwardingToken, _, _), .verdict(_, _, let forwardingToken):
       return .forward(input.forward(forwardingToken, near: now.wall))
     case .forward(let forward): return .verdict(forward.id, input.verdict(near: now.wall), input.forwardingToken())
     }

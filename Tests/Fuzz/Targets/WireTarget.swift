@@ -49,7 +49,7 @@ enum WireTarget {
       try expect(identity != Seat.vacant && batch.id != 0, "\(message) was decoded")
       try checkLimits(batch.operations)
     case .forward(let forward): try checkLimits(forward.operations)
-    case .forwardingToken(_, let view): try expect(view.proposer ?? 0 < view.states.count, "\(view) was decoded")
+    case .forwardingToken(_, let view, _): try expect(view.proposer ?? 0 < view.states.count, "\(view) was decoded")
     case .prepare, .poll, .pollAnswer, .forwardingTokenWanted, .verdict: break
     }
   }

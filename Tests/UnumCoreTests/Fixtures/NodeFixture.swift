@@ -157,9 +157,10 @@ struct NodeFixture {
         let message = peer.message(.nack, nonce: nonce, digest: digest)
         pending.append((time + Int64(deadline) * 800, message, peer.address))
       }
-    case .consensus(.poll(let nonce)):
+    case .consensus(.poll(let nonce, let sentAt)):
       guard var answer = pollAnswers[peer.address] else { return }
       answer.nonce = nonce
+      answer.askedAt = sentAt
       pending.append(
         (time + 2 * NodeFixture.delay, peer.message(.consensus(.pollAnswer(answer)), digest: digest), peer.address))
     default: break

@@ -161,6 +161,17 @@ extension Peer {
   }
 }
 
+/// Messages for tests that do not care when a question was asked.
+extension ConsensusMessage {
+  static let tokenWanted = forwardingTokenWanted(sentAt: Instant(microseconds: 3))
+
+  static func poll(nonce: UInt64) -> Self { .poll(nonce: nonce, sentAt: .distantFuture) }
+
+  static func token(_ token: ForwardingToken, _ view: VoterView) -> Self {
+    .forwardingToken(token, view, askedAt: Instant(microseconds: 1 << 60))
+  }
+}
+
 extension VoterView {
   static let healthy = VoterView(states: [.voting, .voting, .voting], proposer: 1)
 }
@@ -202,11 +213,15 @@ extension [Effect] {
   var votes: [VoterRecord] { distinct { if case .vote(let record) = $0 { record } else { nil } } }
   var commits: [ConsensusState] { distinct { if case .commit(let state) = $0 { state } else { nil } } }
   var batches: [Batch] { distinct { if case .submit(_, let batch) = $0 { batch } else { nil } } }
-  var polls: [UInt64] { distinct { if case .poll(let nonce) = $0 { nonce } else { nil } } }
+  var polls: [UInt64] { distinct { if case .poll(let nonce, _) = $0 { nonce } else { nil } } }
   var pollAnswers: [PollAnswer] { distinct { if case .pollAnswer(let answer) = $0 { answer } else { nil } } }
-  var views: [VoterView] { distinct { if case .forwardingToken(_, let view) = $0 { view } else { nil } } }
+  /// The time in each question for a forwarding token.
+  var tokenQuestions: [Instant] {
+    messages.compactMap { if case .forwardingTokenWanted(let sentAt) = $0.message { sentAt } else { nil } }
+  }
+  var views: [VoterView] { distinct { if case .forwardingToken(_, let view, _) = $0 { view } else { nil } } }
   var forwardingTokens: [ForwardingToken] {
-    distinct { if case .forwardingToken(let forwardingToken, _) = $0 { forwardingToken } else { nil } }
+    distinct { if case .forwardingToken(let forwardingToken, _, _) = $0 { forwardingToken } else { nil } }
   }
   var forwards: [ForwardedBatch] { distinct { if case .forward(let forward) = $0 { forward } else { nil } } }
   var verdicts: [BatchVerdict] { distinct { if case .verdict(_, let verdict, _) = $0 { verdict } else { nil } } }

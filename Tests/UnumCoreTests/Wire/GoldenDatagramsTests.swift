@@ -38,7 +38,7 @@ import Testing
     ("gossip", message(.gossip, [records[0]])),
     ("pull", message(.pull(after: v4, buckets: (0..<16).map { $0 }))), ("page", message(.page(more: true), records)),
     ("notice", message(.notice(.taken))), ("direct_mail", message(.directMail)),
-    ("consensus", message(.consensus(.forwardingTokenWanted))),
+    ("consensus", message(.consensus(.tokenWanted))),
   ]
 
   /// The fields that only some datagrams have.
@@ -81,19 +81,21 @@ import Testing
     ]
     let token = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .noSeat)
     let id = ForwardID(process: 6, number: 1)
-    let answer = PollAnswer(
+    var answer = PollAnswer(
       nonce: 12, identity: 0x1111, accepted: earlier, round: 30, highest: ballot, disk: .hung, holdsSeat: true,
       isProposing: false, heard: SeatSet(bits: 6), impasse: .belowKnown)
+    answer.askedAt = Instant(microseconds: 13)
+    answer.quorumDistance = .milliseconds(80)
     let all: [(String, ConsensusMessage)] = [
       ("prepare", .prepare(ballot)), ("accept", .accept(ballot, state)), ("commit", .commit(state)),
       ("vote", .vote(VoterFixture.record(0x1111, promised: ballot, accepted: earlier, state))),
       ("submit", .submit(identity: 0x1111, Batch(id: 41, after: 29, operations: operations))),
-      ("token", .forwardingToken(token, VoterView(states: [.voting, .diskHung, .noSeat], proposer: 0))),
+      ("token", .token(token, VoterView(states: [.voting, .diskHung, .noSeat], proposer: 0))),
       (
         "forward",
         .forward(ForwardedBatch(id: id, forwardingToken: token, timeout: .seconds(2), operations: operations))
       ),
-      ("verdict", .verdict(id, .applied(before: timed), token)), ("poll", .poll(nonce: 12)),
+      ("verdict", .verdict(id, .applied(before: timed), token)), ("poll", .poll(nonce: 12, sentAt: answer.askedAt)),
       ("poll_answer", .pollAnswer(answer)),
     ]
     return all.map { ($0, message(.consensus($1))) }

@@ -3,8 +3,9 @@
 // There is no election. A voter sends its batch to whoever has begun the highest ballot, and after the takeover timeout
 // it begins a higher one. That timeout doubles with each new ballot until the batch is decided, so however slow the
 // disks are, some ballot lasts long enough. A voter whose own disk is slow waits longer, or voters whose disks all turn
-// slow would keep taking over from each other. Rejected: letting the failure detector choose the proposer (a machine
-// that vanishes is dead only after a second, and one whose disk hangs never is).
+// slow would keep taking over from each other. So does a voter that is far from the proposer, or it would take the role
+// from the site that has the quorum. Rejected: letting the failure detector choose the proposer (a machine that
+// vanishes is dead only after a second, and one whose disk hangs never is).
 
 struct BatchSubmitter: Equatable, Sendable {
   var pending = PendingOperations()
@@ -56,11 +57,15 @@ struct BatchSubmitter: Equatable, Sendable {
 
   /// When to begin a ballot.
   /// - Parameter mayHaveProposer: false if we know that nobody proposes, so that there is no slow round to wait for.
+  /// - Parameter networkTime: what a batch takes on the network alone. We wait at least twice as long.
   /// - Parameter slowDiskTime: until when slow disks explain a wait that began at this time.
-  func takeoverTime(mayHaveProposer: @autoclosure () -> Bool, slowDiskTime: (Instant) -> Instant) -> Instant {
+  func takeoverTime(
+    mayHaveProposer: @autoclosure () -> Bool, networkTime: Duration, slowDiskTime: (Instant) -> Instant
+  ) -> Instant {
     guard let waitingSince else { return .distantFuture }
-    let time = max(waitingSince + takeoverTimeout * jitter, slowDiskTime(waitingSince))
-    let withoutProposer = waitingSince + min(takeoverTimeout, BatchSubmitter.timeoutWithoutProposer) * jitter
+    let timeout = min(max(takeoverTimeout, networkTime * 2), BatchSubmitter.longestTimeout)
+    let time = max(waitingSince + timeout * jitter, slowDiskTime(waitingSince))
+    let withoutProposer = waitingSince + min(timeout, BatchSubmitter.timeoutWithoutProposer) * jitter
     return time > withoutProposer && !mayHaveProposer() ? withoutProposer : time
   }
 

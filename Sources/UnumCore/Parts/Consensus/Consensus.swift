@@ -115,10 +115,10 @@ struct Consensus: Equatable, Sendable {
     updateActiveVoters(context)
     var output = ConsensusOutput()
     switch (message, activeVoters.voters.seat(of: context.members[member].name)) {
-    case (.forwardingTokenWanted, _):
+    case (.forwardingTokenWanted(let sentAt), _):
       voter?.measure(activeVoters, at: context.time)
       guard let token = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
-      output.send(.forwardingToken(token, view), toNode: incoming.sender)
+      output.send(.forwardingToken(token, view, askedAt: sentAt), toNode: incoming.sender)
     case (.forward(let forward), _): take(forward, from: incoming.sender, context, into: &output)
     case (_, nil): return refuse(incoming, as: .notMember, into: &outbox)
     // An inactive member does not count as a duplicate name, so it could take the seat from a running voter.
@@ -171,7 +171,7 @@ struct Consensus: Equatable, Sendable {
     case .commit(let state): isState(state)
     case .submit(_, let batch): batch.after <= ceiling
     case .pollAnswer(let answer): isBallot(answer.highest)
-    case .forwardingToken(_, let view): view.states.count == seats
+    case .forwardingToken(_, let view, _): view.states.count == seats
     case .poll, .forwardingTokenWanted, .forward, .verdict: true
     }
   }

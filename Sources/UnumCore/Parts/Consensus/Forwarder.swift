@@ -3,7 +3,8 @@
 // A datagram may come twice and however late, and a voter cannot remember every batch for ever. So a batch needs a
 // forwarding token, which names one process of one voter and expires by that voter's own clock; the voter remembers the
 // batch until then. A batch keeps its first token, so it never reaches a second voter. Asking for a token has no side
-// effects, so we ask all voters and take the first answer. Each verdict (a batch's result) brings the next token.
+// effects, so we ask all voters and take the first answer, which is the nearest voter's. Each verdict (a batch's result)
+// brings the next token, but every few seconds we ask all again, because a nearer voter may have come back.
 //
 // Rejected: a seat for every node (the state would not fit into a datagram), and deadlines by the wall clock (a clock
 // that is set back would let a batch in twice).
@@ -24,6 +25,11 @@ struct Forwarder: Equatable, Sendable {
   private var voter: Address?
   private var resends = Forwarder.usualResends
   private var sendAt = Instant.distantFuture
+  /// Since when the waiting operations have needed a token. An answer to an earlier question may be from a far voter,
+  /// although it comes first.
+  private var wantedSince = Instant.distantFuture
+  /// Until when we stay with the voter that answered first.
+  private var keepVoterUntil = Instant.distantFuture
   /// Whether a voter has answered since the last `advance`.
   private var hasNews = false
 
@@ -40,21 +46,24 @@ struct Forwarder: Equatable, Sendable {
     _ message: ConsensusMessage, from sender: Address, _ context: Context, into output: inout ConsensusOutput
   ) {
     switch message {
-    case .forwardingToken(let token, let view):
+    case .forwardingToken(let token, let view, let askedAt):
       survey.note(view, problem: token.problem, from: sender, context)
-      take(token, from: sender, at: context.time)
+      if askedAt >= wantedSince { take(token, from: sender, at: context.time) }
     case .verdict(let id, let verdict, let token) where id == batch?.id && sender == voter:
       endBatch(verdict, into: &output)
       survey.note(problem: token.problem, from: sender, context)
-      take(token, from: sender, at: context.time)
-    default: break
+      if context.time < keepVoterUntil { take(token, from: sender, at: context.time) }
+    default: return
     }
+    hasNews = true
   }
 
   private mutating func take(_ token: ForwardingToken, from sender: Address, at now: Instant) {
-    hasNews = true
     guard token.problem == nil, batch == nil, offer.map({ $0.until < now }) ?? true else { return }
     offer = Offer(forwardingToken: token, voter: sender, until: now + Forwarder.freshness)
+    guard wantedSince <= now else { return }
+    wantedSince = .distantFuture
+    keepVoterUntil = now + Forwarder.choiceInterval
   }
 
   private mutating func endBatch(_ verdict: BatchVerdict, into output: inout ConsensusOutput) {
@@ -78,9 +87,10 @@ struct Forwarder: Equatable, Sendable {
       endBatch(.unknown(.timeout), into: &output)
     }
     let wantsToken = send(context, into: &output)
+    if wantsToken { wantedSince = min(wantedSince, context.time) }
     if wantsToken || survey.isDue(at: context.time) {
       survey.asked(context)
-      output.broadcast(.forwardingTokenWanted)
+      output.broadcast(.forwardingTokenWanted(sentAt: context.time))
     }
     // What the voters said may be seconds old, so we refuse only on a new answer, or if none answers at all.
     if mayRefuse, hasNews || survey.isSilent(activeVoters, at: context.time), let problem = survey.problem,
@@ -89,7 +99,9 @@ struct Forwarder: Equatable, Sendable {
       pending.refuseWaiting(because: problem, into: &output)
     }
     hasNews = false
-    if batch == nil, !pending.isWaiting { sendAt = .distantFuture }
+    guard batch == nil, !pending.isWaiting else { return }
+    sendAt = .distantFuture
+    wantedSince = .distantFuture
   }
 
   /// Begins a batch if there is a token for it, and sends it when due. Returns whether to ask for a token now.
@@ -120,7 +132,9 @@ struct Forwarder: Equatable, Sendable {
     sendAt = .distantFuture
   }
 
-  /// How much sooner the voter gives up on a batch at most: a round trip around the world.
+  /// How often a busy node chooses its voter anew. Each choice costs one round trip to the nearest voter.
+  private static let choiceInterval: Duration = .seconds(2)
+  /// The largest margin that we subtract from a forwarded deadline: a round trip around the world.
   private static let longestMargin: Duration = .milliseconds(300)
   /// How long we use a forwarding token. It is short, because a batch for a voter that has died has an unknown outcome.
   private static let freshness: Duration = .milliseconds(20)

@@ -1,4 +1,4 @@
-// Measures at a voter who can vote now, by the last answer of each seat to its polls.
+// Measures at a voter who can vote now, and how far away, by the answers of each seat to its polls.
 //
 // The member list cannot tell. A voter may be a live member because others reach it, while a firewall keeps it from the
 // voters; or it runs, but its disk hangs or is not the one that holds the seat.
@@ -7,6 +7,7 @@ struct QuorumMonitor: Equatable, Sendable {
   private struct Entry: Equatable, Sendable {
     var answer: PollAnswer
     var until: Instant
+    var distance: Distance
   }
 
   private let ownSeat: Int
@@ -27,7 +28,9 @@ struct QuorumMonitor: Equatable, Sendable {
     {
       return
     }
-    entries[seat] = Entry(answer: answer, until: now + QuorumMonitor.window)
+    var distance = entries[seat]?.distance ?? Distance()
+    distance.note(sentAt: answer.askedAt, answeredAt: now)
+    entries[seat] = Entry(answer: answer, until: now + QuorumMonitor.window, distance: distance)
   }
 
   /// Notes a vote, which keeps the seat's last answer from expiring.
@@ -113,6 +116,29 @@ struct QuorumMonitor: Equatable, Sendable {
   /// Forgets the impasses that voters have reported, because a commit shows that they are over.
   mutating func forgetImpasses() { for seat in entries.indices { entries[seat]?.answer.impasse = nil } }
 
+  /// Our distance to the farthest member of our nearest quorum: what a round of ours takes, apart from the sync.
+  func quorumDistance(of known: ConsensusState, _ activeVoters: ActiveVoters) -> Duration? {
+    let distances = entries.indices.compactMap { seat in
+      state(of: seat, in: known, activeVoters) == .voting ? entries[seat]?.distance.value : nil
+    }
+    return distances.sorted().dropFirst(majority - 1).first
+  }
+
+  /// Whether the quorum of this ballot's proposer is much farther from that proposer than ours is from us. Each
+  /// takeover for this reason halves the distance, so the role comes to rest.
+  func isProposerFar(in ballot: Ballot, ours: @autoclosure () -> Duration?) -> Bool {
+    guard let theirs = entries[ballot.seat]?.answer.quorumDistance, theirs > QuorumMonitor.margin, let ours = ours()
+    else { return false }
+    return theirs > ours * 2 + QuorumMonitor.margin
+  }
+
+  /// What the network takes for a batch of ours in this ballot: to its proposer, to that proposer's quorum, and back.
+  func networkTime(in ballot: Ballot) -> Duration {
+    (entries[ballot.seat]?.distance.value ?? .zero) + (entries[ballot.seat]?.answer.quorumDistance ?? .zero)
+  }
+
+  /// The gain below which the proposer stays. Distances within one site differ by less, also on busy machines.
+  private static let margin: Duration = .milliseconds(5)
   /// How long an answer counts: several polls, so that loss or a busy machine makes no client fail. With more, an
   /// operator would wait longer than ten seconds to see an outage at a node that does not vote.
   static let window: Duration = .seconds(4)

@@ -15,6 +15,8 @@ struct Voter: Equatable, Sendable {
   private var wasSeated: Bool
   /// Why no round can commit although enough voters answer, as our last attempt has shown.
   private var impasse: ConsensusProblem?
+  /// From when we may take over from a proposer because it is far away.
+  private var mayPreemptAt: Instant
 
   init(
     seat: Int, of voters: VoterSet, _ record: VoterRecord, shown: Stamp, at now: Instant,
@@ -27,6 +29,7 @@ struct Voter: Equatable, Sendable {
     poller = VoterPoller(nonce: generator.next(), at: now)
     monitor = QuorumMonitor(ownSeat: seat, voters)
     highest = record.promised
+    mayPreemptAt = now
     wasSeated = record.state.round > 1 && record.state.holder(of: seat) == record.identity
   }
 
@@ -83,11 +86,13 @@ struct Voter: Equatable, Sendable {
     proposer != nil || monitor.mayHaveProposer(in: highest, activeVoters)
   }
 
-  private func answer(to nonce: UInt64, at now: Instant) -> PollAnswer {
-    PollAnswer(
+  private func answer(to nonce: UInt64, sentAt: Instant, at now: Instant) -> PollAnswer {
+    var answer = PollAnswer(
       nonce: nonce, identity: identity, accepted: acceptor.synced.accepted, round: acceptor.synced.state.round,
       highest: highest, disk: acceptor.health(at: now), holdsSeat: holdsSeat && keepsIdentity,
       isProposing: proposer != nil && monitor.canBeginRound, heard: monitor.heard, impasse: impasse)
+    answer.askedAt = sentAt
+    return answer
   }
 
   // MARK: Clients
@@ -110,8 +115,7 @@ struct Voter: Equatable, Sendable {
   /// Hands a message to the role that it is for. The sender's seat may be our own.
   mutating func receive(
     _ message: ConsensusMessage, from sender: Int, _ activeVoters: ActiveVoters, at now: Instant,
-    using generator: inout Generator,
-    into output: inout ConsensusOutput, _ outbox: inout Outbox
+    using generator: inout Generator, into output: inout ConsensusOutput, _ outbox: inout Outbox
   ) {
     switch message {
     case .prepare(let ballot):
@@ -128,7 +132,10 @@ struct Voter: Equatable, Sendable {
       if isFirst, proposer?.committed != nil { outbox.report(.consensus(.proposing(ballot: highest.counter))) }
     case .commit(let state): learn(state, isOurs: sender == seat, at: now, into: &output, &outbox)
     case .submit(let identity, let batch): proposer?.submitted(batch, by: identity, in: sender)
-    case .poll(let nonce): output.send(.pollAnswer(answer(to: nonce, at: now)), to: sender)
+    case .poll(let nonce, let sentAt):
+      var answer = answer(to: nonce, sentAt: sentAt, at: now)
+      answer.quorumDistance = monitor.quorumDistance(of: known, activeVoters)
+      output.send(.pollAnswer(answer), to: sender)
     case .pollAnswer(let answer):
       see(answer.highest, at: now, using: &generator)
       monitor.note(answer, from: sender, activeVoters, at: now)
@@ -189,7 +196,16 @@ struct Voter: Equatable, Sendable {
   /// When to begin a ballot. Never before the node is authoritative: it does not know yet which stamp to stay above.
   private func takeoverTime(_ activeVoters: ActiveVoters, isAuthoritative: Bool) -> Instant {
     guard proposer == nil, isAuthoritative, monitor.canBeginRound else { return .distantFuture }
-    return submitter.takeoverTime(mayHaveProposer: mayHaveProposer(activeVoters), slowDiskTime: acceptor.explainsWait)
+    let timeout = submitter.takeoverTime(
+      mayHaveProposer: mayHaveProposer(activeVoters), networkTime: monitor.networkTime(in: highest),
+      slowDiskTime: acceptor.explainsWait)
+    return wantsToPreempt(activeVoters) ? min(timeout, mayPreemptAt) : timeout
+  }
+
+  /// Whether clients wait here whose rounds would be much quicker if we proposed.
+  private func wantsToPreempt(_ activeVoters: ActiveVoters) -> Bool {
+    submitter.pending.isInFlight
+      && monitor.isProposerFar(in: highest, ours: monitor.quorumDistance(of: known, activeVoters))
   }
 
   func deadline(_ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, now: Instant) -> Instant {
@@ -203,7 +219,7 @@ struct Voter: Equatable, Sendable {
   /// Brings what we know of the voters, ourselves included, up to date.
   mutating func measure(_ activeVoters: ActiveVoters, at now: Instant) {
     monitor.expire(activeVoters, at: now)
-    monitor.note(answer(to: 0, at: now), from: seat, activeVoters, at: now)
+    monitor.note(answer(to: 0, sentAt: now, at: now), from: seat, activeVoters, at: now)
   }
 
   mutating func poll(
@@ -222,8 +238,7 @@ struct Voter: Equatable, Sendable {
 
   mutating func submit(
     _ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, at now: Instant,
-    using generator: inout Generator,
-    into output: inout ConsensusOutput
+    using generator: inout Generator, into output: inout ConsensusOutput
   ) {
     if submitter.pending.deadline <= now {
       submitter.expire(at: now, because: problem(activeVoters, shown: shown) ?? .timeout, into: &output)
@@ -231,6 +246,7 @@ struct Voter: Equatable, Sendable {
     submitter.dropUnwantedBatch(canBeginRound: monitor.canBeginRound)
     if hasBatch(activeVoters, shown: shown) { submitter.beginBatch(at: now, using: &generator) }
     if takeoverTime(activeVoters, isAuthoritative: isAuthoritative) <= now {
+      if mayPreemptAt <= now, wantsToPreempt(activeVoters) { mayPreemptAt = now + Voter.preemptionInterval }
       beginBallot(shown: shown, at: now, using: &generator, into: &output)
     }
     submitter.send(to: highest.seat, at: now, into: &output)
@@ -255,4 +271,7 @@ struct Voter: Equatable, Sendable {
     see(Ballot(counter: highest.counter + 1, seat: seat, random: generator.next()), at: now, using: &generator)
     proposer = Proposer(highest, shown: shown, at: now, into: &output)
   }
+
+  /// The least time between our takeovers from a far proposer. It bounds the cost of distances that keep changing.
+  private static let preemptionInterval: Duration = .seconds(10)
 }

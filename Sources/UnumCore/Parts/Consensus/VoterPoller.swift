@@ -5,7 +5,7 @@
 // begun, and each poll has a nonce of its own, because an older answer says nothing about now. Reads that a poll cannot
 // answer go through a round, like writes.
 //
-// A voter that has no reads polls each second, so that `QuorumMonitor` knows who can vote.
+// A voter that has no reads polls each second, so that `QuorumMonitor` knows who can vote, and how far away.
 
 struct VoterPoller: Equatable, Sendable {
   enum Finding: Equatable {
@@ -75,7 +75,9 @@ struct VoterPoller: Equatable, Sendable {
       return
     }
     resendAt = now + resends.wait()
-    for seat in 0..<seats where poll?.answered.contains(seat) != true { output.send(.poll(nonce: nonce), to: seat) }
+    for seat in 0..<seats where poll?.answered.contains(seat) != true {
+      output.send(.poll(nonce: nonce, sentAt: now), to: seat)
+    }
   }
 
   /// Counts an answer, and answers the reads if it completes a majority.

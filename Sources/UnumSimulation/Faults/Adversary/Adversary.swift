@@ -161,8 +161,8 @@ struct Adversary {
     let messages: [ConsensusMessage] = [
       .prepare(ballot), .accept(ballot, next.state), .vote(next), .commit(next.state),
       .submit(identity: record.identity, Batch(id: 1, after: record.state.round, operations: operations)),
-      .forwardingTokenWanted, .forwardingToken(forwardingToken, view), .poll(nonce: generator.next()),
-      .pollAnswer(answer),
+      .forwardingTokenWanted(sentAt: .distantFuture), .forwardingToken(forwardingToken, view, askedAt: .distantFuture),
+      .poll(nonce: generator.next(), sentAt: .distantFuture), .pollAnswer(answer),
       .forward(ForwardedBatch(id: id, forwardingToken: forwardingToken, timeout: .seconds(2), operations: operations)),
       .verdict(id, .applied(before: next.state.stamp), forwardingToken),
     ]

@@ -67,7 +67,7 @@ struct Network {
   /// Whether only cuts lose datagrams, and all others arrive within a few milliseconds, or some tens when overtaken.
   var isQuiet: Bool {
     conditions.loss == 0 && conditions.burst == 0 && conditions.corruption == 0 && conditions.truncation == 0
-      && conditions.tail == 0 && conditions.delay + conditions.jitter <= .milliseconds(3)
+      && conditions.tail == 0 && conditions.delay + conditions.jitter <= .milliseconds(3) && conditions.sites.isEmpty
   }
 
   private func share(lostFrom from: Int, to: Int, where concerns: (Impairment) -> Bool) -> Double {
@@ -95,7 +95,7 @@ struct Network {
     for _ in 0..<copies {
       let isLost = lossGenerator.chance(conditions.loss)
       let isLostInBurst = isInBurst(receiver, at: time)
-      let after = delay()
+      let after = delay() + conditions.distance(from: sender, to: receiver)
       let damaged = damage(bytes)
       guard let receiver, !isLost, !isLostInBurst else { continue }
       if let sender {

@@ -10,6 +10,8 @@ package struct NetworkConditions: Equatable, Sendable {
   /// The minimum one-way delay, and the most random jitter that is added to it.
   package var delay: Duration = .microseconds(300)
   package var jitter: Duration = .microseconds(700)
+  /// The site of each host, as a point on a line: a datagram takes the difference longer. Empty if there is one site.
+  package var sites: [Duration] = []
   /// The probability of a long delay: at least `tailDelay`, and k times that with probability 1/k (a Pareto tail).
   package var tail = 0.0
   package var tailDelay: Duration = .milliseconds(20)
@@ -36,7 +38,13 @@ package struct NetworkConditions: Equatable, Sendable {
     return conditions
   }
 
-  /// The worse of the two in every respect.
+  /// What the way between two hosts' sites adds to a delay. A host without a site is near to all.
+  func distance(from one: Int?, to other: Int?) -> Duration {
+    guard let one, let other, max(one, other) < sites.count else { return .zero }
+    return max(sites[one], sites[other]) - min(sites[one], sites[other])
+  }
+
+  /// The worse of the two in every respect, with the other's sites if it has any.
   func combined(with other: NetworkConditions) -> NetworkConditions {
     var worst = NetworkConditions()
     worst.loss = max(loss, other.loss)
@@ -44,6 +52,7 @@ package struct NetworkConditions: Equatable, Sendable {
     worst.burstLength = max(burstLength, other.burstLength)
     worst.delay = max(delay, other.delay)
     worst.jitter = max(jitter, other.jitter)
+    worst.sites = other.sites.isEmpty ? sites : other.sites
     worst.tail = max(tail, other.tail)
     worst.tailDelay = max(tailDelay, other.tailDelay)
     worst.duplication = max(duplication, other.duplication)

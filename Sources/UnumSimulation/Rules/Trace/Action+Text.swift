@@ -153,6 +153,7 @@ extension NetworkConditions {
     if delay > .zero || jitter > .zero {
       words.append("takes \(delay.inWords) to \((delay + jitter).inWords)")
     }
+    if !sites.isEmpty { words.append("travels between hosts at \(sites.map(\.inWords).joined(separator: ", "))") }
     if tail > 0 { words.append("\(tail.inPercent) is held up for \(tailDelay.inWords) or far longer") }
     if duplication > 0 { words.append("\(duplication.inPercent) comes twice") }
     if reordering > 0 { words.append("\(reordering.inPercent) waits up to \(reorderDelay.inWords) more") }

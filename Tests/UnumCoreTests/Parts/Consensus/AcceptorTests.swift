@@ -117,7 +117,7 @@ import Testing
     forger.cookie += 1
     let before = voting.fixture.node.consensus?.voter
     for unverifiedPeer in [Peer(50, named: "p2"), forger] {
-      let effects = (everything + [.forwardingTokenWanted]).flatMap { voting.hear($0, from: unverifiedPeer) }
+      let effects = (everything + [.tokenWanted]).flatMap { voting.hear($0, from: unverifiedPeer) }
       #expect(effects.messages.isEmpty && effects.storedVotes.isEmpty && effects.published.isEmpty)
     }
     #expect(voting.fixture.node.consensus?.voter == before)
@@ -158,7 +158,7 @@ import Testing
     let view = VoterView(states: [.voting], proposer: nil)
     wrong += [
       .pollAnswer(answer), .submit(identity: 102, Batch(id: 1, after: above, operations: [])),
-      .forwardingToken(ForwardingToken(process: 1, expires: .distantFuture), view),
+      .token(ForwardingToken(process: 1, expires: .distantFuture), view),
     ]
     let before = voting.fixture.node.consensus?.voter
     for message in wrong { voting.hear(message, from: 2) }

@@ -27,6 +27,10 @@ import Testing
   private static let golden: [(message: ConsensusMessage, parts: [[UInt8]])] = {
     let (ballotBytes, stateBytes) = (words(7, 1 << 56 | 9), [1] + words(6, 3, 45, 100, 6, 11, 3, 45))
     let (forwardingTokenBytes, list) = (words(8, 9) + [3], [[0, 3, 0, 1], words(7), [6], words(-1, 3, 45)])
+    let answerBytes = [[11], words(12, 100, 5, 3, 1 << 56), ballotBytes, [1, 1, 6, 6]]
+    var measured = answer
+    measured.askedAt = Instant(microseconds: 13)
+    measured.quorumDistance = .milliseconds(2)
     return [
       (.prepare(ballot), [[1], ballotBytes]),
       (.accept(ballot, state), [[2], ballotBytes, stateBytes]),
@@ -37,10 +41,10 @@ import Testing
       (.vote(VoterRecord(identity: 100)), [[3], words(100, 0, 0, 0, 0), [0], words(0, 0, 0)]),
       (.commit(state), [[4], stateBytes]),
       (.submit(identity: 100, Batch(id: 11, after: 5, operations: operations)), [[5], words(100, 11, 5)] + list),
-      (.forwardingTokenWanted, [[6]]),
+      (.tokenWanted, [[6], words(3)]),
       (
-        .forwardingToken(forwardingToken, VoterView(states: [.voting, .diskHung, .noSeat], proposer: 0)),
-        [[7], forwardingTokenBytes, [3, 0, 4, 5, 1]]
+        .token(forwardingToken, VoterView(states: [.voting, .diskHung, .noSeat], proposer: 0)),
+        [[7], forwardingTokenBytes, [3, 0, 4, 5, 1], words(1 << 60)]
       ),
       (.forward(forward(operations)), [[8], words(6, 1), forwardingTokenBytes, [0, 0, 7, 208]] + list),
       (
@@ -55,8 +59,9 @@ import Testing
         .verdict(id, .unknown(.timeout), forwardingToken),
         [[9], words(6, 1), [2, 5], words(0, 0), forwardingTokenBytes]
       ),
-      (.poll(nonce: 12), [[10], words(12)]),
-      (.pollAnswer(answer), [[11], words(12, 100, 5, 3, 1 << 56), ballotBytes, [1, 1, 6, 6]]),
+      (.poll(nonce: 12, sentAt: Instant(microseconds: 13)), [[10], words(12, 13)]),
+      (.pollAnswer(answer), answerBytes + [words(.max / 2), [255, 255, 255, 255]]),
+      (.pollAnswer(measured), answerBytes + [words(13), [0, 0, 7, 208]]),
     ]
   }()
 
@@ -68,7 +73,7 @@ import Testing
 
   /// What a node makes of a sound datagram with these bytes for its kind.
   private func decode(_ body: [UInt8]) -> Result<ConsensusMessage?, DecodeError> {
-    let frame = Wire.encode(Peer(1).message(.consensus(.forwardingTokenWanted)), cluster: NodeFixture.cluster)
+    let frame = Wire.encode(Peer(1).message(.consensus(.tokenWanted)), cluster: NodeFixture.cluster)
     var bytes = Array(frame.prefix(Wire.addressOffset + 7)) + UInt16(body.count).bigEndianBytes + body + [0]
     bytes += Checksum.crc32c(bytes[...]).bigEndianBytes
     return Result { () throws(DecodeError) in
@@ -137,8 +142,8 @@ import Testing
       .submit(identity: Seat.vacant, Batch(id: 1, after: 0, operations: [])),
       .submit(identity: 100, Batch(id: 0, after: 0, operations: [])),
       .submit(identity: 100, Batch(id: 1, after: 0, operations: tooMany)),
-      .forward(Self.forward(tooMany)), .forwardingToken(Self.forwardingToken, VoterView(states: [], proposer: nil)),
-      .forwardingToken(Self.forwardingToken, VoterView(states: [.voting], proposer: 1)),
+      .forward(Self.forward(tooMany)), .token(Self.forwardingToken, VoterView(states: [], proposer: nil)),
+      .token(Self.forwardingToken, VoterView(states: [.voting], proposer: 1)),
     ]
     for message in wrong + states.map({ .commit(ConsensusState(round: UInt64($0), stamp: .initial, seats: $1)) }) {
       #expect(refusal(encode(message)) == .malformed, "\(message)")
@@ -153,8 +158,8 @@ import Testing
     #expect(refusal([12]) == .unsupported && refusal([5] + Self.words(100, 11, 5) + [0, 1, 10]) == .unsupported)
     let forwardingToken = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .timeout)
     #expect(
-      try decode([7] + Self.words(8, 9) + [200, 1, 200, 0]).get()
-        == .forwardingToken(forwardingToken, VoterView(states: [.away], proposer: nil)))
+      try decode([7] + Self.words(8, 9) + [200, 1, 200, 0] + Self.words(1 << 60)).get()
+        == .token(forwardingToken, VoterView(states: [.away], proposer: nil)))
   }
 
   // MARK: The disk

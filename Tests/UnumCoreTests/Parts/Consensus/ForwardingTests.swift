@@ -7,7 +7,7 @@ import Testing
 /// The voter's side.
 @Suite struct ForwardDeduplicatorTests {
   private func forwardingToken(from voting: inout VoterFixture) throws -> ForwardingToken {
-    try #require(voting.hear(.forwardingTokenWanted, from: VoterFixture.follower).forwardingTokens.first)
+    try #require(voting.hear(.tokenWanted, from: VoterFixture.follower).forwardingTokens.first)
   }
 
   private func forward(
@@ -59,7 +59,7 @@ import Testing
     var voting = VoterFixture.seated()
     voting.bury(Peer(2))
     #expect(
-      voting.hear(.forwardingTokenWanted, from: VoterFixture.follower).views == [
+      voting.hear(.tokenWanted, from: VoterFixture.follower).views == [
         VoterView(states: [.voting, .voting, .away], proposer: 1)
       ])
   }
@@ -144,11 +144,8 @@ import Testing
     VoterFixture, ForwardedBatch
   ) {
     var voting = VoterFixture(name: "follower", seed: seed)
-    #expect(
-      voting.ask(change).messages.map(\.message) == [
-        .forwardingTokenWanted, .forwardingTokenWanted, .forwardingTokenWanted,
-      ])
-    let forward = try #require(voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1).forwards.first)
+    #expect(voting.ask(change).tokenQuestions.count == 3)
+    let forward = try #require(voting.hear(.token(forwardingToken(1), .healthy), from: 1).forwards.first)
     return (voting, forward)
   }
 
@@ -170,7 +167,7 @@ import Testing
     var effects: [Effect] = []
     for _ in 0..<39 {
       effects +=
-        [1, 2].flatMap { voting.hear(.forwardingToken(forwardingToken(7), .healthy), from: $0) } + voting.pass(50)
+        [1, 2].flatMap { voting.hear(.token(forwardingToken(7), .healthy), from: $0) } + voting.pass(50)
     }
     effects += voting.pass(49)
     #expect(effects.messages.count > 5 && effects.messages.allSatisfy { $0 == (.forward(forward), Peer(1).address) })
@@ -183,7 +180,7 @@ import Testing
       var voting = VoterFixture(name: "follower")
       voting.ask(.add(1), within: .milliseconds(given))
       #expect(
-        voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
+        voting.hear(.token(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
           .milliseconds(passed)
         ])
     }
@@ -193,7 +190,7 @@ import Testing
     var voting = VoterFixture(name: "follower")
     for seconds in [1, 30, 2] { voting.ask(.add(1), within: .seconds(seconds)) }
     #expect(
-      voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
+      voting.hear(.token(forwardingToken(1), .healthy), from: 1).forwards.map(\.timeout) == [
         .milliseconds(29_700)
       ])
   }
@@ -202,20 +199,20 @@ import Testing
   func `a long batch does not hold up others if its voter falls silent, or alone loses the quorum`(isSilent: Bool) {
     var voting = VoterFixture(name: "follower")
     voting.ask(.add(1), within: .seconds(60))
-    voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1)
-    #expect((voting.pass(4999) + voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2)).answers.isEmpty)
+    voting.hear(.token(forwardingToken(1), .healthy), from: 1)
+    #expect((voting.pass(4999) + voting.hear(.token(forwardingToken(2), .healthy), from: 2)).answers.isEmpty)
     let effects =
       isSilent
-      ? voting.pass(1) : voting.hear(.forwardingToken(forwardingToken(1, problem: .noMajority), .healthy), from: 1)
+      ? voting.pass(1) : voting.hear(.token(forwardingToken(1, problem: .noMajority), .healthy), from: 1)
     #expect(effects.answers == [.unknown(.timeout)])
   }
 
   @Test func `an idle follower asks every two seconds, and shows what the best voter sees`() {
     var voting = VoterFixture(name: "follower")
     let isolated = VoterView(states: [.voting, .voting, .cutOff], proposer: 1)
-    voting.hear(.forwardingToken(forwardingToken(1), isolated), from: 1)
+    voting.hear(.token(forwardingToken(1), isolated), from: 1)
     voting.hear(
-      .forwardingToken(
+      .token(
         forwardingToken(2, problem: .noMajority), VoterView(states: [.cutOff, .cutOff, .cutOff], proposer: nil)),
       from: 2)
     #expect(voting.states == isolated.states && voting.status?.proposer == "p1" && voting.status?.problem == nil)
@@ -229,7 +226,7 @@ import Testing
 
   @Test func `a follower shows a voter as away as soon as it knows that it is gone`() {
     var voting = VoterFixture(name: "follower")
-    voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2)
+    voting.hear(.token(forwardingToken(2), .healthy), from: 2)
     #expect(voting.bury(Peer(1)).messages.count == 2 && voting.states == [.voting, .away, .voting])
     #expect(voting.status?.proposer == nil)
   }
@@ -239,7 +236,7 @@ import Testing
     voting.ask(.add(2))
     #expect(voting.bury(Peer(1)).answers == [.unknown(.timeout)])
     #expect(
-      voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
+      voting.hear(.token(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
         [.init(.add(2))]
       ])
   }
@@ -248,7 +245,7 @@ import Testing
     var (voting, _) = try forwarding(.read)
     #expect(voting.bury(Peer(1)).answers.isEmpty)
     #expect(
-      voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
+      voting.hear(.token(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
         [.init(.read)]
       ]
     )
@@ -268,9 +265,9 @@ import Testing
     var voting = VoterFixture(name: "follower")
     voting.fixture.join([VoterFixture.follower])
     let asked =
-      voting.ask(.add(1)) + voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: VoterFixture.follower)
+      voting.ask(.add(1)) + voting.hear(.token(forwardingToken(1), .healthy), from: VoterFixture.follower)
     let effects =
-      asked + voting.hear(.forwardingToken(forwardingToken(1, problem: .notBootstrapped), .healthy), from: 1)
+      asked + voting.hear(.token(forwardingToken(1, problem: .notBootstrapped), .healthy), from: 1)
       + voting.pass(2500)
     #expect(effects.forwards.isEmpty && effects.answers == [.notApplied(.notBootstrapped)])
   }
@@ -279,23 +276,33 @@ import Testing
     var (voting, forward) = try forwarding()
     voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
     voting.pass(21)
-    #expect(
-      voting.ask(.add(1)).messages.map(\.message) == [
-        .forwardingTokenWanted, .forwardingTokenWanted, .forwardingTokenWanted,
-      ])
+    #expect(voting.ask(.add(1)).tokenQuestions.count == 3)
+  }
+
+  @Test func `a late answer to an earlier question does not choose the voter`() throws {
+    var voting = VoterFixture(name: "follower")
+    let first = try #require(voting.ask(.add(1)).tokenQuestions.first)
+    let answer = { (time: Instant) in ConsensusMessage.forwardingToken(forwardingToken(1), .healthy, askedAt: time) }
+    let forward = try #require(voting.hear(answer(first), from: 1).forwards.first)
+    voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
+    voting.pass(80)
+    voting.hear(answer(first), from: 2)
+    let second = try #require(voting.ask(.add(1)).tokenQuestions.first)
+    #expect(voting.hear(answer(first), from: 2).forwards.isEmpty)
+    #expect(voting.hear(answer(second), from: 1).messages.map(\.to) == [Peer(1).address])
   }
 
   @Test func `after hearing that disks are lost, a follower asks again for the next operation`() {
     var voting = VoterFixture(name: "follower")
-    voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1)
+    voting.hear(.token(forwardingToken(1), .healthy), from: 1)
     voting.pass(2000)
     voting.ask(.add(1))
     #expect(
-      voting.hear(.forwardingToken(forwardingToken(1, problem: .disksLost), .healthy), from: 1).answers == [
+      voting.hear(.token(forwardingToken(1, problem: .disksLost), .healthy), from: 1).answers == [
         .notApplied(.disksLost)
       ])
     #expect(
       voting.ask(.add(1)).answers.isEmpty
-        && voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: 1).forwards.count == 1)
+        && voting.hear(.token(forwardingToken(1), .healthy), from: 1).forwards.count == 1)
   }
 }

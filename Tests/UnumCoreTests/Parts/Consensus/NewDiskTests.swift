@@ -58,7 +58,9 @@ import Testing
     for name in ["a", "b", "c"] {
       #expect(copies(in: log, at: name) == [.copiedDisk(["a", "b"], ["a", "b"].map(Harness.address))])
     }
-    for host in harness.hosts { #expect(host.node.consensusStatus?.voters.map(\.state) == [.voting, .diskCopied, .voting]) }
+    for host in harness.hosts {
+      #expect(host.node.consensusStatus?.voters.map(\.state) == [.voting, .diskCopied, .voting])
+    }
   }
 
   @Test func `copies on a majority of the voters count as lost disks`() {
