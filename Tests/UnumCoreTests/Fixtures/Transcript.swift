@@ -26,7 +26,10 @@ struct Transcript {
     switch words[0] {
     case "show": shown = Set(words.dropFirst())
     case "set-seconds": setting(words[1], Int64(words[2])!)
+    case "voters": harness.change = { $0.voters = VoterSet(Array(words.dropFirst())) }
     case "start": start(words)
+    case "wipe": harness.wipe(words[1])
+    case "add": harness.handle(words[1], .operationRequested(ConsensusOperation(.add(Int64(words[2])!)), RequestID(0)))
     case "crash": harness.crash(words[1])
     case "pause": harness.pause(words[1])
     case "resume": harness.resume(words[1])
@@ -41,6 +44,7 @@ struct Transcript {
     case "forge": forge(words)
     case "run": harness.run(.milliseconds(Int64(words[1].dropLast(2))!))
     case "status": return words.dropFirst().map(status)
+    case "seats": return words.dropFirst().map(seats)
     default: return ["no such command"]
     }
     return harness.log[begin...].compactMap(line)
@@ -83,6 +87,11 @@ struct Transcript {
     return "\(name): \(text(status.stamp)), \(ready)\(lost): \(members.joined(separator: ", "))"
   }
 
+  private func seats(_ name: String) -> String {
+    let voters = harness[name].consensusStatus?.voters.map { "\($0.name) \($0.state.rawValue)" } ?? []
+    return "\(name): \(voters.joined(separator: ", ")); proposer \(harness[name].consensusStatus?.proposer ?? "none")"
+  }
+
   // MARK: Words
 
   private func line(_ done: Harness.Done) -> String? {
@@ -95,7 +104,11 @@ struct Transcript {
   private func text(_ effect: Effect) -> String? {
     switch effect {
     case .send(let bytes, let to):
-      guard let message = try? Wire.decode(bytes, cluster: NodeFixture.cluster) else { return "sends garbage" }
+      let cluster = Hash.of(harness.hosts[0].node.settings.clusterIdentity)
+      guard let message = try? Wire.decode(bytes, cluster: cluster) else { return "sends garbage" }
+      if case .consensus(let body) = message.body {
+        return shown.contains(name(of: body)) ? "to \(name(to)): \(text(body))" : nil
+      }
       guard shown.contains("send") || shown.contains(message.body.kind.name) else { return nil }
       let records = message.rumours.map(text).joined(separator: ", ")
       return "\(text(message.body)) to \(name(to)), \(text(message.stamp))\(records.isEmpty ? "" : ": ")\(records)"
@@ -109,12 +122,14 @@ struct Transcript {
       return shown.contains("monitor") ? "monitors \(members.map(name).joined(separator: " "))" : nil
     case .dial(let member, _): return shown.contains("monitor") ? "tries the port of \(name(member))" : nil
     case .left(let confirmed): return shown.contains("left") ? "has left, \(confirmed) know it" : nil
+    case .readiness(.withoutSeat): return shown.contains("seat") ? "is not ready, because it has no seat" : nil
+    case .readiness(.ready) where shown.contains("seat"): return "is ready"
     case .readiness(let state): return shown.contains("readiness") ? "says \(state)" : nil
     case .report(.summary): return nil
     case .report(let report): return shown.contains("report") ? text(report) : nil
     case .resolve: return shown.contains("resolve") ? "resolves a seed" : nil
     case .store(let stamp, _, _): return shown.contains("store") ? "stores \(text(stamp))" : nil
-    case .storeVotes(let record, _, _): return shown.contains("store") ? "stores \(record.inWords)" : nil
+    case .storeVotes(let record, _, _): return shown.contains("store") ? "syncs \(text(record))" : nil
     }
   }
 
@@ -144,6 +159,8 @@ struct Transcript {
     case .unknownGroup(let address, let member): "has not known \(name(member)), which came with \(name(address))"
     case .sizeTooSmall(let size): "has more than \(size) members"
     case .answersOnlyHTTP(_, let address): "reaches \(name(address)) only by HTTP"
+    case .consensus(.seated): "has its seat"
+    case .consensus(.proposing(let ballot)): "is the proposer of ballot \(ballot)"
     case .consensus(let news): "\(news)"
     case .storeFailed(let reason): "has a disk that failed: \(reason)"
     case .storeRecovered: "has a disk that works again"
@@ -173,9 +190,40 @@ struct Transcript {
     case .page(let more): more ? "page and more" : "page"
     case .notice(let refused): "notice \(refused)"
     case .pull(let after, _): "pull\(after.map { " after \(name($0))" } ?? "")"
-    case .consensus(let message): message.inWords
+    case .consensus(let message): text(message)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail: body.kind.name
     }
+  }
+
+  /// The name of a message's case, such as "accept".
+  private func name(of message: ConsensusMessage) -> String { Mirror(reflecting: message).children.first!.label! }
+
+  private func text(_ message: ConsensusMessage) -> String {
+    switch message {
+    case .prepare(let ballot): "prepare ballot \(text(ballot))"
+    case .accept(let ballot, let state): "accept in ballot \(text(ballot)): \(text(state))"
+    case .vote(let record): "vote, \(text(record))"
+    case .commit(let state): "commit round \(state.round)"
+    case .submit(_, let batch) where batch.after == 0: "submit a claim to its seat"
+    case .submit(_, let batch): "submit \(batch.operations.map(\.inWords)) after round \(batch.after)"
+    default: message.inWords
+    }
+  }
+
+  private func text(_ ballot: Ballot) -> String { "\(ballot.counter)\(harness.hosts[ballot.seat].name)" }
+
+  private func text(_ record: VoterRecord) -> String {
+    let accepted = record.state.round == 0 ? "nothing" : "round \(record.state.round) of \(text(record.accepted))"
+    return "promised \(text(record.promised)), accepted \(accepted)"
+  }
+
+  /// A state with the disk of each seat: "b2" is the disk that was made at the second start of b.
+  private func text(_ state: ConsensusState) -> String {
+    let disks = state.seats.map { seat in
+      let host = harness.hosts.first { (seat.holder &- Harness.address($0.name).low) & 0xFFFF_FFFF == 0 }
+      return host.map { "\($0.name)\((seat.holder &- Harness.address($0.name).low) >> 32 + 1)" } ?? "vacant"
+    }
+    return "round \(state.round), \(text(state.stamp)), disks \(disks.joined(separator: " "))"
   }
 
   private func text(_ record: Record) -> String {
