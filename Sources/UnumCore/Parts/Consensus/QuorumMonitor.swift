@@ -83,7 +83,7 @@ struct QuorumMonitor: Equatable, Sendable {
     return lost >= majority
   }
 
-  /// The state of a seat. Its voter must say that it holds the seat, and our latest state must agree, unless it is older.
+  /// The state of a seat, judged by the latest state that we know. A voter that knows a later one judges its own seat.
   func state(of seat: Int, in known: ConsensusState, _ activeVoters: ActiveVoters) -> VoterState {
     guard let answer = entries[seat]?.answer else { return activeVoters.addresses[seat].isEmpty ? .away : .cutOff }
     switch answer.disk {
@@ -91,7 +91,8 @@ struct QuorumMonitor: Equatable, Sendable {
     case .hung: return .diskHung
     case .working: break
     }
-    guard answer.holdsSeat, answer.round > known.round || known.holder(of: seat) == answer.identity else {
+    let knowsBetter = seat == ownSeat || answer.round > known.round
+    guard knowsBetter ? answer.holdsSeat : known.holder(of: seat) == answer.identity else {
       return entries.count { $0?.answer.identity == answer.identity } > 1 ? .diskCopied : .noSeat
     }
     return activeVoters.hasMajority && max(heard.count, answer.heard.count) < majority ? .cutOff : .voting
