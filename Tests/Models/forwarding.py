@@ -6,7 +6,7 @@ restart, so each batch carries a forwarding token: it names one process of one v
 
 from collections import namedtuple
 
-from polling import Poller
+from distances import Locator
 from timers import Countdown
 from voter import INITIAL, Request
 
@@ -16,18 +16,18 @@ Forward = namedtuple("Forward", "process number token timeout ops")
 Memory = namedtuple("Memory", "number verdict until")  # a follower's last batch; the verdict is None while it is open
 
 
-class Host(Poller):
+class Host(Locator):
     """A voter that also takes the batches of followers."""
 
     def __init__(self, world, name, disk):
         super().__init__(world, name, disk)
-        self.process, self.memories = world.unique(), {}
+        self.memories = {}
 
     def forwarding_token(self):
         return ForwardingToken(self.process, self.world.now + self.world.forwarding_token_life)
 
-    def on_forwarding_token_wanted(self, sender):
-        self.send(sender, "forwarding_token", self.forwarding_token())
+    def on_forwarding_token_wanted(self, sender, number):
+        self.send(sender, "forwarding_token", number, self.forwarding_token())
 
     def on_forward(self, sender, forward):
         last = self.memories.get(forward.process, Memory(0, None, 0))
@@ -73,7 +73,8 @@ class Follower:
         self.world, self.bug, self.name, self.address = world, world.bug, name, name
         self.process, self.number = 1 if self.bug == "follower_without_random" else world.unique(), 0
         self.waiting, self.forward, self.forwarded_to = [], None, None
-        self.voter, self.token, self.fresh_until = world.random.choice(world.names), None, 0
+        self.voter, self.token, self.fresh_until = None, None, 0
+        self.stays_until = 0  # Then it asks all voters again, because a nearer one may be back.
         self.shown = INITIAL
         self.countdown = Countdown(world)  # It only passes the time left on.
 
@@ -83,17 +84,18 @@ class Follower:
 
     def request(self, op):
         self.waiting.append(op)
-        self.next_batch()
+        if len(self.waiting) == 1:
+            self.next_batch()
 
     def next_batch(self):
         if self.forward or not self.waiting:
             return
         if self.world.now >= self.fresh_until:
-            self.voter = (self.voter + 1) % len(self.world.names)
-            self.world.send(self, self.voter, ("forwarding_token_wanted",))
+            for name in self.world.names:
+                self.world.send(self, name, ("forwarding_token_wanted", self.number))
             return
         ops, self.waiting = self.waiting[: self.world.batch_limit], self.waiting[self.world.batch_limit :]
-        self.number += 1
+        self.number, self.fresh_until = self.number + 1, 0
         timeout = max(op.deadline for op in ops) - self.world.now
         self.forward, self.forwarded_to = Forward(self.process, self.number, self.token, timeout, ops), self.voter
         self.send_batch()
@@ -101,17 +103,25 @@ class Follower:
     def send_batch(self):
         self.world.send(self, self.forwarded_to, ("forward", self.forward))
 
-    def on_forwarding_token(self, sender, token):
-        # Our clock says nothing about the voter's. A wrong guess here costs a 504, and no more.
-        self.voter, self.token, self.fresh_until = sender, token, self.world.now + self.world.forwarding_token_life / 2
+    def on_forwarding_token(self, sender, number, token):
+        """The first answer to a question since our last batch comes from the nearest voter."""
         if self.forward and self.bug == ("newer_forwarding_token" if sender == self.forwarded_to else "second_voter"):
             self.forward, self.forwarded_to = self.forward._replace(token=token), sender
+        if not self.forward and (self.waiting and number == self.number or self.bug == "late_forwarding_token"):
+            self.stays_until = self.world.now + self.world.follower_stay
+            self.take(sender, token)
+
+    def take(self, voter, token):
+        # Our clock says nothing about the voter's. A wrong guess here costs a 504, and no more.
+        self.voter, self.token, self.fresh_until = voter, token, self.world.now + self.world.forwarding_token_life / 2
         self.next_batch()
 
     def on_verdict(self, sender, process, number, verdict, token):
         if self.forward and (process, number) == (self.process, self.number):
             self.finish(verdict)
-        self.on_forwarding_token(sender, token)
+            if self.world.now < self.stays_until or self.bug == "follower_stays":
+                self.take(sender, token)
+            self.next_batch()
 
     def finish(self, verdict):
         self.world.decide(self.forward.ops, verdict)
@@ -123,7 +133,7 @@ class Follower:
         if self.forward:
             self.world.decide([op for op in self.forward.ops if now > op.deadline], 503 if self.bug == "503_after_forwarding" else 504)
             if all(op.status for op in self.forward.ops):
-                self.forward, self.fresh_until = None, 0
+                self.forward = None
         self.world.decide([op for op in self.waiting if now > op.deadline], 503)
         self.waiting = [op for op in self.waiting if not op.status]
         if self.forward:

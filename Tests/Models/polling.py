@@ -3,18 +3,20 @@
 The answers serve linearizable reads, and say whether a write could be agreed and whether the proposer works.
 """
 
+import itertools
 from collections import namedtuple
 from dataclasses import dataclass, field
 
 from voter import Request, Voter, holds_seat
 
 # accepted: the ballot and round on the disk; proposes: in the ballot `highest`; hears: the names that have lately answered it.
-Answer = namedtuple("Answer", "identity disk_works accepted is_seated highest proposes hears")
+Answer = namedtuple("Answer", "identity disk_works accepted is_seated highest proposes hears quorum_distance")
+Nonce = namedtuple("Nonce", "process number time")  # Any answer tells the round trip, even if a later poll has begun.
 
 
 @dataclass
 class Poll:
-    nonce: int
+    nonce: Nonce
     began: float
     record: tuple  # the asker's disk, and
     shown: tuple  # its stamp, when the poll began
@@ -28,7 +30,9 @@ class Poller(Voter):
     def __init__(self, world, name, disk):
         super().__init__(world, name, disk)
         self.started = world.now
-        self.poll = Poll(0, -world.poll_period, disk, self.shown, [])
+        self.process = world.unique()
+        self.polls = itertools.count()
+        self.poll = Poll(self.new_nonce(), -world.poll_period, self.disk, self.shown, [])
         self.reads = []  # for the next poll
         self.heard = {}  # by name: when it last answered, and what
         self.has_held_seat = False
@@ -47,10 +51,13 @@ class Poller(Voter):
             self.reads.append(request)
             self.next_poll()
 
+    def new_nonce(self):
+        return Nonce(self.process, next(self.polls), self.world.now)
+
     def next_poll(self):
         if self.reads and not self.poll.reads or self.world.now >= self.poll.began + self.world.poll_period:
             self.read_by_round()
-            self.poll = Poll(self.world.unique(), self.world.now, self.disk, self.shown, self.reads)
+            self.poll = Poll(self.new_nonce(), self.world.now, self.disk, self.shown, self.reads)
             self.reads = []
             self.broadcast("poll", self.poll.nonce)
 
@@ -58,8 +65,8 @@ class Poller(Voter):
         record = self.record if self.bug == "answer_before_sync" else self.disk
         accepted = (record.accepted, record.state.round)
         is_seated = holds_seat(record.identity, record.state)
-        answer = Answer(record.identity, self.disk_works(), accepted, is_seated, self.highest, bool(self.ballot), set(self.recent()))
-        self.send(sender, "answer", nonce, answer)
+        status = (self.highest, bool(self.ballot), set(self.recent()), self.quorum_distance())
+        self.send(sender, "answer", nonce, Answer(record.identity, self.disk_works(), accepted, is_seated, *status))
 
     def on_answer(self, sender, nonce, answer):
         self.see(answer.highest)
@@ -94,7 +101,9 @@ class Poller(Voter):
 
     def claim_seat(self):
         """An empty batch bootstraps the cluster, or claims the seat. A read would not: the others' answers can confirm it."""
-        if not holds_seat(self.disk.identity, self.known) and not self.batch and self.may_prepare():
+        # We may have missed the round that gave us the seat. The sync is not awaited, or a slow disk would ask for round after round.
+        has_accepted = self.record.state.round > 0 or self.bug == "seated_without_round"
+        if not (holds_seat(self.disk.identity, self.known) and has_accepted) and not self.batch and self.may_prepare():
             super().enqueue(Request([], self.world.now + self.world.timeout, lambda verdict: None))
 
     def on_commit(self, sender, state):
@@ -104,7 +113,8 @@ class Poller(Voter):
     def is_ready(self):
         if self.bug == "ready_before_commit":
             return holds_seat(self.disk.identity, self.disk.state)
-        return self.has_held_seat or self.bug == "ready_without_seat"
+        keeps_identity = self.disk.state.round > 0 or self.bug == "ready_on_blank_disk"
+        return self.has_held_seat and keeps_identity or self.bug == "ready_without_seat"
 
     # Health.
 

@@ -3,6 +3,9 @@
 A script fails if its history is not linearizable, or if it returns False: something that had to succeed did not.
 """
 
+import math
+
+from check import by_generation
 from timers import Timer
 from voter import blank
 from world import World
@@ -15,14 +18,19 @@ def nothing(sender, name, kind):
 class ScriptedWorld(World):
     """A bootstrapped cluster, on a network that loses what the script says."""
 
-    def __init__(self, bug):
+    def __init__(self, bug, size=3):
         self.lose = nothing
+        self.places = {}  # by name, on a line: the round trip between two places is their difference
         self.sync_times, self.vote_delay = {}, 0  # by name; for each vote
-        super().__init__(1, bug, followers=1)
+        super().__init__(1, bug, size, followers=1)
         self.run(200)
 
     def sync_time(self, voter):
         return self.sync_times.get(voter.name, 0.1)
+
+    def delays(self, sender, receiver):
+        distance = abs(self.places.get(sender.name, 0) - self.places.get(receiver.name, 0))
+        return [distance / 2 + delay for delay in super().delays(sender, receiver)]
 
     def send(self, sender, name, message):
         if self.vote_delay and message[0] == "vote":
@@ -42,10 +50,6 @@ class ScriptedWorld(World):
 
     def proposer_first(self):
         return sorted(self.voters, key=lambda voter: not voter.ballot)
-
-    def restart(self, voter, disk):
-        self.voters.remove(voter)
-        return self.start(voter.name, disk)
 
     def wipe(self, voter):
         return self.restart(voter, blank(self.unique()))
@@ -70,6 +74,23 @@ class ScriptedWorld(World):
     def slow_down(self, sync_time):
         self.sync_times = dict.fromkeys(self.names, sync_time)
         self.period = 50  # so that minutes pass quickly
+
+    def spread(self, *places):
+        """Moves the voters to these places, and waits until they know their distances. The last voter proposes."""
+        self.places = dict(enumerate(places))
+        self.period = 50
+        self.play(duration=2 * self.silence + 2 * self.poll_period)
+        self.voters[-1].prepare()
+        self.play(duration=2000)
+
+    def keep_adding(self, processes, duration, pause=200):
+        """Returns how many ballots began meanwhile, and how long the last `adds` took."""
+        end, first = self.now + duration, max(voter.highest[0] for voter in self.voters)
+        while self.now < end:
+            began = self.now
+            taken = self.now - began if self.adds(*processes) else math.inf
+            self.play(self.lose, pause)
+        return max(voter.highest[0] for voter in self.voters) - first, taken
 
 
 def read_from_prepare(world):
@@ -98,6 +119,24 @@ def retry_after_reconfiguration(world):
     world.play()
 
 
+def count_names(world):
+    a, b, c = world.proposer_first()
+    world.ask(a, "add")  # a and b store it, and c hears nothing.
+    world.play(lambda sender, name, kind: name == c.name)
+    world.voters.remove(a)
+    world.wipe(b)
+    world.ask(c, "add")
+    world.play(duration=2000)
+
+
+def bootstrapped_by_majority(world):
+    a, b, c = world.proposer_first()
+    world.adds(a)
+    world.voters.remove(a)
+    world.play()
+    world.adds(world.wipe(b), world.wipe(c), timeout=2000)
+
+
 def ballot_without_random(world):
     _, b, c = world.proposer_first()
     twin = world.start(b.name, blank(world.unique()))  # A second process has b's name.
@@ -118,7 +157,7 @@ def last_forwarding_token_only(world):
     world.run(world.now + world.forwarding_token_life / 2)
     batches = []
     for token in voter.forwarding_token(), early:  # The later token has overtaken the early one.
-        follower.on_forwarding_token(voter.name, token)
+        follower.take(voter.name, token)
         world.ask(follower, "add", timeout=100)
         batches.append(follower.forward)
         world.play(world.lose)
@@ -132,7 +171,7 @@ def newer_forwarding_token(world):
     world.ask(follower, "add")
     world.play(lambda sender, name, kind: kind == "verdict", duration=1000)
     voter, first = world.voters[follower.forwarded_to], follower.forward
-    follower.on_forwarding_token(voter.name, voter.forwarding_token())
+    follower.on_forwarding_token(voter.name, follower.number, voter.forwarding_token())
     late = follower.forward
     world.run(first.token.expires + 100)
     voter.on_forward(follower.name, late)
@@ -216,6 +255,98 @@ def ready_before_commit(world):
     world.until(b.is_ready)
     world.wipe(a)
     return world.adds(b, c)
+
+
+def new_identity_after_promise(world):
+    world.voters.clear()  # Another cluster begins. One voter promises, and restarts before it has stored the bootstrap.
+    world.play()
+    a, b, c = (world.start(name, world.image) for name in world.names)
+    world.lose = lambda sender, name, kind: kind == "accept" and name == c.name
+    world.until(lambda: a.disk.state.round == b.disk.state.round == 1)
+    c = world.restart(c, c.disk)
+    world.lose = nothing
+    return world.adds(a, b, c)
+
+
+def seat_blank_disk(world):
+    """Replaces a disk. The new one hears that it has the seat, but gets nothing to store."""
+    a, b, c = world.proposer_first()
+    b = world.wipe(b)
+    world.lose = lambda sender, name, kind: kind in ("prepare", "accept") and name == b.name
+    world.until(lambda: b.has_held_seat)
+    return a, b, c
+
+
+def ready_on_blank_disk(world):
+    a, b, c = seat_blank_disk(world)
+    world.lose = nothing
+    world.until(b.is_ready)
+    c = world.wipe(c)
+    return world.adds(a, world.restart(b, b.disk), c)
+
+
+def seated_without_round(world):
+    _, b, _ = seat_blank_disk(world)
+    world.lose = nothing
+    return world.until(b.is_ready)
+
+
+def far_proposer_stays(world):
+    """Clients on every site. The role must move to the voters that are near each other, and stay."""
+    results = []
+    for places, sync_time in ((0, 0, 0, 80, 80), 0.1), ((0, 0, 0, 80, 80), 100), ((0, 0, 20, 20, 150), 0.1), ((0, 10, 90), 30):
+        sites = type(world)(world.bug, size=len(places))
+        sites.slow_down(sync_time)
+        sites.spread(*places)
+        sites.keep_adding(sites.voters, 2000)
+        ballots, _ = sites.keep_adding(sites.voters, 12_000, pause=1000)
+        results += [ballots == 0, places[sites.proposer_first()[0].name] <= 20, by_generation(sites.history)]
+    return all(results)
+
+
+def timeout_below_distance(world):
+    world.spread(80, 0, 0)
+    far = world.restart(world.voters[0], world.voters[0].disk)  # It has not seen yet how long a batch takes.
+    world.period = 5
+    world.play(duration=1000)
+    ballots, _ = world.keep_adding([far], 2000)
+    return ballots == 0
+
+
+def nearer_without_margin(world):
+    world.spread(0, 40, 80)  # Each voter is as near to a quorum as the others.
+    ballots, _ = world.keep_adding(world.voters, 25_000, pause=1000)
+    return ballots == 0
+
+
+def last_round_trip(world):
+    world.spread(0, 0, 0)
+    world.patience, world.places = 200, {2: 30}  # The proposer's machine is busy for a while.
+    ballots, _ = world.keep_adding(world.voters, 3000)
+    return ballots == 0
+
+
+def nearer_without_pause(world):
+    world.spread(0, 0, 80)
+    near, _, far = world.voters
+    world.lose = lambda sender, name, kind: sender is near and kind == "accept"  # Its polls arrive, but its large datagrams do not.
+    ballots, duration = world.keep_adding([near, far], 5000)
+    return ballots <= 2 and duration < 1000
+
+
+def follower_stays(world):
+    world.spread(80, 0, 0)
+    world.lose = lambda sender, name, kind: kind == "forwarding_token" and sender.name != 0
+    world.adds(*world.followers)
+    world.lose = nothing
+    _, duration = world.keep_adding(world.followers, 3000)
+    return duration < 10
+
+
+def late_forwarding_token(world):
+    world.spread(80, 0, 0)
+    _, duration = world.keep_adding(world.followers, 1000)
+    return duration < 10
 
 
 def fixed_cap(world):
@@ -303,5 +434,8 @@ SCRIPTS = {
         *(ready_without_seat, ready_before_commit, fixed_cap, failed_for_good, quorum_not_measured, ballots_need_quorum),
         *(newer_forwarding_token, round_below_known, forget_claim, forget_while_awaited, ignores_own_disk, ballot_without_random),
         *(takeover_restarts_count, only_proposer_ends, end_not_retried, time_left_not_sent, time_left_not_stored),
+        *(new_identity_after_promise, ready_on_blank_disk, seated_without_round, far_proposer_stays, timeout_below_distance),
+        *(nearer_without_margin, last_round_trip, nearer_without_pause, follower_stays, late_forwarding_token),
+        *(count_names, bootstrapped_by_majority),
     )
 } | {"datagram_without_stamp": below_known, "any_commit_resets_timeout": fixed_cap}

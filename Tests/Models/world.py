@@ -16,6 +16,8 @@ class World:
     batch_limit, period, timeout, forwarding_token_life = 100, 5, 2000, 4000
     patience, brief_patience, most_patience = 20, 1000, 120_000  # a takeover's least timeout, its cap if the proposer is down, and if not
     poll_period, silence, longest_sync = 1000, 4000, 8000  # An answer counts for `silence`; after `longest_sync` a disk is hung.
+    margin, takeover_pause = 5, 10_000  # of a takeover by a nearer voter: what it must gain beyond a half, and how seldom it tries
+    follower_stay = 2000  # how long a follower keeps to one voter
     save_period = 60_000  # how often the time left goes to the disk
     drift = 0  # A timer's clock runs at a rate of 1, plus or minus this.
 
@@ -25,13 +27,17 @@ class World:
         self.voters, self.followers = [], []
         self.floors = {}  # for each operation, what its node showed when it came
         self.times_left = {}  # by disk: a timed stamp, and the time that it had left
+        self.image = blank(self.unique())  # a machine image in which the service has run, but never voted
         for name in self.names:
-            self.start(name, blank(self.unique()))
+            self.start(name, self.new_disk())
         for name in range(-followers, 0):
             self.follow(name)
 
     def unique(self):
         return self.random.getrandbits(63) + 1
+
+    def new_disk(self):
+        return blank(self.unique())
 
     def new_clock(self):
         return Clock(1, 0)
@@ -54,13 +60,19 @@ class World:
                 action(*arguments)
         self.now = max(self.now, until)
 
-    def start(self, name, disk):
+    def start(self, name, disk, address=None):
         voter = Host(self, name, disk)
+        voter.address = address or self.unique()
         self.voters.append(voter)
         if disk.identity in self.times_left:
             voter.restore_time_left(*self.times_left[disk.identity])
         self.later(self.random.random() * self.period, voter, self.tick, voter)
         return voter
+
+    def restart(self, voter, disk):
+        """The new process gets the datagrams that are on their way to the old one."""
+        self.voters.remove(voter)
+        return self.start(voter.name, disk, voter.address)
 
     def follow(self, name):
         self.followers.append(Follower(self, name))
@@ -123,7 +135,7 @@ class World:
 
 
 class Storm(World):
-    """Loss, duplicates, long delays, one-way partitions, power cuts, wiped disks, and two disks with one name."""
+    """Loss, duplicates, long delays, one-way partitions, power cuts, wiped and cloned disks, far voters, and two disks with one name."""
 
     def __init__(self, seed, bug=None):
         pick = random.Random(-seed).choice
@@ -136,10 +148,15 @@ class Storm(World):
         self.poll_period = pick([10, 40])
         self.silence = 4 * self.poll_period
         self.echoes, self.forwarding_token_life = pick([0.1, 0.5]), pick([8, 30, 150])
+        self.margin, self.takeover_pause, self.follower_stay = pick([0, 5]), pick([10, 100]), pick([10, 100])
+        self.far = pick([(), (), (0,)])
         super().__init__(seed, bug, size=pick([3, 3, 3, 5]), followers=pick([0, 1, 2]))
         self.later(0, None, self.client)
         self.later(pick([0, 60]), None, self.fault)
         self.run(250)
+
+    def new_disk(self):
+        return self.random.choice([self.image, blank(self.unique())])
 
     def sync_time(self, voter):
         return self.random.random() * self.slow_disk
@@ -150,7 +167,8 @@ class Storm(World):
         if (sender.name, receiver.name) in self.cut or self.random.random() < self.loss:
             return []
         copies = 1 + (self.random.random() < 0.1)
-        delays = [self.random.random() * (40 if self.random.random() < self.tail else 1) for _ in range(copies)]
+        distance = 2 * ((sender.name in self.far) != (receiver.name in self.far))
+        delays = [distance + self.random.random() * (40 if self.random.random() < self.tail else 1) for _ in range(copies)]
         if min(sender.name, receiver.name) < 0 and self.random.random() < self.echoes:
             delays.append(self.random.random() * 2 * self.forwarding_token_life)  # Half of these come after their token has expired.
         return delays
@@ -171,14 +189,13 @@ class Storm(World):
             self.followers.remove(process)
             self.follow(process.name)
         elif fault == "crash":
-            self.voters.remove(process)
             backup = self.backups.setdefault(process.disk.identity, process.disk)
-            self.start(process.name, backup if self.bug == "restored_backup" else process.disk)
+            self.restart(process, backup if self.bug == "restored_backup" else process.disk)
         elif self.may_wipe(process.name) and len(self.voters) < len(self.names) + 2:
             self.wiped.add(process.name)
             if self.random.random() < 0.7:
                 self.voters.remove(process)
-            self.start(process.name, blank(self.unique()))
+            self.start(process.name, self.new_disk())
         self.later(self.random.expovariate(1 / self.calm), None, self.fault)
 
     def may_wipe(self, name):
