@@ -22,6 +22,7 @@ class Poll:
     shown: tuple  # its stamp, when the poll began
     reads: list
     answers: dict = field(default_factory=dict)  # by name
+    matching: set = field(default_factory=set)  # the disks that have the asker's state
 
 
 class Poller(Voter):
@@ -57,9 +58,12 @@ class Poller(Voter):
     def next_poll(self):
         if self.reads and not self.poll.reads or self.world.now >= self.poll.began + self.world.poll_period:
             self.read_by_round()
-            self.poll = Poll(self.new_nonce(), self.world.now, self.disk, self.shown, self.reads)
-            self.reads = []
-            self.broadcast("poll", self.poll.nonce)
+            self.begin_poll()
+
+    def begin_poll(self):
+        self.poll = Poll(self.new_nonce(), self.world.now, self.disk, self.shown, self.reads)
+        self.reads = []
+        self.broadcast("poll", self.poll.nonce)
 
     def on_poll(self, sender, nonce):
         record = self.record if self.bug == "answer_before_sync" else self.disk
@@ -75,6 +79,8 @@ class Poller(Voter):
         if nonce != poll.nonce and self.bug != "poll_without_nonce":
             return
         poll.answers[sender] = answer
+        if answer.accepted == (poll.record.accepted, poll.record.state.round):
+            poll.matching.add(answer.identity)
         if self.is_confirmed(poll):
             self.on_commit(sender, poll.record.state)
             while poll.reads:
@@ -91,7 +97,7 @@ class Poller(Voter):
             return False
         if self.bug == "newest_answer":
             return len(poll.answers) >= self.world.majority and own >= max(answer.accepted for answer in poll.answers.values())
-        return sum(answer.accepted == own and holds_seat(answer.identity, state) for answer in poll.answers.values()) >= self.world.majority
+        return sum(seat.holder in poll.matching for seat in state.seats) >= self.world.majority
 
     def read_by_round(self):
         while self.poll.reads:

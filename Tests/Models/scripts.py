@@ -274,6 +274,7 @@ def seat_blank_disk(world):
     b = world.wipe(b)
     world.lose = lambda sender, name, kind: kind in ("prepare", "accept") and name == b.name
     world.until(lambda: b.has_held_seat)
+    world.play(world.lose)
     return a, b, c
 
 
