@@ -19,6 +19,7 @@ class World:
     margin, takeover_pause = 5, 10_000  # of a takeover by a nearer voter: what it must gain beyond a half, and how seldom it tries
     follower_stay = 2000  # how long a follower keeps to one voter
     save_period = 60_000  # how often the time left goes to the disk
+    voter_type = Host
     drift = 0  # A timer's clock runs at a rate of 1, plus or minus this.
 
     def __init__(self, seed, bug=None, size=3, followers=0):
@@ -61,7 +62,7 @@ class World:
         self.now = max(self.now, until)
 
     def start(self, name, disk, address=None):
-        voter = Host(self, name, disk)
+        voter = self.voter_type(self, name, disk)
         voter.address = address or self.unique()
         self.voters.append(voter)
         if disk.identity in self.times_left:

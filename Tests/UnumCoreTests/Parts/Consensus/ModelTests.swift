@@ -1,0 +1,284 @@
+// Ties the model in `Tests/Models` to the core. `record.py` prints what the model's roles were given and what they
+// decided, and the core's roles must decide the same. The recording is made anew each time, so it cannot be stale.
+
+import Foundation
+import Testing
+
+@testable import UnumCore
+
+@Suite struct ModelTests {
+  private static let python = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
+    .map { "\($0)/python3" }.first(where: FileManager.default.isExecutableFile)
+
+  private func record() throws -> String {
+    let process = Process()
+    let pipe = Pipe()
+    process.executableURL = URL(filePath: try #require(Self.python))
+    process.arguments = ["-B", TidyTests.root + "/Tests/Models/record.py"]
+    process.standardOutput = pipe
+    try process.run()
+    let output = try pipe.fileHandleForReading.readToEnd()
+    process.waitUntilExit()
+    try #require(process.terminationStatus == 0)
+    return String(decoding: output ?? Data(), as: UTF8.self)
+  }
+
+  @Test(.enabled(if: python != nil, "the model needs python3"))
+  func `the core's roles decide as the model's do`() throws {
+    var run = ""
+    var voters: [Int: ReplayedVoter] = [:]
+    var kinds: Set<String> = []
+    for line in try record().utf8.split(separator: UInt8(ascii: "\n")).map(Substring.init) {
+      guard !line.hasPrefix("#") else {
+        run = String(line)
+        continue
+      }
+      var words = Words(line)
+      let process: Int = words.number()
+      let input = words.word()
+      if input == "start" { voters[process] = ReplayedVoter(&words) }
+      let core = try #require(voters[process]).take(input, &words)
+      let model = words.decisions()
+      // Later differences would only follow from this one.
+      try #require(core == model, "\(run), at the line \(line)")
+      kinds.formUnion(model.map(\.kind))
+    }
+    #expect(kinds == Decision.kinds)
+  }
+}
+
+/// What a role does with an input.
+private enum Decision: Equatable {
+  case vote(to: Int, VoterRecord)
+  case store(VoterRecord)
+  case propose(ConsensusState)
+  case commit(to: Int, ConsensusState)
+  case overtaken
+  case after(UInt64)
+  case applied(request: UInt64, before: Stamp)
+  case notApplied(request: UInt64)
+  case unknown(request: UInt64)
+  case retry(requests: Int)
+  case read(Stamp)
+
+  static let kinds: Set = [
+    "vote", "store", "propose", "commit", "overtaken", "after", "applied", "notApplied", "unknown", "retry", "read",
+  ]
+
+  var kind: String { Mirror(reflecting: self).children.first?.label ?? "\(self)" }
+}
+
+/// The core's roles for one process of the model. The model says when to resend or take over, so those times are unused.
+private final class ReplayedVoter {
+  private let seats: Range<Int>
+  private let activeVoters: ActiveVoters
+  private var acceptor: Acceptor
+  private var proposer: Proposer?
+  private var submitter: BatchSubmitter
+  private var poller = VoterPoller(nonce: 0, at: ReplayedVoter.start)
+  private var generator = Generator(seed: 1)
+  /// The core draws its own ID for the batch in flight, and its own nonces.
+  private var batchID: (model: UInt64, core: UInt64)?
+  private var nonces: [UInt64: UInt64] = [:]
+  private var pollTime = ReplayedVoter.start
+
+  private static let start = Instant(microseconds: 0)
+
+  init(_ words: inout Words) {
+    let seat: Int = words.number()
+    seats = 0..<words.number()
+    let record = words.record()
+    activeVoters = ActiveVoters(VoterSet(seats.map { "p\($0)" }))
+    acceptor = Acceptor(record, shown: .initial)
+    submitter = BatchSubmitter(seat: seat, identity: record.identity)
+  }
+
+  func take(_ input: String, _ words: inout Words) -> [Decision] {
+    var output = ConsensusOutput()
+    var others: [Decision] = []
+    switch input {
+    case "start": break
+    case "prepare", "accept", "synced": others = accept(input, &words, into: &output)
+    case "ballot": proposer = Proposer(words.ballot(), shown: words.stamp(), at: Self.start, into: &output)
+    case "vote", "submit": others = propose(input, &words, into: &output)
+    case "batch": beginBatch(&words, into: &output)
+    case "commit": others = learn(words.state(), into: &output)
+    case "expire":
+      submitter.expire(at: words.instant(), because: .timeout, into: &output)
+      submitter.dropUnwantedBatch(canBeginRound: false)
+    case "poll": beginPoll(&words)
+    case "answer": return receiveAnswer(&words)
+    default: Issue.record("record.py has printed the unknown input \(input)")
+    }
+    return output.messages.flatMap(decisions) + output.verdicts.map(decision) + others
+  }
+
+  private func decisions(in message: ConsensusMessage, to recipient: ConsensusOutput.Recipient) -> [Decision] {
+    let recipients = if case .seat(let seat) = recipient { [seat] } else { Array(seats) }
+    switch message {
+    case .vote(let record): return recipients.map { .vote(to: $0, record) }
+    case .commit(let state): return recipients.map { .commit(to: $0, state) }
+    case .accept(_, let state): return [.propose(state)]
+    case .submit(_, let batch): return [.after(batch.after)]
+    default: return []
+    }
+  }
+
+  private func decision(on group: OperationGroup, _ verdict: BatchVerdict) -> Decision {
+    let request = if case .client(let id) = group.owner { id.number } else { UInt64.max }
+    switch verdict {
+    case .applied(let before): return .applied(request: request, before: before)
+    case .notApplied: return .notApplied(request: request)
+    case .unknown: return .unknown(request: request)
+    }
+  }
+
+  private func accept(_ input: String, _ words: inout Words, into output: inout ConsensusOutput) -> [Decision] {
+    if input == "synced" {
+      acceptor.stored(at: Self.start, into: &output)
+      // The model answers in the order of the seats, which means nothing on a network.
+      output.messages.sort {
+        if case (.seat(let one), .seat(let other)) = ($0.to, $1.to) { one < other } else { false }
+      }
+    } else {
+      let sender: Int = words.number()
+      let ballot = words.ballot()
+      if input == "prepare" { acceptor.prepare(ballot, from: sender, into: &output) }
+      if input == "accept" { acceptor.accept(words.state(), in: ballot, from: sender, into: &output) }
+    }
+    var outbox = Outbox()
+    acceptor.advance(shown: .initial, at: Self.start, into: &outbox)
+    return outbox.effects.compactMap { if case .storeVotes(let record, _, _) = $0 { .store(record) } else { nil } }
+  }
+
+  private func propose(_ input: String, _ words: inout Words, into output: inout ConsensusOutput) -> [Decision] {
+    let shown = words.stamp()
+    let sender: Int = words.number()
+    if input == "vote" {
+      proposer?.voted(words.record(), in: sender, at: Self.start, into: &output)
+    } else {
+      let identity: UInt64 = words.number()
+      let batch = Batch(id: words.number(), after: words.number(), operations: words.list { $0.operation() })
+      proposer?.submitted(batch, by: identity, in: sender)
+    }
+    let blocker = proposer?.advance(activeVoters, shown: shown, hasQuorum: true, at: Self.start, into: &output)
+    return blocker == .overtaken ? [.overtaken] : []
+  }
+
+  private func beginBatch(_ words: inout Words, into output: inout ConsensusOutput) {
+    let id: UInt64 = words.number()
+    let requests = words.list { (deadline: $0.instant(), operations: $0.list { $0.operation() }) }
+    for (index, request) in requests.enumerated() {
+      let owner = OperationGroup.Owner.client(RequestID(UInt64(index)))
+      submitter.pending.add(OperationGroup(owner: owner, operations: request.operations, deadline: request.deadline))
+    }
+    submitter.beginBatch(at: Self.start, using: &generator)
+    submitter.send(to: 0, at: Self.start, into: &output)
+    if case .submit(_, let batch) = output.messages.first?.message { batchID = (id, batch.id) }
+  }
+
+  private func learn(_ state: ConsensusState, into output: inout ConsensusOutput) -> [Decision] {
+    var state = state
+    for seat in seats {
+      if let batchID, state.seats[seat].batch == batchID.model { state.seats[seat].batch = batchID.core }
+    }
+    submitter.learn(state, endsImpasse: false, at: Self.start, into: &output)
+    guard submitter.pending.isWaiting else { return [] }
+    // The model says what the next batch has.
+    defer { submitter.pending = PendingOperations() }
+    return [.retry(requests: submitter.pending.count)]
+  }
+
+  /// Each poll gets one read, whose verdict shows what the poll has found.
+  private func beginPoll(_ words: inout Words) {
+    var output = ConsensusOutput()
+    let number: UInt64 = words.number()
+    pollTime = pollTime + .milliseconds(1)
+    poller.reads = PendingOperations()
+    poller.reads.add(OperationGroup(owner: .timer, operations: [ConsensusOperation(.read)], deadline: .distantFuture))
+    poller.advance(words.record(), shown: words.stamp(), mayRead: true, seats: seats.count, at: pollTime, into: &output)
+    if case .poll(let nonce, _) = output.messages.first?.message { nonces[number] = nonce }
+  }
+
+  private func receiveAnswer(_ words: inout Words) -> [Decision] {
+    var output = ConsensusOutput()
+    let nonce = nonces[words.number()] ?? .max
+    let sender: Int = words.number()
+    let answer = PollAnswer(
+      nonce: nonce, identity: words.number(), accepted: words.ballot(), round: words.number(), highest: .zero,
+      disk: .working, holdsSeat: true, isProposing: false, heard: SeatSet())
+    _ = poller.receive(answer, from: sender, of: seats.count, at: pollTime, into: &output)
+    return output.verdicts.compactMap { if case .applied(let stamp) = $0.verdict { .read(stamp) } else { nil } }
+  }
+}
+
+/// Reads a line of `record.py`, whose functions `of_…` write what the functions here read.
+private struct Words {
+  private var rest: ArraySlice<Substring.UTF8View>
+
+  init(_ line: Substring) { rest = line.utf8.split(separator: UInt8(ascii: " "))[...] }
+
+  mutating func word() -> String { String(Substring(rest.removeFirst())) }
+  mutating func number<Number: FixedWidthInteger>() -> Number { Number(word())! }
+  mutating func list<Item>(_ item: (inout Words) -> Item) -> [Item] {
+    (0..<number() as Range<Int>).map { _ in item(&self) }
+  }
+  mutating func instant() -> Instant { Instant(microseconds: number()) }
+  mutating func ballot() -> Ballot { Ballot(counter: number(), proposer: number()) }
+
+  /// The model's milliseconds are seconds here, because the core has no shorter timers.
+  mutating func stamp() -> Stamp {
+    Stamp(
+      generation: number(), value: number(), timer: Stamp.Timer(duration: .seconds(number() as Int), then: number()))
+  }
+
+  mutating func state() -> ConsensusState {
+    ConsensusState(
+      round: number(), stamp: stamp(),
+      seats: list { Seat(holder: $0.number(), round: $0.number(), batch: $0.number(), before: $0.stamp()) })
+  }
+
+  mutating func record() -> VoterRecord {
+    var record = VoterRecord(identity: number())
+    record.promised = ballot()
+    record.accepted = ballot()
+    record.state = state()
+    return record
+  }
+
+  mutating func operation() -> ConsensusOperation {
+    let kind = word()
+    let argument: Int64 = number()
+    let change: ConsensusOperation.Change =
+      switch kind {
+      case "add": .add(argument)
+      case "set": .set(argument)
+      case "timed": .setTimed(argument, for: .seconds(number() as Int), then: list { $0.number() as Int64 }.first)
+      default: .read
+      }
+    return ConsensusOperation(change, if: list { $0.stamp() }.first)
+  }
+
+  mutating func decisions() -> [Decision] {
+    var decisions: [Decision] = []
+    while !rest.isEmpty { decisions.append(decision()) }
+    return decisions
+  }
+
+  private mutating func decision() -> Decision {
+    switch (word(), word()) {
+    case ("|", "vote"): .vote(to: number(), record())
+    case ("|", "store"): .store(record())
+    case ("|", "propose"): .propose(state())
+    case ("|", "commit"): .commit(to: number(), state())
+    case ("|", "overtaken"): .overtaken
+    case ("|", "after"): .after(number())
+    case ("|", "applied"): .applied(request: number(), before: stamp())
+    case ("|", "503"): .notApplied(request: number())
+    case ("|", "504"): .unknown(request: number())
+    case ("|", "retry"): .retry(requests: number())
+    case ("|", "read"): .read(stamp())
+    case (let separator, let kind): fatalError("record.py has printed \(separator) \(kind) in place of a decision")
+    }
+  }
+}
