@@ -100,14 +100,17 @@ extension StartError {
 extension StartError {
   package static func directoryInUse(_ directory: String) -> StartError {
     StartError(
-      .machine, "\(directory) is in use by another process", remedy: "give each node a directory of its own",
-      with: [.dataDirectory])
+      .machine, "\(directory) is in use by another process",
+      remedy: "stop that process first: two nodes cannot share the directory given", with: [.dataDirectory])
   }
 
+  /// The error for a file of the data directory. It never advises another directory: this one may hold a value or a
+  /// seat, and we cannot tell.
   package static func unusable(_ path: String, _ error: any Error) -> StartError {
-    StartError(
-      .machine, "\(path) cannot be used: \(FilePath(path).explanation(of: error))", remedy: "choose another directory",
-      with: [.dataDirectory])
+    let problem = FilePath(path).explanation(of: error)
+    return StartError(
+      .machine, "\(path) cannot be used: \(problem.cause)",
+      remedy: "\(problem.remedy ?? "repair that"), and start the node again", with: [.dataDirectory])
   }
 
   package static func damaged(_ path: String, _ damage: DiskFormat.Damage, hasVoters: Bool) -> StartError {

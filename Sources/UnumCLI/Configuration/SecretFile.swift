@@ -49,9 +49,10 @@ struct SecretFile: Equatable, Sendable {
       text = file.type == .regular ? try stored.content(limit: longest) : []
     } catch {
       // If `given` hides the path, the path may be a secret, so the reason must not quote its parts.
-      let reason = given.hasSuffix(path) ? FilePath(path).explanation(of: error) : "\(error)"
+      let problem = given.hasSuffix(path) ? FilePath(path).explanation(of: error) : nil
       throw ConfigurationError(
-        given: given, problem: "cannot be read (\(reason))", remedy: origin ?? "name a file of \(kind.rawValue)")
+        given: given, problem: "cannot be read (\(problem?.cause ?? "\(error)"))",
+        remedy: problem?.remedy ?? origin ?? "name a file of \(kind.rawValue)")
     }
     guard file.type == .regular else {
       throw ConfigurationError(

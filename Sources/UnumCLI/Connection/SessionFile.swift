@@ -61,7 +61,9 @@ struct SessionFile {
       }
       return try use(file)
     } catch let error as Errno {
-      throw OutputFailure(output: "session file \(path)", reason: FilePath(path).explanation(of: error))
+      throw OutputFailure(
+        output: "session file \(path)", reason: FilePath(path).explanation(of: error).description,
+        isDiskFull: error.isDiskFull)
     }
   }
 

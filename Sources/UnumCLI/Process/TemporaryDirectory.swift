@@ -25,7 +25,7 @@ struct TemporaryDirectory: Sendable {
       let error = Errno(rawValue: errno)
       throw OutputFailure(
         output: "temporary directory \(parent) (TMPDIR)",
-        reason: FilePath(parent).appending(template).explanation(of: error))
+        reason: FilePath(parent).appending(template).explanation(of: error).description)
     }
     path = FilePath(String(decoding: name.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self))
   }

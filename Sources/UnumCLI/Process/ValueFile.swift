@@ -91,7 +91,7 @@ final class ValueFile: Sendable {
       let error = error as? Errno ?? .ioError
       let mount = "it is a mount that this user may not write to; allow that, or mount its directory instead"
       throw OutputFailure(
-        output: "--file \(path)", reason: error == .resourceBusy ? mount : path.explanation(of: error))
+        output: "--file \(path)", reason: error == .resourceBusy ? mount : path.explanation(of: error).description)
     }
   }
 

@@ -59,8 +59,8 @@ struct KeygenCommand: ParsableCommand {
     } catch {
       for path in created { try? Directory.remove(path) }
       let exists = "it exists, and a cluster may be using it; name another directory"
-      throw OutputFailure(
-        output: current, reason: error as? Errno == .fileExists ? exists : FilePath(current).explanation(of: error))
+      let problem = FilePath(current).explanation(of: error)
+      throw OutputFailure(output: current, reason: error as? Errno == .fileExists ? exists : problem.description)
     }
   }
 
