@@ -229,15 +229,50 @@ def test_readers_always_find_a_whole_value_and_the_last_one_stays(node, watch, t
     assert sorted(os.listdir(tmp_path)) == ["gate", "value"]
 
 
-def test_a_file_that_cannot_be_written_ends_the_watch_and_its_command(node, watch, tmp_path):
+def test_a_file_that_cannot_be_written_is_tried_again_and_the_command_runs_before_and_after(node, watch, tmp_path):
     (tmp_path / "first").mkdir()
     (tmp_path / "folder").symlink_to("first")
-    one = watch("--file", "folder/value", script="echo $$; exec sleep 100")
-    child = one.line()
+    one = watch("--file", "folder/value", script='echo "$UNUM_VALUE $(cat folder/value 2> /dev/null)"')
+    assert one.line() == "1 1"
     (tmp_path / "first").rename(tmp_path / "gone")
+    assert one.line() == "unum: --file folder/value: cannot be written: folder is a link that leads nowhere; trying again"
     node.ask("POST /set/2")
-    assert one.line() == "unum: --file folder/value: cannot be written: folder is a link that leads nowhere"
-    assert one.process.wait(PATIENCE) == 1 and not is_running(child)
+    assert one.line() == "2"
+    (tmp_path / "gone").rename(tmp_path / "first")
+    assert {one.line(), one.line()} == {"unum: --file folder/value: can be written again, and holds 2", "2 2"}
+
+
+@pytest.fixture
+def small_disk(tmp_path):
+    """A file system that is easy to fill."""
+    (disk := tmp_path / "disk").mkdir()
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k,nr_inodes=8", "none", disk], check=False).returncode:
+        pytest.skip("it may not mount")
+    yield disk
+    subprocess.run(["umount", "--lazy", disk], check=True)
+
+
+def test_on_a_full_disk_the_file_is_written_in_place(node, watch, small_disk):
+    (small_disk / "value").write_text("0\n")
+    (small_disk / "log").write_bytes(bytes(65536 - os.sysconf("SC_PAGE_SIZE")))
+    one = watch("--file", "disk/value", script="cat disk/value")
+    assert "written in place, and not atomically, because it cannot be replaced (No space left on device)" in one.line()
+    assert one.line() == "1"
+    node.ask("POST /set/2")
+    assert one.line() == "2"
+
+
+@pytest.mark.parametrize("script", [None, "echo ran"], ids=["file", "command"])
+def test_a_watch_that_starts_on_a_full_disk_goes_on_and_writes_its_files_once_there_is_room(watch, small_disk, script):
+    for number in range(7):
+        (small_disk / f"log{number}").touch()
+    one = watch("--file", "disk/value", "--session", "disk/seen", script=script)
+    for output in "session file disk/seen", "--file disk/value":
+        assert one.line() == f"unum: {output}: cannot be written: No space left on device; make room on its disk; trying again"
+    assert not script or one.line() == "ran"
+    for log in small_disk.glob("log*"):
+        log.unlink()
+    until(lambda: sorted(file.name for file in small_disk.iterdir() if file.name[0] != "." and file.read_text()) == ["seen", "value"])
 
 
 def access(file):

@@ -34,8 +34,14 @@ struct ClientOptions: ParsableArguments {
   }
 
   /// Runs a command with a client that continues the session. If the session file is unusable, no node is asked.
-  func withClient(_ addresses: [String], _ command: (ClusterClient) async throws -> Void) async throws {
-    let session = try sessionFile?.merge(nil)
+  /// - Parameter toleratesFullDisk: whether to begin a new session if there is no room to create its file.
+  func withClient(
+    _ addresses: [String], toleratesFullDisk: Bool = false, _ command: (ClusterClient) async throws -> Void
+  ) async throws {
+    var session: ClusterSession?
+    do { session = try sessionFile?.merge(nil) } catch let error as OutputFailure {
+      guard toleratesFullDisk, error.isDiskFull else { throw error }
+    }
     if let file = sessionFile, let session, session.cluster != trust.cluster ?? session.cluster {
       Terminal.printError("\(file.belongs(to: session.cluster))")
       throw ExitCode(1)

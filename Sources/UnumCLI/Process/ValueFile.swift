@@ -3,7 +3,11 @@
 //
 // Foundation's atomic write would fsync each time, which is needless: after a power cut, the next watch writes the file
 // again. The file is polled, because inotify misses a moved directory and changes on a network file system.
+//
+// An error is reported once for each cause, and the next poll tries again. The command does not wait for that: a full
+// disk is a likely time to need it.
 
+import Logging
 import NIOConcurrencyHelpers
 import SystemPackage
 import Unum
@@ -20,12 +24,15 @@ final class ValueFile: Sendable {
     var value: Int64?
     /// The owner and mode to keep: those of the file when it was last seen with the right content, or at the start.
     var original: Stat?
-    var hasWarned = false
+    /// Whether the file lacks the value, because the last attempt failed.
+    var hasFailed = false
+    /// What we have said about the last attempt.
+    var complaint: String?
   }
 
   /// The most bytes to read: more than the longest value with its newline.
   private static let longest = 32
-  /// The errors of an atomic replacement after which writing in place may still work, and what they mean.
+  /// What errors of an atomic replacement mean. These come from how the file is set up, and do not pass by themselves.
   private static let obstacles: [Errno: String] = [
     .resourceBusy: "it is a mount; mount its directory instead",
     .readOnlyFileSystem: "its directory is read-only",
@@ -37,9 +44,12 @@ final class ValueFile: Sendable {
   private let path: FilePath
   /// The temporary file. It is in the same directory, because a rename cannot cross file systems.
   private let temporary: FilePath
+  /// Whether the watch has nothing to do but to keep this file.
+  private let isOnlyOutput: Bool
   private let state = NIOLockedValueBox(State())
 
-  init(_ text: String) throws(ConfigurationError) {
+  init(_ text: String, isOnlyOutput: Bool) throws(ConfigurationError) {
+    self.isOnlyOutput = isOnlyOutput
     path = FilePath(text)
     // A rename would replace a link or a device, such as /dev/stdout, and not write to it.
     let type = (try? path.stat(followTargetSymlink: false))?.type ?? .regular
@@ -50,23 +60,33 @@ final class ValueFile: Sendable {
     temporary = path.removingLastComponent().appending(".\(name).\(CurrentProcess.identifier)")
   }
 
-  /// Writes the value, unless it is the one that was written last. Throws `OutputFailure`.
-  func write(_ value: Int64) throws {
+  /// Writes the value, unless it is the one that was given last. Returns whether the file has it.
+  /// - Throws: only at the first call, if the file is the only output, and its path or its permissions are wrong.
+  func write(_ value: Int64) throws -> Bool {
     try state.withLockedValue { state in
-      guard value != state.value else { return }
+      guard value != state.value else { return !state.hasFailed }
       if !isWrong(for: state.value) { state.original = regularFile ?? state.original }
+      let isFirst = state.value == nil
       state.value = value
-      try put("\(value)\n", &state)
+      try put(value, &state, mayGiveUp: isFirst && isOnlyOutput)
+      return !state.hasFailed
     }
   }
 
-  /// Writes the last value again if somebody has removed or changed the file. Throws `OutputFailure`.
-  func repair() throws {
+  /// Writes the last value again if that has failed, or if somebody has removed or changed the file.
+  /// - Returns: whether this has ended a failure.
+  func repair() throws -> Bool {
     try state.withLockedValue { state in
-      guard let value = state.value else { return }
-      if let found = regularFile, !isWrong(for: value) { return state.original = found }
-      try put("\(value)\n", &state)
+      guard let value = state.value else { return false }
+      let hadFailed = state.hasFailed
+      if !hadFailed, let found = regularFile, !isWrong(for: value) {
+        state.original = found
+        return false
+      }
+      try put(value, &state)
+      guard !hadFailed, !state.hasFailed else { return !state.hasFailed }
       Terminal.printError("--file \(path): somebody removed or changed it; it holds \(value) again")
+      return false
     }
   }
 
@@ -80,19 +100,28 @@ final class ValueFile: Sendable {
     return (try? file.closeAfter { try file.content(limit: Self.longest) }) != Array("\(value)\n".utf8)
   }
 
-  private func put(_ text: String, _ state: inout State) throws(OutputFailure) {
+  private func put(_ value: Int64, _ state: inout State, mayGiveUp: Bool = false) throws(OutputFailure) {
     // A file that we have made ourselves is the original from now on.
     defer { state.original = state.original ?? regularFile }
+    let complaint: String?
     do {
-      guard let warning = try store(text, like: state.original), !state.hasWarned else { return }
-      state.hasWarned = true
-      Terminal.printError("--file \(path): \(warning)")
+      complaint = try store("\(value)\n", like: state.original).map { "--file \(path): \($0)" }
+      if state.hasFailed {
+        Terminal.printError("--file \(path): can be written again, and holds \(value)", level: .notice)
+      }
+      state.hasFailed = false
     } catch {
       let error = error as? Errno ?? .ioError
       let mount = "it is a mount that this user may not write to; allow that, or mount its directory instead"
-      throw OutputFailure(
+      let failure = OutputFailure(
         output: "--file \(path)", reason: error == .resourceBusy ? mount : path.explanation(of: error).description)
+      let isMistake = Self.obstacles[error] != nil || error == .notDirectory || error == .noSuchFileOrDirectory
+      if mayGiveUp, isMistake { throw failure }
+      complaint = "\(failure); trying again"
+      state.hasFailed = true
     }
+    if let complaint, complaint != state.complaint { Terminal.printError(complaint) }
+    state.complaint = complaint
   }
 
   /// Replaces the file atomically if possible. Otherwise uses a fallback, and returns a warning about it.
@@ -105,8 +134,9 @@ final class ValueFile: Sendable {
       try replace(with: text, like: original, keepsOwner: true)
       return nil
     } catch let error as Errno {
-      guard let obstacle = Self.obstacles[error] else { throw error }
+      let obstacle = Self.obstacles[error] ?? "it cannot be replaced (\(error))"
       if (try? overwrite(with: text)) != nil { return "written in place, and not atomically, because \(obstacle)" }
+      guard Self.obstacles[error] != nil else { throw error }
       try replace(with: text, like: original, keepsOwner: false)
       return "it now belongs to this user, who may neither write to the old file nor keep its owner"
     }

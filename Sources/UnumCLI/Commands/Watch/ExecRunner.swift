@@ -23,6 +23,8 @@ final class ExecRunner: Sendable {
   private let timeout: Duration
   private let supervisor: Supervisor
   private let newest = NIOLockedValueBox<Stamp?>(nil)
+  /// Whether a run is due even if the value is the same.
+  private let isRepeatDue = NIOLockedValueBox(false)
   /// Signals that a run may be due.
   private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
@@ -37,6 +39,12 @@ final class ExecRunner: Sendable {
     wakeups.continuation.yield()
   }
 
+  /// Runs the command once more, because its last run may have read an old value from the file.
+  func repeatRun() {
+    isRepeatDue.withLockedValue { $0 = true }
+    wakeups.continuation.yield()
+  }
+
   /// Runs the command as often as needed, until the task is cancelled.
   /// - Throws: a `ConfigurationError` if the first run cannot even start, which is usually a typing error.
   func run(afterSuccess: () async -> Void) async throws {
@@ -46,9 +54,8 @@ final class ExecRunner: Sendable {
       for await _ in wakeups.stream where !Task.isCancelled {
         guard let stamp = newest.withLockedValue({ $0 }) else { continue }
         // A failed run may have done half of its work, so after it even the previous value needs a run.
-        guard failure.map({ stamp.value != $0.value || .now >= $0.retry }) ?? (stamp.value != previous) else {
-          continue
-        }
+        let isDue = failure.map { stamp.value != $0.value || .now >= $0.retry } ?? (stamp.value != previous)
+        guard isRepeatDue.exchange(false) || isDue else { continue }
         guard let problem = try await attempt(stamp, after: previous, isFirst: previous == nil && failure == nil) else {
           Terminal.printError("\(command.name) succeeded, for the value \(stamp.value)", level: .info)
           await afterSuccess()

@@ -1,6 +1,7 @@
 // `unum watch`: prints each new value, keeps it in a file, or passes it to a command, as soon as any node has it.
 
 import ArgumentParser
+import Logging
 import NIOConcurrencyHelpers
 import UnixSignals
 import UnumClient
@@ -42,10 +43,10 @@ struct WatchCommand: AsyncParsableCommand {
   static func beginsCommand(_ word: String) -> Bool { word == "--exec" || word.hasPrefix("--exec=") }
 
   func run() async throws {
-    try await options.withClient(addresses) { client in
+    try await options.withClient(addresses, toleratesFullDisk: true) { client in
       let supervisor = Supervisor(on: client.loop)
       let command = try command(under: supervisor)
-      let file = try file.map(ValueFile.init)
+      let file = try file.map { try ValueFile($0, isOnlyOutput: command == nil) }
       guard command != nil || file != nil else { return try await printValues(of: client) }
       guard !options.json else {
         throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
@@ -105,8 +106,8 @@ struct WatchCommand: AsyncParsableCommand {
       tasks.addTask {
         try await follow(client) { stamp in
           // The file comes first, so that the command may read it.
-          try file?.write(stamp.value)
-          if let command { command.take(stamp) } else { await Self.reportReady() }
+          let isWritten = try file?.write(stamp.value) == true
+          if let command { command.take(stamp) } else if isWritten { await Self.reportReady() }
           return true
         }
       }
@@ -114,7 +115,9 @@ struct WatchCommand: AsyncParsableCommand {
         while true {
           try await Task.sleep(for: Self.upkeepInterval)
           ProcessSpawner.shared.reapOrphans()
-          try file?.repair()
+          if Self.sessionFailure.withLockedValue({ $0 != nil }) { try keepSession(of: client) }
+          guard try file?.repair() == true else { continue }
+          if let command { command.repeatRun() } else { await Self.reportReady() }
         }
       }
       if let command { tasks.addTask { try await command.run(afterSuccess: Self.reportReady) } }
@@ -131,12 +134,31 @@ struct WatchCommand: AsyncParsableCommand {
     await SystemdNotifier.current?.send("READY=1", makeLogger(LogSettings()))
   }
 
+  /// Why the session file is behind, and whether it has missed a reset; nil while it is up to date.
+  private static let sessionFailure = NIOLockedValueBox<(text: String, isReset: Bool)?>(nil)
+
+  /// Updates the session file. If it cannot be written, says so once for each cause, and the watch goes on.
+  private func keepSession(of client: ClusterClient, isReset: Bool = false) throws {
+    guard let file = options.sessionFile else { return }
+    try Self.sessionFailure.withLockedValue { last in
+      let isReset = isReset || last?.isReset == true
+      do {
+        try file.merge(client.session, isReset: isReset)
+        if last != nil { Terminal.printError("session file \(file.path): can be written again", level: .notice) }
+        last = nil
+      } catch let failure as OutputFailure {
+        if failure.description != last?.text { Terminal.printError("\(failure); trying again") }
+        last = (failure.description, isReset)
+      }
+    }
+  }
+
   /// Passes on each stamp, until `take` returns false.
   private func follow(_ client: ClusterClient, _ take: (Stamp) async throws -> Bool) async throws {
     for try await event in client.watchWithWarnings(followsReset: followReset) {
       switch event {
       case .value(let stamp), .reset(let stamp):
-        try options.sessionFile?.merge(client.session, isReset: event == .reset(stamp))
+        try keepSession(of: client, isReset: event == .reset(stamp))
         guard try await take(stamp) else { return }
       case .warning(.behind(let stamp)) where !followReset:
         Terminal.printError("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
