@@ -31,25 +31,31 @@ extension FileDescriptor {
 
   /// Whether this path leads to this very file, and not to another one that has taken its name.
   public func isAt(_ path: String) throws -> Bool {
-    let ours = try stat()
+    // The path comes first: on a network file system, a file that was removed is only stale.
     let named = try FilePath(path).stat(followTargetSymlink: false)
+    let ours = try stat()
     return ours.deviceID == named.deviceID && ours.inode == named.inode
   }
 
-  /// Reads the whole file, up to `limit` bytes. With a `page` size, an unreadable page reads as zeros and is no error.
-  public func content(limit: Int, page: Int? = nil) throws -> [UInt8] {
+  /// Reads up to `limit` bytes, from the offset `start`.
+  /// - Parameter substitute: gets the number of bytes so far if the disk cannot read the next one, and returns at least
+  ///   one byte to use instead.
+  public func content(
+    limit: Int, from start: Int = 0, substitute: (Int) throws -> ArraySlice<UInt8> = { _ in throw Errno.ioError }
+  ) throws -> [UInt8] {
     var bytes = [UInt8](repeating: 0, count: limit)
     var count = 0
     while count < limit {
       do {
-        let taken = try unsafe bytes[count...].withUnsafeMutableBytes {
-          try unsafe read(fromAbsoluteOffset: Int64(count), into: $0)
+        let taken = try unsafe bytes.withUnsafeMutableBytes {
+          try unsafe read(fromAbsoluteOffset: Int64(start + count), into: .init(rebasing: $0[count...]))
         }
         guard taken > 0 else { break }
         count += taken
       } catch Errno.ioError {
-        guard let page else { throw Errno.ioError }
-        count = min((count / page + 1) * page, limit)
+        let others = try substitute(count)
+        bytes.replaceSubrange(count..<count + others.count, with: others)
+        count += others.count
       }
     }
     bytes.removeLast(limit - count)

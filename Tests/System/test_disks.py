@@ -1,6 +1,8 @@
 """No answered write is missing from a node's disk, when processes are killed and when system calls fail."""
 
+import concurrent.futures
 import functools
+import os
 import random
 import re
 import time
@@ -8,6 +10,10 @@ import time
 import pytest
 
 from loopback import PROGRAM, meanwhile, run, tool, until
+from test_voter_faults import FOR_EVER, attached, strace, syncs_take
+
+# Root may do anything, except without these.
+ORDINARY = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] * (os.geteuid() == 0)
 
 
 @pytest.fixture
@@ -68,8 +74,8 @@ def test_a_node_whose_disk_fails_at_its_start_says_so_in_one_line_and_leaves_not
     assert generation_on_disk(node.start()) == 0
 
 
-@pytest.mark.parametrize("number", [2, 3])
-@pytest.mark.parametrize("call, error", [("pwrite64", "EIO"), ("pwrite64", "ENOSPC"), ("fdatasync", "EIO")])
+@pytest.mark.parametrize("call, error, number", [
+    *(("pwrite64", error, number) for error in ("EIO", "ENOSPC") for number in (3, 4)), ("fdatasync", "EIO", 2), ("fdatasync", "EIO", 3)])
 def test_a_node_whose_disk_fails_later_takes_no_more_writes_and_loses_none(network, data, call, error, number):
     node = network.host("10.0.0.1/24").start("--data", data, program=failing(call, number, error, data / "value"))
     until(node.is_ready)
@@ -80,12 +86,75 @@ def test_a_node_whose_disk_fails_later_takes_no_more_writes_and_loses_none(netwo
     assert generation_on_disk(node.start()) >= statuses.count(200)
 
 
-def test_if_the_disk_cannot_read_one_page_the_other_record_counts(network, data):
+@pytest.mark.parametrize("reads", ["1", "1..3", "2..4"], ids=["one block", "the first copy", "the second copy"])
+def test_if_the_disk_cannot_read_one_copy_the_other_counts(network, data, reads):
     node = network.host("10.0.0.1/24").start("--data", data)
     until(node.is_ready)
     assert [node.write(value)[0] for value in range(7)][-1] == 7
-    assert generation_on_disk(node.start(failing("pread64", 1, "EIO", data / "value"))) >= 6
-    until(lambda: "is incomplete" in node.log())
+    assert generation_on_disk(node.start(failing("pread64", reads, "EIO", data / "value"))) == 7
+    assert "is incomplete" in node.log()
+    # The blocks can be read again, and that is no change of the file.
+    assert until(lambda: node.write(1))[0] == 8
+
+
+def test_a_file_that_cannot_be_read_at_all_is_not_called_damaged(network, data):
+    node = network.host("10.0.0.1/24").start("--data", data)
+    until(node.is_ready)
+    node.process.kill()
+    node.process.wait()
+    again = node.host.start("--data", data, program=failing("pread64", "1+", "EIO", data / "value"), wait=False)
+    assert "Input/output error; repair that" in last_words(again)
+
+
+@pytest.mark.parametrize("calls, error, words", [
+    ("%%stat", "EHOSTDOWN", "Host is down"), ("%%stat", "ESTALE", "Stale file handle"), ("pread64", "EIO", "Input/output error")])
+def test_a_check_of_the_file_that_fails_is_reported_once_and_a_write_waits_for_its_end(start, data, calls, error, words):
+    node = start("--data", data).writable()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        with attached([*strace(calls, f"error={error}"), "-P", data / "value"], [node]):
+            before = (data / "value").read_bytes()
+            answer = pool.submit(node.ask, "POST /set/6")
+            until(lambda: words in node.log())
+            assert (answer.done(), node.stamp(), (data / "value").read_bytes() == before) == (False, "1.42", True)
+        assert answer.result().status == 200
+    until(lambda: "has ended" in node.log())
+    assert node.log().count(words) == 1
+
+
+@pytest.mark.parametrize("change, status", [("true", 200), ("rm value", 504)])
+@pytest.mark.skipif(os.geteuid() != 0, reason="it needs root, to enter a directory that the node may not")
+def test_a_synced_write_is_confirmed_only_by_a_check_that_succeeds(start, data, change, status):
+    node = start("--data", data, wrapper=ORDINARY).writable()
+    before = (data / "value").read_bytes()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        with syncs_take(FOR_EVER, [node]):
+            answer = pool.submit(node.ask, "POST /set/6")
+            until(lambda: (data / "value").read_bytes() != before)
+            data.chmod(0o600)
+        until(lambda: f"may not enter {data}" in node.log())
+        assert not answer.done()
+        run(f"{change}; chmod 700 .", cwd=data)
+        assert answer.result().status == status
+
+
+def test_a_node_stops_while_a_write_waits_for_a_check(start, data):
+    node = start("--data", data, wrapper=ORDINARY).writable()
+    data.chmod(0o600)
+    node.ask("GET /notify/9/9")
+    until(lambda: "may not enter" in node.log())
+    node.process.terminate()
+    assert node.process.wait(20) == 0
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="it needs root, to give files away")
+@pytest.mark.parametrize("name, action", [("", "enter"), ("lock", "use"), ("value", "use")])
+def test_a_permission_error_names_both_users_and_advises_no_other_directory(start, spawn, data, name, action):
+    start("--data", data).writable().kill()
+    os.chown(data / name, 54321, 0)
+    node = spawn(f"--bind 127.0.0.1:0 --http 127.0.0.1:0 --data {data}", before=ORDINARY)
+    assert node.wait(20) == 1
+    assert f"runs as user 0 (root) and may not {action} {data / name}, which belongs to user 54321 and has mode " in node.output()
+    assert "chown" in node.output() and "another" not in node.output()
 
 
 def test_a_node_without_its_seeds_finds_the_members_that_it_knew(network, data):

@@ -16,7 +16,6 @@ import pytest
 from loopback import JSON, meanwhile, tool, until
 from test_voters import UNKNOWN, Cluster, add, await_problem, consensus, is_ready, read, unable, unum
 
-BLOCK = 4096
 # Seconds that no test waits for.
 FOR_EVER = 1000
 
@@ -26,10 +25,14 @@ def cluster(start, tmp_path):
     return Cluster(start, tmp_path).settle()
 
 
-def strace(seconds):
+def strace(calls, fault):
+    """A command that injects a fault into these system calls."""
+    return [tool("strace"), "-f", "-qq", "-o", "/dev/null", "-e", f"trace={calls}", "-e", f"inject={calls}:{fault}"]
+
+
+def slow_syncs(seconds):
     """A command that delays each sync by this long."""
-    inject = f"inject=fsync,fdatasync:delay_enter={int(seconds * 1000)}ms"
-    return [tool("strace"), "-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e", inject]
+    return strace("fsync,fdatasync", f"delay_enter={int(seconds * 1000)}ms")
 
 
 def is_traced(node):
@@ -38,9 +41,9 @@ def is_traced(node):
 
 
 @contextlib.contextmanager
-def syncs_take(seconds, nodes):
-    """Delays the syncs of these nodes. At the end, those that wait go on."""
-    tracer = subprocess.Popen([*strace(seconds), *(f"--attach={node.process.pid}" for node in nodes)])
+def attached(command, nodes):
+    """Runs a command of strace on these nodes. At the end, calls that wait go on."""
+    tracer = subprocess.Popen([*command, *(f"--attach={node.process.pid}" for node in nodes)])
     try:
         until(lambda: tracer.poll() is not None or all(map(is_traced, nodes)))
         if tracer.poll() is not None:
@@ -49,6 +52,10 @@ def syncs_take(seconds, nodes):
     finally:
         tracer.terminate()
         tracer.wait()
+
+
+def syncs_take(seconds, nodes):
+    return attached(slow_syncs(seconds), nodes)
 
 
 def succeeds(ask, within=20):
@@ -81,19 +88,48 @@ def test_with_a_restored_disk_the_voters_refuse_to_write_until_one_with_the_newe
     assert succeeds(lambda: add(cluster["d"])).json["value"] > newest.json["value"]
 
 
-def test_a_voter_that_loses_any_one_block_of_its_file_issues_no_number_twice(start, tmp_path):
+@pytest.mark.parametrize("block", [16384, 65536])
+def test_a_voter_that_loses_any_one_block_of_its_file_issues_no_number_twice(start, tmp_path, block):
     voter = start("--voters", "a", name="a", disk=True).writable()
     issued = [add(voter).json["value"] for _ in range(5)][-1]
     voter.kill()
     content, copies = (voter.directory / "data/value").read_bytes(), []
-    for offset in range(0, len(content), BLOCK):
+    for offset in range(0, len(content), block):
         (directory := tmp_path / f"without{offset}").mkdir()
-        (directory / "value").write_bytes(content[:offset] + bytes(BLOCK) + content[offset + BLOCK:])
+        (directory / "value").write_bytes((content[:offset] + bytes(block) + content[offset + block:])[:len(content)])
         copies.append(start("--voters", "a", "--data", directory, name="a"))
-    assert [node.ask("POST /add/1?timeout=15s").text for node in copies] == [str(issued + 1)] * 6
+    assert {node.ask("POST /add/1?timeout=15s").text for node in copies} == {str(issued + 1)}
 
 
 # Empty disks.
+
+
+@pytest.mark.parametrize("is_configured", [True, False])
+def test_clones_of_a_directory_that_never_voted_count_as_empty_disks(start, tmp_path, is_configured):
+    cluster = Cluster(start, tmp_path, names="")
+    image = start(*["--voters", "a,b,c", "--cluster", cluster.name] * is_configured, name="builder", disk=True)
+    until(lambda: "Data: " in image.log())
+    image.kill()
+
+    def start_clone(name):
+        shutil.copytree(image.directory / "data", tmp_path / f"{name}.data")
+        return cluster.start(name)
+
+    for name in "abc":
+        start_clone(name)
+    cluster.settle().kill("b", wipe=True)
+    start_clone("b")
+    cluster.settle().kill("c")
+    issued = succeeds(lambda: add(cluster["a"])).json["value"]
+    # Only a and the first clone know that number. The next clone must not vote in that one's place.
+    cluster.kill("a")
+    cluster.kill("b", wipe=True)
+    cluster.start("c")
+    start_clone("b")
+    until(lambda: unable(cluster["c"]) == {"a": "away", "b": "no_seat"})
+    assert add(cluster["c"]).status != 200
+    cluster.start("a")
+    assert succeeds(lambda: add(cluster["c"])).json["value"] > issued
 
 
 def test_a_start_on_an_empty_directory_while_a_voter_is_away_gets_no_seat_and_takes_none(cluster):
@@ -127,7 +163,7 @@ def test_voters_with_slow_disks_are_replaced_each_as_soon_as_the_last_one_passes
     for name in "cba":
         cluster.kill(name, wipe=True)
         # With -D the node stays our child, and strace ends with it.
-        node = cluster.start(name, wrapper=[*strace(0.1), "-D"])
+        node = cluster.start(name, wrapper=[*slow_syncs(0.1), "-D"])
         until(lambda: is_ready(node) if check == "readyz" else unum("health", "--voter", name, node=cluster["d"])[0] == 0)
     assert succeeds(lambda: read(cluster["a"])).json["value"] == before
     # The newest disk counts as a vote.

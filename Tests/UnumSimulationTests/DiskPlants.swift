@@ -35,15 +35,15 @@ enum DiskPlants {
       bug.disk = { _, call in call == .sync ? [.sync, .sync] : [call] }
     },
     onAllDisks("there is one slot", under: .brokenDisk) { bug in
-      bug.disk = { _, call in if case .write(let slot, _) = call { [.write(slot, at: 0)] } else { [call] } }
+      bug.disk = { _, call in
+        guard case .write(let block, let offset) = call else { return [call] }
+        return [.write(block, at: offset < DiskFormat.copySize ? 0 : DiskFormat.copyOffsets[1])]
+      }
     },
     onAllDisks("both copies of a record are in one block", under: .restartOfAll, for: .seconds(200)) { bug in
       bug.file = { _, file in
         // The second copies would have been lost with the first.
-        let firsts = stride(from: 0, to: file.count, by: DiskFormat.slotSize).map {
-          file[$0..<$0 + DiskFormat.blockSize]
-        }
-        return firsts.flatMap { $0 + $0 }
+        DiskFormat.file(of: Array(repeating: Array(file.prefix(DiskFormat.copySize)), count: 2))
       }
     },
     onAllDisks("a sync that ends late is not noticed", .writable, under: .hangingDisk, for: .seconds(60)) { bug in
@@ -56,15 +56,14 @@ enum DiskPlants {
     },
     onAllDisks("the first record is read, not the newest", under: .crash) { bug in
       bug.file = { _, file in
-        let slot = file.prefix(DiskFormat.slotSize)
-        return Array(slot + slot + slot)
+        let firsts = DiskFormat.copyOffsets.map { Array(file[$0..<$0 + DiskFormat.blockSize]) }
+        return DiskFormat.file(of: firsts.map { $0 + $0 + $0 })
       }
     },
     onAllDisks("checksums are not looked at", under: .brokenDisk, for: .seconds(200)) { bug in
       bug.file = { _, file in
         var file = file
-        for start in stride(from: 0, to: file.count, by: DiskFormat.slotSize / 2) where file[start..<start + 4] == magic
-        {
+        for start in stride(from: 0, to: file.count, by: DiskFormat.blockSize) where file[start..<start + 4] == magic {
           // As if it fitted.
           let sum = SipHash.hash(of: file[start..<start + 504], key: SecretKey(low: 1, high: 2))
           for byte in 0..<8 { file[start + 504 + byte] = UInt8(truncatingIfNeeded: sum >> UInt64(8 * byte)) }

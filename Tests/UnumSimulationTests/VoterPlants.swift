@@ -13,6 +13,7 @@ enum VoterPlants {
     plant("a promise is stored only with a vote", .votesAreKept, under: [.operations, .powerCut]) { bug in
       bug.plant(votes: { if $0.promised > $0.accepted { $0.promised = .zero } })
     },
+    keptIdentity,
     plant("one voter stores no receipts", .decisionsAreFinal) { bug in
       bug.plant(votes: { for seat in $0.state.seats.indices { $0.state.seats[seat].batch = 0 } })
     },
@@ -131,6 +132,20 @@ enum VoterPlants {
     },
   ]
 
+  /// A store that seems to have promised the lowest ballot keeps its identity, and is otherwise blank.
+  static let keptIdentity = plant(
+    "a cloned disk keeps the identity of its image", .votesAreKept, under: [.operations, .clonedDisk], onlyIt: false
+  ) { bug in
+    bug.file = { _, file in
+      guard var store = try? DiskFormat.reading(file, cluster: cluster).store, store.last.votes.promised == .zero
+      else { return file }
+      var votes = store.last.votes
+      votes.promised = Ballot(counter: 0, proposer: 1)
+      _ = store.next(store.last.stamp, store.last.lineage, votes: votes)
+      return store.image
+    }
+  }
+
   /// The last host does not vote.
   private static let roles = ConsensusRoles(voters: [0, 1, 2], hosts: Plant.hosts)
 
@@ -141,10 +156,10 @@ enum VoterPlants {
   }()
 
   private static func plant(
-    _ name: String, _ rule: Violation.Rule, under kinds: [FaultKind] = [.operations],
+    _ name: String, _ rule: Violation.Rule, under kinds: [FaultKind] = [.operations], onlyIt: Bool = true,
     _ plant: @escaping @Sendable (inout Mutation) -> Void
   ) -> Plant {
-    var bug = Plant(name, rule, under: kinds, onlyIt: true, plant)
+    var bug = Plant(name, rule, under: kinds, onlyIt: onlyIt, plant)
     bug.roles = roles
     return bug
   }

@@ -32,6 +32,13 @@ import UnumSimulation
     #expect((1...20).allSatisfy { TrialTotals.trialWithVoters($0, hosts: 2).roles?.voters.count == 1 })
   }
 
+  @Test(arguments: 1...4 as ClosedRange<UInt64>)
+  func `clones of one directory bootstrap and replace voters, but only with identities of their own`(seed: UInt64) {
+    let trial = VoterPlants.keptIdentity.trial(seed)
+    expectHolds(trial)
+    #expect(trial.run(mutation: VoterPlants.keptIdentity.make()).violation != nil)
+  }
+
   @Test func `the goodbye of the only voter is no lost majority`() {
     #expect(TrialTotals.trialWithVoters(4355, faults: .seconds(10)).untimed.run().tally.lost == 0)
   }

@@ -64,6 +64,36 @@ import UnumCore
     try await one.stop()
   }
 
+  @Test func `a directory that has not voted has another identity at each start`() async throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let first = try open()
+    await close(first)
+    let second = try await reopen()
+    let bytes = Array(try #require(FileManager.default.contents(atPath: second.path)))
+    await close(second)
+    #expect(second.votes.identity != first.votes.identity)
+    #expect(try DiskFormat.reading(bytes, cluster: Hash.of("unum")).store.last.votes == second.votes)
+  }
+
+  @Test func `a list of members that cannot be stored is reported once, and tried again`() async throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let members = [RememberedMember(address: Address(ipv4: 0x0A00_0001, port: 7946), lost: nil)]
+    let areErrors = Collected<Bool>()
+    let disk = try Disk(directory, cluster: "unum") { _, cause in areErrors.add(cause != nil) }
+    try FileManager.default.createDirectory(atPath: directory + "/members.new", withIntermediateDirectories: false)
+    disk.keep(members)
+    disk.keep(members)
+    // The disk works in order, so both attempts are over when this write is.
+    await withCheckedContinuation { done in disk.store(stamp, lineage) { _ in done.resume() } }
+    try FileManager.default.removeItem(atPath: directory + "/members.new")
+    disk.keep(members)
+    await close(disk)
+    #expect(areErrors.all == [true, false])
+    let second = try await reopen()
+    #expect(second.lastSeen == members)
+    await close(second)
+  }
+
   @Test func `a directory belongs to one node`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let disk = try open()

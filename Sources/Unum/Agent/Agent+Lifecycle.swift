@@ -43,7 +43,8 @@ extension Agent {
       disk = try await threads.runIfActive(eventLoop: loop) {
         try Disk(
           path, cluster: configuration.settings.clusterIdentity, hasVoters: configuration.settings.voters != nil,
-          forgetsMembers: configuration.given.forgetsMembers)
+          forgetsMembers: configuration.given.forgetsMembers
+        ) { log.write(LogFormatter.fileError(at: $0, cause: $1)) }
       }.get()
     }
     if let written = disk?.written { published.change(.value) { $0.stamp = written.stamp } }

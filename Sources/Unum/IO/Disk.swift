@@ -6,6 +6,10 @@
 // An open file takes writes and syncs even after somebody has removed or replaced it, but the next start would not find
 // them. So around each write we check that the path still leads to our file, and that the file holds what we wrote.
 // Neither check touches the disk. We do not put the file back, because that would overwrite a restored backup.
+//
+// Only a failed write or sync is final, or a check that shows that the file is no longer ours. A check that itself
+// fails, as while a file share is away, shows nothing. It is reported, and a write waits until a check succeeds. To the
+// node that is a slow disk: it confirms nothing meanwhile, refuses writes if it lasts, and takes them again afterwards.
 
 import NIOConcurrencyHelpers
 import NIOPosix
@@ -18,16 +22,28 @@ import struct NIOCore.TimeAmount
 
 /// The store of one node: the file `value` in a directory that no other process uses.
 package final class Disk: Sendable {
+  /// Takes a file's path and each new cause of an error that is not final; nil when the error has ended.
+  package typealias ErrorReport = @Sendable (_ path: String, _ cause: String?) -> Void
+
   private struct State {
     var store: DiskFormat
-    /// What the file must hold.
-    var content: [UInt8]
+    /// What the file's two copies of the slots must hold.
+    var copies: [[UInt8]]
     /// The latency of each write and sync.
     var syncs = TimeHistogram()
     var members: [RememberedMember] = []
     /// Why the disk failed, if it did. We then stop writing, because the state of the file is unknown.
     var failure: String?
+    /// The causes of the errors that were reported and have not ended, by path.
+    var errors: [String: String] = [:]
+
+    mutating func expect(_ block: [UInt8], at offset: Int) {
+      for copy in copies.indices { copies[copy].replaceSubrange(offset..<offset + block.count, with: block) }
+    }
   }
+
+  /// How long a write waits before it checks the file again. Less would only load a file server that is in trouble.
+  private static let retrySeconds = 0.25
 
   /// The stamp that the file held at the start.
   let restored: StampWithLineage
@@ -49,32 +65,39 @@ package final class Disk: Sendable {
   private let file: FileDescriptor
   private let state: NIOLockedValueBox<State>
   private let thread = NIOThreadPool(numberOfThreads: 1)
+  private let isClosing = ConditionLock(value: false)
+  private let report: ErrorReport
 
   /// Opens the store of this `Settings.clusterIdentity`, and creates the directory and the store if they do not exist.
   /// - Parameter hasVoters: selects the advice in an error.
-  package init(_ directory: String, cluster: String, hasVoters: Bool = false, forgetsMembers: Bool = false)
-    throws(StartError)
-  {
+  package init(
+    _ directory: String, cluster: String, hasVoters: Bool = false, forgetsMembers: Bool = false,
+    report: @escaping ErrorReport = { _, _ in }
+  ) throws(StartError) {
     self.directory = directory
+    self.report = report
     path = directory + "/value"
     lock = try Disk.lock(directory)
-    let members = Disk.members(in: directory)
-    lastSeen = forgetsMembers ? [] : members
-    forgotten = forgetsMembers ? members.count : 0
+    let stored = Result { try Disk.members(in: directory) }
+    let members = try? stored.get()
+    lastSeen = forgetsMembers ? [] : members ?? []
+    forgotten = forgetsMembers ? members?.count ?? 0 : 0
     do throws(StartError) {
       let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: cluster, hasVoters: hasVoters)
-      if Disk.note(at: directory + "/cluster") != cluster { Disk.putNote(cluster, at: directory + "/cluster") }
       self.file = file
       self.wasTorn = wasTorn
       restored = StampWithLineage(found.store.last.stamp, found.store.last.lineage)
       timeLeft = found.store.last.timeLeft
       votes = found.store.last.votes
       state = NIOLockedValueBox(found)
-      if forgotten > 0 { try Disk.forgetMembers(in: directory, closing: file) }
+      if forgetsMembers, members != [] { try Disk.forgetMembers(in: directory, closing: file) }
     } catch {
       try? lock.close()
       throw error
     }
+    if !forgetsMembers { reportingErrors(of: directory + "/members") { _ = try stored.get() } }
+    let note = directory + "/cluster"
+    reportingErrors(of: note) { if (try? Disk.note(at: note)) != cluster { try Disk.putNote(cluster, at: note) } }
     thread.start()
   }
 
@@ -108,42 +131,67 @@ package final class Disk: Sendable {
       guard error as? Errno == .noSuchFileOrDirectory else { throw .unusable(path, error) }
       return try create(path, in: directory, cluster: cluster)
     }
-    var bytes = try mappingErrors(path, closing: file) { try content(of: file) }
-    var store: DiskFormat
-    let wasTorn: Bool
-    do {
-      (store, wasTorn) = try DiskFormat.reading(bytes, cluster: Hash.of(cluster))
+    let zeros = DiskFormat.copyOffsets.map { _ in [UInt8](repeating: 0, count: DiskFormat.copySize) }
+    let (copies, isWhole) = try mappingErrors(path, closing: file) { try Disk.copies(in: file, substituting: zeros) }
+    let length = try mappingErrors(path, closing: file) { Int(try file.stat().size) }
+    let bytes = DiskFormat.file(of: copies)
+    let found: (store: DiskFormat, isDamaged: Bool)
+    do throws(DiskFormat.Damage) {
+      guard length == DiskFormat.size else { throw .length(length) }
+      found = try DiskFormat.reading(bytes, cluster: Hash.of(cluster))
     } catch {
       try? file.close()
       guard error == .otherCluster else { throw .damaged(path, error, hasVoters: hasVoters) }
       try requireUnused(bytes, in: directory, for: cluster)
       return try create(path, in: directory, cluster: cluster)
     }
-    let (offset, slot) = store.again()
+    var state = State(store: found.store, copies: copies)
+    var system = SystemRandomNumberGenerator()
     try mappingErrors(path, closing: file) {
-      try file.overwrite(slot, at: offset)
-      try file.sync()
+      // After an unreadable block we write every slot, or the checks would not know what that block should hold.
+      for _ in 0..<(isWhole ? 1 : DiskFormat.slots) {
+        let (offset, block) = state.store.again(identityLow: system.next(), identityHigh: system.next())
+        try write(block, at: offset, to: file)
+        state.expect(block, at: offset)
+      }
       // Sync the file's name too: its creator may have been killed before syncing.
       try Directory.sync(directory)
     }
-    bytes.replaceSubrange(offset..<offset + slot.count, with: slot)
-    return (file, State(store: store, content: bytes), wasTorn)
+    return (file, state, found.isDamaged)
   }
 
   /// Refuses another cluster's store, unless it has no write and no member: services often start once unconfigured.
   private static func requireUnused(_ bytes: [UInt8], in directory: String, for cluster: String) throws(StartError) {
     // The store has only a hash of its cluster. The file `cluster` has the text; failing that, try the default.
-    for other in [note(at: directory + "/cluster"), Settings().clusterIdentity].compactMap(\.self) {
+    for other in [try? note(at: directory + "/cluster"), Settings().clusterIdentity].compactMap(\.self) {
       guard let last = try? DiskFormat.reading(bytes, cluster: Hash.of(other)).store.last else { continue }
-      if last.stamp.generation == 0, last.votes.state.stamp.generation == 0, members(in: directory).isEmpty { return }
+      let members = try mappingErrors(directory + "/members") { try Disk.members(in: directory) }
+      if last.stamp.generation == 0, last.votes.state.stamp.generation == 0, members.isEmpty { return }
       throw .otherCluster(in: directory, stored: other, given: cluster)
     }
     throw .otherCluster(in: directory, stored: nil, given: cluster)
   }
 
-  /// Reads the file, up to one byte more than a store has, so that a longer file is noticed.
-  private static func content(of file: FileDescriptor) throws -> [UInt8] {
-    try file.content(limit: DiskFormat.size + 1, page: DiskFormat.blockSize)
+  /// Reads both copies of the slots, and takes an unreadable block from `substitutes`. Throws if both copies of a slot
+  /// are unreadable, because that slot may have the newest record.
+  private static func copies(
+    in file: FileDescriptor, substituting substitutes: [[UInt8]]
+  ) throws -> (copies: [[UInt8]], isWhole: Bool) {
+    var unreadable: Set<Int> = []
+    let copies = try zip(DiskFormat.copyOffsets, substitutes).map { start, substitute in
+      try file.content(limit: DiskFormat.copySize, from: start) { offset in
+        let slot = offset / DiskFormat.blockSize
+        guard unreadable.insert(slot).inserted else { throw Errno.ioError }
+        return substitute[offset..<(slot + 1) * DiskFormat.blockSize]
+      }
+    }
+    return (copies, unreadable.isEmpty)
+  }
+
+  /// Writes a block into both copies of the slots, and syncs once.
+  private static func write(_ block: [UInt8], at offset: Int, to file: FileDescriptor) throws {
+    for start in DiskFormat.copyOffsets { try file.overwrite(block, at: start + offset) }
+    try file.sync()
   }
 
   /// Creates a store. The file gets its final name only once all of it is on the disk, so there is never half a store.
@@ -154,12 +202,16 @@ package final class Disk: Sendable {
     let store = DiskFormat(cluster: Hash.of(cluster), identityLow: system.next(), identityHigh: system.next())
     let file = try mappingErrors(path) { try FileDescriptor.ownNew(path + ".new") }
     try mappingErrors(path, closing: file) {
-      try file.overwrite(store.image, at: 0)
+      // Block by block, or Linux caches the file in large pages, and counts a whole one as dirty at each write.
+      let image = store.image
+      for offset in stride(from: 0, to: image.count, by: DiskFormat.blockSize) {
+        try file.overwrite(Array(image[offset..<offset + DiskFormat.blockSize]), at: offset)
+      }
       try file.sync()
       try Directory.move(path + ".new", to: path)
       try Directory.sync(directory)
     }
-    return (file, State(store: store, content: store.image), false)
+    return (file, State(store: store, copies: store.copies), false)
   }
 
   /// Runs `body`. If that fails, closes `file`, and throws an error that names the path.
@@ -192,41 +244,73 @@ extension Disk {
 
   /// Checks that the next start would find the last stamp. If not, calls back from the disk's thread with the reason.
   func check(onFailure: @escaping @Sendable (String) -> Void) {
-    thread.submit { [self] work in if work == .active, let reason = failure() { onFailure(reason) } }
+    thread.submit { [self] work in if work == .active, let reason = try? failure() { onFailure(reason) } }
   }
 
   /// Writes and syncs a stamp; returns the reason if the disk has failed. Runs on the disk's thread.
   private func put(_ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord? = nil) -> String? {
     // The first check avoids writing into a restored backup; the last ensures that a restart finds the write.
-    if let reason = failure() { return reason }
-    let (offset, slot) = state.withLockedValue { $0.store.next(stamp, lineage, timeLeft: timeLeft, votes: votes) }
+    if let reason = awaitCheck() { return reason }
+    let (offset, block) = state.withLockedValue { $0.store.next(stamp, lineage, timeLeft: timeLeft, votes: votes) }
     let start = Instant.sinceBoot
     do {
-      try file.overwrite(slot, at: offset)
-      try file.sync()
+      try Disk.write(block, at: offset, to: file)
     } catch {
       return fail("\(error)")
     }
     state.withLockedValue { state in
       state.syncs.add(.sinceBoot - start)
-      state.content.replaceSubrange(offset..<offset + slot.count, with: slot)
+      state.expect(block, at: offset)
     }
-    return failure()
+    return awaitCheck()
+  }
+
+  /// Checks the file until a check succeeds or the node stops. Returns the reason if the disk has failed.
+  private func awaitCheck() -> String? {
+    while true {
+      do { return try failure() } catch {
+        guard isClosing.lock(whenValue: true, timeoutSeconds: Disk.retrySeconds) else { continue }
+        isClosing.unlock()
+        return "\(error)"
+      }
+    }
   }
 
   /// Why the disk has failed, now or before; nil if the file is as we left it. Runs on the disk's thread.
-  private func failure() -> String? {
-    let (content, failure) = state.withLockedValue { ($0.content, $0.failure) }
+  /// - Throws: an error that shows neither, after reporting it.
+  private func failure() throws -> String? {
+    let (expected, failure) = state.withLockedValue { ($0.copies, $0.failure) }
     if let failure { return failure }
     // Clients see these reasons too, so they name no path.
     do {
       guard try file.isAt(path) else { return fail("the data directory or its file 'value' was replaced") }
-      let found = try Disk.content(of: file)
-      return found.hasSameBytes(as: content) ? nil : fail("the file 'value' no longer holds what this node wrote")
+      let (found, isWhole) = try Disk.copies(in: file, substituting: expected)
+      guard try file.stat().size == DiskFormat.size, found.elementsEqual(expected, by: { $0.hasSameBytes(as: $1) })
+      else { return fail("the file 'value' no longer holds what this node wrote") }
+      track(isWhole ? nil : Errno.ioError, of: path)
+      return nil
+    } catch Errno.noSuchFileOrDirectory, Errno.notDirectory {
+      return fail("the data directory or its file 'value' was removed or renamed")
     } catch {
-      return fail(
-        error as? Errno == .noSuchFileOrDirectory
-          ? "the data directory or its file 'value' was removed or renamed" : "\(error)")
+      track(error, of: path)
+      throw error
+    }
+  }
+
+  /// Reports an error that is not final, once for each cause. Nil ends it.
+  private func track(_ error: (any Error)?, of path: String) {
+    let cause = error.map { FilePath(path).explanation(of: $0).description }
+    guard cause != state.withLockedValue({ $0.errors[path] }) else { return }
+    state.withLockedValue { $0.errors[path] = cause }
+    report(path, cause)
+  }
+
+  private func reportingErrors(of path: String, _ body: () throws -> Void) {
+    do {
+      try body()
+      track(nil, of: path)
+    } catch {
+      track(error, of: path)
     }
   }
 
@@ -252,6 +336,8 @@ extension Disk {
   func close(with latest: StampWithLineage?, timeLeft: Duration? = nil, within time: Duration, on loop: any EventLoop)
     async
   {
+    isClosing.lock()
+    isClosing.unlock(withValue: true)
     let isDone = Latch()
     let timer = loop.scheduleTask(in: .microseconds(time.microseconds)) { _ = isDone.open() }
     thread.submit { [self] work in
@@ -269,7 +355,8 @@ extension Disk {
 
   // MARK: Members last seen
 
-  /// Stores the members' addresses, so that a node whose seeds are gone can find the others. Errors are ignored.
+  /// Stores the members' addresses, so that a node whose seeds are gone can find the others.
+  /// After an error, the next call tries again.
   func keep(_ members: [RememberedMember]) {
     let minute: UInt64 = 60_000_000
     // Round to minutes, because the computed times differ by some microseconds at each call.
@@ -277,35 +364,39 @@ extension Disk {
       RememberedMember(address: member.address, lost: member.lost.map { $0 / minute * minute })
     }
     // A process that knows no members must not overwrite the previous process's list.
-    let isNew = state.withLockedValue { state in
-      defer { state.members = members }
-      return state.members != members && !members.isEmpty
-    }
-    guard isNew else { return }
-    let text = members.map { member in "\(member.address)\(member.lost.map { " \($0)" } ?? "")\n" }.joined()
+    guard !members.isEmpty else { return }
     thread.submit { [self] work in
+      guard work == .active, state.withLockedValue({ $0.members != members }) else { return }
       // A directory that was replaced may be another node's.
-      guard work == .active, (try? self.file.isAt(self.path)) == true else { return }
-      Disk.putNote(text, at: directory + "/members")
+      guard (try? self.file.isAt(self.path)) == true else { return }
+      let text = members.map { member in "\(member.address)\(member.lost.map { " \($0)" } ?? "")\n" }.joined()
+      reportingErrors(of: directory + "/members") {
+        try Disk.putNote(text, at: directory + "/members")
+        state.withLockedValue { $0.members = members }
+      }
     }
   }
 
-  /// Replaces a small advisory file, without a sync, and ignores errors.
-  private static func putNote(_ text: String, at path: String) {
-    guard let file = try? FileDescriptor.ownNew(path + ".new"),
-      (try? file.closeAfter { try file.overwrite(Array(text.utf8), at: 0) }) != nil
-    else { return }
-    try? Directory.move(path + ".new", to: path)
+  /// Replaces a small advisory file, without a sync.
+  private static func putNote(_ text: String, at path: String) throws {
+    let file = try FileDescriptor.ownNew(path + ".new")
+    try file.closeAfter { try file.overwrite(Array(text.utf8), at: 0) }
+    try Directory.move(path + ".new", to: path)
   }
 
-  private static func note(at path: String) -> String? {
-    guard let file = try? FileDescriptor.own(path) else { return nil }
-    return try? file.closeAfter { String(decoding: try file.content(limit: maximumMembers * 96), as: UTF8.self) }
+  /// Reads a small advisory file; nil if there is none.
+  private static func note(at path: String) throws -> String? {
+    do {
+      let file = try FileDescriptor.own(path)
+      return try file.closeAfter { String(decoding: try file.content(limit: maximumMembers * 96), as: UTF8.self) }
+    } catch Errno.noSuchFileOrDirectory {
+      return nil
+    }
   }
 
   /// Reads the stored members, one per line: its address, and when it was lost, if it was.
-  private static func members(in directory: String) -> [RememberedMember] {
-    (note(at: directory + "/members") ?? "").split(separator: "\n").compactMap { line in
+  private static func members(in directory: String) throws -> [RememberedMember] {
+    try (note(at: directory + "/members") ?? "").split(separator: "\n").compactMap { line in
       let words = line.split(separator: " ")
       guard let parts = words.first.flatMap({ HostPort(String($0), defaultPort: 0) }),
         let address = Address(ip: parts.host, port: parts.port), address.isReachable

@@ -198,10 +198,11 @@ extension Cluster {
 
   // MARK: Disks
 
-  /// Gives a host an empty disk.
+  /// Gives a host a new disk: an empty one, or a clone of the machine image if the cluster has one.
   package mutating func addDisk(to host: Int) {
     hosts[host].settings.hasDisk = true
-    hosts[host].disk = SimulatedDisk()
+    let cluster = Hash.of(hosts[host].settings.clusterIdentity)
+    hosts[host].disk = roles?.usesImage == true ? .image(cluster: cluster) : SimulatedDisk()
     hosts[host].store = nil
     invariants.note(synced: .initial, on: host)
   }
@@ -215,16 +216,16 @@ extension Cluster {
     // Only voters need to tell disks apart.
     let identity = roles == nil ? UInt64(host) : diskGenerator.next()
     var store = DiskFormat(cluster: cluster, identityLow: identity, identityHigh: 0)
-    var record = (offset: 0, slot: store.image)
+    var writes = [DiskCall.write(store.image, at: 0)]
     if let content = disk.content {
       guard let (found, _) = try? DiskFormat.reading(mutation?.file(host, content) ?? content, cluster: cluster) else {
         breaks(.writesAreStored, host, "the disk's file cannot be read")
         return nil
       }
       store = found
-      record = store.again()
+      writes = DiskCall.writes(store.again(identityLow: identity, identityHigh: 0))
     }
-    for call in [.write(record.slot, at: record.offset), .sync, .syncDirectory] as [DiskCall] {
+    for call in writes + [.sync, .syncDirectory] {
       guard ask(call, on: host) == nil else { return nil }
     }
     hosts[host].store = store
@@ -245,8 +246,8 @@ extension Cluster {
   private mutating func store(
     _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord? = nil, on host: Int
   ) {
-    guard let (offset, slot) = hosts[host].store?.next(stamp, lineage, timeLeft: timeLeft, votes: votes) else { return }
-    let failure = ask(.write(slot, at: offset), on: host)
+    guard let record = hosts[host].store?.next(stamp, lineage, timeLeft: timeLeft, votes: votes) else { return }
+    let failure = DiskCall.writes(record).compactMap { ask($0, on: host) }.first
     let most = hosts[host].lateness.microseconds + (diskGenerator.chance(0.01) ? 300_000 : 1000)
     let end = time + hosts[host].syncDelay + .microseconds(50 + diskGenerator.below(Int(most)))
     lastSync = max(lastSync, end)

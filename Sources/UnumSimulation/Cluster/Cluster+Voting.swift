@@ -41,7 +41,15 @@ extension Cluster {
     guard roles.sparesMajority else { return true }
     guard let state = invariants.voting?.ledger.last else { return false }
     let safe = roles.voters.filter { other in other != voter && !hosts.contains { $0.namesake == other } }
-    return CommitLedger.isQuorum(safe.compactMap(votingDisk), of: state)
+    // A disk that has not voted yet loses its identity, and so its seat, at its next start.
+    let disks = safe.compactMap(votes(on:)).filter { $0 != VoterRecord(identity: $0.identity) }
+    return CommitLedger.isQuorum(disks.map(\.identity), of: state)
+  }
+
+  /// Whether this voter may start once without its disk. The bootstrap needs all of its seats, so it would never end if
+  /// it gave one to the directory that goes away again.
+  func mayUnmount(_ voter: Int) -> Bool {
+    voter != roles?.voters.first && (roles?.sparesMajority == false || invariants.voting?.ledger.last != nil)
   }
 
   mutating func mount(_ host: Int, _ isMounted: Bool) {

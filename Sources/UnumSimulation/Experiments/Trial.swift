@@ -115,6 +115,7 @@ extension Trial {
     configuration.settings = settings
     configuration.disks = disks
     configuration.roles = roles
+    configuration.roles?.usesImage = kinds.contains(.clonedDisk)
     configuration.keys = keys
     configuration.clockOffsets = clockOffsets
     configuration.isRecorded = true

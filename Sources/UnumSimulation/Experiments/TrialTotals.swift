@@ -71,11 +71,13 @@ package struct TrialTotals: Sendable {
     trial.isIntroduced = false
     let share = [0.1, 0.3, 1][shape.below(3)]
     let hasTimers = trial.kinds.contains(.timedWrites)
-    // Distant sites make rounds rare, so only some trials have them.
+    // Where new disks are clones, none is empty, and distant sites make rounds rare. So most trials go without.
+    var image = Generator(seed: seed, for: "image")
     var sites = Generator(seed: seed, for: "distant sites")
     trial.kinds = FaultKind.allCases.filter { kind in
       switch kind {
       case .timedWrites: hasTimers
+      case .clonedDisk: image.chance(0.3)
       case .sites: sites.chance(0.3)
       default: shape.chance(share) || !FaultKind.plain.contains(kind)
       }

@@ -15,7 +15,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
   case writes, notifies, highNotifies, copies, timedWrites
   // Only with voters.
   case operations, turmoil, powerCut, wipedDisk, duplicateName, forgedVotes, voterPartition, emptyStart, restoredDisk
-  case sites
+  case clonedDisk, sites
 
   /// The kinds that apply to a cluster without voters.
   package static let plain = Array(allCases.prefix { $0 != .operations })
@@ -25,7 +25,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
     switch self {
     case .crash, .crashOfMany, .vanish, .restartOfAll, .restartInThePast, .move, .leave, .clockDrift, .duplicateAddress,
       .upgrade, .brokenDisk, .fullDisk, .renumbering, .turmoil, .powerCut, .wipedDisk, .duplicateName, .emptyStart,
-      .restoredDisk:
+      .restoredDisk, .clonedDisk:
       true
     default: false
     }

@@ -60,7 +60,7 @@ package struct Schedule: Sendable {
     case .sites: NetworkFaults.planSites(&episodes)
     case .timedWrites: TimedWriteEpisodes.plan(hasVoters: roles != nil, &episodes)
     case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes, .voterPartition, .emptyStart,
-      .restoredDisk:
+      .restoredDisk, .clonedDisk:
       guard let roles else { preconditionFailure("\(kind) needs voters") }
       VoterEpisodes.plan(kind, roles, &episodes)
     }

@@ -26,6 +26,10 @@ enum VoterEpisodes {
       }
     case .wipedDisk:
       episodes.plan(every: 6, lasting: 1) { $0.addWipe(of: $0.generator.pick(roles.voters), from: $1, to: $2) }
+    case .clonedDisk:
+      // Always the same voter, so that one clone follows another in its seat (see `ConsensusRoles.usesImage`).
+      let voter = episodes.generator.pick(roles.voters)
+      episodes.plan(every: 3, lasting: 1) { $0.addWipe(of: voter, from: $1, to: $2) }
     case .duplicateName: episodes.plan(every: 5, lasting: 4) { $0.addDuplicateName(roles, from: $1, to: $2) }
     case .forgedVotes:
       episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in

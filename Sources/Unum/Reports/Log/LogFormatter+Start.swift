@@ -76,6 +76,15 @@ extension LogFormatter {
     return lines.map { $0.event("data_loaded", ["path": disk.path]) }
   }
 
+  /// An error of a file in the data directory that is not final, or with nil its end.
+  static func fileError(at path: String, cause: String?) -> LogLine {
+    guard let cause else {
+      return LogLine(.notice, "The error of \(path) has ended").event("file_recovered", ["path": path])
+    }
+    return LogLine(.warning, "The node will try again after an error of \(path): \(cause)")
+      .event("file_error", ["path": path])
+  }
+
   /// The first line: what started, and where.
   static func started(
     identity: Identity, found: AdvertisedAddress.Source, datagrams: Address, http: Address?, settings: Settings

@@ -2,13 +2,14 @@
 // tests can damage it in every way that a disk can.
 //
 // There are three slots, written in turn. A crash tears at most the one being written; the one before may be only in
-// the kernel's memory, if its process was killed before it synced; the third is certainly on the disk. Each slot holds
-// its record in two blocks of 4 KiB, so that one lost block brings back no older value. Integers are little-endian.
+// the kernel's memory, if its process was killed before it synced; the third is certainly on the disk. A slot is a block
+// of 4 KiB, and the file has two copies of the slots, at 0 and at 64 KiB, with zeros between them. So one lost block
+// brings back no older value, even where a page has 64 KiB, as on some arm64 systems. Integers are little-endian.
 //
 //   offset  size  record
 //        0     8  magic, "unum" and the format's version
 //        8     8  hash of the cluster's name and voters (`Settings.clusterIdentity`)
-//       16    16  identity of the store, drawn when it was made
+//       16    16  identity of the store, drawn at each start until it has voted
 //       32     8  sequence number: rises by one with each record
 //       40     8  stamp: generation
 //       48     8  stamp: value
@@ -48,12 +49,15 @@ package struct DiskFormat: Sendable {
   }
 
   /// The length of every store.
-  package static let size = slots * slotSize
+  package static let size = copyDistance + copySize
   /// The smallest unit that disks and file systems write, and lose. Each holds one copy of a record.
   package static let blockSize = 4096
-  package static let slotSize = copies * blockSize
-  private static let slots = 3
-  private static let copies = 2
+  package static let slots = 3
+  /// The length of one copy of the slots, and where the two copies begin.
+  package static let copySize = slots * blockSize
+  package static let copyOffsets = [0, copyDistance]
+  /// The largest page that a system may lose as a whole.
+  private static let copyDistance = 65_536
   private static let recordSize = 512
   private static let timerOffset = 328
   private static let checksumOffset = recordSize - 8
@@ -77,38 +81,56 @@ package struct DiskFormat: Sendable {
     _ bytes: [UInt8], cluster: UInt64
   ) throws(Damage) -> (store: DiskFormat, isDamaged: Bool) {
     guard bytes.count == size else { throw .length(bytes.count) }
-    let offsets = stride(from: 0, to: size, by: blockSize)
+    let offsets = copyOffsets.flatMap { stride(from: $0, to: $0 + copySize, by: blockSize) }
     let records = offsets.compactMap { record(in: bytes[$0..<$0 + recordSize]) }
     guard let newest = records.max(by: { $0.sequence < $1.sequence }) else { throw .unreadable }
     guard records.allSatisfy({ $0.cluster == cluster }) else { throw .otherCluster }
-    return (DiskFormat(last: newest), records.count < slots * copies)
+    return (DiskFormat(last: newest), records.count < offsets.count)
   }
 
   private init(last: Entry) { self.last = last }
 
   /// The whole file with the last record in all slots, for a new store.
-  package var image: [UInt8] { slot + slot + slot }
+  package var image: [UInt8] { DiskFormat.file(of: copies) }
 
-  /// Makes the next record's slot, with its offset. By default the timer has all its time left, and the votes stay.
+  /// The two copies of the slots in `image`.
+  package var copies: [[UInt8]] { Array(repeating: block + block + block, count: 2) }
+
+  /// The file that has these two copies of the slots.
+  package static func file(of copies: [[UInt8]]) -> [UInt8] {
+    Array(copies.joined(separator: repeatElement(0, count: copyDistance - copySize)))
+  }
+
+  /// Makes the next record's block, with its offset in each copy of the slots. By default the timer has all its time
+  /// left, and the votes stay.
   package mutating func next(
     _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration? = nil, votes: VoterRecord? = nil
-  ) -> (offset: Int, slot: [UInt8]) {
+  ) -> (offset: Int, block: [UInt8]) {
     last.sequence += 1
     last.stamp = stamp
     last.lineage = lineage
     last.timeLeft = stamp.timer.map { timeLeft ?? $0.duration }
     last.votes = votes ?? last.votes
-    return (Int(last.sequence % UInt64(DiskFormat.slots)) * DiskFormat.slotSize, slot)
+    return (Int(last.sequence % UInt64(DiskFormat.slots)) * DiskFormat.blockSize, block)
   }
 
   /// Repeats the last record. A new process writes and syncs it first, because the record may not be on the disk yet.
-  package mutating func again() -> (offset: Int, slot: [UInt8]) {
-    next(last.stamp, last.lineage, timeLeft: last.timeLeft)
+  ///
+  /// A store that has neither promised nor accepted anything takes the given identity, which the caller draws at
+  /// random. It may be one of many copies, as from a machine image, and must not pass for another copy that has voted.
+  /// Older slots cannot bring the old identity back: they have no votes either, so a start from them draws again.
+  package mutating func again(identityLow: UInt64, identityHigh: UInt64) -> (offset: Int, block: [UInt8]) {
+    if last.votes == VoterRecord(identity: last.votes.identity) {
+      last.identityLow = identityLow
+      last.identityHigh = identityHigh
+      last.votes.identity = identityLow | 1
+    }
+    return next(last.stamp, last.lineage, timeLeft: last.timeLeft)
   }
 
-  private var slot: [UInt8] {
+  private var block: [UInt8] {
     var record: [UInt8] = []
-    record.reserveCapacity(DiskFormat.slotSize)
+    record.reserveCapacity(DiskFormat.blockSize)
     let fields = [
       DiskFormat.magic, last.cluster, last.identityLow, last.identityHigh, last.sequence, last.stamp.generation,
       UInt64(bitPattern: last.stamp.value), last.lineage.recent, last.lineage.older,
@@ -119,8 +141,8 @@ package struct DiskFormat: Sendable {
     for field in timer + last.votes.state.stamps.flatMap(\.timerWords) { DiskFormat.append(field, to: &record) }
     record.append(contentsOf: repeatElement(0, count: DiskFormat.checksumOffset - record.count))
     DiskFormat.append(SipHash.hash(of: record[...], key: DiskFormat.key), to: &record)
-    let rest = repeatElement(0 as UInt8, count: DiskFormat.blockSize - record.count)
-    return record + rest + record + rest
+    record.append(contentsOf: repeatElement(0, count: DiskFormat.blockSize - record.count))
+    return record
   }
 
   private static func append(_ word: UInt64, to bytes: inout [UInt8]) {

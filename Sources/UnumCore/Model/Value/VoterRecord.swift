@@ -93,8 +93,8 @@ package struct SeatSet: Equatable, Sendable {
 
 /// What a voter has on its disk, and sends as its vote.
 package struct VoterRecord: Equatable, Sendable {
-  /// A random number, drawn when the disk was made, and never `Seat.vacant`. An emptied disk has forgotten its
-  /// promises, and must not pass for the old one.
+  /// A random number, drawn at each start until the disk has voted, and never `Seat.vacant`. An emptied disk has
+  /// forgotten its promises, and must not pass for the old one.
   package var identity: UInt64
   /// The ballot below which the voter accepts nothing.
   package var promised = Ballot.zero

@@ -9,6 +9,8 @@ package struct ConsensusRoles: Sendable {
   /// Whether a disk is wiped, or a name taken, only while the others are a quorum. Otherwise many clusters lose their
   /// quorum for good, and test little after that.
   package var sparesMajority = true
+  /// Whether all new disks are clones of one directory that has never voted, at the bootstrap and as replacements.
+  package var usesImage = false
 
   package init(voters: [Int], hosts: Int) {
     self.voters = voters

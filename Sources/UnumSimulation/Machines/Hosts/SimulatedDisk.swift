@@ -14,6 +14,11 @@ package enum DiskCall: Equatable, Sendable {
   case sync
   /// Flushes the name of a new file to the disk.
   case syncDirectory
+
+  /// The writes that put a record into both copies of the slots.
+  static func writes(_ record: (offset: Int, block: [UInt8])) -> [DiskCall] {
+    DiskFormat.copyOffsets.map { .write(record.block, at: $0 + record.offset) }
+  }
 }
 
 /// A disk with one file, or none.
@@ -38,6 +43,14 @@ struct SimulatedDisk: Sendable {
   private var health = Health.sound
   /// Whether the disk is full. Even overwriting fails then, as on copy-on-write file systems.
   var isFull = false
+
+  /// A disk from a machine image in which a node has run once, without voting. All such disks have the same bytes.
+  static func image(cluster: UInt64) -> SimulatedDisk {
+    var disk = SimulatedDisk()
+    disk.file = DiskFormat(cluster: cluster, identityLow: 1, identityHigh: 0).image
+    disk.isNamed = true
+    return disk
+  }
 
   /// The file as a process reads it: with all unsynced writes, even those of a killed process.
   var content: [UInt8]? {
@@ -91,11 +104,14 @@ struct SimulatedDisk: Sendable {
     file = isNamed || generator.chance(0.5) ? left : nil
   }
 
-  /// Flips a bit, or fills an aligned block of 4 KiB with zeros.
+  /// Flips a bit of the slots, or fills an aligned block of 4, 16 or 64 KiB around it with zeros.
   private static func damage(_ file: inout [UInt8], using generator: inout Generator) {
-    let place = generator.below(file.count)
+    let (copy, offset) = generator.below(2 * DiskFormat.copySize).quotientAndRemainder(dividingBy: DiskFormat.copySize)
+    let place = DiskFormat.copyOffsets[copy] + offset
     guard generator.chance(0.5) else { return file[place] ^= 1 << UInt8(generator.below(8)) }
-    put(repeatElement(0, count: 4096), at: place / 4096 * 4096, into: &file)
+    let size = generator.pick([4096, 16_384, 65_536])
+    let start = place / size * size
+    put(repeatElement(0, count: min(size, file.count - start)), at: start, into: &file)
   }
 
   /// Writes bytes into a file, which grows if they reach past its end.

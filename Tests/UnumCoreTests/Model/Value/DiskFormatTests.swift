@@ -25,8 +25,24 @@ import Testing
   }
 
   private func write(_ stamp: Stamp, to file: inout [UInt8], _ store: inout DiskFormat) {
-    let (offset, slot) = store.next(stamp, Lineage(recent: stamp.generation, older: 7))
-    file.replaceSubrange(offset..<offset + slot.count, with: slot)
+    write(store.next(stamp, Lineage(recent: stamp.generation, older: 7)), to: &file)
+  }
+
+  private func write(_ record: (offset: Int, block: [UInt8]), to file: inout [UInt8]) {
+    for start in places(of: record.offset) { file.replaceSubrange(start..<start + 4096, with: record.block) }
+  }
+
+  /// Where the two copies of a slot are in the file.
+  private func places(of offset: Int) -> [Int] { DiskFormat.copyOffsets.map { $0 + offset } }
+
+  /// Writes some of a record's words, in both copies.
+  private func tear(_ record: (offset: Int, block: [UInt8]), in file: inout [UInt8], _ generator: inout Generator) {
+    let share = Double(generator.below(9)) / 8
+    for place in places(of: record.offset) {
+      for start in stride(from: 0, to: record.block.count, by: 8) where generator.chance(share) {
+        file.replaceSubrange(place + start..<place + start + 8, with: record.block[start..<start + 8])
+      }
+    }
   }
 
   private func read(_ file: [UInt8]) -> Result<DiskFormat.Entry, DiskFormat.Damage> {
@@ -75,16 +91,16 @@ import Testing
     for records in 0..<3 {
       let (before, file) = store(records)
       var after = before
-      let (offset, slot) = after.next(stamp(records), .unknown)
+      let (offset, block) = after.next(stamp(records), .unknown)
       // The words of a copy that are not the same in all records: sequence, stamp, lineage, checksum.
       let words = [4, 5, 6, 7, 8, 63]
       for filling in Filling.allCases {
         for subset in 0..<(1 << (2 * words.count)) {
           var torn = file
-          for (index, word) in (words + words.map { $0 + DiskFormat.blockSize / 8 }).enumerated() {
-            let place = offset + word * 8
+          for (index, word) in (words + words).enumerated() {
+            let place = DiskFormat.copyOffsets[index / words.count] + offset + word * 8
             if subset >> index & 1 == 1 {
-              torn.replaceSubrange(place..<place + 8, with: slot[word * 8..<word * 8 + 8])
+              torn.replaceSubrange(place..<place + 8, with: block[word * 8..<word * 8 + 8])
             } else if filling != .old {
               for byte in place..<place + 8 { torn[byte] = filling.byte(byte &* 193 ^ subset) }
             }
@@ -113,12 +129,7 @@ import Testing
       let unsynced = killed.next(stamp(image % 5), .unknown)
       var starting = killed
       var torn = file
-      for (offset, slot) in [unsynced, starting.again()] {
-        let share = Double(generator.below(9)) / 8
-        for start in stride(from: 0, to: slot.count, by: 8) where generator.chance(share) {
-          torn.replaceSubrange(offset + start..<offset + start + 8, with: slot[start..<start + 8])
-        }
-      }
+      for record in [unsynced, starting.again(identityLow: 1, identityHigh: 2)] { tear(record, in: &torn, &generator) }
       guard case .success(let found) = read(torn), [synced.last.stamp, killed.last.stamp].contains(found.stamp) else {
         return "image \(image): \(read(torn))"
       }
@@ -132,8 +143,8 @@ import Testing
 
   private func loseBits() -> String? {
     let (store, file) = store(5)
-    // Nobody reads the rest of a block.
-    for byte in file.indices where byte % DiskFormat.blockSize < 1024 {
+    // Nobody reads the rest of a block, or what is between the copies.
+    for byte in file.indices where byte % DiskFormat.blockSize < 1024 && byte % 65_536 < DiskFormat.copySize {
       for bit in 0..<8 {
         var damaged = file
         damaged[byte] ^= 1 << UInt8(bit)
@@ -145,21 +156,46 @@ import Testing
     return nil
   }
 
-  @Test(arguments: [0, 0xFF] as [UInt8])
-  func `the loss of any one aligned block of 4 KiB loses nothing`(filling: UInt8) {
+  @Test(arguments: [4096, 16_384, 65_536], [0, 0xFF] as [UInt8])
+  func `the loss of any one aligned block loses nothing`(size: Int, filling: UInt8) {
     for records in 0..<4 {
       let (store, file) = store(records)
-      for start in stride(from: 0, to: file.count, by: 4096) {
+      for start in stride(from: 0, to: file.count, by: size) {
+        let block = start..<min(start + size, file.count)
         var damaged = file
-        damaged.replaceSubrange(start..<start + 4096, with: repeatElement(filling, count: 4096))
+        damaged.replaceSubrange(block, with: repeatElement(filling, count: block.count))
         #expect(read(damaged) == .success(store.last))
       }
     }
   }
 
+  @Test(arguments: 0..<4)
+  func `a store that has not voted takes a new identity at each start, and keeps its value`(records: Int) throws {
+    var (store, file) = store(records)
+    let before = store.last
+    for identity in [10, 20] as [UInt64] {
+      write(store.again(identityLow: identity, identityHigh: 7), to: &file)
+      let found = try read(file).get()
+      #expect(found == store.last)
+      #expect(found.votes == VoterRecord(identity: identity + 1))
+      #expect(found.stamp == before.stamp)
+    }
+  }
+
+  @Test func `a store keeps its identity from its first promise on`() throws {
+    var (store, file) = store(0)
+    var votes = store.last.votes
+    votes.promised = Ballot(counter: 1, proposer: 0)
+    write(store.next(.initial, .unknown, votes: votes), to: &file)
+    write(store.again(identityLow: 10, identityHigh: 7), to: &file)
+    #expect(try read(file).get().votes == votes)
+  }
+
   @Test func `a file of another length is refused`() {
     let file = store(2).file
-    for length in 0..<file.count { #expect(read(Array(file[..<length])) == .failure(.length(length))) }
+    for length in Array(stride(from: 0, to: file.count, by: 512)) + [file.count - 1] {
+      #expect(read(Array(file[..<length])) == .failure(.length(length)))
+    }
     #expect(read(file + [0]) == .failure(.length(file.count + 1)))
   }
 
@@ -181,14 +217,11 @@ import Testing
     for image in 0..<count {
       let (before, file) = store(image % 4)
       var after = before
-      let (offset, slot) = after.next(stamp(image % 4), .unknown)
+      let record = after.next(stamp(image % 4), .unknown)
       var torn = file
-      let share = Double(generator.below(9)) / 8
-      for start in stride(from: 0, to: slot.count, by: 8) where generator.chance(share) {
-        torn.replaceSubrange(offset + start..<offset + start + 8, with: slot[start..<start + 8])
-      }
+      tear(record, in: &torn, &generator)
       for _ in 0..<generator.below(3) {
-        let start = offset + generator.below(slot.count / 8) * 8
+        let start = generator.pick(places(of: record.offset)) + generator.below(record.block.count / 8) * 8
         for byte in start..<start + 8 { torn[byte] = UInt8(truncatingIfNeeded: generator.next()) }
       }
       guard case .success(let found) = read(torn), found == before.last || found == after.last else {

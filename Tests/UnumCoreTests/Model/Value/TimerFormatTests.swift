@@ -67,7 +67,7 @@ import Testing
     var votes = store.last.votes
     votes.state = largestState
     _ = store.next(stamp, .unknown, timeLeft: .seconds(5), votes: votes)
-    _ = store.again()
+    _ = store.again(identityLow: 5, identityHigh: 6)
     let read = try DiskFormat.reading(store.image, cluster: 1).store.last
     #expect(read.stamp == stamp)
     #expect(read.timeLeft == .seconds(5))

@@ -171,12 +171,13 @@ import Testing
   func `a voter's record is read back, and stays when only the stamp is written`(votes: VoterRecord) throws {
     var store = DiskFormat(cluster: 1, identityLow: 0xFEED, identityHigh: 2)
     var file = store.image
-    for (offset, slot) in [
-      store.next(.initial, .unknown, votes: votes), store.next(VoterFixture.stamp, .unknown), store.again(),
+    for (offset, block) in [
+      store.next(.initial, .unknown, votes: votes), store.next(VoterFixture.stamp, .unknown),
+      store.again(identityLow: 0xFEED, identityHigh: 2),
     ] {
-      file.replaceSubrange(offset..<offset + slot.count, with: slot)
+      file.replaceSubrange(offset..<offset + block.count, with: block)
       #expect(try DiskFormat.reading(file, cluster: 1).store.last.votes == votes)
-      #expect(slot[328..<504].allSatisfy { $0 == 0 })
+      #expect(block[328..<504].allSatisfy { $0 == 0 })
     }
   }
 
@@ -185,7 +186,8 @@ import Testing
     var record = [0x1_6D75_6E75, 1, 0, 2, 4, 3, 45, 5, 6].flatMap(little) + [UInt8](repeating: 0, count: 432)
     record +=
       little(SipHash.hash(of: record[...], key: SecretKey(low: 1, high: 2))) + [UInt8](repeating: 0, count: 3584)
-    let file = Array(repeatElement(record, count: 6).joined())
+    let slots = record + record + record
+    let file = slots + [UInt8](repeating: 0, count: 65_536 - slots.count) + slots
     let (store, isDamaged) = try DiskFormat.reading(file, cluster: 1)
     #expect(!isDamaged && store.last.stamp == VoterFixture.stamp && store.last.lineage == Lineage(recent: 5, older: 6))
     // Its identity is 0, which must not pass for a vacant seat.
