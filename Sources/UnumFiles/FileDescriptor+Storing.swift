@@ -29,14 +29,6 @@ extension FileDescriptor {
     try open(FilePath(path), .readOnly, options: [.closeOnExec, .nonBlocking])
   }
 
-  /// Whether this path leads to this very file, and not to another one that has taken its name.
-  public func isAt(_ path: String) throws -> Bool {
-    // The path comes first: on a network file system, a file that was removed is only stale.
-    let named = try FilePath(path).stat(followTargetSymlink: false)
-    let ours = try stat()
-    return ours.deviceID == named.deviceID && ours.inode == named.inode
-  }
-
   /// Reads up to `limit` bytes, from the offset `start`.
   /// - Parameter substitute: gets the number of bytes so far if the disk cannot read the next one, and returns at least
   ///   one byte to use instead.

@@ -121,6 +121,19 @@ def test_a_check_of_the_file_that_fails_is_reported_once_and_a_write_waits_for_i
     assert node.log().count(words) == 1
 
 
+def test_a_file_that_was_replaced_on_a_file_share_is_final_although_the_open_one_is_only_stale(start, data, tmp_path):
+    run(["cc", "-shared", "-fPIC", "-o", tmp_path / "share.so", "-xc", "-"], input="""#define _GNU_SOURCE
+        #include <errno.h>
+        #include <fcntl.h>
+        #include <sys/stat.h>
+        int fstat(int file, struct stat *found) {
+          int result = fstatat(file, "", found, AT_EMPTY_PATH);
+          return result || found->st_nlink || !S_ISREG(found->st_mode) ? result : (errno = ESTALE, -1); }""")
+    node = start("--data", data, wrapper=["env", f"LD_PRELOAD={tmp_path}/share.so"]).writable()
+    run("cp value backup; mv backup value", cwd=data)
+    until(lambda: "was replaced" in node.log())
+
+
 @pytest.mark.parametrize("change, status", [("true", 200), ("rm value", 504)])
 @pytest.mark.skipif(os.geteuid() != 0, reason="it needs root, to enter a directory that the node may not")
 def test_a_synced_write_is_confirmed_only_by_a_check_that_succeeds(start, data, change, status):

@@ -63,6 +63,8 @@ package final class Disk: Sendable {
   private let directory: String
   private let lock: FileDescriptor
   private let file: FileDescriptor
+  /// The file's device and inode. On a network file system, a file that was replaced no longer tells them.
+  private let opened: Stat
   private let state: NIOLockedValueBox<State>
   private let thread = NIOThreadPool(numberOfThreads: 1)
   private let isClosing = ConditionLock(value: false)
@@ -85,6 +87,7 @@ package final class Disk: Sendable {
     do throws(StartError) {
       let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: cluster, hasVoters: hasVoters)
       self.file = file
+      opened = try Disk.mappingErrors(path, closing: file) { try file.stat() }
       self.wasTorn = wasTorn
       restored = StampWithLineage(found.store.last.stamp, found.store.last.lineage)
       timeLeft = found.store.last.timeLeft
@@ -283,7 +286,7 @@ extension Disk {
     if let failure { return failure }
     // Clients see these reasons too, so they name no path.
     do {
-      guard try file.isAt(path) else { return fail("the data directory or its file 'value' was replaced") }
+      guard try isInPlace() else { return fail("the data directory or its file 'value' was replaced") }
       let (found, isWhole) = try Disk.copies(in: file, substituting: expected)
       guard try file.stat().size == DiskFormat.size, found.elementsEqual(expected, by: { $0.hasSameBytes(as: $1) })
       else { return fail("the file 'value' no longer holds what this node wrote") }
@@ -295,6 +298,12 @@ extension Disk {
       track(error, of: path)
       throw error
     }
+  }
+
+  /// Whether the path leads to our file, and not to another one that has taken its name.
+  private func isInPlace() throws -> Bool {
+    let named = try FilePath(path).stat(followTargetSymlink: false)
+    return named.deviceID == opened.deviceID && named.inode == opened.inode
   }
 
   /// Reports an error that is not final, once for each cause. Nil ends it.
@@ -368,7 +377,7 @@ extension Disk {
     thread.submit { [self] work in
       guard work == .active, state.withLockedValue({ $0.members != members }) else { return }
       // A directory that was replaced may be another node's.
-      guard (try? self.file.isAt(self.path)) == true else { return }
+      guard (try? self.isInPlace()) == true else { return }
       let text = members.map { member in "\(member.address)\(member.lost.map { " \($0)" } ?? "")\n" }.joined()
       reportingErrors(of: directory + "/members") {
         try Disk.putNote(text, at: directory + "/members")
