@@ -54,8 +54,7 @@ extension FilePath {
       return FileProblem(cause: "\(part) is a link that leads nowhere")
     }
     return switch error {
-    case .permissionDenied, .notPermitted:
-      parent.denial(to: "write in", remedy: "create \(part) for that user, or give it access")
+    case .permissionDenied, .notPermitted: parent.denial(to: "write in")
     case .readOnlyFileSystem: parent.readOnly
     case .noSuchFileOrDirectory where part != self: FileProblem(cause: "there is no directory \(part)")
     default: FileProblem(cause: "\(error)")
@@ -65,16 +64,16 @@ extension FilePath {
   private var name: String { isEmpty ? "the working directory" : string }
 
   private var readOnly: FileProblem {
-    FileProblem(cause: "\(name) is on a read-only file system", remedy: "mount a writable one there")
+    FileProblem(cause: "\(name) is on a read-only file system", remedy: "make that file system writable")
   }
 
-  private func denial(to action: String, remedy: String = "give that user access") -> FileProblem {
+  private func denial(to action: String) -> FileProblem {
     let owner = (try? (isEmpty ? "." : self).stat()).map {
       ", which belongs to \(user($0.userID.rawValue)) and has mode \(String($0.permissions.rawValue, radix: 8))"
     }
     return FileProblem(
       cause: "this process runs as \(user(geteuid())) and may not \(action) \(name)\(owner ?? "")",
-      remedy: remedy + " with chown or chmod")
+      remedy: "give user \(geteuid()) access with chown or chmod")
   }
 }
 

@@ -61,6 +61,7 @@ package final class Disk: Sendable {
   let forgotten: Int
   let path: String
   private let directory: String
+  private let cluster: String
   private let lock: FileDescriptor
   private let file: FileDescriptor
   /// The file's device and inode. On a network file system, a file that was replaced no longer tells them.
@@ -77,6 +78,7 @@ package final class Disk: Sendable {
     report: @escaping ErrorReport = { _, _ in }
   ) throws(StartError) {
     self.directory = directory
+    self.cluster = cluster
     self.report = report
     path = directory + "/value"
     lock = try Disk.lock(directory)
@@ -99,8 +101,7 @@ package final class Disk: Sendable {
       throw error
     }
     if !forgetsMembers { reportingErrors(of: directory + "/members") { _ = try stored.get() } }
-    let note = directory + "/cluster"
-    reportingErrors(of: note) { if (try? Disk.note(at: note)) != cluster { try Disk.putNote(cluster, at: note) } }
+    noteCluster()
     thread.start()
   }
 
@@ -247,7 +248,17 @@ extension Disk {
 
   /// Checks that the next start would find the last stamp. If not, calls back from the disk's thread with the reason.
   func check(onFailure: @escaping @Sendable (String) -> Void) {
-    thread.submit { [self] work in if work == .active, let reason = try? failure() { onFailure(reason) } }
+    thread.submit { [self] work in
+      guard work == .active else { return }
+      if let reason = try? failure() { return onFailure(reason) }
+      if state.withLockedValue({ $0.errors[directory + "/cluster"] != nil }) { noteCluster() }
+    }
+  }
+
+  /// Writes the cluster's name beside the store, which has only its hash, so that an error can name it.
+  private func noteCluster() {
+    let note = directory + "/cluster"
+    reportingErrors(of: note) { if (try? Disk.note(at: note)) != cluster { try Disk.putNote(cluster, at: note) } }
   }
 
   /// Writes and syncs a stamp; returns the reason if the disk has failed. Runs on the disk's thread.

@@ -81,7 +81,7 @@ extension LogFormatter {
     guard let cause else {
       return LogLine(.notice, "The error of \(path) has ended").event("file_recovered", ["path": path])
     }
-    return LogLine(.warning, "The node will try again after an error of \(path): \(cause)")
+    return LogLine(.warning, "The node goes on after an error of \(path): \(cause)")
       .event("file_error", ["path": path])
   }
 
