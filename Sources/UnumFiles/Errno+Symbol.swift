@@ -10,9 +10,6 @@ extension Errno {
   /// The error of the last failed call on this thread.
   public static var last: Errno { Errno(rawValue: errno) }
 
-  /// Whether the disk, or this user's share of it, has no room.
-  public var isDiskFull: Bool { self == .noSpace || self == .diskQuotaExceeded }
-
   /// The error's name for metrics, such as `EAGAIN`; the bare number for one that no socket call is known to give.
   public var symbol: String { symbols[rawValue] ?? String(rawValue) }
 }

@@ -24,7 +24,9 @@ extension FilePath {
   /// Why this path could not be used.
   public func explanation(of error: any Error) -> FileProblem {
     guard let error = error as? Errno else { return FileProblem(cause: "\(error)") }
-    if error.isDiskFull { return FileProblem(cause: "\(error)", remedy: "make room on its disk") }
+    if error == .noSpace || error == .diskQuotaExceeded {
+      return FileProblem(cause: "\(error)", remedy: "make room on its disk")
+    }
     if error == .tooManySymbolicLinkLevels, (try? stat(followTargetSymlink: false))?.type == .symbolicLink {
       return FileProblem(cause: "it is a symbolic link", remedy: "put the file itself there")
     }

@@ -242,6 +242,11 @@ def test_a_file_that_cannot_be_written_is_tried_again_and_the_command_runs_befor
     assert {one.line(), one.line()} == {"unum: --file folder/value: can be written again, and holds 2", "2 2"}
 
 
+def test_the_command_runs_although_the_session_file_cannot_be_made(watch):
+    one = watch("--session", "gate/seen", script="echo ran")
+    assert one.line().endswith("gate is not a directory; trying again") and one.line() == "ran"
+
+
 @pytest.fixture
 def small_disk(tmp_path):
     """A file system that is easy to fill."""

@@ -34,13 +34,13 @@ struct ClientOptions: ParsableArguments {
   }
 
   /// Runs a command with a client that continues the session. If the session file is unusable, no node is asked.
-  /// - Parameter toleratesFullDisk: whether to begin a new session if there is no room to create its file.
+  /// - Parameter toleratesFileErrors: whether to begin a new session instead.
   func withClient(
-    _ addresses: [String], toleratesFullDisk: Bool = false, _ command: (ClusterClient) async throws -> Void
+    _ addresses: [String], toleratesFileErrors: Bool = false, _ command: (ClusterClient) async throws -> Void
   ) async throws {
     var session: ClusterSession?
     do { session = try sessionFile?.merge(nil) } catch let error as OutputFailure {
-      guard toleratesFullDisk, error.isDiskFull else { throw error }
+      guard toleratesFileErrors else { throw error }
     }
     if let file = sessionFile, let session, session.cluster != trust.cluster ?? session.cluster {
       Terminal.printError("\(file.belongs(to: session.cluster))")

@@ -62,8 +62,7 @@ struct SessionFile {
       return try use(file)
     } catch let error as Errno {
       throw OutputFailure(
-        output: "session file \(path)", reason: FilePath(path).explanation(of: error).description,
-        isDiskFull: error.isDiskFull)
+        output: "session file \(path)", reason: FilePath(path).explanation(of: error).description)
     }
   }
 

@@ -10,7 +10,6 @@ struct OutputFailure: Error, CustomStringConvertible {
   /// The file with the option that named it, or "standard output".
   var output: String
   var reason: String
-  var isDiskFull = false
 
   var description: String { "\(output): cannot be written: \(reason)" }
 }

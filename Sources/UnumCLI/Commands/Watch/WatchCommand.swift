@@ -1,7 +1,6 @@
 // `unum watch`: prints each new value, keeps it in a file, or passes it to a command, as soon as any node has it.
 
 import ArgumentParser
-import Logging
 import NIOConcurrencyHelpers
 import UnixSignals
 import UnumClient
@@ -43,7 +42,8 @@ struct WatchCommand: AsyncParsableCommand {
   static func beginsCommand(_ word: String) -> Bool { word == "--exec" || word.hasPrefix("--exec=") }
 
   func run() async throws {
-    try await options.withClient(addresses, toleratesFullDisk: true) { client in
+    let acts = file != nil || ExternalCommand.after(Self.beginsCommand) != nil
+    try await options.withClient(addresses, toleratesFileErrors: acts) { client in
       let supervisor = Supervisor(on: client.loop)
       let command = try command(under: supervisor)
       let file = try file.map { try ValueFile($0, isOnlyOutput: command == nil) }
@@ -97,6 +97,7 @@ struct WatchCommand: AsyncParsableCommand {
   private func act(
     on client: ClusterClient, keeping file: ValueFile?, running command: ExecRunner?, under supervisor: Supervisor
   ) async throws {
+    let session = options.sessionFile.map(SessionKeeper.init)
     let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
     let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit] + hangUp)
     try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -104,7 +105,7 @@ struct WatchCommand: AsyncParsableCommand {
         for await signal in signals { return supervisor.stop(with: signal) }
       }
       tasks.addTask {
-        try await follow(client) { stamp in
+        try await follow(client, session: session) { stamp in
           // The file comes first, so that the command may read it.
           let isWritten = try file?.write(stamp.value) == true
           if let command { command.take(stamp) } else if isWritten { await Self.reportReady() }
@@ -115,7 +116,7 @@ struct WatchCommand: AsyncParsableCommand {
         while true {
           try await Task.sleep(for: Self.upkeepInterval)
           ProcessSpawner.shared.reapOrphans()
-          if Self.sessionFailure.withLockedValue({ $0 != nil }) { try keepSession(of: client) }
+          if session?.isBehind == true { try session?.keep(client.session) }
           guard try file?.repair() == true else { continue }
           if let command { command.repeatRun() } else { await Self.reportReady() }
         }
@@ -134,31 +135,18 @@ struct WatchCommand: AsyncParsableCommand {
     await SystemdNotifier.current?.send("READY=1", makeLogger(LogSettings()))
   }
 
-  /// Why the session file is behind, and whether it has missed a reset; nil while it is up to date.
-  private static let sessionFailure = NIOLockedValueBox<(text: String, isReset: Bool)?>(nil)
-
-  /// Updates the session file. If it cannot be written, says so once for each cause, and the watch goes on.
-  private func keepSession(of client: ClusterClient, isReset: Bool = false) throws {
-    guard let file = options.sessionFile else { return }
-    try Self.sessionFailure.withLockedValue { last in
-      let isReset = isReset || last?.isReset == true
-      do {
-        try file.merge(client.session, isReset: isReset)
-        if last != nil { Terminal.printError("session file \(file.path): can be written again", level: .notice) }
-        last = nil
-      } catch let failure as OutputFailure {
-        if failure.description != last?.text { Terminal.printError("\(failure); trying again") }
-        last = (failure.description, isReset)
-      }
-    }
-  }
-
-  /// Passes on each stamp, until `take` returns false.
-  private func follow(_ client: ClusterClient, _ take: (Stamp) async throws -> Bool) async throws {
+  /// Passes on each stamp, until `take` returns false. Without a `session` keeper, an error of that file is final.
+  private func follow(_ client: ClusterClient, session: SessionKeeper? = nil, _ take: (Stamp) async throws -> Bool)
+    async throws
+  {
     for try await event in client.watchWithWarnings(followsReset: followReset) {
       switch event {
       case .value(let stamp), .reset(let stamp):
-        try keepSession(of: client, isReset: event == .reset(stamp))
+        if let session {
+          try session.keep(client.session, isReset: event == .reset(stamp))
+        } else {
+          try options.sessionFile?.merge(client.session, isReset: event == .reset(stamp))
+        }
         guard try await take(stamp) else { return }
       case .warning(.behind(let stamp)) where !followReset:
         Terminal.printError("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
