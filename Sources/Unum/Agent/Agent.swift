@@ -172,7 +172,7 @@ extension Agent {
 // MARK: Effects out
 
 extension Agent {
-  /// Carries out the effects in order, after the node's lock is released. Datagrams go to the loop in one hop.
+  /// Carries out the effects in order, after the node's lock is released. Adjacent datagrams share a hop to the loop.
   /// `AgentState` has already published what readers see, under the lock, to keep its order.
   /// - Parameters:
   ///   - sender: the client whose notify caused these effects.

@@ -85,8 +85,8 @@ extension LogFormatter {
       LogLine(
         .error,
         "Voters: \(zip(names, addresses).map { "\(UntrustedText.name($0)) at \($1)" }.joined(separator: " and ")) "
-          + "have disks with the same identity, so a data directory was copied; keep the original, and start each "
-          + "copy again on an empty directory, one at a time")
+          + "have disks with the same identity, so a data directory was copied; start the copy again on an "
+          + "empty directory: that is the voter without a seat, or the newer of two with one name")
     }
   }
 

@@ -44,11 +44,11 @@ struct Voter: Equatable, Sendable {
 
   private var holdsSeat: Bool { known.holder(of: seat) == identity }
 
-  /// Whether a restart would keep our identity. A commit may give us the seat before our disk has synced anything.
-  private var keepsIdentity: Bool { acceptor.synced.state.round > 0 }
+  /// Whether our disk has a state. A commit may give us the seat before that, and a restart could then lose it.
+  private var hasSyncedState: Bool { acceptor.synced.state.round > 0 }
 
   /// Whether our disk has had our seat, and would still have it after a restart.
-  var hasHeldSeat: Bool { wasSeated && keepsIdentity }
+  var hasHeldSeat: Bool { wasSeated && hasSyncedState }
 
   /// Whether anything shows that the voters have all met, and finished the bootstrap.
   func isBootstrapped(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
@@ -89,7 +89,7 @@ struct Voter: Equatable, Sendable {
   private func answer(to nonce: UInt64, sentAt: Instant, at now: Instant) -> PollAnswer {
     var answer = PollAnswer(
       nonce: nonce, identity: identity, accepted: acceptor.synced.accepted, round: acceptor.synced.state.round,
-      highest: highest, disk: acceptor.health(at: now), holdsSeat: holdsSeat && keepsIdentity,
+      highest: highest, disk: acceptor.health(at: now), holdsSeat: holdsSeat && hasSyncedState,
       isProposing: proposer != nil && monitor.canBeginRound, heard: monitor.heard, impasse: impasse)
     answer.askedAt = sentAt
     return answer
