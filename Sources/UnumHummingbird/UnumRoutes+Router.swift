@@ -22,7 +22,8 @@ extension UnumRoutes {
     let methods = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "QUERY"].compactMap(
       HTTPRequest.Method.init(rawValue:))
     for route in routes {
-      for path in route.takesArguments ? [route.path, route.path + "/**"] : [route.path] {
+      let base = route.specification.path
+      for path in route.specification.arguments == nil ? [base] : [base, base + "/**"] {
         for method in methods {
           router.on(RouterPath(path), method: method) { [self] in try await respond(to: $0, for: route, $1) }
         }
@@ -39,7 +40,7 @@ extension UnumRoutes {
     head.headers = HTTPHeaders(request.headers.map { ($0.name.canonicalName, $0.value) })
     if let host = request.head.authority { head.headers.replaceOrAdd(name: "host", value: host) }
     var body: ByteBuffer?
-    do { body = try await request.body.collect(upTo: route.bodyLimit) } catch is NIOTooManyBytesError {}
+    do { body = try await request.body.collect(upTo: route.specification.bodyLimit) } catch is NIOTooManyBytesError {}
     let (detector, arguments) = (DisconnectDetector(request: request, client: client), context.parameters.getCatchAll())
     let answer = await detector.watch {
       await self.response(to: head, for: route, argumentCount: arguments.count, body: body, from: client)

@@ -195,6 +195,9 @@ import Testing
         }
         // A requirement of a protocol has no body, so the brace that we found belongs to a later type.
         guard !file.lines[number..<last].contains("}") else { continue }
+        // A function that is one switch is a table, and each of its cases is read alone.
+        let top = file.lines[number + 1..<last].filter { $0.prefix { $0 == " " }.count == end.count + 1 }
+        if top.first?.hasSuffix("switch self {") == true, top.firstIndex(of: "  " + end) == top.count - 1 { continue }
         #expect(last - number < 50, "\(file.path):\(number + 1) has \(last - number + 1) lines")
       }
     }

@@ -44,30 +44,17 @@ enum PageText {
 
   /// The overview in plain text, which `curl` gets for the bare address.
   static func summary(_ stamp: Stamp?, timeLeft: Duration?, hasVoters: Bool) -> RouteResponse {
-    let agreed = """
-
-        /add/1                   adds 1, only with POST; this and /set take If-Match with an ETag
-        /get?linearizable        the value, never behind a confirmed write
-      """
+    let lines = Route.allCases.map(\.specification).flatMap { route in
+      (route.examples + (hasVoters ? route.examplesWithVoters : [])).map { suffix, meaning in
+        "  \(route.path + suffix) \(String(repeating: " ", count: max(24 - (route.path + suffix).count, 0)))\(meaning)"
+      }
+    }
     let value = stamp.map { ": \($0.value) now, in generation \($0.generation)" } ?? ". It does not know the value yet"
     return RouteResponse(
       """
       This is a node of Unum, a database that holds one integer\(value).
       \(stamp.map { MembersText.timer($0, timeLeft) } ?? "")
-        /get                     the value
-        /check/5                 200 if the value is 5, and otherwise 503; also /check/bit-3/on
-        /set/5                   writes 5, also with GET
-        /set/5?for=30m&then=0    writes 5, and 0 half an hour later
-        /set/bit-3/on            turns one bit on, or off\(hasVoters ? agreed : "")
-        /members                 the members, and the value that each holds
-        /watch                   each new value as it comes
-        /history                 the last values, and who wrote them
-        /ofrep/v1/evaluate/flags the value as feature flags, for OpenFeature (POST)
-        /readyz, /livez          whether this node knows the value; whether it runs
-        /metrics                 metrics for Prometheus
-        /trace                   what this node did in the last minute, and why, for its own machine
-        /notify/<value>/<generation>   tells this node a value, as other nodes do
-        /openapi.json            all of this, for tools
+      \(lines.joined(separator: "\n"))
 
       In a browser, this address shows the cluster. Add ?format=json to get JSON.
 

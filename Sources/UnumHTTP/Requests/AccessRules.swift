@@ -16,29 +16,6 @@ extension AccessScope {
   }
 }
 
-struct AccessRights: OptionSet, Equatable, Sendable {
-  let rawValue: UInt8
-
-  static let read = AccessRights(rawValue: 1)
-  static let notify = AccessRights(rawValue: 2)
-  static let write = AccessRights(rawValue: 4)
-  static let admin = AccessRights(rawValue: 8)
-  static let all: AccessRights = [.read, .notify, .write, .admin]
-}
-
-extension Route {
-  var needed: AccessRights {
-    switch self {
-    case .get, .check, .watch, .members, .metrics, .summary, .flags: .read
-    case .set, .add: .write
-    case .notify: .notify
-    case .trace, .history: .admin
-    // Orchestrators have no tokens, and the description of the interface is no secret.
-    case .livez, .readyz, .openapi: []
-    }
-  }
-}
-
 /// The tokens of one node, and what clients may do without one.
 struct AccessRules: Equatable, Sendable {
   private let tokens: [AccessToken]

@@ -64,7 +64,7 @@ struct BrowserRules: Sendable {
   /// The CORS headers that let an allowed origin read a response; `check` still refuses that page's writes.
   /// Hummingbird's CORS middleware is not used, because it would cover an application's own routes too.
   func grants(for request: RouteRequest) -> ResponseFields {
-    guard !origins.isEmpty, [.get, .watch, .flags].contains(request.route) else { return ResponseFields() }
+    guard !origins.isEmpty, request.specification.isCrossOrigin else { return ResponseFields() }
     guard let origin = request.fields["origin"], Origin(origin).map(origins.contains) == true else {
       return ["Vary": "Origin"]
     }
@@ -87,7 +87,8 @@ struct BrowserRules: Sendable {
   func check(_ request: RouteRequest) throws(HTTPProblem) {
     let fields = BrowserFields(request.fields)
     // Monitors that ask whether a node is ready often pose as browsers.
-    guard request.route == .livez || request.route == .readyz ? fields.isCertain : fields.mayBeBrowser else { return }
+    let isForMonitors = request.specification.isProbe && request.specification.rights.isEmpty
+    guard isForMonitors ? fields.isCertain : fields.mayBeBrowser else { return }
     let host = request.fields["host"].flatMap(Authority.init)
     guard let host, isOurs(host) else {
       throw HTTPProblem(
@@ -95,7 +96,7 @@ struct BrowserRules: Sendable {
         "This node does not answer browsers under the name \"\(UntrustedText.visible(host?.host ?? ""))\": "
           + "ask for its IP address or localhost, or allow the name.", about: [.allowedHosts])
     }
-    let writes = request.route.isWrite || request.route == .notify || request["seen"] != nil
+    let writes = request.specification.effect != .reads || request["seen"] != nil
     // A page of another site gains nothing by a false User-Agent: that takes CORS, so its request has an Origin.
     guard fields.isBrowser, writes, request.method != .OPTIONS, let reason = reason(fields, host) else { return }
     throw HTTPProblem(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")

@@ -66,7 +66,7 @@ extension RouteRequest {
     else {
       throw .badRequest(
         "Nothing was done: a single bit is one of bit-0 to bit-63 and then on or off, as in "
-          + "\(route.path)/bit-3/on, and \(quoted(arguments.joined(separator: "/"))) is not.")
+          + "\(specification.path)/bit-3/on, and \(quoted(arguments.joined(separator: "/"))) is not.")
     }
     return (bit, arguments[1] == "on")
   }
@@ -90,15 +90,16 @@ extension RouteRequest {
       arguments.count == 1 ? arguments[0] : arguments.isEmpty ? try bodyText() : arguments.joined(separator: "/")
     guard !text.isEmpty else { throw noValue }
     guard let value = Int64(valueText: text) else {
-      throw .badRequest("A value is \(RouteRequest.valueForms), as in \(route.path)/5, and \(quoted(text)) is not.")
+      throw .badRequest(
+        "A value is \(RouteRequest.valueForms), as in \(specification.path)/5, and \(quoted(text)) is not.")
     }
     return value
   }
 
   var noValue: HTTPProblem {
     .badRequest(
-      "Nothing was written, because there is no value: give one as in \(route.path)/5, or as the body of POST "
-        + "\(route.path).")
+      "Nothing was written, because there is no value: give one as in \(specification.path)/5, or as the body of POST "
+        + "\(specification.path).")
   }
 
   /// The body without the whitespace that files and shells add. A value has 66 characters at most, in binary.
@@ -160,11 +161,11 @@ extension RouteRequest {
   func timeout(hasVoters: Bool) throws(HTTPProblem) -> Duration? {
     guard let time = try time("timeout", longest: hasVoters ? Settings.longestConsensusTimeout : WaitTime.longest)
     else { return nil }
-    guard try isLinearizable() || route.isWrite else {
+    guard try isLinearizable() || isWrite else {
       throw .badRequest(
         "Nothing was done: a read takes timeout= only with linearizable. To wait for a change, give after= and wait=.")
     }
-    guard !route.isWrite || hasVoters || self["wait"] != nil else {
+    guard !isWrite || hasVoters || self["wait"] != nil else {
       let detail =
         "Nothing was written: without voters, timeout= is only for copies; say how many too, as in wait=majority."
       throw HTTPProblem(.badRequest, "bad_request", detail, about: [.voters])

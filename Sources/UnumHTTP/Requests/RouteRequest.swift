@@ -8,6 +8,7 @@ import UnumText
 /// A complete request, with the checks common to all routes and the parsers for its parameters.
 final class RouteRequest: Sendable {
   let route: Route
+  let specification: RouteSpecification
   let method: HTTPMethod
   let target: RequestTarget
   /// The segments of the path after the route's own, decoded.
@@ -23,6 +24,7 @@ final class RouteRequest: Sendable {
     body: ByteBuffer?, client: Client
   ) {
     self.route = route
+    specification = route.specification
     self.method = method
     self.target = target
     self.fields = fields
@@ -33,6 +35,7 @@ final class RouteRequest: Sendable {
   }
 
   var isHead: Bool { method == .HEAD }
+  var isWrite: Bool { specification.effect == .writes }
   private var parameters: [(name: String, value: String)] { target.parameters }
 
   subscript(name: String) -> String? { parameters.first { $0.name == name }?.value }
@@ -60,31 +63,31 @@ final class RouteRequest: Sendable {
   }
 
   func checkMethod() throws(HTTPProblem) {
-    guard !route.allows(method, hasArguments: !arguments.isEmpty) else { return }
+    if specification.methods(hasArguments: !arguments.isEmpty).contains(method) || method == .OPTIONS { return }
     let detail =
       route == .set && method == .GET
-      ? noValue.detail : "\(method.rawValue) is not a method of \(route.path); it takes \(allowedMethods)."
+      ? noValue.detail : "\(method.rawValue) is not a method of \(specification.path); it takes \(allowedMethods)."
     var problem = HTTPProblem(.methodNotAllowed, "method_not_allowed", detail)
     problem.fields = ["Allow": allowedMethods]
     throw problem
   }
 
   var allowedMethods: String {
-    [HTTPMethod.GET, .HEAD, .POST, .PUT, .OPTIONS].filter { route.allows($0, hasArguments: !arguments.isEmpty) }
-      .map(\.rawValue).joined(separator: ", ")
+    (specification.methods(hasArguments: !arguments.isEmpty) + [.OPTIONS]).map(\.rawValue).joined(separator: ", ")
   }
 
   /// Refuses unknown and repeated parameters, so that a typo cannot drop a guarantee that the client asked for.
   func checkParameters() throws(HTTPProblem) {
     try refuseParametersInBody()
-    guard !parameters.isEmpty, let own = route.parameters else { return }
+    guard !parameters.isEmpty, let own = specification.parameters else { return }
     for (index, (name, _)) in parameters.enumerated() {
       guard own.contains(name) || name == "format" || name == "cluster" else {
         // A long name may be a token that somebody put in the wrong place.
         let shown = name.utf8.count < AccessToken.shortest ? "parameter \(quoted(name))" : "such parameter"
         let known = (own + ["format", "cluster"]).joined(separator: ", ")
         throw HTTPProblem(
-          .badRequest, "unknown_parameter", "Nothing was done: \(route.path) has no \(shown); it takes \(known).")
+          .badRequest, "unknown_parameter",
+          "Nothing was done: \(specification.path) has no \(shown); it takes \(known).")
       }
       guard !parameters[..<index].contains(where: { $0.name == name }) else {
         throw .badRequest("Nothing was done: \(name)= is given more than once.")
@@ -96,7 +99,7 @@ final class RouteRequest: Sendable {
   /// Refuses a parameter in the body, or `curl -d for=30m` would write for ever. Other bodies, as of webhooks, pass.
   private func refuseParametersInBody() throws(HTTPProblem) {
     guard let bytes = body?.readableBytesView, !bytes.isEmpty,
-      let name = route.parameters?.first(where: { bytes.starts(with: "\($0)=".utf8) })
+      let name = specification.parameters?.first(where: { bytes.starts(with: "\($0)=".utf8) })
     else { return }
     throw .badRequest("Nothing was done: \(name)= belongs in the query, after a ? in the address, and not in the body.")
   }

@@ -42,9 +42,8 @@ struct HTTPProblem: Error, Sendable {
   /// The error for an unknown path. It does not repeat the target, which might contain a token.
   static let noSuchPath = HTTPProblem(
     .notFound, "not_found",
-    "There is no such path here; the paths are /get, /check/<n>, /set/<n>, /add/<n>, /watch, /members, /livez, "
-      + "/readyz, /metrics, /history, /trace, /notify/<value>/<generation>, "
-      + "/ofrep/v1/evaluate/flags, /openapi.json and /.")
+    "There is no such path here; the paths are "
+      + Route.allCases.map(\.specification).map { $0.path + ($0.arguments ?? "") }.joined(separator: ", ") + ".")
 
   /// The error for a token in cleartext. The token is already exposed, but the refusal gets the client fixed.
   static let tokenInClear = HTTPProblem(

@@ -68,9 +68,10 @@ extension UnumRoutes {
 
   /// The path at which a browser learns of changes; nil if that needs a token, which an EventSource cannot send.
   private func streamPath(for request: RouteRequest) -> String? {
-    guard allows(Route.watch.needed) else { return nil }
+    guard allows(Route.watch.specification.rights) else { return nil }
     // An application may have mounted the routes under a prefix.
-    return request.target.segments.dropLast(Route.flags.depth).map { "/" + $0 }.joined() + "/watch?flags"
+    return request.target.segments.dropLast(request.specification.segments.count).map { "/" + $0 }.joined()
+      + "/watch?flags"
   }
 
   private func response(_ answer: some Encodable, _ status: HTTPResponse.Status) -> RouteResponse {

@@ -125,7 +125,7 @@ extension UnumRoutes {
   ) throws(HTTPProblem) -> ResponseOrWait {
     let newer = try request.stamp("seen").flatMap { $0 > node.current ? $0 : nil }
     let timeout = try request.timeout(hasVoters: node.hasVoters)
-    if try request.isLinearizable() || node.hasVoters && newer != nil && !request.route.isWrite {
+    if try request.isLinearizable() || node.hasVoters && newer != nil && !request.isWrite {
       return ask { [node] in
         node.submitRead(timeout: timeout, completion: $0)
       } then: { result throws(HTTPProblem) in
@@ -164,7 +164,7 @@ extension UnumRoutes {
 
   /// Takes a watcher's slot, and authorizes again, because an earlier change of tokens would not have cancelled it.
   private func slot(for request: RouteRequest) throws(HTTPProblem) -> WatcherRegistry.Slot {
-    let slot = try watchers.enter(request.client, hasWritten: request.route.isWrite)
+    let slot = try watchers.enter(request.client, hasWritten: request.isWrite)
     try authorize(request)
     return slot
   }

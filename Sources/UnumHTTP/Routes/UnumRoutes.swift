@@ -123,7 +123,7 @@ extension UnumRoutes {
   func resume(_ request: RouteRequest, with step: () throws(HTTPProblem) -> ResponseOrWait) -> ResponseOrWait {
     let result = Result(catching: step)
     do {
-      if !request.route.isWrite, request.route != .notify { try authorize(request) }
+      if request.specification.effect == .reads { try authorize(request) }
       return try result.get()
     } catch {
       return refuse(request, error)
@@ -221,14 +221,15 @@ extension UnumRoutes {
 
   /// Refuses a client that lacks the route's rights. A notify that a member has signed needs no token.
   func authorize(_ request: RouteRequest) throws(HTTPProblem) {
-    guard !allows(request.route.needed, in: request) else { return }
+    guard !allows(request.specification.rights, in: request) else { return }
     if request.route == .notify, let signature = request.fields["unum-signature"], let notify = try? request.notify(),
       node.signatures?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true
     {
       return
     }
     throw access.withLockedValue { $0 }
-      .problem(for: request.route.needed, request.fields.values("authorization"), hasKeys: node.signatures != nil)
+      .problem(
+        for: request.specification.rights, request.fields.values("authorization"), hasKeys: node.signatures != nil)
   }
 
   /// The client's address and the name of its token, for the history.

@@ -219,9 +219,10 @@ final class HTTPConnection: ChannelInboundHandler {
       return answer(table.routes.finished(response, of: nil, after: .zero), isHead: request.method == .HEAD)
     }
     let request = RouteRequest(
-      route, request.method, request.target, argumentCount: request.target.segments.count - route.depth,
+      route, request.method, request.target,
+      argumentCount: request.target.segments.count - route.specification.segments.count,
       fields: request.fields, body: request.body, client: client)
-    guard request.route.isWrite, table.hasStalled else { return proceed(request, with: table.routes.handle(request)) }
+    guard request.isWrite, table.hasStalled else { return proceed(request, with: table.routes.handle(request)) }
     // After a stall, the client may have given up and written something else on another node. Then the old write would
     // come last and win. The client's close is queued behind its request, so give the loop time to see it.
     table.loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in

@@ -37,7 +37,7 @@ final class IncomingRequest {
     route = Route(matching: target.segments)
     self.fields = fields
     let length = fields["content-length"].map { Int($0) ?? .max } ?? 0
-    guard length <= route?.bodyLimit ?? HTTPLimits.body else { throw .bodyTooLong }
+    guard length <= route?.specification.bodyLimit ?? HTTPLimits.body else { throw .bodyTooLong }
   }
 
   private static func host(in fields: RequestFields, isHTTP10: Bool) throws(HTTPProblem) -> String {
@@ -83,7 +83,7 @@ final class IncomingRequest {
   }
 
   func add(_ more: ByteBuffer) throws(HTTPProblem) {
-    guard (body?.readableBytes ?? 0) + more.readableBytes <= route?.bodyLimit ?? HTTPLimits.body else {
+    guard (body?.readableBytes ?? 0) + more.readableBytes <= route?.specification.bodyLimit ?? HTTPLimits.body else {
       throw .bodyTooLong
     }
     body.setOrWriteImmutableBuffer(more)

@@ -36,68 +36,146 @@ public enum UnumRoute: CaseIterable, Sendable {
 
 package typealias Route = UnumRoute
 
-extension UnumRoute {
-  /// Each route with the segments of its path, the most frequent first.
-  private static let prefixes = ([.get, .set, .flags] + allCases).map {
-    (route: $0, segments: $0.path.split(separator: "/").map(String.init))
+/// All that is true of a route apart from its handler. Routing, access, the rules for browsers, and the lists in errors
+/// and in the overview all derive from it.
+package final class RouteSpecification: Sendable {
+  /// What a route may do to the value.
+  enum Effect {
+    case reads
+    /// The route merges a stamp that was made elsewhere, so repeating a request is harmless.
+    case merges
+    /// The route makes a new stamp.
+    case writes
   }
+
+  /// A line of the overview: what follows the path, and what that does.
+  typealias Example = (suffix: String, meaning: String)
+
+  /// The path without arguments, and its segments.
+  package let path: String
+  let segments: [String]
+  /// The arguments that may follow the path, as errors show them; nil if the route takes none.
+  package let arguments: String?
+  let effect: Effect
+  let rights: AccessRights
+  /// The methods besides OPTIONS, without arguments and with them.
+  private let methods: (bare: [HTTPMethod], withArguments: [HTTPMethod])
+  /// The parameters besides `format` and `cluster`; nil if the route ignores unknown ones.
+  let parameters: [String]?
+  /// Whether the status is the answer. OPTIONS is then answered as GET is, because HAProxy probes with it.
+  let isProbe: Bool
+  /// Whether the pages of allowed origins may read the route.
+  let isCrossOrigin: Bool
+  /// The most bytes of a body.
+  package let bodyLimit: Int
+  let examples: [Example]
+  let examplesWithVoters: [Example]
+
+  fileprivate init(
+    _ path: String, arguments: String? = nil, _ effect: Effect, needs rights: AccessRights, methods: [HTTPMethod],
+    withArguments: [HTTPMethod]? = nil, parameters: [String]? = [], isProbe: Bool = false, isCrossOrigin: Bool = false,
+    bodyLimit: Int = HTTPLimits.body, examples: [Example] = [], withVoters examplesWithVoters: [Example] = []
+  ) {
+    self.path = path
+    segments = path.split(separator: "/").map(String.init)
+    self.arguments = arguments
+    self.effect = effect
+    self.rights = rights
+    self.methods = (methods, withArguments ?? methods)
+    self.parameters = parameters
+    self.isProbe = isProbe
+    self.isCrossOrigin = isCrossOrigin
+    self.bodyLimit = bodyLimit
+    self.examples = examples
+    self.examplesWithVoters = examplesWithVoters
+  }
+
+  func methods(hasArguments: Bool) -> [HTTPMethod] { hasArguments ? methods.withArguments : methods.bare }
+}
+
+extension UnumRoute {
+  /// Describes the route. HEAD never writes, because crawlers and monitors assume that it is harmless.
+  private func specify() -> RouteSpecification {
+    switch self {
+    case .get:
+      .init(
+        "/get", .reads, needs: .read, methods: [.GET, .HEAD],
+        parameters: ["seen", "after", "wait", "linearizable", "timeout"], isCrossOrigin: true,
+        examples: [("", "the value")], withVoters: [("?linearizable", "the value, never behind a confirmed write")])
+    case .check:
+      .init(
+        "/check", arguments: "/<n>", .reads, needs: .read, methods: [.GET, .HEAD], parameters: ["else"], isProbe: true,
+        examples: [("/5", "200 if the value is 5, and otherwise 503; also /check/bit-3/on")])
+    // GET writes because it does in the Go tutorial.
+    case .set:
+      .init(
+        "/set", arguments: "/<n>", .writes, needs: .write, methods: [.POST, .PUT], withArguments: [.GET, .POST, .PUT],
+        parameters: ["seen", "wait", "timeout", "for", "then"],
+        examples: [
+          ("/5", "writes 5, also with GET"), ("/5?for=30m&then=0", "writes 5, and 0 half an hour later"),
+          ("/bit-3/on", "turns one bit on, or off"),
+        ])
+    // Only POST adds, because proxies may send a GET or a PUT twice.
+    case .add:
+      .init(
+        "/add", arguments: "/<n>", .writes, needs: .write, methods: [.POST], parameters: ["seen", "wait", "timeout"],
+        withVoters: [("/1", "adds 1, only with POST; this and /set take If-Match with an ETag")])
+    // Members of a later version may add parameters to their notifies.
+    case .notify:
+      .init(
+        "/notify", arguments: "/<value>/<generation>", .merges, needs: .notify, methods: [.GET, .POST], parameters: nil,
+        examples: [("/5/7", "tells this node the value 5 of generation 7, as other nodes do")])
+    case .members:
+      .init(
+        "/members", .reads, needs: .read, methods: [.GET, .HEAD],
+        examples: [("", "the members, and the value that each holds")])
+    case .watch:
+      .init(
+        "/watch", .reads, needs: .read, methods: [.GET, .HEAD],
+        parameters: ["seen", "after", "members", "log", "state", "flags"], isCrossOrigin: true,
+        examples: [("", "each new value as it comes")])
+    // Orchestrators have no tokens.
+    case .livez:
+      .init(
+        "/livez", .reads, needs: [], methods: [.GET, .HEAD], isProbe: true, examples: [("", "whether this node runs")])
+    case .readyz:
+      .init(
+        "/readyz", .reads, needs: [], methods: [.GET, .HEAD], isProbe: true,
+        examples: [("", "whether this node knows the value")])
+    case .metrics:
+      .init("/metrics", .reads, needs: .read, methods: [.GET, .HEAD], examples: [("", "metrics for Prometheus")])
+    case .summary: .init("/", .reads, needs: .read, methods: [.GET, .HEAD])
+    case .openapi:
+      .init("/openapi.json", .reads, needs: [], methods: [.GET, .HEAD], examples: [("", "all of this, for tools")])
+    case .trace:
+      .init(
+        "/trace", .reads, needs: .admin, methods: [.GET, .HEAD], parameters: ["last", "about"],
+        examples: [("", "what this node did in the last minute, and why, for its own machine")])
+    case .history:
+      .init(
+        "/history", .reads, needs: .admin, methods: [.GET, .HEAD],
+        examples: [("", "the last values, and who wrote them")])
+    // Only flags take a large body: they are answered at once, so we never keep it for long.
+    case .flags:
+      .init(
+        "/ofrep/v1/evaluate/flags", arguments: "", .reads, needs: .read, methods: [.POST], isCrossOrigin: true,
+        bodyLimit: HTTPLimits.context, examples: [("", "the value as feature flags, for OpenFeature (POST)")])
+    }
+  }
+
+  /// Each route with its specification, the most frequent first.
+  private static let table = ([.get, .set, .flags] + allCases).map { (route: $0, specification: $0.specify()) }
 
   init?(matching segments: [String]) {
-    let match = Route.prefixes.firstIndex { route, prefix in
-      (segments.count == prefix.count || route.takesArguments) && segments.starts(with: prefix)
+    let match = Route.table.firstIndex { _, specification in
+      (segments.count == specification.segments.count || specification.arguments != nil)
+        && segments.starts(with: specification.segments)
     }
     guard let match else { return nil }
-    self = Route.prefixes[match].route
+    self = Route.table[match].route
   }
+
+  package var specification: RouteSpecification { Route.table.first { $0.route == self }?.specification ?? specify() }
 
   var name: String { String(describing: self) }
-
-  /// The route's path without arguments.
-  package var path: String {
-    switch self {
-    case .summary: "/"
-    case .openapi: "/openapi.json"
-    case .flags: "/ofrep/v1/evaluate/flags"
-    default: "/" + name
-    }
-  }
-
-  /// How many segments ``path`` has.
-  var depth: Int { self == .summary ? 0 : self == .flags ? 4 : 1 }
-
-  /// The body limit in bytes. Only flags take a large body: they are answered at once, so we never keep it for long.
-  package var bodyLimit: Int { self == .flags ? HTTPLimits.context : HTTPLimits.body }
-
-  package var takesArguments: Bool { isWrite || self == .notify || self == .flags || self == .check }
-
-  /// Whether the route makes a new stamp.
-  var isWrite: Bool { self == .set || self == .add }
-
-  /// Whether the route takes this method. GET writes because it does in the Go tutorial. HEAD never writes, because
-  /// crawlers and monitors assume that it is harmless. Only POST adds, because proxies may send a GET or a PUT twice.
-  func allows(_ method: HTTPMethod, hasArguments: Bool) -> Bool {
-    switch method {
-    case .OPTIONS: true
-    case .GET: self == .set ? hasArguments : self != .add && self != .flags
-    case .HEAD: !takesArguments || self == .check
-    case .POST: takesArguments && self != .check
-    case .PUT: self == .set
-    default: false
-    }
-  }
-
-  /// The route's parameters besides `format` and `cluster`; nil if it ignores unknown ones. Members of a later version
-  /// may add some to their notifies.
-  var parameters: [String]? {
-    switch self {
-    case .get: ["seen", "after", "wait", "linearizable", "timeout"]
-    case .check: ["else"]
-    case .set: ["seen", "wait", "timeout", "for", "then"]
-    case .add: ["seen", "wait", "timeout"]
-    case .watch: ["seen", "after", "members", "log", "state", "flags"]
-    case .trace: ["last", "about"]
-    case .notify: nil
-    case .members, .livez, .readyz, .metrics, .summary, .openapi, .history, .flags: []
-    }
-  }
 }
