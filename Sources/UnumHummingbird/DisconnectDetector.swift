@@ -18,15 +18,22 @@ struct DisconnectDetector: Sendable {
   let client: Client
   private let hasBegun = NIOLockedValueBox(false)
 
-  /// Runs the operation, and ends the client's wait if it disconnects, the server stops or the task is cancelled.
+  /// Runs the operation. The client's watch ends if it disconnects or the server stops; the wait for its write ends
+  /// only when the time for finishing is over, or the task is cancelled.
   @concurrent func watch<Result>(during operation: @concurrent () async throws -> Result) async rethrows -> Result {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { try? await detect() }
+      tasks.addTask { try? await endWaitsAtStop() }
       defer { tasks.cancelAll() }
-      return try await withTaskCancellationOrGracefulShutdownHandler(operation: operation) {
-        client.cancellation.cancel()
-      }
+      return try await withTaskCancellationHandler(operation: { try await operation() }, onCancel: client.endAllWaits)
     }
+  }
+
+  private func endWaitsAtStop() async throws {
+    try await gracefulShutdown()
+    client.watchCancellation.cancel()
+    try await Task.sleep(for: HTTPLimits.finishingTime)
+    client.endAllWaits()
   }
 
   private func detect() async throws {
@@ -38,7 +45,7 @@ struct DisconnectDetector: Sendable {
         // Hummingbird sees the close only after the body.
         for try await _ in body {}
         while true { try await Task.sleep(for: WaitTime.longest) }
-      }, onInboundClosed: client.cancellation.cancel)
+      }, onInboundClosed: client.watchCancellation.cancel)
   }
 
   /// Whether to send `Connection: close`, because detection has started, or will during a stream.

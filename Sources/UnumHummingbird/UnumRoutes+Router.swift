@@ -45,8 +45,11 @@ extension UnumRoutes {
     let answer = await detector.watch {
       await self.response(to: head, for: route, argumentCount: arguments.count, body: body, from: client)
     }
-    let response = Response(answer, watchedBy: detector)
-    return request.method == .head ? response.createHeadResponse() : response
+    var response = Response(answer, watchedBy: detector)
+    guard request.method == .head else { return response }
+    // A stream has no length. Only with this status does Hummingbird's encoder add neither a length nor a last chunk.
+    if answer.stream != nil { response.status = .noContent }
+    return response.createHeadResponse()
   }
 }
 

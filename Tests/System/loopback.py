@@ -321,6 +321,6 @@ class Nodes(contextlib.AbstractContextManager):
             print(f"--- {node.directory.name}\n{node.log()[-4000:]}")
 
 
-def memory_limit():
-    """The mebibytes that the Kubernetes manifest allows a node."""
-    return int(re.search(r"limits:\s+memory: (\d+)Mi", (ROOT / "deploy/kubernetes/statefulset.yaml").read_text())[1])
+def memory_limit(manifest="kubernetes/statefulset.yaml"):
+    """The mebibytes that a Kubernetes manifest allows a node."""
+    return int(re.search(r"limits:\s+\{?memory: (\d+)Mi", (ROOT / "deploy" / manifest).read_text())[1])

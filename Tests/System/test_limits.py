@@ -5,13 +5,15 @@ A low limit of open files lowers the limits of connections and watchers, so that
 
 import contextlib
 import pathlib
+import re
 import select
 import signal
+import socket
 import time
 
 import pytest
 
-from loopback import JSON, memory_limit, request, until
+from loopback import JSON, memory_limit, request, run, until
 
 FEW_FILES = 300
 SPARE = 64
@@ -135,7 +137,7 @@ def test_without_spare_room_a_greedy_machines_waiting_write_goes_before_anothers
     writers = [writer.send("POST /set/5") for writer in fill(node, machines=[2], spare=0)]
     modest = [node.connect(machine=3 + number) for number in range(SPARE + 1)]
     assert all(connection.ask("GET /livez").status == 200 for connection in reversed(modest))
-    assert writers[0].rest() == b""
+    assert writers[0].answer().status == 504 and writers[0].rest() == b""
 
 
 def test_watchers_have_a_limit_of_their_own_and_a_greedy_machine_makes_way(start):
@@ -172,28 +174,63 @@ def test_a_client_that_pipelines_without_reading_is_made_to_wait_and_costs_littl
 def test_a_machine_that_never_finishes_its_large_bodies_loses_them_and_others_keep_theirs(start):
     node = start()
     modest = node.connect(machine=2).write(LARGE[:-1])
-    greedy = [node.connect(machine=3).write(LARGE[:-1]) for _ in range(200)]
-    until(lambda: sum(map(has_input, greedy)) > 200 - 128)
+    greedy = [node.connect(machine=3).write(LARGE[:-1]) for _ in range(300)]
+    until(lambda: sum(map(has_input, greedy)) > 300 - 256)
     assert all(connection.answer().status == 503 for connection in filter(has_input, greedy))
     assert modest.write(LARGE[-1:]).answer().status == 200
     # What is answered no longer counts.
-    assert all(node.connect(machine=4).write(LARGE).answer().status == 200 for _ in range(200))
+    assert all(node.connect(machine=4).write(LARGE).answer().status == 200 for _ in range(300))
 
 
-@pytest.mark.parametrize("has_bodies", [False, True], ids=["heads", "bodies"])
-def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memory_limit(start, has_bodies):
-    node = start()
-    limit = int(node.metrics()["unum_http_watchers_limit"])
-    # A node may keep the fields of a request for as long as it answers it.
-    padding = [f"X-{number}: " + "x" * 110 for number in range(95)]
-    streams = [node.watch("?members&log&" + "_&" * 2000, *padding, machine=2 + number % 200) for number in range(limit)]
-    node.await_watchers(limit)
-    fill(node, begun=request(FLAG, *padding, body=" " * 65_536)[:-1] if has_bodies else request("GET /get", *padding)[:-2])
+PADDING = [f"X-{number}: " + "x" * 110 for number in range(95)]
+# What a client can make a node hold: the largest head, the largest body, and answers that it does not read with requests behind them.
+WORST = {
+    "heads": request("GET /get", *PADDING)[:-2],
+    "bodies": request(FLAG, *PADDING, body=" " * 65_536)[:-1],
+    "pipelines": request("GET /openapi.json") * 10 + request("GET /livez") * 1500,
+}
+
+
+def peak_with_all_connections_in_use(node, kind, connect):
+    """The most mebibytes of the node and its sockets, with the largest requests on watchers' connections, and this kind on others."""
+    metrics = node.metrics()
+    watchers, others = int(metrics["unum_http_watchers_limit"]), int(metrics["unum_http_connections_limit"]) + SPARE - 1
+    # A node may keep the fields of a request for as long as it answers it, and one read behind it.
+    watch = request("GET /watch?members&log&" + "_&" * 2000, *PADDING) + request("GET /get", *PADDING)
+    streams = [connect(machine=2 + number % 200).write(watch) for number in range(watchers)]
+    assert all(stream.head().status == 200 for stream in streams)
+    crowd = [connect(machine=2 + number % 200, window=2048) for number in range(others)]
+    for connection in crowd:
+        with contextlib.suppress(OSError):
+            connection.write(WORST[kind])
+    if kind == "pipelines":
+        for connection in crowd:
+            # The node closes most of them.
+            with contextlib.suppress(OSError):
+                connection.socket.recv(1)
+                socket.socket.shutdown(connection.socket, socket.SHUT_WR)
     # The node reads its connections in turn, so it has read the others by the time that it answers this.
-    assert node.ask(FLAG, *padding, body=" " * 65_536).status in (200, 503)
+    assert node.ask(FLAG, *PADDING, body=" " * 65_536).status in (200, 503)
     assert node.ask("POST /notify/5/5").status == 200
-    assert all(any(event.get("id") == "5.5" for event in stream) for stream in streams)
-    assert node.mebibytes() < memory_limit() * 3 / 4
+    assert all(any(event.get("id") == "5.5" for event in stream.events()) for stream in streams)
+    sockets = run(["ss", "--tcp", "--memory", f"sport = :{streams[0].socket.getpeername()[1]}"])
+    kernel = sum(int(read) + int(written) for read, written in re.findall(r"\(r(\d+),.*,w(\d+),", sockets)) / 2**20
+    print(f"{kind}: {node.mebibytes():.0f} MiB, and {kernel:.0f} MiB in sockets")
+    assert kernel > 0
+    return node.mebibytes() + kernel
+
+
+@pytest.mark.parametrize("kind", WORST)
+def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memory_limit(start, kind):
+    node = start()
+    assert peak_with_all_connections_in_use(node, kind, node.connect) < memory_limit() * 3 / 4
+
+
+def test_a_client_that_closes_its_sending_side_behind_many_requests_gets_every_answer(start):
+    node = start().writable()
+    connection = node.connect().write(request("POST /set/0?wait=2&timeout=1s") + request("POST /set/1") * 1500).finish()
+    assert [connection.answer().status for _ in range(1501)] == [504] + [200] * 1500
+    assert connection.rest() == b"" and node.stamp() == "1502.1"
 
 
 def test_connections_are_given_back_however_they_end(start):

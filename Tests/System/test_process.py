@@ -45,8 +45,7 @@ def test_a_node_that_drains_serves_on_until_a_second_signal(start):
     node = start("--drain", "600").writable()
     node.process.terminate()
     until(lambda: node.ask("GET /readyz").text == "not ready: leaving the cluster\n")
-    client = node.connect()
-    assert client.ask("POST /set/7").text == client.ask("GET /get").text != ""
+    assert node.ask("POST /set/7").text == node.ask("GET /get").text != ""
     node.process.send_signal(signal.SIGINT)
     assert node.process.wait(5) == 130 and node.log().endswith("unum: SIGINT again: ending at once\n")
 

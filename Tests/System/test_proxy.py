@@ -40,6 +40,9 @@ http {
   scgi_temp_path scgi;
 }
 """
+NGINX_CERTIFICATE = (
+    f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN={NAME} -addext "
+    "subjectAltName=IP:127.0.0.1 -addext keyUsage=digitalSignature,keyCertSign -keyout unum.key -out unum.crt")
 # nginx has other rules for POST than for GET and PUT.
 both_methods = pytest.mark.parametrize("method", ["GET", "POST"])
 
@@ -58,8 +61,7 @@ def client(network, nodes, tmp_path):
     network.join("10.0.0.100/24")
     shutil.copy(ROOT / "deploy/nginx/unum.conf", tmp_path)
     (tmp_path / "nginx.conf").write_text(MAIN)
-    run(f"{tool('openssl')} req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN={NAME} -addext "
-        "subjectAltName=IP:127.0.0.1 -addext keyUsage=digitalSignature,keyCertSign -keyout unum.key -out unum.crt", cwd=tmp_path)
+    run(NGINX_CERTIFICATE, cwd=tmp_path)
     # In a namespace for processes, so that its workers end with it.
     network.spawn(["unshare", "--pid", "--kill-child", tool("nginx"), "-e", "stderr", "-p", tmp_path, "-c", tmp_path / "nginx.conf"])
     until((tmp_path / "nginx.pid").exists)

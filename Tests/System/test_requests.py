@@ -52,7 +52,6 @@ SIZES = {
     "a line below 4 KiB": (200, request("GET /get?_=" + "x" * 4000)),
     "a line above 4 KiB": (414, request("GET /get?_=" + "x" * 4100)),
     "a line without an end": (431, b"GET /" + b"x" * 40_000),
-    "empty lines without an end": (431, b"\r\n" * 20_000),
     "fields below 16 KiB": (200, request("GET /get", "X: " + "x" * 16_000)),
     "fields above 16 KiB": (431, request("GET /get", "X: " + "x" * 9000, "Y: " + "y" * 9000)),
     "padding without an end": (431, b"GET /get HTTP/1.1\r\nX:" + b" " * 40_000),
@@ -152,8 +151,21 @@ def test_head_has_the_fields_of_get_and_no_body(node, path):
 
 def test_head_of_a_stream_ends(node):
     connection = node.connect()
-    assert connection.ask("HEAD /watch").fields["content-type"] == "text/event-stream"
+    for path in "/watch", "/trace?last=1ms":
+        fields = connection.ask(f"HEAD {path}").fields
+        assert "content-length" not in fields and fields["transfer-encoding"] == "chunked"
     assert connection.ask("GET /livez").status == 200
+
+
+@pytest.mark.parametrize("data", [
+    request("HEAD /get", "Host: b"), request("HEAD /get", "Expect: more"), request("HEAD /get?_=" + "x" * 4100),
+    request("HEAD /get", "X: " + "x" * 20_000), request("HEAD /get", "X : y"), request("HEAD /get", body="x" * 4097)],
+    ids=["two hosts", "an expectation", "a long line", "a long field", "a malformed field", "a long body"])
+def test_the_refusal_of_head_has_the_length_of_that_of_get_and_no_body(node, data):
+    connection = node.connect().write(request("GET /livez") + data)
+    get = node.connect().write(data.replace(b"HEAD", b"GET")).answer()
+    assert connection.answer().status == 200 and connection.head().fields["content-length"] == str(len(get.text))
+    assert get.status >= 400 and connection.rest() == b""
 
 
 @pytest.mark.parametrize("line", ["GET /get", "POST /set/5", "GET /members", "GET /nothing", "GET /set/x", "G(T /"])

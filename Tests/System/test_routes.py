@@ -147,13 +147,12 @@ def test_a_stamp_comes_with_the_name_of_its_cluster_which_can_be_passed_back(sta
 def test_a_read_shows_a_new_state_at_once_although_the_value_is_the_same_and_draining_is_none(start):
     node = start("--drain", "600").writable()
     other = start("--join", node.address)
-    connection = node.connect()
     until(lambda: other.stamp() == "1.42" and node.ask("GET /members").text.count(" alive ") == 2)
     node.process.terminate()
-    until(lambda: connection.ask("GET /readyz").status == 503)
-    assert connection.ask("GET /get").fields["unum-state"] == "ready"
+    until(lambda: node.ask("GET /readyz").status == 503)
+    assert node.ask("GET /get").fields["unum-state"] == "ready"
     other.kill()
-    until(lambda: connection.ask("GET /get").fields["unum-state"] == "alone")
+    until(lambda: node.ask("GET /get").fields["unum-state"] == "alone")
 
 
 def test_a_browser_gets_a_page_curl_a_text_and_a_tool_the_description(node):

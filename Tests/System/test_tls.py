@@ -14,7 +14,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
-from loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, Connection, meanwhile, request, run, tool, until, write_secret
+from loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, Connection, meanwhile, memory_limit, request, run, tool, until, write_secret
+from test_limits import WORST, peak_with_all_connections_in_use
 
 TOKEN = "canary-7d1fe0c2b9-of-tls"
 BEARER = f"Authorization: Bearer {TOKEN}"
@@ -76,9 +77,9 @@ def secure(start, tmp_path):
     return start_secure
 
 
-def connect(node):
+def connect(node, **options):
     """A connection that fails if it ends without TLS's own goodbye."""
-    connection = Connection(node.secure_port)
+    connection = Connection(node.secure_port, **options)
     connection.input.close()
     context = ssl.create_default_context(cadata=ROOT.chain)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
@@ -126,6 +127,14 @@ def test_both_ports_share_their_places_and_clients_that_never_finish_lose_them(s
     assert Connection(node.secure_port).send("GET /get").rest()[:4] != b"HTTP"
     node.process.terminate()
     assert node.process.wait(PATIENCE) == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", WORST)
+def test_with_all_connections_and_watchers_in_use_a_node_fits_the_memory_limit_for_tls(secure, kind):
+    node = secure()
+    peak = peak_with_all_connections_in_use(node, kind, lambda **options: connect(node, **options))
+    assert peak < memory_limit("kubernetes-tls/kustomization.yaml") * 3 / 4
 
 
 def test_a_stop_ends_a_stream_in_order(secure):

@@ -233,16 +233,25 @@ WAITS = ["GET /watch", "GET /get?after=99.9&wait=300s", "POST /set/7?wait=2&time
 
 
 @pytest.mark.parametrize("leave", ["close", "finish"])
-def test_a_client_that_leaves_or_closes_its_sending_side_is_not_waited_for(start, leave):
+def test_a_watcher_that_leaves_or_closes_its_sending_side_is_not_waited_for(start, leave):
     node = start().writable()
-    connections = [node.connect().send(line) for line in WAITS]
-    node.await_watchers(3)
+    connections = [node.connect().send(line) for line in WAITS[:2]]
+    node.await_watchers(2)
     for connection in connections:
         getattr(connection, leave)()
-    if leave == "finish":
-        assert connections[2].answer().status == 504
     node.await_watchers(0)
     until(lambda: node.metrics()["unum_http_connections"] == 1)
+
+
+def test_a_writer_that_closes_its_sending_side_gets_its_copies_unless_another_needs_its_slot(start):
+    node = start("--watchers", "2").writable()
+    first = node.connect().send(WAITS[2], JSON).finish()
+    node.await_watchers(1)
+    second = node.connect().send(WAITS[2]).finish()
+    node.await_watchers(2)
+    assert next(node.watch())["id"] == "3.7" and first.answer().problem == (504, "too_few_copies")
+    start("--join", node.address)
+    assert second.answer().status == 200
 
 
 def test_a_node_that_stops_ends_streams_and_answers_those_who_wait(start):
@@ -250,7 +259,8 @@ def test_a_node_that_stops_ends_streams_and_answers_those_who_wait(start):
     stream, poll, write = (node.connect().send(line, JSON) for line in WAITS)
     node.await_watchers(3)
     node.process.terminate()
-    assert stream.answer().status == 200 and write.answer().status == 504 and poll.answer().status == 204
+    assert stream.answer().status == 200 and poll.answer().status == 204
+    assert write.answer().problem == (504, "too_few_copies")
     assert node.process.wait(10) == 0
 
 
@@ -268,19 +278,6 @@ def test_a_node_that_stops_closes_idle_connections_and_finishes_and_spreads_what
     until(lambda: one.ask("GET /get").text == "77")
     # It does not wait for the request that never ends.
     assert two.process.wait(8) == 0
-
-
-def test_a_node_stops_in_order_while_clients_keep_connecting(start):
-    # A connection has to arrive just as the listener closes, which happens in one round of twenty.
-    for _ in range(60):
-        node = start()
-        with contextlib.suppress(OSError):
-            for count in range(100_000):
-                with socket.create_connection(("127.0.0.1", node.port), 10) as client:
-                    client.sendall(request("GET /livez"))
-                if count == 100:
-                    node.process.terminate()
-        assert node.process.wait(20) == 0, node.log()
 
 
 def test_a_write_that_waited_during_a_stall_is_applied_only_if_its_client_is_still_there(start):

@@ -70,7 +70,7 @@ import UnumHummingbird
 
   @Test(arguments: [
     ("GET /get?after=9.9&wait=300s", 0), ("GET /collected/get?after=9.9&wait=300s", 1), ("GET /watch", 0),
-    ("GET /get?after=9.9&wait=300s", 4000), ("POST /set?wait=2&timeout=300s", 1),
+    ("GET /get?after=9.9&wait=300s", 4000),
   ])
   func `a client that has gone gives up its place`(line: String, bodyLength: Int) async throws {
     try await connected { channel, _, routes in
@@ -80,6 +80,16 @@ import UnumHummingbird
       try await channel.close(mode: .output)
       try await eventually("its place is free", within: .seconds(20)) { routes.watchers.count == 0 }
     }
+  }
+
+  @Test func `a writer that has closed its sending side does not hold up the application's stop`() async throws {
+    let start = ContinuousClock.now
+    try await connected { channel, _, routes in
+      try await channel.writeAndFlush(request("POST /set/5?wait=2&timeout=300s"))
+      try await eventually("it waits") { routes.watchers.count == 1 }
+      try await channel.close(mode: .output)
+    }
+    #expect(start.duration(to: .now) < .seconds(200))
   }
 
   @Test func `a short wait keeps its connection, and a long one says that it ends`() async throws {

@@ -43,7 +43,7 @@ import UnumText
     (200, "OPTIONS /get", ["Origin: https://shop.example", "Access-Control-Request-Headers: a, b"], ""),
     (200, "\(flags)/rollout", [], user), (400, "\(flags)/rollout", [], ""), (400, "\(flags)/rollout", [], "{"),
     (200, "\(flags)/bit-1", [], "{"), (404, "\(flags)/bit-64", [], ""), (200, flags, [], user), (200, flags, [], "{}"),
-    (200, "HEAD /watch", [], ""), (200, "GET /livez", [json], ""), (200, "GET /readyz", [], ""), (200, "GET /", [], ""),
+    (200, "GET /livez", [json], ""), (200, "GET /readyz", [], ""), (200, "GET /", [], ""),
     (401, "GET /history", [], ""),
   ]
 
@@ -94,6 +94,8 @@ import UnumText
     defer { running.cancel() }
     try await otherNode.waitUntilReady()
     let mounted = try await answers(atPort: waitFor("the server listens") { port.withLockedValue { $0 } })
+    let stream = try await RawAnswer(to: "HEAD /watch", [], body: "", atPort: #require(port.withLockedValue { $0 }))
+    #expect(stream.status == 204 && stream.body.isEmpty && !stream.head.contains("Content-Length"))
     for (own, other) in zip(try await answersOfServer(of: node), mounted) { #expect(own == other) }
   }
 

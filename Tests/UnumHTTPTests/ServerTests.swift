@@ -99,6 +99,22 @@ import Unum
     #expect(limits.connections + limits.spare + limits.watchers <= max(files - 32, 2))
   }
 
+  @Test func `a writer that has closed its sending side keeps waiting, but is the first to make way`() throws {
+    let watchers = WatcherRegistry(limit: 2, share: 2)
+    let clients = [Client(address: nil), Client(address: nil)]
+    let slots = try clients.map { try watchers.enter($0, hasWritten: true) }
+    let ended = NIOLockedValueBox([Int]())
+    for (index, slot) in slots.enumerated() {
+      slot.cancellation.whenCancelled { ended.withLockedValue { $0.append(index) } }
+    }
+    clients[1].watchCancellation.cancel()
+    #expect(ended.withLockedValue { $0 } == [])
+    let newcomer = try watchers.enter(Client(address: nil))
+    #expect(ended.withLockedValue { $0 } == [1])
+    #expect(throws: HTTPProblem.self) { try watchers.enter(Client(address: nil)) }
+    withExtendedLifetime((slots, newcomer)) {}
+  }
+
   @Test func `an IPv6 network counts as one machine, whose oldest watcher makes way for another's`() throws {
     let watchers = WatcherRegistry(limit: 3, share: 1)
     let greedy = try (1...3).map { try watchers.enter(Client(address: Address(high: 1, low: $0, port: 1))) }

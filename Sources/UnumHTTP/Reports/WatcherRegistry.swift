@@ -18,20 +18,25 @@ final class WatcherRegistry: Sendable {
     /// The taken slots by number; older slots have lower numbers.
     var entries: [Int: Entry] = [:]
     var machines: [Address: Int] = [:]
+    /// The slots of writers that have closed their sending side. They may still read, or they may be gone.
+    var halfClosed: Set<Int> = []
     var last = 0
 
     @discardableResult
     mutating func remove(_ number: Int) -> Entry? {
       guard let entry = entries.removeValue(forKey: number) else { return nil }
       entry.client.slots.withLockedValue { $0 -= 1 }
+      halfClosed.remove(number)
       let left = machines[entry.machine, default: 1] - 1
       machines[entry.machine] = left > 0 ? left : nil
       return entry
     }
 
-    /// Frees the oldest slot of the machine that has the most, if that has more than its share and the newcomer's does
-    /// not. An evicted client reconnects at once, so without that condition clients would evict each other for ever.
+    /// Frees the slot of a client that may be gone. Otherwise frees the oldest slot of the machine that has the most, if
+    /// that has more than its share and the newcomer's does not. An evicted client reconnects at once, so without that
+    /// condition clients would evict each other for ever.
     mutating func makeRoom(for machine: Address, share: Int) -> Entry? {
+      if let oldest = halfClosed.min() { return remove(oldest) }
       guard machines[machine, default: 0] < share, let most = machines.max(by: { $0.value < $1.value }),
         most.value > share
       else {
@@ -86,7 +91,12 @@ final class WatcherRegistry: Sendable {
         "As many clients wait for changes at this node as may (\(limit)); ask another node, or do not wait.")
     }
     displaced?.cancellation.cancel()
-    client.cancellation.whenCancelled { entry.cancellation.cancel() }
+    (hasWritten ? client.writeCancellation : client.watchCancellation).whenCancelled(entry.cancellation.cancel)
+    if hasWritten {
+      client.watchCancellation.whenCancelled { [state] in
+        state.withLockedValue { if $0.entries[number] != nil { $0.halfClosed.insert(number) } }
+      }
+    }
     return Slot(cancellation: entry.cancellation) { [state] in
       state.withLockedValue { _ = $0.remove(number) }
     }

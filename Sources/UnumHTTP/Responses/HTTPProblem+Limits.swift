@@ -16,11 +16,20 @@ extension HTTPProblem {
     .requestTimeout, "too_slow", "The request did not arrive in full within \(HTTPLimits.requestSeconds) seconds.")
   static let evicted = notNow(
     "overloaded", "This node has as many connections open as it may; those that waited longest were closed.")
+  static let stopped = notNow("not_ready", "This node is stopping; ask another node.")
   static let stalled = notNow(
     "stalled", "This node stalled while your write waited, and did not apply it; send it again.")
   static let otherProtocol = HTTPProblem(
     .httpVersionNotSupported, "bad_request",
     "This server speaks only HTTP/1.1 and HTTP/1.0, in lines that end in CR and LF.")
+
+  /// The error for a write that has begun, and whose connection must close before its result is known.
+  static func interrupted(by cause: HTTPProblem) -> HTTPProblem {
+    HTTPProblem(
+      .gatewayTimeout, "unknown",
+      "\(cause.detail) Your write had begun, and may have taken effect, or may still do so. Sending it again is safe "
+        + "only if it has a condition, and keeps the same one.")
+  }
 
   init(_ error: HTTPParserError) {
     switch error {

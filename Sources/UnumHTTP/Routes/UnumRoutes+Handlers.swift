@@ -290,6 +290,8 @@ extension UnumRoutes {
       response.fields.add(clusterField)
       // This keeps nginx from holding back the stream.
       response.fields.add("X-Accel-Buffering", "no")
+      // The response to HEAD only says that it is a stream, and so has no length.
+      response.stream = { _ in }
       guard !request.isHead else { return .ready(response) }
       let slot = try slot(for: request)
       response.stream = { [self] write in

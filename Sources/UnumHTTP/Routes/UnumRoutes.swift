@@ -183,7 +183,6 @@ extension UnumRoutes {
   func finished(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
     response.fields.add(browsers.grants(for: request))
     let hasWaited = response.stream != nil || request["wait"] != nil || request.fields["prefer"] != nil
-    if request.isHead { response.stream = nil }
     return finished(response, of: request.route, after: hasWaited ? nil : .sinceBoot - request.began)
   }
 

@@ -2,8 +2,6 @@
 //
 // A new connection is always admitted, if need be in place of another. If it were refused, a thousand silent
 // connections would keep out the probes of an orchestrator, which would kill the process, and the value with it.
-//
-// Time is counted in sweeps, one a second, so serving a request sets no timer.
 
 import NIOConcurrencyHelpers
 import NIOCore
@@ -26,8 +24,7 @@ final class ConnectionTable {
   let loop: any EventLoop
   /// The queue of jobs. The server runs them, and returns when the queue is finished.
   let jobs: AsyncThrowingStream<Job, any Error>.Continuation
-  /// Whether connections end with their next response.
-  private(set) var isDraining = false
+  private(set) var phase = ServerPhase.serving
   /// A shared buffer for encoding responses without an allocation.
   var scratch: [UInt8] = []
   private var listeners: [any Channel] = []
@@ -93,7 +90,7 @@ final class ConnectionTable {
     tick += 1
     if .sinceBoot - swept > ConnectionTable.stall { caughtUp = .sinceBoot + ConnectionTable.stall }
     swept = .sinceBoot
-    for connection in Array(connections.values) { connection.guard.sweep() }
+    for connection in Array(connections.values) { connection.guard.handle(.swept) }
     // While the number is still falling, most of the memory is still in use.
     if peak - connections.count >= ConnectionTable.releaseThreshold, connections.count >= before {
       peak = connections.count
@@ -129,14 +126,14 @@ final class ConnectionTable {
     guard let share = connections.removeValue(forKey: ObjectIdentifier(connection))?.share else { return }
     share.connections -= 1
     if share.connections == 0 { machines[Client.machine(at: connection.client.address)] = nil }
-    if isDraining, connections.isEmpty { jobs.finish() }
+    if phase == .finishing, connections.isEmpty { jobs.finish() }
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
   /// Evicts one connection: of a machine with more than its share if there is one, and of those the idlest. The spare
   /// connections are used up before we evict a client that waits for us, or one of a machine within its share.
   private func makeRoom() {
-    var lowest: (rank: (Int, HTTPConnection.Activity, Int), guard: HTTPConnection)?
+    var lowest: (rank: (Int, ConnectionStateMachine.Activity, Int), guard: HTTPConnection)?
     for (connection, share, number) in connections.values {
       let rank = (share.connections > limits.share ? 0 : 1, connection.activity, number)
       if lowest.map({ rank < $0.rank }) ?? true, !connection.client.isWaiting { lowest = (rank, connection) }
@@ -146,17 +143,20 @@ final class ConnectionTable {
     guard isExpendable || ordinary >= limits.connections + limits.spare else { return }
     noteRefusal()
     remove(connection)
-    connection.evict()
+    connection.handle(.aborted(.evicted))
   }
 
-  /// Records the memory of a large body. Over the limit, the machine with the most loses its largest unfinished ones.
+  /// Records the memory of a large body. Over the limit, the machine with the most loses its largest slow ones.
   func charge(_ connection: HTTPConnection, forBody bytes: Int) {
     releaseBody(of: connection)
     guard let share = connections[ObjectIdentifier(connection)]?.share else { return }
     bodies[ObjectIdentifier(connection)] = bytes
     share.bodyBytes += bytes
     bodyBytes += bytes
-    while bodyBytes > HTTPLimits.largeBodies, let greediest { greediest.dropBody() }
+    while bodyBytes > HTTPLimits.largeBodies, let greediest, let eviction = greediest.eviction {
+      releaseBody(of: greediest)
+      greediest.handle(eviction)
+    }
   }
 
   func releaseBody(of connection: HTTPConnection) {
@@ -168,7 +168,7 @@ final class ConnectionTable {
   /// The connection whose body to drop first; among equals, the oldest.
   private var greediest: HTTPConnection? {
     let ranked = bodies.compactMap { key, bytes -> (rank: (Int, Int, Int), guard: HTTPConnection)? in
-      guard let entry = connections[key], entry.guard.isReceivingBody else { return nil }
+      guard let entry = connections[key], entry.guard.eviction != nil else { return nil }
       return ((entry.share.bodyBytes, bytes, -entry.number), entry.guard)
     }
     return ranked.max { $0.rank < $1.rank }?.guard
@@ -180,24 +180,30 @@ final class ConnectionTable {
 extension ConnectionTable {
   /// Keeps a listening socket until the server stops. If the system closes the socket, the server fails.
   func add(listener: any Channel) {
-    guard !isDraining else { return listener.close(promise: nil) }
+    guard phase == .serving else { return listener.close(promise: nil) }
     listeners.append(listener)
     listener.closeFuture.assumeIsolated().whenComplete { [self] _ in
-      if !isDraining { jobs.finish(throwing: ChannelError.alreadyClosed) }
+      if phase != .finishing { jobs.finish(throwing: ChannelError.alreadyClosed) }
     }
   }
 
-  /// Accepts no more connections, ends all waits, and closes each connection after its present response.
-  func drain() {
-    isDraining = true
-    for listener in listeners { listener.close(promise: nil) }
-    for connection in Array(connections.values) { connection.guard.drain() }
-    if connections.isEmpty { jobs.finish() }
+  /// Takes the next step of a stop.
+  func enter(_ phase: ServerPhase) {
+    self.phase = phase
+    for listener in listeners {
+      if phase == .stopping { listener.withSocket(SocketCalls.ignoreNewConnections) }
+      if phase == .finishing { listener.close(promise: nil) }
+    }
+    for connection in Array(connections.values) { connection.guard.handle(.serverEntered(phase)) }
+    if phase == .finishing, connections.isEmpty { jobs.finish() }
   }
 
-  /// Ends all connections, answered or not.
+  /// Ends all connections. A write that waits for copies gets its receipt so far, and any other request an error.
   func closeAll() {
-    drain()
-    for connection in Array(connections.values) { connection.guard.abort() }
+    enter(.finishing)
+    for connection in Array(connections.values) {
+      connection.guard.client.endAllWaits()
+      connection.guard.handle(.aborted(.stopped))
+    }
   }
 }

@@ -1,9 +1,5 @@
-// Lets the routes answer a connection's requests on the event loop, and bounds what the connection may cost.
-//
-// The handler takes one complete request at a time, and reads no further while another waits. So a request has a
-// deadline, responses keep their order, and a client that pipelines without reading makes us hold only one read and one
-// socket buffer of responses. Rejected: NIO's pipelining handler, which cannot take a response as bytes and does not
-// notice that a watcher has gone; and an idle timeout, which a client resets with each byte that it drips.
+// Joins a connection's state machine to NIO and to the routes: it turns what happens into the machine's events, and
+// carries out the machine's actions. It decides nothing itself.
 
 import HTTPTypes
 import NIOCore
@@ -14,72 +10,33 @@ import Unum
 final class HTTPConnection: ChannelInboundHandler {
   typealias InboundIn = HTTPServerRequestPart
 
-  private enum Phase {
-    /// Waits for a request, or the rest of one. Can move to: answering, closing.
-    case reading
-    /// Waits for the response to a request. Can move to: reading, closing.
-    case answering
-    /// The last response is written, and we throw away input until the client closes. Can move to: nothing.
-    case closing(isFlushed: Bool)
-  }
-
-  /// A decoded request or failure that waits for its turn.
-  private enum Entry {
-    case request(IncomingRequest)
-    indirect case failure(HTTPProblem)
-  }
-
-  /// What a connection is doing, and since which sweep. The lowest is evicted first.
-  enum Activity: Comparable {
-    /// The last response is written, and the client has not closed the connection yet.
-    case answered(since: Int)
-    /// The connection is between two requests.
-    case idle(since: Int)
-    /// A request has begun to arrive, or the first one is on its way.
-    case unfinished(since: Int)
-    /// The client does not read its responses.
-    case blocked(since: Int)
-    /// The client waits for a response.
-    case busy(since: Int)
-  }
-
   let client: Client
-  private let meter = RequestByteInspector()
+  private(set) var machine: ConnectionStateMachine
   private let table: ConnectionTable
   private var context: ChannelHandlerContext?
-  private var phase = Phase.reading
-  /// Whether the current request uses HTTP/1.0, and whether the connection ends with its response.
-  private var isHTTP10 = false
-  private var isLast = false
-  private var arriving: IncomingRequest?
-  private var queue = CircularBuffer<Entry>(initialCapacity: 2)
+  /// The context in front of the decoder.
+  fileprivate var decoderContext: ChannelHandlerContext?
+  /// The present request, from its head until its response; and that response, until it is sent.
+  private var request: IncomingRequest?
+  private var response: RouteResponse?
   private var knownHost = ""
-  /// Whether to request the next read. Reading by hand also saves a trip through all handlers.
-  private var isReadDue = false
-  private var isWritable = true
-  private var isFlushDue = false
   /// The buffer of the last response, which the next one reuses once it is sent.
   private var output = ByteBuffer()
   /// The promise that a stream waits for while the connection is not writable.
   private var room: EventLoopPromise<Void>?
-  private var inputEnded = false
-  /// Whether any complete request has arrived.
-  private var isUsed = false
-  /// Whether the last complete request had a body.
-  private var hadBody = false
-  /// Whether `advance` is running; it must not be re-entered.
+  private var isFlushDue = false
+  /// Whether `handle` is asking the machine what is due. Actions cause events, and the decoder must not be re-entered.
   private var isAdvancing = false
-  /// The sweep at which the current request began to arrive; nil between requests.
-  private var requestBegan: Int?
-  private var lastActive: Int
 
   /// The largest output buffer, in bytes, that is kept for the next response. Values and flags fit, and pages do not.
   private static let keptOutput = 1024
+  /// How long a write is held after a stall: some turns of the loop, in which it reads the closes that are waiting.
+  private static let holdTime: TimeAmount = .milliseconds(10)
 
   init(client: Client, table: ConnectionTable) {
     self.client = client
     self.table = table
-    lastActive = table.tick
+    machine = ConnectionStateMachine(at: table.tick)
   }
 
   /// The pipeline that ends in this handler, without TLS.
@@ -88,10 +45,26 @@ final class HTTPConnection: ChannelInboundHandler {
     limits.maxHeaderFieldSize = HTTPLimits.head
     limits.maxHeaderListSize = HTTPLimits.head
     limits.maxHeaderFieldCount = HTTPLimits.fieldCount
-    return [meter, ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: limits)), self]
+    return [RawInputHandler(self), ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: limits)), self]
   }
 
-  // MARK: From the client
+  var activity: ConnectionStateMachine.Activity { machine.activity(at: table.tick) }
+
+  /// The event that frees a large body; nil unless the client is slow to send one, or to read one.
+  var eviction: ConnectionStateMachine.Event? {
+    if case .receiving = machine.state { return .requestFailed(.tooManyBodies) }
+    return machine.isWritable ? nil : .aborted(.evicted)
+  }
+
+  // MARK: Events
+
+  func handle(_ event: ConnectionStateMachine.Event) {
+    if let action = machine.handle(event, at: table.tick) { perform(action) }
+    guard !isAdvancing else { return }
+    isAdvancing = true
+    while let action = machine.nextAction(at: table.tick) { perform(action) }
+    isAdvancing = false
+  }
 
   func handlerAdded(context: ChannelHandlerContext) {
     self.context = context
@@ -99,223 +72,173 @@ final class HTTPConnection: ChannelInboundHandler {
   }
 
   func channelActive(context: ChannelHandlerContext) {
-    isReadDue = true
-    readIfThereIsRoom()
+    handle(.activated)
+    if table.phase != .serving { handle(.serverEntered(table.phase)) }
   }
 
   func handlerRemoved(context: ChannelHandlerContext) {
+    handle(.closed)
     self.context = nil
+    decoderContext = nil
     table.remove(self)
-    client.cancellation.cancel()
+    client.endAllWaits()
     room.take()?.fail(ChannelError.ioOnClosedChannel)
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    guard meter.takesMore else { return }
     do throws(HTTPProblem) {
       switch unwrapInboundIn(data) {
-      case .head where meter.isOtherProtocol: throw .otherProtocol
-      case .head(let head): arriving = try IncomingRequest(head, isSecure: client.isSecure, knownHost: &knownHost)
+      case .head(let head):
+        let request = try IncomingRequest(head, isSecure: client.isSecure, knownHost: &knownHost)
+        self.request = request
+        handle(.headDecoded(request.summary))
       case .body(let bytes): try add(bytes)
-      case .end: if let request = arriving.take() { enqueue(.request(request)) }
+      case .end: handle(.requestDecoded(mayBeStale: request?.summary.isWrite == true && table.hasStalled))
       }
     } catch {
-      enqueue(.failure(error))
+      handle(.requestFailed(error))
     }
   }
 
   private func add(_ bytes: ByteBuffer) throws(HTTPProblem) {
-    try arriving?.add(bytes)
-    guard let body = arriving?.body, body.readableBytes > HTTPLimits.body else { return }
+    try request?.add(bytes)
+    guard let body = request?.body, body.readableBytes > HTTPLimits.body else { return }
     table.charge(self, forBody: body.capacity)
-  }
-
-  func channelReadComplete(context: ChannelHandlerContext) {
-    isReadDue = true
-    // After a body we cannot tell whether the same read began another request. The next read shows it.
-    if meter.pending > 0 || arriving != nil || !hadBody && !meter.endsWithEmptyLine {
-      requestBegan = requestBegan ?? table.tick
-    }
-    if meter.takesMore, meter.pending - (arriving?.body?.readableBytes ?? 0) > HTTPLimits.request {
-      enqueue(.failure(arriving == nil ? HTTPProblem(.headerOverflow) : .bodyTooLong))
-    }
-    advance()
   }
 
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
     if error is IOError { return context.close(promise: nil) }
-    guard meter.takesMore, let error = error as? HTTPParserError, error != .invalidEOFState else { return }
-    enqueue(.failure(HTTPProblem(error)))
-    advance()
+    if let error = error as? HTTPParserError, error != .invalidEOFState { handle(.requestFailed(HTTPProblem(error))) }
   }
 
-  func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-    guard event as? ChannelEvent == .inputClosed else { return }
-    // A client that is gone must not keep its slot, and one that has only finished sending still gets its responses.
-    inputEnded = true
-    client.cancellation.cancel()
-    advance()
-  }
-
-  private func readIfThereIsRoom() {
-    guard isReadDue, queue.isEmpty, isWritable else { return }
-    // While a response is pending we read only to notice that the client has gone, and not to collect its next request.
-    if case .answering = phase, requestBegan != nil, meter.takesMore { return }
-    isReadDue = false
-    context?.read()
-  }
-
-  private func enqueue(_ entry: Entry) {
-    switch entry {
-    case .request(let request):
-      meter.takesMore = !request.isLast
-      hadBody = request.body != nil
-    // After a failure we cannot tell where the next request would begin.
-    case .failure:
-      meter.takesMore = false
-      arriving = nil
-      table.releaseBody(of: self)
+  func channelWritabilityChanged(context: ChannelHandlerContext) {
+    if context.channel.isWritable {
+      room.take()?.succeed()
+      if request == nil { table.releaseBody(of: self) }
     }
-    queue.append(entry)
-    requestBegan = nil
-    lastActive = table.tick
-    meter.pending = 0
-    isUsed = true
+    handle(.writabilityChanged(context.channel.isWritable))
   }
 
-  // MARK: One request after another
+  /// Takes the routes' response to the present request.
+  func answer(_ response: consuming RouteResponse) {
+    let isStream = response.stream != nil
+    self.response = response
+    handle(.responseReady(isStream: isStream))
+    self.response = nil
+  }
 
-  /// Starts queued requests, closes the connection if it is done, and resumes reading. Called after every state change.
-  private func advance() {
-    guard !isAdvancing, let context else { return }
-    isAdvancing = true
-    defer { isAdvancing = false }
-    while case .reading = phase, isWritable, let entry = queue.popFirst() {
-      switch entry {
-      case .request(let request): start(request)
-      case .failure(let problem): refuse(problem)
-      }
+  // MARK: Actions
+
+  private func perform(_ action: ConnectionStateMachine.Action) {
+    switch action {
+    case .read: context?.read()
+    case .decode(let bytes): decoderContext?.fireChannelRead(NIOAny(bytes))
+    case .sendContinue: send(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n"))
+    case .hold: table.loop.assumeIsolated().scheduleTask(in: HTTPConnection.holdTime) { self.handle(.holdEnded) }
+    case .start: if let request { start(request) }
+    case .respond(let framing): if let response = response.take() { send(response, framing) }
+    case .refuse(let problem, let framing):
+      let format = request.map { ResponseFormat(of: $0.target, $0.fields) } ?? .text
+      send(table.routes.finished(RouteResponse(problem, format), of: request?.route, after: nil), framing)
+    case .endChunks: send(ByteBuffer(string: "0\r\n\r\n"))
+    case .endWatch: client.watchCancellation.cancel()
+    case .flush:
+      let written = table.loop.makePromise(of: Void.self)
+      written.futureResult.assumeIsolated().whenSuccess { self.handle(.flushed) }
+      send(ByteBuffer(), promise: written)
+    case .closeOutput: context?.close(mode: .output, promise: nil)
+    case .close:
+      // A response may still wait for the end of the loop's turn, and its write has taken effect.
+      flush()
+      context?.close(promise: nil)
     }
-    settle(context)
-    readIfThereIsRoom()
-  }
-
-  /// Closes the connection or sends `100 Continue`, if either is due once the queue is empty.
-  private func settle(_ context: ChannelHandlerContext) {
-    if case .closing(isFlushed: true) = phase, inputEnded { return context.close(promise: nil) }
-    guard case .reading = phase, queue.isEmpty else { return }
-    if inputEnded || table.isDraining && requestBegan == nil { return closeAfterWrites() }
-    guard arriving?.awaitsContinue == true else { return }
-    arriving?.awaitsContinue = false
-    send(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n"))
   }
 
   private func start(_ request: IncomingRequest) {
-    phase = .answering
-    isHTTP10 = request.isHTTP10
-    isLast = request.isLast
     guard let route = request.route else {
       let response = RouteResponse(.noSuchPath, ResponseFormat(of: request.target, request.fields))
-      return answer(table.routes.finished(response, of: nil, after: .zero), isHead: request.method == .HEAD)
+      return answer(table.routes.finished(response, of: nil, after: .zero))
     }
     let request = RouteRequest(
-      route, request.method, request.target,
-      argumentCount: request.target.segments.count - route.specification.segments.count,
-      fields: request.fields, body: request.body, client: client)
-    guard request.isWrite, table.hasStalled else { return proceed(request, with: table.routes.handle(request)) }
-    // After a stall, the client may have given up and written something else on another node. Then the old write would
-    // come last and win. The client's close is queued behind its request, so give the loop time to see it.
-    table.loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
-      guard context != nil, case .answering = phase else { return }
-      if inputEnded { refuse(.stalled) } else { proceed(request, with: table.routes.handle(request)) }
-      advance()
-    }
+      route, request.method, request.target, argumentCount: request.argumentCount, fields: request.fields,
+      body: request.body, client: client)
+    proceed(request, with: table.routes.handle(request))
   }
 
   private func proceed(_ request: RouteRequest, with result: ResponseOrWait) {
     switch result {
-    case .ready(let response): answer(table.routes.finished(response, to: request), isHead: request.isHead)
+    case .ready(let response): answer(table.routes.finished(response, to: request))
     case .operation(let start, let next):
-      start { [handle, routes = table.routes] outcome in
-        handle.run { $0.resume(request, with: routes.resume(request) { () throws(HTTPProblem) in try next(outcome) }) }
+      start { [bound, routes = table.routes] outcome in
+        bound.run { $0.proceed(request, with: routes.resume(request) { () throws(HTTPProblem) in try next(outcome) }) }
       }
     case .task(let work):
-      table.jobs.yield { [handle, routes = table.routes] in
+      table.jobs.yield { [bound, routes = table.routes] in
         let result = await routes.resume(request, after: work)
-        handle.run { $0.resume(request, with: result) }
+        bound.run { $0.proceed(request, with: result) }
       }
     }
   }
 
-  private func resume(_ request: RouteRequest, with result: ResponseOrWait) {
-    proceed(request, with: result)
-    advance()
+  /// This connection, for code on other threads.
+  private var bound: NIOLoopBound<HTTPConnection> { NIOLoopBound(self, eventLoop: table.loop) }
+
+  // MARK: Output
+
+  private func send(_ response: consuming RouteResponse, _ framing: ResponseFraming) {
+    request = nil
+    table.releaseBody(of: self)
+    if framing.isLast || framing.confirmsKeepAlive {
+      response.fields.add("Connection", framing.isLast ? "close" : "keep-alive")
+    }
+    if framing.isChunked { response.fields.add("Transfer-Encoding", "chunked") }
+    table.scratch.removeAll(keepingCapacity: true)
+    response.write(to: &table.scratch, isHead: !framing.hasBody)
+    if table.scratch.count <= HTTPConnection.keptOutput {
+      output.clear()
+      output.writeBytes(table.scratch)
+      send(output)
+    } else {
+      let bytes = ByteBuffer(bytes: table.scratch)
+      send(bytes)
+      // The members of a large cluster may need more than the whole limit.
+      if !machine.isWritable { table.charge(self, forBody: min(bytes.capacity, HTTPLimits.largeBodies / 4)) }
+    }
+    if framing.hasBody, let stream = response.stream { begin(stream, isChunked: framing.isChunked) }
   }
 
-  /// A handle to this connection, for code on other threads.
-  private var handle: NIOLoopBound<HTTPConnection> { NIOLoopBound(self, eventLoop: table.loop) }
-
-  // MARK: To the client
-
-  private func answer(_ response: consuming RouteResponse, isHead: Bool) {
-    guard case .answering = phase else { return }
-    // HTTP/1.0 has no chunks, so there a stream ends with its connection.
-    isLast = isLast || table.isDraining || response.stream != nil && isHTTP10
-    if isLast || isHTTP10 { response.fields.add("Connection", isLast ? "close" : "keep-alive") }
-    if response.stream != nil, !isHTTP10 { response.fields.add("Transfer-Encoding", "chunked") }
-    send(response, isHead: isHead)
-    if let stream = response.stream { begin(stream) } else { finishResponse() }
-  }
-
-  private func begin(_ stream: @escaping RouteResponse.Stream) {
-    // Limit the buffers of a client that does not read to about a hundred events, and not megabytes of stale values.
-    try? context?.channel.syncOptions?.setOption(.socketOption(.so_sndbuf), value: 16_384)
+  private func begin(_ stream: @escaping RouteResponse.Stream, isChunked: Bool) {
+    // A client that does not read should skip values, and not get stale ones later.
     try? context?.channel.syncOptions?.setOption(.writeBufferWaterMark, value: .init(low: 512, high: 1024))
-    table.jobs.yield { [handle] in
+    table.jobs.yield { [bound] in
       do {
-        try await stream { text in try await handle.eventLoop.flatSubmit { handle.value.send(piece: text) }.get() }
-        handle.run { $0.endStream() }
+        try await stream { text in
+          try await bound.eventLoop.flatSubmit { bound.value.send(piece: text, isChunked: isChunked) }.get()
+        }
+        bound.run { $0.handle(.streamEnded) }
       } catch {
-        handle.run { $0.abort() }
+        bound.run { $0.handle(.aborted(.stopped)) }
       }
     }
   }
 
   /// Sends a piece of a stream. The future succeeds once the connection has room for more.
-  private func send(piece text: String) -> EventLoopFuture<Void> {
-    guard context != nil else { return table.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
+  private func send(piece text: String, isChunked: Bool) -> EventLoopFuture<Void> {
     // An empty chunk would end the stream (RFC 9112, section 7.1).
     if !text.isEmpty {
-      send(ByteBuffer(string: isHTTP10 ? text : "\(String(text.utf8.count, radix: 16))\r\n\(text)\r\n"))
+      send(ByteBuffer(string: isChunked ? "\(String(text.utf8.count, radix: 16))\r\n\(text)\r\n" : text))
     }
-    if !isWritable { room = table.loop.makePromise() }
+    guard context != nil else { return table.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
+    if !machine.isWritable { room = table.loop.makePromise() }
     return room?.futureResult ?? table.loop.makeSucceededVoidFuture()
   }
 
-  private func endStream() {
-    if !isHTTP10 { send(ByteBuffer(string: "0\r\n\r\n")) }
-    finishResponse()
-    advance()
-  }
-
-  func channelWritabilityChanged(context: ChannelHandlerContext) {
-    isWritable = context.channel.isWritable
-    lastActive = table.tick
-    if isWritable { room.take()?.succeed() }
-    advance()
-  }
-
-  private func send(_ response: borrowing RouteResponse, isHead: Bool) {
-    table.scratch.removeAll(keepingCapacity: true)
-    response.write(to: &table.scratch, isHead: isHead)
-    guard table.scratch.count <= Self.keptOutput else { return send(ByteBuffer(bytes: table.scratch)) }
-    output.clear()
-    output.writeBytes(table.scratch)
-    send(output)
-  }
-
+  /// Writes, and flushes at the end of the loop's turn; or at once, if that may make room for the next response. A large
+  /// response is flushed at once too, because behind TLS only flushed bytes make the connection unwritable.
   private func send(_ bytes: ByteBuffer, promise: EventLoopPromise<Void>? = nil) {
-    context?.write(NIOAny(bytes), promise: promise)
+    guard let context else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
+    context.write(NIOAny(bytes), promise: promise)
+    guard machine.isWritable, bytes.readableBytes <= HTTPConnection.keptOutput else { return context.flush() }
     if !isFlushDue { table.flushLater(self) }
     isFlushDue = true
   }
@@ -324,95 +247,22 @@ final class HTTPConnection: ChannelInboundHandler {
     isFlushDue = false
     context?.flush()
   }
-
-  private func finishResponse() {
-    guard case .answering = phase else { return }
-    phase = .reading
-    lastActive = table.tick
-    table.releaseBody(of: self)
-    // The client could not send the rest of its next request while we did not read.
-    if requestBegan != nil { requestBegan = table.tick }
-    if isLast { closeAfterWrites() }
-  }
-
-  private func refuse(_ problem: HTTPProblem) {
-    var response = table.routes.finished(RouteResponse(problem, .text), of: nil, after: nil)
-    response.fields.add("Connection", "close")
-    send(response, isHead: false)
-    closeAfterWrites()
-  }
-
-  /// Closes our side once the last response is written. The rest closes when the client does, or after the linger time.
-  private func closeAfterWrites() {
-    guard let context else { return }
-    phase = .closing(isFlushed: false)
-    lastActive = table.tick
-    meter.takesMore = false
-    arriving = nil
-    queue.removeAll()
-    table.releaseBody(of: self)
-    let written = context.eventLoop.makePromise(of: Void.self)
-    written.futureResult.assumeIsolated().whenSuccess { [self] in
-      phase = .closing(isFlushed: true)
-      lastActive = table.tick
-      self.context?.close(mode: inputEnded ? .all : .output, promise: nil)
-    }
-    send(ByteBuffer(), promise: written)
-  }
 }
 
-// MARK: Timeouts and eviction
+/// The handler in front of the decoder. It gives all input to the connection, which feeds the decoder.
+private final class RawInputHandler: ChannelInboundHandler {
+  typealias InboundIn = ByteBuffer
 
-extension HTTPConnection {
-  var activity: Activity {
-    switch phase {
-    case .closing(let isFlushed): isFlushed ? .answered(since: lastActive) : .blocked(since: lastActive)
-    case _ where !isWritable: .blocked(since: lastActive)
-    case .answering: .busy(since: lastActive)
-    case .reading where !isUsed && table.tick - lastActive <= 1: .unfinished(since: requestBegan ?? lastActive)
-    case .reading: requestBegan.map { .unfinished(since: $0) } ?? .idle(since: lastActive)
-    }
-  }
+  private let connection: HTTPConnection
 
-  /// Enforces the timeouts. Called once a second.
-  func sweep() {
-    switch activity {
-    case .answered(let since): if table.tick - since >= HTTPLimits.lingerSeconds { abort() }
-    case .idle(let since), .blocked(let since): if table.tick - since >= HTTPLimits.idleSeconds { abort() }
-    case .unfinished(let since):
-      guard table.tick - since >= HTTPLimits.requestSeconds else { return }
-      refuse(.tooSlow)
-      advance()
-    case .busy: break
-    }
-  }
+  init(_ connection: HTTPConnection) { self.connection = connection }
 
-  /// Closes at once, to make room for another connection. A client in the middle of a request learns why.
-  func evict() {
-    if case .reading = phase, requestBegan != nil { refuse(.evicted) }
-    abort()
-  }
+  func handlerAdded(context: ChannelHandlerContext) { connection.decoderContext = context }
+  func channelRead(context: ChannelHandlerContext, data: NIOAny) { connection.handle(.received(unwrapInboundIn(data))) }
+  func channelReadComplete(context: ChannelHandlerContext) { connection.handle(.readCompleted) }
 
-  /// Whether a request's head has arrived, but not yet all of its body.
-  var isReceivingBody: Bool { arriving != nil }
-
-  /// Refuses the request that is arriving, to make room for the bodies of others.
-  func dropBody() {
-    enqueue(.failure(.tooManyBodies))
-    advance()
-  }
-
-  /// Ends the client's wait, and closes the connection after its present response.
-  func drain() {
-    client.cancellation.cancel()
-    advance()
-  }
-
-  /// Closes at once, but first flushes a pending response, because its write has taken effect.
-  func abort() {
-    phase = .closing(isFlushed: false)
-    flush()
-    context?.close(promise: nil)
+  func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+    if event as? ChannelEvent == .inputClosed { connection.handle(.inputClosed) }
   }
 }
 

@@ -9,12 +9,10 @@ final class IncomingRequest {
   let target: RequestTarget
   let route: Route?
   let fields: RequestFields
-  let isHTTP10: Bool
-  /// Whether the connection ends with the response.
-  let isLast: Bool
+  /// How many segments of the path follow the route's own.
+  let argumentCount: Int
+  let summary: RequestSummary
   private(set) var body: ByteBuffer?
-  /// Whether the client waits for `100 Continue` before it sends the body.
-  var awaitsContinue: Bool
 
   /// Validates the head with the checks that the decoder leaves to a server.
   /// - Parameter knownHost: the last host that this connection named, which need not be checked again.
@@ -22,7 +20,7 @@ final class IncomingRequest {
     guard head.version.major == 1 else { throw .otherProtocol }
     guard head.uri.utf8.count <= HTTPLimits.target else { throw .targetTooLong }
     method = head.method
-    isHTTP10 = head.version.minor == 0
+    let isHTTP10 = head.version.minor == 0
     var fields = RequestFields(head.headers)
     // Several fields are joined by commas, so they never equal a known host.
     if fields["host"] != knownHost { knownHost = try IncomingRequest.host(in: fields, isHTTP10: isHTTP10) }
@@ -30,14 +28,18 @@ final class IncomingRequest {
     guard expect?.matches("100-continue") ?? true else {
       throw HTTPProblem(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")
     }
-    awaitsContinue = expect != nil && !isHTTP10
     // The decoder reads no more requests after an Upgrade field.
-    isLast = fields["upgrade"] != nil || (isHTTP10 || fields["connection"] != nil) && !head.isKeepAlive
+    let isLast = fields["upgrade"] != nil || (isHTTP10 || fields["connection"] != nil) && !head.isKeepAlive
     target = RequestTarget(try IncomingRequest.pathAndQuery(of: head, isSecure: isSecure, &fields))
     route = Route(matching: target.segments)
     self.fields = fields
-    let length = fields["content-length"].map { Int($0) ?? .max } ?? 0
-    guard length <= route?.specification.bodyLimit ?? HTTPLimits.body else { throw .bodyTooLong }
+    let specification = route?.specification
+    argumentCount = target.segments.count - (specification?.segments.count ?? 0)
+    summary = RequestSummary(
+      isHead: head.method == .HEAD, isWrite: specification?.effect == .writes, isHTTP10: isHTTP10, isLast: isLast,
+      awaitsContinue: expect != nil && !isHTTP10, bodyLength: fields["content-length"].map { Int($0) ?? .max } ?? 0,
+      bodyLimit: specification?.bodyLimit ?? HTTPLimits.body)
+    guard summary.bodyLength <= summary.bodyLimit else { throw .bodyTooLong }
   }
 
   private static func host(in fields: RequestFields, isHTTP10: Bool) throws(HTTPProblem) -> String {
@@ -83,9 +85,7 @@ final class IncomingRequest {
   }
 
   func add(_ more: ByteBuffer) throws(HTTPProblem) {
-    guard (body?.readableBytes ?? 0) + more.readableBytes <= route?.specification.bodyLimit ?? HTTPLimits.body else {
-      throw .bodyTooLong
-    }
+    guard (body?.readableBytes ?? 0) + more.readableBytes <= summary.bodyLimit else { throw .bodyTooLong }
     body.setOrWriteImmutableBuffer(more)
   }
 }

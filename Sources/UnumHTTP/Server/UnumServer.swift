@@ -3,6 +3,10 @@
 // The server runs the node, because their starts and stops interleave. Members learn the port with the node's first
 // datagram. To stop, the node first says that it is not ready, and may keep serving for a while, so that load balancers
 // notice. Then the server finishes what clients began, and only then does the node leave, so their writes still spread.
+//
+// Rejected: Hummingbird as the server. A route of its own answered 0.42 to 0.58 times as many reads a second as the Go
+// tutorial, and this server about 1.5 times as many. It also has no deadline for a whole request and no share of the
+// connections for each client, so it needed a second server in front. `UnumHummingbird` mounts the same routes there.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -26,7 +30,8 @@ public final class UnumServer: Service {
     public var certificate: ServerCertificate?
     /// Access control and limits. The limit on watchers is lowered if there are too few file descriptors for it.
     public var routes: UnumRoutes.Configuration
-    /// How long to keep serving after a graceful shutdown has begun, while `/readyz` already says 503.
+    /// How long to keep serving after a graceful shutdown has begun, while `/readyz` already says 503, and each
+    /// response closes its connection.
     public var drainTime = Duration.zero
     /// How many file descriptors the node and its connections may use; nil for all that the process may open.
     public var openFiles: Int?
@@ -61,8 +66,9 @@ public final class UnumServer: Service {
   private let bound = NIOLockedValueBox<[ConfigurationKey: Address]>([:])
   private let certificate: NIOLockedValueBox<ServerCertificate?>
 
-  /// How long requests in progress may take at a stop. Two seconds is ample for any request of ours.
-  private static let finishingTime: Duration = .seconds(2)
+  /// How long a stop waits for connections and requests that are on their way: a round trip around the world. A client
+  /// whose connection is closed under its write cannot know that the write was never read.
+  private static let arrivalTime: Duration = .milliseconds(250)
 
   /// Makes a server, without any I/O.
   /// - Parameters:
@@ -155,6 +161,9 @@ public final class UnumServer: Service {
     try await ServerBootstrap(group: loop)
       .serverChannelOption(.backlog, value: Int32(clamping: limits.connections))
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+      // Accepted sockets inherit these.
+      .serverChannelOption(.socketOption(.so_rcvbuf), value: HTTPLimits.receiveBuffer)
+      .serverChannelOption(.socketOption(.so_sndbuf), value: HTTPLimits.sendBuffer)
       .serverChannelInitializer { [limits] channel in
         channel.eventLoop.makeCompletedFuture {
           try channel.pipeline.syncOperations.addHandler(ConnectionShedder(table: table.value, limits: limits))
@@ -163,6 +172,7 @@ public final class UnumServer: Service {
       .childChannelOption(.allowRemoteHalfClosure, value: true)
       .childChannelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.read))
       .childChannelOption(.maxMessagesPerRead, value: 1)
+      .childChannelOption(.writeBufferWaterMark, value: .init(low: HTTPLimits.unsent / 2, high: HTTPLimits.unsent))
       .childChannelOption(.autoRead, value: false)
       .childChannelInitializer { [self] channel in
         loop.makeCompletedFuture { try setUp(channel, isSecure: isSecure, table.value) }
@@ -187,9 +197,12 @@ public final class UnumServer: Service {
   /// Closes all sockets: step by step after a graceful shutdown, and at once when the task is cancelled.
   private func closeAtStop(_ table: NIOLoopBound<ConnectionTable>) async {
     if (try? await gracefulShutdown()) != nil {
+      loop.execute { table.value.enter(.draining) }
       await node.beginDraining(for: configuration.drainTime)
-      loop.execute { table.value.drain() }
-      try? await Task.sleep(for: UnumServer.finishingTime)
+      loop.execute { table.value.enter(.stopping) }
+      try? await Task.sleep(for: UnumServer.arrivalTime)
+      loop.execute { table.value.enter(.finishing) }
+      try? await Task.sleep(for: HTTPLimits.finishingTime)
     }
     try? await loop.submit { table.value.closeAll() }.get()
   }

@@ -6,8 +6,10 @@ package import Unum
 package final class Client: Sendable {
   /// The client's address; nil if the server does not report it.
   let address: Address?
-  /// Ends the client's waits. It is cancelled once the client has closed its side, or the server stops.
-  package let cancellation = RequestCancellation()
+  /// Ends the client's stream or long poll, once the client has closed its sending side, or the server stops.
+  package let watchCancellation = RequestCancellation()
+  /// Ends the wait for the copies of the client's write, once the response can wait no longer.
+  let writeCancellation = RequestCancellation()
   /// How many slots the client has in the `WatcherRegistry`: one while it waits.
   let slots = NIOLockedValueBox(0)
   /// Whether the client uses TLS with `UnumServer`.
@@ -26,6 +28,11 @@ package final class Client: Sendable {
   }
 
   package var isWaiting: Bool { slots.withLockedValue { $0 > 0 } }
+
+  package func endAllWaits() {
+    watchCancellation.cancel()
+    writeCancellation.cancel()
+  }
 
   /// The machine behind an address. As in the core's rate limits, an IPv6 /64 counts as one machine.
   static func machine(at address: Address?) -> Address {

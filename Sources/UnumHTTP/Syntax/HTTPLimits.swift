@@ -1,6 +1,6 @@
 /// The limits on what a client may cost `UnumServer`. Anyone who can reach the port can use it, and the node shares the
 /// machine's memory. Each limit has an error response that names it; a closed connection would not say why.
-struct HTTPLimits: Sendable {
+package struct HTTPLimits: Sendable {
   /// Bytes of a target. Our longest, a notify with fully encoded names, has 500. The limit is half of what RFC 9112
   /// (section 3) recommends, because our targets are numbers.
   static let target = 4096
@@ -12,14 +12,22 @@ struct HTTPLimits: Sendable {
   static let body = 4096
   /// Bytes of a flag evaluation's body. An application has one context for all flags, perhaps with hundreds of groups.
   static let context = 65_536
-  /// Bytes of memory for all bodies above `body`: one of 8 KiB on every connection, or 128 of the largest. Without this
-  /// bound, unfinished bodies could take 64 MiB, a third of what the manifests allow a node.
-  static let largeBodies = 8 << 20
+  /// Bytes of memory for all unfinished bodies above `body`, and all responses that the kernel has not taken: 16 KiB on
+  /// every connection, or 256 of the largest bodies. Without this bound, each kind could take 64 MiB.
+  static let largeBodies = 16 << 20
   /// Bytes of a request besides its body, including blanks and the framing of chunks, which no other limit counts.
   static let request = 32_768
   /// Bytes of one read, after which other connections get their turn. A read holds at most 70 requests, which take the
-  /// loop less than a millisecond, and stay in memory while the first of them waits.
+  /// loop less than a millisecond.
   static let read = 2048
+  /// Bytes of responses that the kernel has not taken, above which the next request waits: about sixty values.
+  static let unsent = 16_384
+  /// Bytes that the kernel keeps for one connection, which Linux doubles. By default it keeps megabytes, and they count
+  /// against a container's memory. A watcher that does not read is then behind by a hundred events at most.
+  static let receiveBuffer = 8192
+  static let sendBuffer = 16_384
+  /// How long requests in progress may take at a stop: as long as a write waits for voters or copies by default.
+  package static let finishingTime: Duration = .seconds(2)
   /// Seconds within which a request must have arrived in full. Slow radio links need two. An attacker who drips bytes
   /// can hold each connection for this long.
   static let requestSeconds = 10

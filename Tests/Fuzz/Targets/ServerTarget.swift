@@ -1,4 +1,4 @@
-// The HTTP server: any bytes as the input of one connection, through the decoder, the connection handler and the routes.
+// The HTTP server: any bytes as the input of one connection, through the state machine, the decoder and the routes.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -14,28 +14,77 @@ enum ServerTarget {
   private static let routes = UnumRoutes(
     node: UnumNode(configuration: .init(name: "n1", bind: "127.0.0.1:0"), logger: Logger(label: "fuzz")))
 
-  /// The first byte says how many of the others arrive in each read, which must not change any response.
+  /// The first byte says how many of the others arrive in each read, which must not change any response. A last run
+  /// takes the bytes from 0xF0 on as things that happen to the connection.
   static func run(_ bytes: [UInt8]) throws(BrokenRule) {
     let input = bytes.dropFirst()
-    let whole = try statuses(in: output(for: input, readSize: max(input.count, 1)))
-    let parted = try statuses(in: output(for: input, readSize: Int(bytes.first ?? 0) + 1))
+    let readSize = Int(bytes.first ?? 0) + 1
+    let reads = stride(from: input.startIndex, to: input.endIndex, by: readSize).map { input[$0...].prefix(readSize) }
+    let whole = try statuses(in: output(for: [.read(input)]))
+    let parted = try statuses(in: output(for: reads.map(Step.read)))
     try expect(whole == parted, "in one read the statuses are \(whole), and in several \(parted)")
+    let incidents = input.filter { $0 >= 0xF0 }.map { Step.all[Int($0 - 0xF0) % Step.all.count] }
+    let parts = input.split(omittingEmptySubsequences: false) { $0 >= 0xF0 }
+    _ = try statuses(in: output(for: zip(parts, incidents + [.stop]).flatMap { [.read($0), $1] }))
   }
 
-  private static func output(for input: ArraySlice<UInt8>, readSize: Int) throws(BrokenRule) -> [UInt8] {
+  private enum Step {
+    case read(ArraySlice<UInt8>)
+    /// The wait of the present request ends.
+    case answer
+    case halfClose
+    case flood
+    case enter(ServerPhase)
+    case block(Bool)
+    case sweeps(Int)
+    case stop
+
+    static let all: [Step] =
+      [.answer, .halfClose, .flood, .block(true), .block(false), .sweeps(1), .sweeps(10), .stop]
+      + [.enter(.draining), .enter(.stopping), .enter(.finishing)]
+  }
+
+  private static func take(
+    _ step: Step, _ connection: HTTPConnection, _ channel: EmbeddedChannel, _ table: ConnectionTable
+  ) {
+    switch step {
+    case .read(let bytes): _ = try? channel.writeInbound(ByteBuffer(bytes: bytes))
+    case .answer: connection.answer(routes.finished(RouteResponse(), of: nil, after: nil))
+    case .halfClose: channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+    case .flood: _ = try? channel.writeInbound(ByteBuffer(repeating: 0x20, count: 2 * HTTPLimits.receiveBuffer))
+    case .enter(let phase): table.enter(max(phase, table.phase))
+    case .block(let isBlocked):
+      channel.isWritable = !isBlocked
+      channel.pipeline.fireChannelWritabilityChanged()
+    case .sweeps(let count): for _ in 0..<count { table.sweep() }
+    case .stop: table.closeAll()
+    }
+  }
+
+  private static func output(for steps: [Step]) throws(BrokenRule) -> [UInt8] {
     let loop = EmbeddedEventLoop()
     let (jobs, queue) = AsyncThrowingStream.makeStream(
       of: ConnectionTable.Job.self, bufferingPolicy: .bufferingNewest(0))
     let limits = HTTPLimits(openFiles: 1024, watchers: 1, share: nil)
     let table = ConnectionTable(routes: routes, limits: limits, loop: loop, jobs: queue)
     let client = Client(address: nil)
-    let channel = EmbeddedChannel(handlers: HTTPConnection(client: client, table: table).handlers, loop: loop)
-    for start in stride(from: input.startIndex, to: input.endIndex, by: readSize) {
-      _ = try? channel.writeInbound(ByteBuffer(bytes: input[start...].prefix(readSize)))
-      loop.run()
-    }
+    let connection = HTTPConnection(client: client, table: table)
+    let channel = EmbeddedChannel(handlers: connection.handlers, loop: loop)
     var output: [UInt8] = []
-    while let bytes = try? channel.readOutbound(as: ByteBuffer.self) { output += bytes.readableBytesView }
+    for step in steps {
+      let before = output.count
+      let wasAnswering = if case .answering = connection.machine.state { true } else { false }
+      let wasDraining = table.phase >= .draining
+      take(step, connection, channel, table)
+      loop.run()
+      while let bytes = try? channel.readOutbound(as: ByteBuffer.self) { output += bytes.readableBytesView }
+      let new = String(decoding: output[before...], as: UTF8.self)
+      let isResponse = new.contains("Cache-Control: ")
+      try expect(!wasDraining || !isResponse || new.contains("Connection: close"), "a drain keeps a connection: \(new)")
+      guard case .stop = step else { continue }
+      guard case .closed = connection.machine.state else { throw BrokenRule("a connection outlasts its server") }
+      try expect(!wasAnswering || isResponse, "a stop leaves a request without a response")
+    }
     withExtendedLifetime(jobs) { _ = try? channel.finish() }
     // Count this client's slots only, because tests that run at the same time share the routes.
     try expect(client.slots.withLockedValue { $0 } == 0, "a closed connection keeps a watcher's slot")
@@ -46,6 +95,7 @@ enum ServerTarget {
   private static func statuses(in output: [UInt8]) throws(BrokenRule) -> [Int] {
     let parts = output.split(separator: Array("\r\n\r\n".utf8)).map { String(decoding: $0, as: UTF8.self) }
     var statuses: [Int] = []
+    var hasClosed = false
     // Each part is a head, after the body of the response before it. No body has a CR.
     for part in parts where part.utf8.contains(UInt8(ascii: "\r")) {
       let lines = part.split(separator: "\r\n")
@@ -53,6 +103,8 @@ enum ServerTarget {
       else { throw BrokenRule("no status line in \(part)") }
       try expect(lines.dropFirst().allSatisfy { $0.contains(": ") && !$0.contains("\n") }, "a broken field in \(part)")
       try expect(status != 500 && lines.contains("Cache-Control: no-store"), "not a response of ours: \(part)")
+      try expect(!hasClosed, "a response follows the last one: \(part)")
+      hasClosed = lines.contains("Connection: close")
       statuses.append(status)
     }
     return statuses

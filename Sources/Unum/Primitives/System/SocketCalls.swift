@@ -22,6 +22,24 @@ package enum SocketCalls {
     return isNone ? nil : bytes
   }
 
+  /// Makes a listening socket ignore new connections, while those that have begun can still be accepted.
+  ///
+  /// Closing a listener resets the connections in its queue, whose clients may have sent a write already. An ignored
+  /// client tries again after a second, and is refused before it has sent anything. Only Linux can do this.
+  package static func ignoreNewConnections(on socket: CInt) {
+    #if os(Linux)
+      // Classic BPF, as `struct sock_filter`: load TCP's flags; if SYN is set, drop the packet; otherwise keep it.
+      let filter: [(code: UInt16, ifTrue: UInt8, ifFalse: UInt8, operand: UInt32)] = [
+        (0x30, 0, 0, 13), (0x45, 0, 1, 0x02), (0x06, 0, 0, 0), (0x06, 0, 0, .max),
+      ]
+      unsafe filter.withUnsafeBytes { instructions in
+        unsafe withUnsafeBytes(of: (UInt16(filter.count), instructions.baseAddress)) { program in
+          _ = unsafe setsockopt(socket, SOL_SOCKET, SO_ATTACH_FILTER, program.baseAddress, socklen_t(program.count))
+        }
+      }
+    #endif
+  }
+
   /// Sends one datagram; returns the error, if any. An IPv6 socket takes IPv4 addresses only in their mapped form.
   static func transmit(_ bytes: [UInt8], to target: Address, on socket: CInt, isV6: Bool) -> Errno? {
     unsafe target.withSocketAddress(isV6: isV6 || !target.isIPv4) { address, size in

@@ -1,0 +1,270 @@
+// A connection without a socket: every event in every state, and what the framer gives the decoder.
+
+import HTTPTypes
+import NIOCore
+import Testing
+
+@testable import UnumHTTP
+
+/// A machine, with the words for what it does.
+private struct Connection {
+  typealias Event = ConnectionStateMachine.Event
+
+  static let request = "POST /set/5 HTTP/1.1\r\nHost: a\r\n\r\n"
+
+  var machine = ConnectionStateMachine(at: 0)
+  var sweep = 0
+
+  init(_ events: [Event] = []) { for event in [.activated] + events { handle(event) } }
+
+  var state: String { Connection.name(of: machine.state) }
+
+  private static func name(of value: Any) -> String { Mirror(reflecting: value).children.first?.label ?? "\(value)" }
+
+  private static func words(for action: ConnectionStateMachine.Action) -> String {
+    switch action {
+    case .decode(let bytes): "decode \(bytes.readableBytes)"
+    case .respond(let framing): "respond" + words(for: framing)
+    case .refuse(let problem, let framing): "refuse \(problem.status.code)" + words(for: framing)
+    default: name(of: action)
+    }
+  }
+
+  private static func words(for framing: ResponseFraming) -> String {
+    (framing.isLast ? " last" : "") + (framing.isChunked ? " chunked" : "") + (framing.hasBody ? "" : " bodiless")
+  }
+
+  /// The reaction to an event, without what is due afterwards.
+  mutating func react(to event: Event) -> String? { machine.handle(event, at: sweep).map(Connection.words) }
+
+  /// The next thing that is due.
+  mutating func next() -> String? { machine.nextAction(at: sweep).map(Connection.words) }
+
+  /// The reaction to an event, and all that is due afterwards.
+  @discardableResult
+  mutating func handle(_ event: Event) -> [String] {
+    var actions = react(to: event).map { [$0] } ?? []
+    while let action = next() { actions.append(action) }
+    return actions
+  }
+
+  /// Plays the decoder for one whole request, and returns what the machine does once it is complete.
+  @discardableResult
+  mutating func decode(_ summary: RequestSummary = RequestSummary(), mayBeStale: Bool = false) -> [String] {
+    _ = react(to: .headDecoded(summary))
+    return handle(.requestDecoded(mayBeStale: mayBeStale))
+  }
+
+  /// A connection that has got these bytes, and has decoded the first request in them.
+  static func answering(_ summary: RequestSummary = RequestSummary(), _ text: String = request) -> Connection {
+    var connection = Connection()
+    _ = connection.react(to: .bytes(text))
+    _ = connection.next()
+    connection.decode(summary)
+    return connection
+  }
+
+  static func inState(_ state: String) -> Connection {
+    let write = RequestSummary(isWrite: true)
+    var connection = Connection(state == "idle" ? [] : [.bytes(request), .headDecoded(write)])
+    switch state {
+    case "held", "answering": connection.handle(.requestDecoded(mayBeStale: state == "held"))
+    case "streaming":
+      connection.handle(.requestDecoded(mayBeStale: false))
+      connection.handle(.responseReady(isStream: true))
+    case "answered": _ = connection.react(to: .requestFailed(.tooSlow))
+    case "flushing": connection.handle(.requestFailed(.tooSlow))
+    case "lingering": for event in [.requestFailed(.tooSlow), .flushed] as [Event] { connection.handle(event) }
+    case "aborted": _ = connection.react(to: .aborted(.evicted))
+    case "closed": connection.handle(.closed)
+    default: break
+    }
+    return connection
+  }
+}
+
+extension ConnectionStateMachine.Event {
+  fileprivate static func bytes(_ text: String) -> Self { .received(ByteBuffer(string: text)) }
+}
+
+@Suite struct ConnectionStateMachineTests {
+  private static let states = [
+    "idle", "receiving", "held", "answering", "streaming", "answered", "flushing", "lingering", "aborted", "closed",
+  ]
+
+  private static var events: KeyValuePairs<String, ConnectionStateMachine.Event> {
+    [
+      "activated": .activated, "received": .bytes("GET"), "readCompleted": .readCompleted, "inputClosed": .inputClosed,
+      "unwritable": .writabilityChanged(false), "headDecoded": .headDecoded(RequestSummary()),
+      "requestDecoded": .requestDecoded(mayBeStale: false), "staleDecoded": .requestDecoded(mayBeStale: true),
+      "requestFailed": .requestFailed(.bodyTooLong), "holdEnded": .holdEnded,
+      "responseReady": .responseReady(isStream: false), "streamReady": .responseReady(isStream: true),
+      "streamEnded": .streamEnded, "flushed": .flushed, "draining": .serverEntered(.draining),
+      "stopping": .serverEntered(.stopping), "finishing": .serverEntered(.finishing), "swept": .swept,
+      "aborted": .aborted(.stopped), "closed": .closed,
+    ]
+  }
+
+  /// What each event does, a minute after the state began: the actions, and the state in which the machine then waits.
+  /// With any other event, a state does what it does without one.
+  private static let transitions: [String: [String: String]] = [
+    "idle": [
+      "": "idle", "received": "decode 3, receiving", "readCompleted": "read, idle",
+      "inputClosed": "endWatch, flush, flushing", "stopping": "endWatch, idle",
+      "finishing": "endWatch, flush, flushing", "swept": "close, closed", "aborted": "close, closed",
+    ],
+    "receiving": [
+      "": "receiving", "received": "decode 3, receiving", "readCompleted": "read, receiving",
+      "inputClosed": "endWatch, flush, flushing", "requestDecoded": "start, answering", "staleDecoded": "hold, held",
+      "requestFailed": "refuse 413 last, flush, flushing", "stopping": "endWatch, receiving",
+      "finishing": "endWatch, receiving", "swept": "refuse 408 last, flush, flushing",
+      "aborted": "refuse 503 last, close, closed",
+    ],
+    "held": [
+      "": "held", "readCompleted": "read, held", "inputClosed": "endWatch, held", "holdEnded": "start, answering",
+      "stopping": "endWatch, held", "finishing": "endWatch, held", "aborted": "refuse 503 last, close, closed",
+    ],
+    "answering": [
+      "": "answering", "readCompleted": "read, answering", "inputClosed": "endWatch, answering",
+      "responseReady": "respond, idle", "streamReady": "respond chunked, streaming", "stopping": "endWatch, answering",
+      "finishing": "endWatch, answering", "aborted": "refuse 504 last, close, closed",
+    ],
+    "streaming": [
+      "": "streaming", "readCompleted": "read, streaming", "inputClosed": "endWatch, streaming",
+      "streamEnded": "endChunks, idle", "stopping": "endWatch, streaming", "finishing": "endWatch, streaming",
+      "aborted": "close, closed",
+    ],
+    "answered": [
+      "": "flush, flushing", "readCompleted": "flush, read, flushing", "inputClosed": "endWatch, flush, flushing",
+      "stopping": "endWatch, flush, flushing", "finishing": "endWatch, flush, flushing", "swept": "close, closed",
+      "aborted": "close, closed",
+    ],
+    "flushing": [
+      "": "flushing", "readCompleted": "read, flushing", "inputClosed": "endWatch, flushing",
+      "flushed": "closeOutput, lingering", "stopping": "endWatch, flushing", "finishing": "endWatch, flushing",
+      "swept": "close, closed", "aborted": "close, closed",
+    ],
+    "lingering": [
+      "": "lingering", "readCompleted": "read, lingering", "inputClosed": "endWatch, close, closed",
+      "stopping": "endWatch, lingering", "finishing": "endWatch, lingering", "swept": "close, closed",
+      "aborted": "close, closed",
+    ],
+    "aborted": [
+      "": "close, closed", "inputClosed": "endWatch, close, closed", "stopping": "endWatch, close, closed",
+      "finishing": "endWatch, close, closed",
+    ],
+    "closed": [
+      "": "closed", "inputClosed": "endWatch, closed", "stopping": "endWatch, closed", "finishing": "endWatch, closed",
+    ],
+  ]
+
+  @Test(arguments: states) func `each event does what the table says`(state: String) throws {
+    let row = try #require(Self.transitions[state])
+    for (name, event) in Self.events {
+      var connection = Connection.inState(state)
+      try #require(connection.state == state)
+      connection.sweep = HTTPLimits.idleSeconds
+      let outcome = (connection.handle(event) + [connection.state]).joined(separator: ", ")
+      #expect(outcome == (name == "closed" ? "closed" : row[name] ?? row[""]), "\(name)")
+    }
+  }
+
+  @Test(arguments: [("idle", 60), ("receiving", 10), ("flushing", 60), ("lingering", 2)])
+  func `a state times out after its seconds, and not before`(state: String, seconds: Int) {
+    var connection = Connection.inState(state)
+    connection.sweep = seconds - 1
+    #expect(connection.handle(.swept) == [])
+    connection.sweep = seconds
+    #expect(connection.handle(.swept) != [])
+  }
+
+  @Test func `the first read is asked for once the socket is registered, even if a sweep came before`() {
+    var connection = Connection()
+    connection.machine = ConnectionStateMachine(at: 0)
+    #expect(connection.handle(.swept) == [])
+    #expect(connection.handle(.activated) == ["read"])
+  }
+
+  @Test func `a client that stops reading is closed after a minute, even if it waits for us`() {
+    var connection = Connection.inState("streaming")
+    connection.sweep = 100
+    connection.handle(.writabilityChanged(false))
+    connection.sweep = 159
+    #expect(connection.handle(.swept) == [])
+    connection.sweep = 160
+    #expect(connection.handle(.swept) == ["close"])
+  }
+
+  @Test(arguments: [ServerPhase.draining, .stopping, .finishing])
+  func `from the start of a drain, a response closes its connection`(phase: ServerPhase) {
+    var connection = Connection.answering(RequestSummary(), Connection.request + Connection.request)
+    connection.handle(.serverEntered(phase))
+    #expect(connection.handle(.responseReady(isStream: false)) == ["respond last", "flush"])
+  }
+
+  @Test func `a held write is refused if its client has closed meanwhile`() {
+    var connection = Connection.inState("held")
+    connection.handle(.inputClosed)
+    #expect(connection.handle(.holdEnded) == ["refuse 503 last", "flush"])
+    #expect(connection.handle(.flushed) == ["close"])
+  }
+
+  @Test func `a read that is aborted is refused, because only a write may have taken effect`() {
+    var connection = Connection.answering(RequestSummary(isHead: true))
+    #expect(connection.handle(.aborted(.stopped)) == ["refuse 503 last bodiless", "close"])
+  }
+
+  @Test func `the next request waits for the response before it, and for room`() {
+    var connection = Connection.answering(RequestSummary(), Connection.request + "GET")
+    #expect(connection.handle(.readCompleted) == [])
+    connection.handle(.writabilityChanged(false))
+    #expect(connection.handle(.responseReady(isStream: false)) == ["respond"])
+    #expect(connection.handle(.writabilityChanged(true)) == ["decode 3", "read"])
+  }
+
+  @Test func `empty lines behind a request begin no other`() {
+    var connection = Connection.answering()
+    connection.handle(.bytes("\r\n\n"))
+    connection.handle(.responseReady(isStream: false))
+    #expect(connection.handle(.serverEntered(.finishing)).last == "flush")
+  }
+
+  @Test(arguments: [
+    (RequestSummary(isHead: true), "respond chunked bodiless", "idle"),
+    (RequestSummary(isHead: true, isHTTP10: true), "respond bodiless", "idle"),
+    (RequestSummary(isHTTP10: true), "respond last", "streaming"),
+  ])
+  func `a stream is framed as its request allows`(summary: RequestSummary, action: String, state: String) {
+    var connection = Connection.answering(summary)
+    #expect(connection.handle(.responseReady(isStream: true)) == [action])
+    #expect(connection.state == state)
+  }
+
+  @Test(arguments: ["HEAD /", "\r\nHEAD /get HTTP/1.1\r\nX"])
+  func `the refusal of HEAD has no body, even before the decoder has the head`(text: String) {
+    var connection = Connection(text.unicodeScalars.map { .bytes(String($0)) })
+    #expect(connection.handle(.requestFailed(.targetTooLong)) == ["refuse 414 last bodiless", "flush"])
+  }
+
+  @Test func `a client that waits for permission gets it once`() {
+    var connection = Connection([.bytes(Connection.request)])
+    #expect(connection.handle(.headDecoded(RequestSummary(awaitsContinue: true, bodyLength: 2))) == ["sendContinue"])
+    #expect(connection.handle(.bytes("1")) == ["decode 1"])
+  }
+
+  @Test(arguments: 1...30) func `a piece never reaches into the next request, however the bytes are cut`(size: Int) {
+    let head = "POST / HTTP/1.1\r\n\r\n"
+    for (body, length) in [("", 0), ("a\r\n\r\nb", 6), ("1\r\na\r\n0\r\n\r\n", 0)] {
+      var all = ByteBuffer(string: head + body + "GET / HTTP/1.1\r\n")
+      var framer = RequestFramer()
+      var decoded = ""
+      var input = ByteBuffer()
+      while decoded.utf8.count < (head + body).utf8.count {
+        if input.readableBytes == 0 { input = all.readSlice(length: min(size, all.readableBytes))! }
+        decoded += String(buffer: framer.piece(from: &input)!)
+        if decoded == head { framer.summary = RequestSummary(bodyLength: length) }
+      }
+      #expect(decoded == head + body)
+    }
+  }
+}
