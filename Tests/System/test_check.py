@@ -12,16 +12,25 @@ def test_the_status_says_whether_the_value_is_so(node):
     node.ask("POST /set/-3")
     expected = {"-3": 200, "0xfffffffffffffffd": 200, "3": 503, "bit-0/on": 200, "bit-1/on": 503, "bit-1/off": 200, "bit-63/off": 503,
                 "-3?else=403": 200, "3?else=403": 403, "3?else=499": 499, "3?else=200": 400, "3?else=500": 400, "": 400, "bit-64/on": 400}
-    for method in "GET", "HEAD":
+    for method in "GET", "HEAD", "OPTIONS":
         assert {path: node.ask(f"{method} /check/{path}", "If-None-Match: *").status for path in expected} == expected
     answer = node.ask("GET /check/4", JSON)
     assert answer.problem == (503, "check_failed") and answer.fields["cache-control"] == "no-store" and "-3" not in answer.text
     assert node.ask("POST /check/4").status == 405 and node.ask("GET /get").text == "-3"
 
 
+def test_no_method_finds_an_unready_node_ready(start):
+    node = start("--size", "3", "--join", "127.0.0.1:9")
+    statuses = {method: node.ask(f"{method} /readyz").status for method in ("GET", "HEAD", "OPTIONS", "POST")}
+    assert statuses == {"GET": 503, "HEAD": 503, "OPTIONS": 503, "POST": 405}
+    assert node.ask("OPTIONS /readyz", "Origin: http://localhost", "Access-Control-Request-Method: GET").status == 503
+
+
 def test_it_needs_the_right_to_read(start):
     node = start(tokens=f"read {'r' * 24}")
-    assert [node.ask("GET /check/42?else=403", token).status for token in (None, f"Authorization: Bearer {'r' * 24}")] == [401, 200]
+    for method in "GET", "OPTIONS":
+        fields = None, f"Authorization: Bearer {'r' * 24}"
+        assert [node.ask(f"{method} /check/42?else=403", token).status for token in fields] == [401, 200]
 
 
 @pytest.mark.parametrize("server, closed", [("nginx", "403"), ("caddy", "503")])

@@ -103,11 +103,7 @@ extension UnumRoutes {
       try request.checkEncryption()
       try request.checkMethod()
       try browsers.check(request)
-      if case .OPTIONS = request.method {
-        var response = RouteResponse()
-        response.fields.add("Allow", request.allowedMethods)
-        return .ready(response)
-      }
+      if case .OPTIONS = request.method, !request.specification.isProbe { return .ready(RouteResponse()) }
       // The page's script asks the user for a token.
       if request.wantsPage, !allows(.read, in: request) { return .ready(PageText.lockedPage) }
       try authorize(request)
@@ -181,6 +177,7 @@ extension UnumRoutes {
 
   /// Adds the fields that do not come from the route, and counts the response.
   func finished(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
+    if case .OPTIONS = request.method { response.fields.add("Allow", request.allowedMethods) }
     response.fields.add(browsers.grants(for: request))
     let hasWaited = response.stream != nil || request["wait"] != nil || request.fields["prefer"] != nil
     return finished(response, of: request.route, after: hasWaited ? nil : .sinceBoot - request.began)

@@ -21,7 +21,9 @@ final class ConnectionShedder: ChannelInboundHandler {
   /// How many more connections may wait for their first bytes.
   private var undecided: Int
 
-  private static let probes = [Array("GET /livez".utf8), Array("GET /readyz".utf8)]
+  private static let probes = ["GET", "HEAD", "OPTIONS"].flatMap { method in
+    [Route.livez, .readyz].map { Array("\(method) \($0.specification.path)".utf8) }
+  }
   /// How long to wait for the first bytes; a real client sends them at once. With longer waits, 10,000 clients (a third
   /// silent) use up `undecided`, and probes are refused: 0.1 % at 20 ms, 0.5 % at 50 ms, and none of 5,800 at 5 ms.
   private static let firstBytes: TimeAmount = .milliseconds(5)
