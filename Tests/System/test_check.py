@@ -37,6 +37,9 @@ def test_it_needs_the_right_to_read(start):
 def test_a_proxy_serves_its_site_only_while_the_value_is_0(network, tmp_path, server, closed):
     lines = re.search(rf"(?s)```{server}\n(.*?)```", (ROOT / "Sources/Unum/Unum.docc/HTTP.md").read_text())[1]
     node = network.host("10.0.0.1/24").start("--initial", "0")
+    # Operators put in a name, which the node does not know as its own.
+    node.host.names({"unum.internal": ["10.0.0.1"]})
+    lines = lines.replace("127.0.0.1:8080", "unum.internal:8080")
     (tmp_path / "page").write_text("Welcome.")
     (tmp_path / "nginx.conf").write_text(MAIN.replace("include unum.conf;", f"server {{ root {tmp_path};\n{lines}}}"))
     (tmp_path / "Caddyfile").write_text(f"{{\nadmin off\n}}\n:80 {{\nroot * {tmp_path}\n{lines}file_server\n}}\n")
@@ -46,6 +49,7 @@ def test_a_proxy_serves_its_site_only_while_the_value_is_0(network, tmp_path, se
     def status():
         """A browser's request, with a query and fields that are not meant for the node."""
         fields = "-H 'Host: shop.example' -A Mozilla/5.0 -H 'Sec-Fetch-Site: cross-site' -u user:password"
+        fields += " -H 'Accept: text/html' -H 'Accept-Language: en' -H 'Sec-Fetch-Mode: navigate' -H 'Origin: https://other.example'"
         return node.host.run(f"curl -s -o /dev/null -w '%{{http_code}}' {fields} '127.0.0.1/page?for=me' || true")
 
     until(lambda: status() == "200")
