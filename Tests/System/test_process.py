@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from loopback import PATIENCE, PROGRAM, Connection, parse_metrics, request, shell, until, unum, write_secret
+from loopback import PATIENCE, PROGRAM, Connection, parse_metrics, request, run, shell, until, unum, write_secret
 
 LOOPBACK = "--bind 127.0.0.1:0 --http 127.0.0.1:0"
 
@@ -67,6 +67,17 @@ def test_a_node_leaves_when_its_terminal_closes(start, redirection):
     os.close(ours)
     assert goes.process.wait(PATIENCE) == 0
     until(lambda: stays.statuses()["n2"] == "left")
+
+
+def test_a_preloaded_library_that_adds_a_variable_hides_no_argument(node, tmp_path):
+    run(["cc", "-shared", "-fPIC", "-o", tmp_path / "agent.so", "-xc", "-"], input="""#include <stdlib.h>
+        __attribute__((constructor)) static void announce(void) { setenv("AGENT_OPTIONS", "on", 0); }""")
+    for line in ["--version"], ["help", "get"], ["get", node.url], ["get", "--cluster", "", node.url], ["get", "--no-such-option"]:
+        plain, preloaded = unum(line), unum(line, LD_PRELOAD=str(tmp_path / "agent.so"))
+        assert (preloaded.returncode, preloaded.stdout, preloaded.stderr) == (plain.returncode, plain.stdout, plain.stderr)
+    script = "echo $# $AGENT_OPTIONS; kill $PPID"
+    assert unum(["watch", node.url, "--exec", "sh", "-c", script, "sh", "", "x" * 100_000, ""],
+                LD_PRELOAD=str(tmp_path / "agent.so")).stdout == "3 on\n"
 
 
 def test_a_local_cluster_shares_a_value_and_ends_cleanly(spawn):

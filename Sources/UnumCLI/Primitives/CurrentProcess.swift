@@ -21,7 +21,16 @@ enum CurrentProcess {
   static var identifier: Int { Int(getpid()) }
 
   /// The bytes of each argument, beginning with the program's name.
-  static var arguments: [[UInt8]] { unsafe bytes(of: CommandLine.unsafeArgv) }
+  ///
+  /// Swift looks for them next to the variables, and finds none once a preloaded library has added a variable.
+  static let argumentBytes: [[UInt8]] = {
+    guard CommandLine.argc == 0 else { return unsafe bytes(of: CommandLine.unsafeArgv) }
+    let line = try? Data(contentsOf: URL(filePath: "/proc/self/cmdline"))
+    return line?.split(separator: 0, omittingEmptySubsequences: false).dropLast().map(Array.init) ?? []
+  }()
+
+  /// The arguments as text. Use them in place of `CommandLine.arguments`.
+  static let arguments = argumentBytes.map { String(decoding: $0, as: UTF8.self) }
 
   /// The bytes of each variable, as `NAME=value`.
   static var environment: [[UInt8]] {

@@ -20,7 +20,7 @@ enum SecretRedactor {
 
   /// Each variable and argument, joined to its name or option: `NODE_NAME=a`, `--name=a`.
   private static let given: [String] = {
-    let arguments = CommandLine.arguments
+    let arguments = CurrentProcess.arguments
     return CurrentProcess.environment.map { String(decoding: $0, as: UTF8.self) }
       + zip(arguments, arguments.dropFirst()).map { $1.hasPrefix("--") || !$0.hasPrefix("--") ? $1 : "\($0)=\($1)" }
   }()

@@ -12,8 +12,8 @@ struct ExternalCommand: Sendable {
   /// The command that follows the first separator among this process's arguments; nil if no program follows. In a word
   /// such as `--exec=reload`, the command begins after the equals sign.
   static func after(_ isSeparator: (String) -> Bool) -> ExternalCommand? {
-    guard let index = CommandLine.arguments.firstIndex(where: isSeparator) else { return nil }
-    let rest = CurrentProcess.arguments[index...]
+    guard let index = CurrentProcess.arguments.firstIndex(where: isSeparator) else { return nil }
+    let rest = CurrentProcess.argumentBytes[index...]
     let attached = rest.prefix(1).flatMap {
       $0.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false).dropFirst()
     }

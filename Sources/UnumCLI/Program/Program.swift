@@ -18,15 +18,15 @@ enum Program {
   static func main() async {
     CurrentProcess.occupyStandardDescriptors()
     CurrentProcess.ignoreBrokenPipes()
-    // Swift finds the arguments through /proc. Without it we would ignore all options, such as the tokens.
-    guard !CommandLine.arguments.isEmpty else {
+    // The arguments come through /proc. Without it we would ignore all options, such as the tokens.
+    guard !CurrentProcess.arguments.isEmpty else {
       Terminal.printError("cannot read the command line; mount /proc")
       CurrentProcess.end(failure)
     }
     do {
-      try UsageError.refuseUnknownCommand(in: CommandLine.arguments.dropFirst())
+      try UsageError.refuseUnknownCommand(in: CurrentProcess.arguments.dropFirst())
       var command = try RootCommand.parseAsRoot(ownArguments)
-      try RepeatedOption.refuseAny(in: CommandLine.arguments.dropFirst())
+      try RepeatedOption.refuseAny(in: CurrentProcess.arguments.dropFirst())
       if command is LockCommand || command is WatchCommand { _ = ProcessSpawner.shared }
       // Commands that run nodes warn in their log, which may be JSON.
       if !(command is ServeCommand || command is LocalCommand) {
@@ -47,7 +47,7 @@ enum Program {
 
   /// The arguments that precede the user's command. ArgumentParser would take seconds for a few thousand file names.
   private static var ownArguments: [String] {
-    let all = CommandLine.arguments.dropFirst()
+    let all = CurrentProcess.arguments.dropFirst()
     return switch all.first {
     case "lock": Array(all.prefix { !LockCommand.beginsCommand($0) })
     case "watch": Array(all.prefix { !WatchCommand.beginsCommand($0) })
@@ -82,7 +82,7 @@ enum Program {
       Terminal.say(Completions.completed(RootCommand.shortened(message)))
     } else {
       let first = message.split(separator: "\n").first.map(String.init) ?? String(describing: error)
-      let arguments = CommandLine.arguments.dropFirst()
+      let arguments = CurrentProcess.arguments.dropFirst()
       Terminal.printError(code == .validationFailure ? UsageError.line(for: first, arguments: arguments) : first)
     }
     return code.rawValue

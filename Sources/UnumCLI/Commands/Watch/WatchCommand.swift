@@ -59,7 +59,7 @@ struct WatchCommand: AsyncParsableCommand {
 
   private func command(under supervisor: Supervisor) throws(ConfigurationError) -> ExecRunner? {
     guard let command = ExternalCommand.after(Self.beginsCommand) else {
-      if CommandLine.arguments.contains(where: Self.beginsCommand) {
+      if CurrentProcess.arguments.contains(where: Self.beginsCommand) {
         throw ConfigurationError(given: "--exec", problem: "names no command", remedy: "give one after it")
       }
       guard let timeout else { return nil }
