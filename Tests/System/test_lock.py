@@ -78,6 +78,10 @@ def runs(process):
     return False
 
 
+def parent(process):
+    return int(pathlib.Path(f"/proc/{process}/stat").read_text().rpartition(") ")[2].split()[1])
+
+
 def kill_with_children(process):
     """As circus does it. The process is stopped first, so that it cannot notice the end of a child."""
     os.kill(process, signal.SIGSTOP)
@@ -185,7 +189,7 @@ def test_a_signal_ends_a_wait_and_reaches_a_command_and_the_next_waiter_follows(
 
 
 @pytest.mark.parametrize("before", [(), ("timeout", "100")], ids=["plain", "with a group of its own"])
-def test_a_killed_supervisor_takes_the_whole_group_along(lock, before):
+def test_a_killed_supervisor_takes_the_whole_run_along(lock, before):
     holder = lock(STUBBORN, before=before)
     child = int(holder.stdout.readline())
     holder.terminate()
@@ -194,12 +198,91 @@ def test_a_killed_supervisor_takes_the_whole_group_along(lock, before):
     until(lambda: not runs(child))
 
 
+def wrappers(address):
+    """Commands that run their arguments in another process group or session. `su` passes them on to a shell."""
+    return {"su": ["su", "root", "-s", "/bin/sh", "-c", '"$@"; true', "--", "sh"], "timeout": ["timeout", "1000"],
+            "job control": ["bash", "-c", 'set -m; "$@" & wait', "bash"], "watch": [PROGRAM, "watch", "--timeout", "1h", address, "--exec"]}
+
+
+@pytest.mark.parametrize("wrapper", wrappers(""))
+@pytest.mark.parametrize("end", ["lost", "killed"])
+def test_a_run_ends_with_all_its_descendants_in_whichever_group(lock, voter, wrapper, end):
+    holder = lock("trap '' TERM; sleep 100 & echo $!; setsid sleep 100 & echo $!; wait", "--for", "3s", before=wrappers(voter.url)[wrapper])
+    children = [int(holder.stdout.readline()) for _ in range(2)]
+    if end == "lost":
+        voter.ask("POST /set/7")
+        assert holder.wait(PATIENCE) == LOST and not any(map(runs, children))
+    else:
+        holder.kill()
+        until(lambda: not any(map(runs, children)))
+
+
+def test_only_a_run_that_ends_by_itself_leaves_a_daemon(lock):
+    daemon = "setsid -f sh -c 'echo $$; exec sleep 100 > /dev/null 2>&1'; read end"
+    finished = lock(daemon)
+    spared = int(finished.stdout.readline())
+    assert finished.communicate("\n", PATIENCE)[1] == "" and finished.returncode == 0 and runs(spared)
+    os.kill(spared, signal.SIGKILL)
+    stopped = lock(daemon)
+    ended = int(stopped.stdout.readline())
+    stopped.terminate()
+    assert stopped.wait(PATIENCE) == 143 and not runs(ended)
+
+
+def test_what_is_left_after_timeout_has_ended_su_is_no_daemon(lock):
+    su = wrappers("")["su"]
+    holder = lock("trap '' TERM; echo $$ $PPID; exec sleep 100", before=["timeout", "1000", *su])
+    job, shell = map(int, holder.stdout.readline().split())
+    timeout = parent(parent(shell))
+    os.kill(timeout, signal.SIGALRM)
+    assert holder.wait(PATIENCE) == 124 and not runs(job)
+
+
+def test_a_watchdog_spares_a_stranger_with_a_line_break_in_its_name(lock):
+    naming = "open('/proc/self/comm', 'w').write('a\\nb'); print(flush=True); print(input())"
+    with subprocess.Popen([sys.executable, "-c", naming], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as stranger:
+        stranger.stdout.readline()
+        holder = lock(STUBBORN)
+        child = int(holder.stdout.readline())
+        holder.kill()
+        until(lambda: not runs(child))
+        assert stranger.communicate("alive\n", PATIENCE)[0] == "alive\n"
+
+
+def test_the_daemon_of_a_finished_run_outlives_a_later_run_that_is_ended(node):
+    node.ask("POST /set/1")
+    script = "setsid -f sh -c 'echo $$; exec sleep 100 > /dev/null' | cat; [ $UNUM_VALUE = 1 ] || sleep 100"
+    with subprocess.Popen([PROGRAM, "watch", node.url, "--exec", "sh", "-c", script], stdout=subprocess.PIPE, env=ENVIRONMENT) as watch:
+        first = int(watch.stdout.readline())
+        node.ask("POST /set/2")
+        second = int(watch.stdout.readline())
+        watch.terminate()
+    assert runs(first) and not runs(second)
+    os.kill(first, signal.SIGKILL)
+
+
+def test_a_run_leaves_no_zombie_where_the_first_process_reaps_nothing(voter):
+    script = f"""import glob, subprocess
+subprocess.run([{PROGRAM!r}, "lock", {voter.url!r}, "--", "sh", "-c", "true &"], check=True)
+print(glob.glob("/proc/[0-9]*"))"""
+    assert run(["unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-c", script]).strip() == "['/proc/1']"
+
+
+def test_a_holder_that_did_not_run_says_so(lock, voter):
+    holder = lock("echo; sleep 100", "--for", "1s")
+    holder.stdout.readline()
+    holder.send_signal(signal.SIGSTOP)
+    until(lambda: state(voter)["value"] == 0)
+    holder.send_signal(signal.SIGCONT)
+    assert holder.wait(PATIENCE) == LOST and "this machine slept, or this process was stopped" in holder.stderr.read()
+
+
 def test_a_watchdog_that_was_killed_during_the_wait_is_replaced(lock, voter):
     voter.ask("POST /set/5")
     holder = lock(STUBBORN)
     holder.stderr.readline()
     pipes = {os.readlink(file) for file in pathlib.Path(f"/proc/{holder.pid}/fd").iterdir()}
-    for file in pathlib.Path("/proc").glob("[0-9]*/fd/3"):
+    for file in pathlib.Path("/proc").glob("[0-9]*/fd/0"):
         with contextlib.suppress(OSError):
             if os.readlink(file) in pipes and (file.parents[1] / "comm").read_text() == "sh\n":
                 os.kill(watchdog := int(file.parts[2]), signal.SIGKILL)
@@ -337,6 +420,25 @@ def test_ctrl_c_ends_the_script_around_it_too(voter, first):
         assert (shell.wait(PATIENCE), state(voter)["value"]) == (-signal.SIGINT, 0)
 
 
+@pytest.mark.parametrize("first, status", [("read a", 130), ("true", 1), ("read a", 0)])
+def test_ctrl_c_ends_the_script_although_the_command_has_caught_it(voter, first, status):
+    command = f"""trap "exit {status}" INT; {first}; echo runs; while :; do sleep 0.05; done"""
+    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh -c '{command}'; echo goes on; exit 0") as (shell, expect):
+        expect(b"", b"\n")
+        expect(b"runs", b"\x03")
+        assert (shell.wait(PATIENCE), state(voter)["value"]) == (-signal.SIGINT, 0)
+
+
+def test_a_command_gets_its_answer_under_sudo_in_a_pipeline(voter, tmp_path):
+    (rules := tmp_path / "sudoers").write_text("Defaults use_pty, !fqdn\nroot ALL=(ALL) ALL\n")
+    rules.chmod(0o440)
+    (script := tmp_path / "script").write_text(f"""set -m; mount --bind {rules} /etc/sudoers
+        {tool("sudo")} {PROGRAM} lock {voter.url} -- sh -c 'echo Sure?; read a; echo got $a' | cat; true""")
+    with at_a_terminal(f"exec unshare --mount bash {script}") as (_, expect):
+        expect(b"Sure?", b"yes\n")
+        expect(b"got yes")
+
+
 def cut(host):
     host.drop("iifname eth0")
 
@@ -357,11 +459,12 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
     hosts = [network.host(f"10.0.0.{number}/24") for number in range(11, 16)]
     (file := tmp_path / "turns").touch()
     # A child writes, and ignores SIGTERM. It goes on until the test asks for a clean end.
-    append = f"echo $UNUM_FENCING_TOKEN $0 $PPID >> {file}"
-    script = f"trap '' TERM; (until rm {tmp_path}/end 2> /dev/null; do {append}; sleep 0.02; done) & wait"
-    for index, host in enumerate(hosts):
+    append = f"echo $UNUM_FENCING_TOKEN $0 $SUPERVISOR >> {file}"
+    script = f"trap '' TERM; (until rm {tmp_path}/end 2> /dev/null; do {append}; sleep 0.02; done) & wait; kill $WRAPPER"
+    for index, (host, wrapper) in enumerate(zip(hosts, [[], *wrappers("nodes").values()])):
         host.resolver.write_text("nameserver 10.0.0.53\noptions timeout:1 attempts:1\n")
-        line = shlex.join([PROGRAM, "lock", "--for", f"{lease}s", "nodes", "--", "sh", "-c", script, str(index)])
+        command = ["sh", "-c", 'export SUPERVISOR=$PPID WRAPPER=$$; exec "$@"', "sh", *wrapper, "sh", "-c", script, str(index)]
+        line = shlex.join([PROGRAM, "lock", "--for", f"{lease}s", "nodes", "--", *command])
         network.spawn([*host.enter, "sh", "-c", f"while :; do setpriv --pdeathsig KILL {line}; sleep 0.1; done"])
 
     def lines():

@@ -1,5 +1,8 @@
 // The arguments, environment, descriptors, signals and limits of this process.
 
+import SystemPackage
+import UnumFiles
+
 #if canImport(FoundationEssentials)
   import FoundationEssentials
 #else
@@ -25,8 +28,8 @@ enum CurrentProcess {
   /// Swift looks for them next to the variables, and finds none once a preloaded library has added a variable.
   static let argumentBytes: [[UInt8]] = {
     guard CommandLine.argc == 0 else { return unsafe bytes(of: CommandLine.unsafeArgv) }
-    let line = try? Data(contentsOf: URL(filePath: "/proc/self/cmdline"))
-    return line?.split(separator: 0, omittingEmptySubsequences: false).dropLast().map(Array.init) ?? []
+    return bytes(in: "/proc/self/cmdline").split(separator: 0, omittingEmptySubsequences: false).dropLast().map(
+      Array.init)
   }()
 
   /// The arguments as text. Use them in place of `CommandLine.arguments`.
@@ -45,6 +48,18 @@ enum CurrentProcess {
       unsafe all.append(Array(UnsafeRawBufferPointer(start: string, count: strlen(string))))
     }
     return all
+  }
+
+  /// The bytes of a file in /proc, whose size the system does not tell; none if it cannot be read.
+  static func bytes(in path: String) -> [UInt8] {
+    guard let file = try? FileDescriptor.reading(path) else { return [] }
+    defer { try? file.close() }
+    var bytes: [UInt8] = []
+    let page = 4096
+    while bytes.count % page == 0, let more = try? file.content(limit: page, from: bytes.count), !more.isEmpty {
+      bytes += more
+    }
+    return bytes
   }
 
   /// The open descriptors, including the one that was used to list them.

@@ -13,46 +13,85 @@ struct JobControl {
   /// How often to poll for stopped processes. No signal reports a stopped grandchild, and users do not notice 100 ms.
   private static let interval: Duration = .milliseconds(100)
 
-  private static var ownGroup: ProcessGroup { ProcessGroup(identifiers: [getpgrp()]) }
+  /// After how many polls we say that the command is stopped: a second is ample for `sudo` to hand the terminal over.
+  private static let pollsBeforeWarning = 10
+
+  private static var ownGroup: [ProcessStatus] { ProcessStatus.members(ofGroup: getpgrp()) }
 
   /// The controlling terminal's descriptor, which stays open until the process ends.
   private let terminal = unsafe open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC)
   /// Whether no script or pipeline shares our process group, and with it our claim to the terminal.
-  private let isAlone: Bool
+  let isAlone: Bool
 
   /// Ignores the terminal's stop signals from now on. Nil if there is no terminal.
   /// - Parameter group: gets the terminal at once if we are alone in the foreground.
   init?(lendingTo group: Int32) {
     for number in [SIGTSTP, SIGTTIN, SIGTTOU] { _ = signal(number, SIG_IGN) }
     guard terminal >= 0 else { return nil }
-    isAlone = Self.ownGroup.members.count == 1
+    isAlone = Self.ownGroup.count == 1
     if isAlone, tcgetpgrp(terminal) == getpgrp() { tcsetpgrp(terminal, group) }
   }
 
   /// Gives the command the terminal whenever we have it and one of the command's processes has stopped for using it, as
   /// for a password. Until then it stays with the script or pipeline around us, which gets it back in the same way.
-  func lendWhenNeeded(to command: () -> ProcessGroup) async throws {
+  /// - Parameter pause: how long this process may be stopped to ask for the terminal; less than a second.
+  func lendWhenNeeded(to run: Run, stoppingFor pause: Duration) async throws {
+    var pollsInBackground = 0
+    // Asking for the terminal stops the rest of our pipeline too.
+    defer { if pollsInBackground > 0 { kill(0, SIGCONT) } }
     while true {
       try await Task.sleep(for: Self.interval)
-      let (group, foreground) = (command(), tcgetpgrp(terminal))
-      guard foreground == getpgrp() || group.identifiers.contains(foreground) else { continue }
-      if !isAlone, Self.ownGroup.members.contains(where: \.isStopped) {
-        tcsetpgrp(terminal, getpgrp())
+      let foreground = tcgetpgrp(terminal)
+      if foreground == getpgrp() || run.groups.contains(foreground) {
+        pollsInBackground = 0
+        lend(to: run)
+      } else if let stopped = run.job.first(where: \.isStopped) {
+        pollsInBackground += 1
+        if pollsInBackground == 1 { try await Self.askForTerminal(stoppingFor: pause) }
+        guard pollsInBackground == Self.pollsBeforeWarning else { continue }
+        Terminal.printError(
+          "\(stopped) is stopped, and keeps the lock; if it needs the terminal, bring it to the foreground")
+      } else if exchange(&pollsInBackground, with: 0) > 0 {
         kill(0, SIGCONT)
-        continue
       }
-      let members = group.members
-      let stopped = members.first(where: \.isStopped)
-      guard let member = stopped ?? (isAlone ? members.first : nil) else { continue }
-      // A command that has made a session of its own cannot have the terminal, and gets Ctrl-C through us.
-      if tcsetpgrp(terminal, getpgid(member.identifier)) != 0 { tcsetpgrp(terminal, getpgrp()) }
-      if stopped != nil { group.send(SIGCONT) }
     }
   }
 
-  /// Takes the terminal back. If Ctrl-C ended the command, passes it on to the script around us, which missed it.
-  func takeBack(from group: ProcessGroup, isInterrupted: Bool) {
-    guard group.identifiers.contains(tcgetpgrp(terminal)) else { return }
+  private func lend(to run: Run) {
+    if !isAlone, Self.ownGroup.contains(where: \.isStopped) {
+      tcsetpgrp(terminal, getpgrp())
+      kill(0, SIGCONT)
+      return
+    }
+    let job = run.job
+    let stopped = job.first(where: \.isStopped)
+    guard let member = stopped ?? (isAlone ? job.first : nil) else { return }
+    // A command that has made a session of its own cannot have the terminal, and gets Ctrl-C through us.
+    if tcsetpgrp(terminal, member.group) != 0 { tcsetpgrp(terminal, getpgrp()) }
+    if stopped != nil { run.continueJob() }
+  }
+
+  /// Stops our group as the terminal would, because that is how `sudo` learns that its child wants the terminal. A
+  /// timer of the kernel's continues this process, which must go on guarding the lease.
+  private static func askForTerminal(stoppingFor pause: Duration) async throws {
+    var event = unsafe sigevent()
+    unsafe event.sigev_signo = SIGCONT
+    var timer: timer_t?
+    guard unsafe timer_create(CLOCK_MONOTONIC, &event, &timer) == 0 else { return }
+    defer { unsafe timer_delete(timer) }
+    // The timer repeats, in case we are slow to stop.
+    let interval = timespec(tv_sec: 0, tv_nsec: Int(pause / .nanoseconds(1)))
+    var times = itimerspec(it_interval: interval, it_value: interval)
+    guard unsafe timer_settime(timer, 0, &times, nil) == 0 else { return }
+    _ = signal(SIGTTIN, SIG_DFL)
+    defer { _ = signal(SIGTTIN, SIG_IGN) }
+    kill(0, SIGTTIN)
+    try await Task.sleep(for: pause)
+  }
+
+  /// Takes the terminal back. If the command got Ctrl-C, passes it on to the script around us, which missed it.
+  func takeBack(from run: Run, isInterrupted: Bool) {
+    guard run.groups.contains(tcgetpgrp(terminal)) else { return }
     tcsetpgrp(terminal, getpgrp())
     kill(0, SIGCONT)
     if isInterrupted { kill(0, SIGINT) }

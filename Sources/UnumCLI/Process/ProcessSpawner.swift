@@ -15,9 +15,14 @@ import SystemPackage
 #endif
 
 final class ProcessSpawner: Sendable {
-  enum Termination: Equatable {
+  enum Termination: Equatable, Sendable {
     case exited(Int32)
     case signaled(Int32)
+
+    /// Does what `WTERMSIG` and `WEXITSTATUS` do, which are macros that Swift cannot import.
+    init(waitStatus: Int32) {
+      self = waitStatus & 0x7F == 0 ? .exited(waitStatus >> 8 & 0xFF) : .signaled(waitStatus & 0x7F)
+    }
 
     /// The exit status that a shell would report.
     var status: Int32 {
@@ -54,6 +59,9 @@ final class ProcessSpawner: Sendable {
   private init() {
     // If our caller ignores this signal, the kernel would discard the exit statuses of our children.
     _ = signal(SIGCHLD, SIG_DFL)
+    // `prctl` is variadic, so Swift does not import it. 36 is `PR_SET_CHILD_SUBREAPER` (see `Run`).
+    typealias Control = @convention(c) (Int32, UInt, UInt, UInt, UInt) -> Int32
+    _ = unsafe dlsym(nil, "prctl").map { unsafe unsafeBitCast($0, to: Control.self)(36, 1, 0, 0, 0) }
     thread.start()
   }
 
@@ -63,17 +71,36 @@ final class ProcessSpawner: Sendable {
     _ command: ExternalCommand, in placement: Placement, adding variables: [String: String] = [:],
     started: @escaping @Sendable (Int32) -> Void
   ) async throws(Errno) -> Termination {
-    let result: Result<Termination, Errno> = await withCheckedContinuation { continuation in
-      thread.submit { [self] _ in
-        let child = Result { () throws(Errno) in try start(command.words, in: placement, adding: variables) }
-        if case .success(let child) = child { started(child) }
-        continuation.resume(returning: child.map(Self.wait))
-      }
-    }
-    return try result.get()
+    try await onThread { [self] in
+      let child = Result { () throws(Errno) in try spawn(command.words, in: placement, adding: variables) }
+      if case .success(let child) = child { started(child) }
+      return child.map(Self.wait)
+    }.get()
   }
 
-  /// Reaps orphans once no command runs. PID 1 of a container or a subreaper adopts them, and they would stay zombies.
+  /// Starts a process without waiting for it, and returns its ID.
+  func start(_ command: ExternalCommand, in placement: Placement) async throws(Errno) -> Int32 {
+    try await onThread { [self] in Result { () throws(Errno) in try spawn(command.words, in: placement, adding: [:]) } }
+      .get()
+  }
+
+  /// Calls `end`, and waits for those of these processes that are our children. Returns how they ended.
+  func reap(_ processes: [Int32], after end: @escaping @Sendable () -> Void) async -> [Termination] {
+    await onThread {
+      end()
+      return processes.compactMap { process in
+        var status: Int32 = 0
+        while unsafe waitpid(process, &status, 0) < 0 { guard errno == EINTR else { return nil } }
+        return Termination(waitStatus: status)
+      }
+    }
+  }
+
+  private func onThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
+    await withCheckedContinuation { continuation in thread.submit { _ in continuation.resume(returning: work()) } }
+  }
+
+  /// Reaps the orphans that we have adopted, once no command runs. They would stay zombies.
   func reapOrphans() {
     guard !isReapingDue.exchange(true) else { return }
     thread.submit { [isReapingDue] _ in
@@ -88,11 +115,10 @@ final class ProcessSpawner: Sendable {
     while case let ended = unsafe waitpid(-1, &status, 0), ended != child {
       precondition(ended > 0 || errno == EINTR, "another thread took the status")
     }
-    // This is `WTERMSIG` and `WEXITSTATUS`, which are macros that Swift cannot import.
-    return status & 0x7F == 0 ? .exited(status >> 8 & 0xFF) : .signaled(status & 0x7F)
+    return Termination(waitStatus: status)
   }
 
-  private func start(_ words: [[UInt8]], in placement: Placement, adding variables: [String: String]) throws(Errno)
+  private func spawn(_ words: [[UInt8]], in placement: Placement, adding variables: [String: String]) throws(Errno)
     -> Int32
   {
     var actions = unsafe posix_spawn_file_actions_t()
@@ -122,7 +148,7 @@ final class ProcessSpawner: Sendable {
     }
     // As for `execvp` and `flock`, a file without a first line of `#!` is a shell script.
     let shell = ["/bin/sh", "-c", #"exec "$0" "$@""#].map { Array($0.utf8) }
-    if error == ENOEXEC, words[0] != shell[0] { return try start(shell + words, in: placement, adding: variables) }
+    if error == ENOEXEC, words[0] != shell[0] { return try spawn(shell + words, in: placement, adding: variables) }
     guard error == 0 else { throw Errno(rawValue: error) }
     return child
   }

@@ -1,35 +1,55 @@
-// A small process that kills a command's process group when its supervisor is gone, even after SIGKILL.
+// A small process that kills a command and its descendants when their supervisor is gone, even after SIGKILL.
 //
 // The watchdog waits for the end of a pipe that only the supervisor writes to. It starts first, in the group that the
-// command joins, so the command never runs unguarded. Its parent exits at once, because process managers kill a process
-// together with its children. It is a shell, which starts in a millisecond and is not hit by `pkill unum`. Linux's
-// parent-death signal would reach the command but not its children.
+// command joins, so the command never runs unguarded. It has a parent of its own, because process managers kill a
+// process together with its children. Both are shells, which start in a millisecond and are not hit by `pkill unum`.
+// Linux's parent-death signal would reach the command but not its children.
 
 import NIOConcurrencyHelpers
 import SystemPackage
 
+#if canImport(Glibc)
+  import Glibc
+#else
+  import Darwin
+#endif
+
 final class Watchdog: Sendable {
-  /// The shell script, which forks the watchdog, prints its process ID, and exits. The watchdog also kills the last
-  /// group that it has read from the pipe, because a command such as `timeout` makes its own group.
+  /// The parent's script. It exits with 2 if its group has got SIGINT, which we do not see if the command has the
+  /// terminal. The watchdog is the subshell: it prints its process ID, and reads the IDs of the run's processes until
+  /// the word `end`. If the pipe ends first, it stops each process that is one of those, or whose parent, group or
+  /// session is, so that none can fork. When it finds no more, it kills them all.
   private static let script = """
-    trap '' HUP INT QUIT TERM USR1 USR2 ALRM PIPE TSTP TTIN TTOU; exec 3<&0
-    { while read -r line; do other=$line; done; kill -s KILL -- ${other:+"-$other"} 0; } <&3 > /dev/null &
-    printf %s $!
+    trap '' HUP QUIT TERM USR1 USR2 ALRM PIPE TSTP TTIN TTOU; trap status=2 INT; status=0
+    (
+      trap '' INT; read -r self line < /proc/self/stat; printf %s "$self"; known= found= before=none
+      while read -r line; do [ "$line" != end ] || exit; known=$line; done
+      while [ "$found" != "$before" ]; do
+        before=$found
+        for file in /proc/[0-9]*/stat; do
+          line=; while read -r part; do line=$line$part; done < "$file"; [ -n "$line" ] || continue
+          set -- "${line%% *}" ${line##*) }
+          case " $self $found " in *" $1 "*) continue; esac
+          case " $$ $known $found " in *" $1 "* | *" $3 "* | *" $4 "* | *" $5 "*) kill -s STOP "$1"; found="$found $1"; esac
+        done
+      done
+      kill -s KILL $found 0
+    )
+    exit $status
     """
 
-  /// The process group for the command to join.
+  /// The process group for the command to join, which is the ID of the watchdog's parent.
   let groupID: Int32
   private let processID: Int32
   private let pipe: FileDescriptor
-  private let command = NIOLockedValueBox<Int32?>(nil)
+  /// The processes that the watchdog was last told of; nil once it is dismissed.
+  private let known = NIOLockedValueBox<[Int32]?>([])
 
   init() async throws {
     let (input, output) = (try FileDescriptor.pipe(), try FileDescriptor.pipe())
-    let leader = NIOLockedValueBox<Int32>(0)
-    _ = try await ProcessSpawner.shared.run(
+    groupID = try await ProcessSpawner.shared.start(
       ExternalCommand(words: ["/bin/sh", "-c", Self.script].map { Array($0.utf8) }),
-      in: .isolated(input: input.readEnd, output: output.writeEnd)
-    ) { process in leader.withLockedValue { $0 = process } }
+      in: .isolated(input: input.readEnd, output: output.writeEnd))
     try input.readEnd.close()
     try output.writeEnd.close()
     var digits = [UInt8](repeating: 0, count: 16)
@@ -38,27 +58,30 @@ final class Watchdog: Sendable {
     }
     // The shell prints nothing if it cannot fork.
     guard let process = Int32(String(decoding: digits.prefix(count), as: UTF8.self)) else { throw Errno.wouldBlock }
-    (groupID, processID, pipe) = (leader.withLockedValue { $0 }, process, input.writeEnd)
+    processID = process
+    pipe = input.writeEnd
   }
 
-  /// Whether the watchdog still runs; somebody may have killed it.
-  var isAlive: Bool { ProcessGroup.runs(processID, in: groupID) }
+  /// Whether the watchdog and its parent still run; somebody may have killed one.
+  var isAlive: Bool { ProcessStatus(processID)?.parent == groupID }
 
-  var group: ProcessGroup {
-    ProcessGroup(identifiers: [groupID] + [command.withLockedValue { $0 }].compactMap { $0 }, watchdog: processID)
+  /// Tells the watchdog the processes of the run, from which it finds the others.
+  func follow(_ processes: [Int32]) {
+    known.withLockedValue { known in
+      guard known != nil, known != processes else { return }
+      known = processes
+      try? pipe.put(processes.map(String.init).joined(separator: " ") + "\n")
+    }
   }
 
-  /// Forgets the ended command's process ID, which may be reused, unless a group still has that ID.
-  func commandEnded() {
-    guard let process = command.withLockedValue({ $0 }), ProcessGroup(identifiers: [process]).isEmpty else { return }
-    command.withLockedValue { $0 = nil }
-    try? pipe.put("\n")
-  }
-
-  /// Tells the watchdog the command's process ID.
-  func follow(_ process: Int32) {
-    command.withLockedValue { $0 = process }
-    guard (try? pipe.put("\(process)\n")) == nil else { return }
-    Terminal.printError("warning: the watchdog (\(processID)) was killed; if this process is too, the command goes on")
+  /// Ends the watchdog and its parent, and reaps them. Returns whether their group has got SIGINT.
+  @discardableResult
+  func dismiss() async -> Bool {
+    guard known.exchange(nil) != nil else { return false }
+    let ends = await ProcessSpawner.shared.reap([groupID, processID]) { [pipe, groupID] in
+      try? pipe.put("end\n")
+      kill(-groupID, SIGCONT)
+    }
+    return ends.first == .exited(2)
   }
 }

@@ -27,7 +27,7 @@ enum Program {
       try UsageError.refuseUnknownCommand(in: CurrentProcess.arguments.dropFirst())
       var command = try RootCommand.parseAsRoot(ownArguments)
       try RepeatedOption.refuseAny(in: CurrentProcess.arguments.dropFirst())
-      if command is LockCommand || command is WatchCommand { _ = ProcessSpawner.shared }
+      if command is LockCommand || command is WatchCommand { try prepareForChildren() }
       // Commands that run nodes warn in their log, which may be JSON.
       if !(command is ServeCommand || command is LocalCommand) {
         for warning in UnknownVariables.clientWarnings { Terminal.printError(warning) }
@@ -43,6 +43,16 @@ enum Program {
       flushLog()
       CurrentProcess.end(status(after: error))
     }
+  }
+
+  private static func prepareForChildren() throws {
+    _ = ProcessSpawner.shared
+    guard ExternalCommand.after({ LockCommand.beginsCommand($0) || WatchCommand.beginsCommand($0) }) != nil,
+      !ProcessStatus.isAvailable
+    else { return }
+    Terminal.printError(
+      "/proc shows another PID namespace, so the command's processes cannot be followed; mount it anew")
+    throw ExitCode(failure)
   }
 
   /// The arguments that precede the user's command. ArgumentParser would take seconds for a few thousand file names.

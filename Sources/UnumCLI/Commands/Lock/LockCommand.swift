@@ -11,8 +11,8 @@ struct LockCommand: AsyncParsableCommand {
     usage: "unum lock [<options>] [<address> ...] -- <command> ...",
     discussion: """
       The cluster's value is the lock, and 0 means free. The command gets UNUM_FENCING_TOKEN, which rises with each \
-      holder. If the lock cannot be renewed, the command's process group gets SIGTERM and then SIGKILL, before anybody \
-      else can have it. Addresses are as for unum get; the default is UNUM_ADDR, else 127.0.0.1:8080.
+      holder. If the lock cannot be renewed, the command and its descendants get SIGTERM and then SIGKILL, before \
+      anybody else can have it. Addresses are as for unum get; the default is UNUM_ADDR, else 127.0.0.1:8080.
 
       The exit status is the command's, or 128 plus the number of a signal. It is 75 if the lock was not free in time, \
       76 if it was lost, 69 if the cluster cannot be asked or has no voters, 127 if the command cannot be started, and \
@@ -101,28 +101,36 @@ struct LockCommand: AsyncParsableCommand {
     atLeast least: Duration
   ) async -> LockHolder.Outcome {
     await withSignals { forWait, forCommand in
+      var watchdog: Watchdog?
       let outcome: LockHolder.Outcome
       do {
-        // The watchdog starts before the wait, which keeps the hand-over short.
-        var watchdog = try await startWatchdog()
+        // The watchdog starts before the wait, and ends after the release, which keeps the hand-over short.
+        var current = try await startWatchdog(replacing: &watchdog)
         let waiter = LockWaiter(for: lease, with: client, waits: !noWait, isQuiet: quiet)
         let token = try await acquire(with: waiter, within: limit, until: forWait)
-        if !watchdog.isAlive { watchdog = try await startWatchdog() }
-        let holder = LockHolder(command, lease: lease, watchdog: watchdog, on: client.loop)
-        outcome = await holder.run(token: token, forwarding: forCommand)
+        if !current.isAlive { current = try await startWatchdog(replacing: &watchdog) }
+        let holder = LockHolder(command, lease: lease, watchdog: current, on: client.loop)
+        outcome = await release(lease, after: holder.hold(token: token, forwarding: forCommand), atLeast: least)
       } catch {
-        let outcome = self.outcome(afterWait: error)
+        outcome = self.outcome(afterWait: error)
         await lease.release()
-        return outcome
       }
-      guard case .ended = outcome else {
-        await lease.release()
-        return outcome
-      }
-      guard let other = await lease.release(after: least) else { return outcome }
-      Terminal.printError("lost the lock before the command ended: the value has become \(other.value)")
-      return .failed(status: Status.lost)
+      await watchdog?.dismiss()
+      return outcome
     }
+  }
+
+  /// Releases the lock after a run, and returns the run's outcome, unless the release shows that the lock was lost.
+  private func release(_ lease: Lease, after outcome: LockHolder.Outcome, atLeast least: Duration) async
+    -> LockHolder.Outcome
+  {
+    guard case .ended = outcome else {
+      await lease.release()
+      return outcome
+    }
+    guard let other = await lease.release(after: least) else { return outcome }
+    Terminal.printError("lost the lock before the command ended: the value has become \(other.value)")
+    return .failed(status: Status.lost)
   }
 
   /// Traps the signals. Both streams get each signal, so that none is lost between the wait and the command's start.
@@ -144,8 +152,13 @@ struct LockCommand: AsyncParsableCommand {
     }
   }
 
-  private func startWatchdog() async throws -> Watchdog {
-    do { return try await Watchdog() } catch {
+  private func startWatchdog(replacing old: inout Watchdog?) async throws -> Watchdog {
+    await old?.dismiss()
+    do {
+      let new = try await Watchdog()
+      old = new
+      return new
+    } catch {
       Terminal.printError("cannot run /bin/sh, which ends the command if this process is killed (\(error)); install it")
       throw ExitCode(Status.notStarted)
     }

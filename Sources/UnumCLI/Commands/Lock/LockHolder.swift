@@ -1,6 +1,6 @@
-// Runs the command of `unum lock` while the lease lasts, from its start until its process group is empty.
+// Runs the command of `unum lock` while the lease lasts, from its start until all processes of its run are gone.
 //
-// A timer on the event loop ends the group when the lease is lost. The timer waits for no request and prints nothing,
+// A timer on the event loop ends the run when the lease is lost. The timer waits for no request and prints nothing,
 // so neither the network nor a full pipe can delay it. It polls, because the loop's clock stops during suspend.
 
 import NIOConcurrencyHelpers
@@ -19,6 +19,7 @@ final class LockHolder: Sendable {
   private let command: ExternalCommand
   private let lease: Lease
   private let watchdog: Watchdog
+  private let run: Run
   private let loop: any EventLoop
   private let supervisor: Supervisor
   private let isLost = NIOLockedValueBox(false)
@@ -28,36 +29,43 @@ final class LockHolder: Sendable {
     self.lease = lease
     self.watchdog = watchdog
     self.loop = loop
-    supervisor = Supervisor(on: loop, watchdog: watchdog)
+    run = Run(watchdog: watchdog)
+    supervisor = Supervisor(on: loop)
   }
 
   /// How often the lease is checked: well within the tenth of its duration that is left for the kill.
-  private var checkInterval: TimeAmount { TimeAmount(min(lease.duration / 50, .milliseconds(100))) }
+  private var checkInterval: Duration { min(lease.duration / 50, .milliseconds(100)) }
 
   /// Runs the command, and returns once all its processes are gone.
-  func run(token: UInt64, forwarding signals: AsyncStream<UnixSignal>) async -> Outcome {
+  func hold(token: UInt64, forwarding signals: AsyncStream<UnixSignal>) async -> Outcome {
     guard lease.standing() == .mayRun else {
       Terminal.printError("lost the lock before \(command.name) could start: \(lease.causeOfLoss)")
       return .failed(status: LockCommand.Status.notAcquired)
     }
     let terminal = JobControl(lendingTo: watchdog.groupID)
-    let timer = loop.scheduleRepeatedTask(initialDelay: checkInterval, delay: checkInterval) { _ in self.enforceLease()
-    }
+    var isInterrupted = false
+    let interval = TimeAmount(checkInterval)
+    let timer = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in self.enforceLease() }
     let outcome = await withDiscardingTaskGroup { tasks in
       tasks.addTask { try? await self.lease.keep() }
       tasks.addTask { try? await self.forward(signals) }
-      tasks.addTask { try? await terminal?.lendWhenNeeded { self.watchdog.group } }
+      tasks.addTask { try? await terminal?.lendWhenNeeded(to: self.run, stoppingFor: self.checkInterval) }
       defer { tasks.cancelAll() }
-      return await runCommand(token: token)
+      let outcome = await runCommand(token: token)
+      // Only the watchdog knows of a Ctrl-C that went to the command's group, and that the command caught.
+      guard terminal != nil, await watchdog.dismiss() else { return outcome }
+      isInterrupted = true
+      run.reclaimDaemons()
+      await supervisor.end(run, of: command.name)
+      // Bash ends a script only if its child has died of the signal, as `flock` does.
+      return terminal?.isAlone == true ? outcome : .ended(.signaled(UnixSignal.sigint.rawValue))
     }
     // Check once more: this process may have been paused since the last check, while the command ran without the lock.
     enforceLease()
     let stopped = loop.makePromise(of: Void.self)
     timer.cancel(promise: stopped)
     try? await stopped.futureResult.get()
-    terminal?.takeBack(from: watchdog.group, isInterrupted: outcome.isInterrupted)
-    // This ends the watchdog, and any process that was forked during the supervisor's last scan.
-    watchdog.group.killAll()
+    terminal?.takeBack(from: run, isInterrupted: isInterrupted || outcome.isInterrupted)
     guard case .ended = outcome, isLost.withLockedValue({ $0 }) else { return outcome }
     Terminal.printError("lost the lock, and ended \(command.name): \(lease.causeOfLoss)")
     return .failed(status: LockCommand.Status.lost)
@@ -65,7 +73,7 @@ final class LockHolder: Sendable {
 
   private func runCommand(token: UInt64) async -> Outcome {
     do {
-      return .ended(try await supervisor.run(command, adding: ["UNUM_FENCING_TOKEN": "\(token)"]).termination)
+      return .ended(try await supervisor.run(command, as: run, adding: ["UNUM_FENCING_TOKEN": "\(token)"]).termination)
     } catch {
       let (cause, remedy) = command.explanation(of: error)
       Terminal.printError("\(command.name) cannot be started (\(cause)); \(remedy)")
@@ -76,8 +84,8 @@ final class LockHolder: Sendable {
   private func enforceLease() {
     let standing = lease.standing()
     guard standing != .mayRun else { return }
-    if !isLost.exchange(true) { watchdog.group.terminate() }
-    if standing == .mustBeKilled { watchdog.group.killAll() }
+    if !isLost.exchange(true) { run.terminate() }
+    if standing == .mustBeKilled { run.killAll() }
   }
 
   /// Forwards each signal to where it would go without the lock: SIGINT and SIGQUIT to the whole group, as a terminal
@@ -87,14 +95,15 @@ final class LockHolder: Sendable {
     for await signal in signals {
       while supervisor.phase == .notStarted { try await Task.sleep(for: .milliseconds(1)) }
       let wasAskedToStop = askedToStop.map { .now - $0 >= StopSignals.sameSignal } ?? false
+      if [.sigterm, .sigint, .sigquit].contains(signal) { run.interrupt() }
       if signal == .sigterm {
         askedToStop = askedToStop ?? .now
         supervisor.isPatient = true
       }
       switch (signal, supervisor.phase) {
-      case (.sigterm, .ended) where wasAskedToStop, (.sigint, .ended) where wasAskedToStop: watchdog.group.killAll()
-      case (.sigint, _), (.sigquit, _): watchdog.group.forward(signal.rawValue)
-      case (_, .running(let process)): watchdog.group.forward(signal.rawValue, onlyTo: process)
+      case (.sigterm, .ended) where wasAskedToStop, (.sigint, .ended) where wasAskedToStop: run.killAll()
+      case (.sigint, _), (.sigquit, _): run.forward(signal.rawValue)
+      case (_, .running(let process)): run.forward(signal.rawValue, onlyTo: process)
       default: break
       }
     }

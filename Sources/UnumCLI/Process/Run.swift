@@ -1,0 +1,143 @@
+// One run of a user's command: the command and all its descendants, in whichever process group or session.
+//
+// This process is a child subreaper, so a descendant whose parent ends becomes our child, and cannot slip away. The run
+// is therefore all that descends from us, except what was there before it: the watchdog, and the daemons of earlier
+// runs. Only a run that ends by itself may leave a daemon, which is a child of ours in a session of its own.
+
+import NIOConcurrencyHelpers
+
+#if canImport(Glibc)
+  import Glibc
+#else
+  import Darwin
+#endif
+
+/// A run's description names its processes, such as `sh (71), sleep (72)`.
+final class Run: Sendable, CustomStringConvertible {
+  private enum Ending: Comparable {
+    case notYet
+    /// The command has exited, and nobody had asked it to.
+    case byItself
+    case interrupted
+    case killed
+  }
+
+  let watchdog: Watchdog?
+  private let earlier = ProcessStatus.children(of: getpid()).compactMap(ProcessStatus.init).flatMap(\.tree)
+  private let state = NIOLockedValueBox(
+    (command: Int32?.none, isReaped: false, ending: Ending.notYet, daemons: [ProcessStatus]()))
+
+  /// Makes a run that has not started. With a watchdog, the command joins that group and has our input and terminal.
+  /// Otherwise it has its own session, so Ctrl-C reaches it once.
+  init(watchdog: Watchdog? = nil) { self.watchdog = watchdog }
+
+  var placement: ProcessSpawner.Placement { watchdog.map { .group($0.groupID) } ?? .ownSession }
+
+  /// The process groups that a terminal would signal: the one that the command has joined, and the one that it leads.
+  var groups: [Int32] { [watchdog?.groupID, state.withLockedValue { $0.command }].compactMap(\.self) }
+
+  var description: String { members.map(\.description).joined(separator: ", ") }
+
+  var mayLeaveDaemons: Bool { state.withLockedValue { $0.ending == .byItself } }
+
+  func commandStarted(_ process: Int32) {
+    state.withLockedValue { $0.command = process }
+    watchdog?.follow([process])
+  }
+
+  func commandEnded(_ termination: ProcessSpawner.Termination) {
+    state.withLockedValue { $0.isReaped = true }
+    // `timeout` exits with 124 if it has ended its command, and shells and `su` with 128 plus the signal.
+    if case .exited(let status) = termination, status != 124, !(129...159).contains(status) {
+      end(.byItself)
+    } else {
+      end(.interrupted)
+    }
+  }
+
+  /// Notes that somebody has asked the run to stop, so that it leaves no more daemons.
+  func interrupt() { end(.interrupted) }
+
+  /// Takes the daemons back into the run, because it turns out to have been interrupted.
+  func reclaimDaemons() {
+    interrupt()
+    state.withLockedValue { $0.daemons = [] }
+  }
+
+  private func end(_ ending: Ending) { state.withLockedValue { $0.ending = max($0.ending, ending) } }
+
+  // MARK: Processes
+
+  var members: [ProcessStatus] {
+    var children = ProcessStatus.children(of: getpid())
+    while true {
+      let members = children.compactMap(ProcessStatus.init).filter(belongs).flatMap(\.tree)
+      guard members.isEmpty else { return members }
+      // A child that has ended meanwhile may have left us children of its own.
+      let before = children
+      children = ProcessStatus.children(of: getpid())
+      if children == before { return [] }
+    }
+  }
+
+  /// Whether a child of ours is part of this run. The orphan of a daemon is known by the daemon's session, and that of
+  /// a process from before our `exec` by our own group.
+  private func belongs(_ child: ProcessStatus) -> Bool {
+    state.withLockedValue { state in
+      let isOutside = (earlier + state.daemons).contains { other in
+        other.identifier == child.identifier && other.startTime == child.startTime
+          || other.session == child.session && other.session != getsid(0)
+      }
+      guard !isOutside, child.group != getpgrp() else { return false }
+      let isDaemon = state.ending == .byItself && child.session != (watchdog == nil ? state.command : getsid(0))
+      if isDaemon { state.daemons.append(child) }
+      return !isDaemon
+    }
+  }
+
+  /// Whether all processes of the run have ended. It also kills those that were forked during a kill, and tells the
+  /// watchdog which are left.
+  func poll() -> Bool {
+    let members = members.map(\.identifier)
+    ProcessSpawner.shared.reapOrphans()
+    if state.withLockedValue({ $0.ending }) == .killed { for member in members { kill(member, SIGKILL) } }
+    watchdog?.follow(members)
+    return members.isEmpty
+  }
+
+  // MARK: Signals
+
+  /// The processes in the command's groups.
+  var job: [ProcessStatus] { members.filter { [groups] in groups.contains($0.group) } }
+
+  /// Forwards a signal to the command's groups or to one process, and continues stopped processes so that they can act
+  /// on it.
+  func forward(_ signal: Int32, onlyTo process: Int32? = nil) {
+    if let process { kill(process, signal) } else { send([signal], to: job) }
+    if job.contains(where: \.isStopped) { continueJob() }
+  }
+
+  func continueJob() { send([SIGCONT], to: job) }
+
+  /// Sends SIGTERM and then SIGCONT to all processes.
+  func terminate() {
+    interrupt()
+    send([SIGTERM, SIGCONT], to: members)
+  }
+
+  /// Sends SIGKILL to all processes, and to the watchdog.
+  func killAll() {
+    end(.killed)
+    send([SIGKILL], to: members)
+  }
+
+  /// The groups come first, because that reads no file, so nothing can delay it. Once the command is reaped, the
+  /// number of its group may be somebody else's.
+  private func send(_ signals: [Int32], to members: @autoclosure () -> [ProcessStatus]) {
+    let groups = [watchdog?.groupID, state.withLockedValue { $0.isReaped ? nil : $0.command }].compactMap(\.self)
+    for signal in signals { for group in groups { kill(-group, signal) } }
+    for member in members() where !groups.contains(member.group) {
+      for signal in signals { kill(member.identifier, signal) }
+    }
+  }
+}
