@@ -1,5 +1,6 @@
 // A flood of events becomes a line a second, and the log counts the others.
 
+import Logging
 import TestHelpers
 import Testing
 import UnumCore
@@ -11,8 +12,8 @@ import UnumCore
 
   @Test func `a flood becomes a burst and then a line a second, and no line is uncounted`() {
     var limits = LogRateLimiter()
-    #expect((0...10_000).count { limits.admit("a", at: start + .milliseconds($0)) } == 32 + 10)
-    #expect(limits.takeDropped() == ["a": 10_001 - 42] && limits.takeDropped().isEmpty)
+    #expect((0...10_000).count { limits.admit("a", level: .info, at: start + .milliseconds($0)) } == 32 + 10)
+    #expect(limits.takeDropped() == [.info: ["a": 10_001 - 42]] && limits.takeDropped().isEmpty)
   }
 
   @Test func `a flood of deaths hides no member that returns, and no lost write`() throws {
@@ -28,6 +29,30 @@ import UnumCore
       log.write(report, via: nil, isRepetition: false, unresolved: [:])
     }
     #expect(lines.all.count < 1000 && lines.contains("is alive") && lines.contains("Overwritten write"))
+  }
+
+  @Test func `lines that were left out are counted at their own level`() throws {
+    let lines = Log()
+    let log = NodeLog(try AgentConfiguration(NodeConfiguration()), logger: lines.logger, published: StatePublisher())
+    for generation: UInt64 in 1...1000 {
+      log.write(.writeOverwritten(.initial, by: .initial), via: nil, isRepetition: false, unresolved: [:])
+      log.write(accepted: Stamp(generation: generation, value: 5), from: .application, isRepetition: false)
+    }
+    log.writeDroppedCounts()
+    let counts = lines.all.filter { $0.contains("left out") }.map { $0.filter { !$0.isNumber } }
+    #expect(
+      counts == [
+        "info Too many lines; left out:  value_written", "warning Too many lines; left out:  write_overwritten",
+      ])
+  }
+
+  @Test func `the last value of a burst is logged, once, although the node writes no reports`() async throws {
+    let log = Log()
+    let one = try await TestNode.start(log: log) { $0.reportInterval = .zero }
+    for value: Int64 in 1...1000 { try await one.node.set(value) }
+    try await eventually("the last value is logged") { log.contains("NewVal: 1000 ") }
+    try await one.stop()
+    #expect(log.all.filter { $0.contains("NewVal") }.suffix(2).count { $0.contains("NewVal: 1000 ") } == 1)
   }
 
   @Test(arguments: [false, true])

@@ -12,7 +12,7 @@ extension Agent {
   func beginMaintenance(at advertised: AdvertisedAddress, _ resolver: NameResolver) {
     summarise(since: Counters(), 0)
     checkDisk()
-    checkSending(quietUntil: .now)
+    completeLog(quietUntil: .now)
     checkLater(advertised, resolver)
   }
 
@@ -51,13 +51,14 @@ extension Agent {
       + "routes, and the address that the node binds"
   }
 
-  /// Logs `sendingProblem` every ten minutes while it lasts.
-  private func checkSending(quietUntil: ContinuousClock.Instant) {
+  /// Logs the last value of a burst, and `sendingProblem` every ten minutes while it lasts.
+  private func completeLog(quietUntil: ContinuousClock.Instant) {
     guard !stopped.isOpen else { return }
+    log.writeUnloggedValue()
     let problem = quietUntil <= .now ? sendingProblem : nil
     if let problem { log.write(LogLine(.warning, "Cannot gossip: \(problem)").event("send_refused")) }
     loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in
-      self?.checkSending(quietUntil: problem == nil ? quietUntil : .now + .seconds(600))
+      self?.completeLog(quietUntil: problem == nil ? quietUntil : .now + .seconds(600))
     }
   }
 

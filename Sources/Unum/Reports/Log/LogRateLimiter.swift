@@ -2,6 +2,7 @@
 // go as fast as it likes. Each kind of line has its own token bucket, so that a flood of new values cannot hide a lost
 // write. The log says every few seconds how many lines were dropped.
 
+import Logging
 import UnumCore
 
 struct LogRateLimiter: Sendable {
@@ -10,16 +11,24 @@ struct LogRateLimiter: Sendable {
   static let burst = 32
 
   private var buckets: [String: TokenBucket] = [:]
-  private var dropped: [String: UInt64] = [:]
+  private var dropped: [Logger.Level: [String: UInt64]] = [:]
+
+  /// Whether a line of this kind may be logged now.
+  mutating func allows(_ kind: String, at now: Instant) -> Bool {
+    buckets[kind, default: TokenBucket(perSecond: 1, burst: Self.burst, at: now)].take(at: now)
+  }
+
+  mutating func countDropped(_ kind: String, level: Logger.Level) {
+    dropped[level, default: [:]][kind, default: 0] += 1
+  }
 
   /// Whether a line of this kind may be logged now. If not, the line is counted as dropped.
-  mutating func admit(_ kind: String, at now: Instant) -> Bool {
-    let full = TokenBucket(perSecond: 1, burst: Self.burst, at: now)
-    if buckets[kind, default: full].take(at: now) { return true }
-    dropped[kind, default: 0] += 1
+  mutating func admit(_ kind: String, level: Logger.Level, at now: Instant) -> Bool {
+    if allows(kind, at: now) { return true }
+    countDropped(kind, level: level)
     return false
   }
 
-  /// Returns how many lines of each kind were dropped since the last call.
-  mutating func takeDropped() -> [String: UInt64] { exchange(&dropped, with: [:]) }
+  /// Returns how many lines of each level and kind were dropped since the last call.
+  mutating func takeDropped() -> [Logger.Level: [String: UInt64]] { exchange(&dropped, with: [:]) }
 }

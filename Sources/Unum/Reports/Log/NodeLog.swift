@@ -1,13 +1,24 @@
 // The log of one node. Its lines go to the application's logger, and to clients that watch the node over HTTP.
 //
 // Any thread may log. The node's reports go through `LogRateLimiter`. A new value's text is only formatted if its line
-// is written, so a flood of writes costs next to nothing here.
+// is written, so a flood of writes costs next to nothing here. The last value of a flood is logged afterwards.
 
 import Logging
 import NIOConcurrencyHelpers
 import UnumCore
 
 final class NodeLog: Sendable {
+  /// What the line about a new value says.
+  private struct NewValue {
+    var stamp: Stamp
+    /// The report of the change; nil for a write that this node accepted.
+    var report: Report?
+    var isNew = true
+    var writer: History.Client?
+
+    var kind: String { report == nil ? "value_written" : "value_changed" }
+  }
+
   let logger: Logger
   private let configuration: NodeConfiguration
   private let published: StatePublisher
@@ -15,6 +26,8 @@ final class NodeLog: Sendable {
   private let limits = NIOLockedValueBox(LogRateLimiter())
   /// With voters, the greatest stamp so far. A local write arrives twice, in either order: as agreed, and as ours.
   private let newest = NIOLockedValueBox<Stamp?>(nil)
+  /// The newest value, if its line is held back. The line counts as dropped once a later value has come.
+  private let unlogged = NIOLockedValueBox<NewValue?>(nil)
 
   init(_ configuration: AgentConfiguration, logger: Logger, published: StatePublisher) {
     self.configuration = configuration.given
@@ -42,18 +55,21 @@ final class NodeLog: Sendable {
   ) {
     if let stamp = report.newStamp {
       guard isNew(stamp) else { return }
-      return writeValue("value_changed", isRepetition: isRepetition, by: client) { text.lines(for: report)[0] }
+      return write(NewValue(stamp: stamp, report: report, writer: client), isRepetition: isRepetition)
     }
     for line in text.lines(for: report, unresolved: unresolved()) {
-      if case .summary = report { write(line, isNews: false) } else { writeLimited(line.kind, by: nil) { line } }
+      if case .summary = report {
+        write(line, isNews: false)
+      } else if limits.withLockedValue({ $0.admit(line.kind, level: line.level, at: .sinceBoot) }) {
+        write(line)
+      }
     }
   }
 
   /// Logs a write that this node accepted, unless there are too many.
   func write(accepted stamp: Stamp, from source: History.Source, isRepetition: Bool) {
     let client: History.Client? = if case .client(let client) = source { client } else { nil }
-    let isNew = isNew(stamp)
-    writeValue("value_written", isRepetition: isRepetition, by: client) { LogFormatter.written(stamp, isNew: isNew) }
+    write(NewValue(stamp: stamp, isNew: isNew(stamp), writer: client), isRepetition: isRepetition)
   }
 
   /// Whether this stamp is above all that the log was given so far, and notes it. Always true without voters.
@@ -66,23 +82,44 @@ final class NodeLog: Sendable {
   }
 
   /// Logs a new value. A repetition gets only a debug line, because a lock's holder makes 43,000 of those a day.
-  private func writeValue(_ kind: String, isRepetition: Bool, by client: History.Client?, _ line: () -> LogLine) {
-    guard isRepetition else { return writeLimited(kind, by: client, line) }
+  private func write(_ value: NewValue, isRepetition: Bool) {
+    guard isRepetition else { return writeLimited(value) }
     guard logger.logLevel <= .debug else { return }
-    var line = line()
+    var line = line(for: value)
     line.level = .debug
-    write(line, isNews: false, by: client)
+    write(line, isNews: false, by: value.writer)
   }
 
-  private func writeLimited(_ kind: String, by client: History.Client?, _ line: () -> LogLine) {
-    if limits.withLockedValue({ $0.admit(kind, at: .sinceBoot) }) { write(line(), by: client) }
+  private func writeLimited(_ value: NewValue) {
+    let isAllowed = limits.withLockedValue { $0.allows(value.kind, at: .sinceBoot) }
+    let dropped = unlogged.withLockedValue { last -> NewValue? in
+      guard last.map({ $0.stamp <= value.stamp }) ?? true else { return isAllowed ? nil : value }
+      return exchange(&last, with: isAllowed ? nil : value)
+    }
+    if let dropped { countDropped(dropped) }
+    if isAllowed { write(line(for: value), by: value.writer) }
   }
 
-  /// Logs how many lines the rate limit has dropped since the last call, if any.
+  private func countDropped(_ value: NewValue) { limits.withLockedValue { $0.countDropped(value.kind, level: .info) } }
+
+  private func line(for value: NewValue) -> LogLine {
+    value.report.map { text.lines(for: $0)[0] } ?? LogFormatter.written(value.stamp, isNew: value.isNew)
+  }
+
+  /// Logs the value that the node holds, if the rate limit has held its line back.
+  func writeUnloggedValue() {
+    guard let value = unlogged.withLockedValue({ exchange(&$0, with: nil) }) else { return }
+    guard value.stamp.value == published.stamp.value else { return countDropped(value) }
+    write(line(for: value), by: value.writer)
+  }
+
+  /// Logs how many lines the rate limit has dropped since the last call, at the level that those lines had.
   func writeDroppedCounts() {
-    let counts = limits.withLockedValue { $0.takeDropped() }.sorted { $0.key < $1.key }.map { "\($1) \($0)" }
-    guard !counts.isEmpty else { return }
-    write(LogLine(.info, "Too many lines; left out: \(counts.joined(separator: ", "))").event("lines_left_out"))
+    writeUnloggedValue()
+    for (level, kinds) in limits.withLockedValue({ $0.takeDropped() }).sorted(by: { $0.key < $1.key }) {
+      let counts = kinds.sorted { $0.key < $1.key }.map { "\($1) \($0)" }.joined(separator: ", ")
+      write(LogLine(level, "Too many lines; left out: \(counts)").event("lines_left_out"))
+    }
   }
 
   private static func metadata(_ writer: History.Client) -> Logger.Metadata {
