@@ -92,8 +92,9 @@ package enum Report: Equatable, Sendable {
   case unknownGroup(through: Address, member: Address)
   /// More members are active than the cluster should have.
   case sizeTooSmall(size: Int)
-  /// This member is dead by its datagrams, but answers notifies. Repeated with backoff.
-  case answersOnlyHTTP(name: String, Address)
+  /// This member is dead by its datagrams, but answers notifies. Repeated with backoff. `despite` is a member whose
+  /// datagrams do arrive, but with other keys.
+  case answersOnlyHTTP(name: String, Address, despite: IncompatiblePeer?)
   /// The disk failed, for this reason.
   case storeFailed(String)
   /// The disk had timed out, and has now finished that sync.

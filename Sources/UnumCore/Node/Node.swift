@@ -97,7 +97,7 @@ package struct Node: Equatable, Sendable {
     switch event {
     case .timePassed: break
     case .received(let bytes, let source): receive(bytes, from: source)
-    case .dropped(let reason, let source): lifecycle.dropped(reason, from: source, context, into: &outbox)
+    case .dropped(let reason, let source): dropped(reason, from: source)
     case .operationRequested(let operation, let request, let timeout): ask(operation, request, within: timeout)
     case .writeRequested(let change, let request) where context.settings.voters != nil:
       ask(ConsensusOperation(change), request, within: nil)
@@ -138,6 +138,11 @@ package struct Node: Equatable, Sendable {
     consensus?.storeFailed(at: context.time)
   }
 
+  private mutating func dropped(_ reason: DropReason, from source: Address) {
+    lifecycle.dropped(reason, from: source, context, into: &outbox)
+    gossip.dropped(reason, from: source, context)
+  }
+
   private mutating func receive(_ bytes: [UInt8], from source: Address) {
     switch admission.screen(bytes, from: source, isContacted: { lifecycle.book.contains($0) }, context, into: &outbox) {
     case .member(var incoming): receive(&incoming)
@@ -150,7 +155,7 @@ package struct Node: Equatable, Sendable {
     case .ownJoin(let address): lifecycle.metOurselves(at: address, context)
     case .notice(let refused, let sender): lifecycle.noticed(refused, by: sender, context, into: &outbox)
     case .foreignAnswer(let peer): lifecycle.answered(by: peer, context, into: &outbox)
-    case .unreadable(let reason): lifecycle.dropped(reason, from: source, context, into: &outbox)
+    case .unreadable(let reason): dropped(reason, from: source)
     case .nothing: break
     }
   }

@@ -158,7 +158,7 @@ struct Transcript {
     case .withoutMajority(let met, let needed): "has met \(met) of the \(needed) nodes that it waits for"
     case .unknownGroup(let address, let member): "has not known \(name(member)), which came with \(name(address))"
     case .sizeTooSmall(let size): "has more than \(size) members"
-    case .answersOnlyHTTP(_, let address): "reaches \(name(address)) only by HTTP"
+    case .answersOnlyHTTP(_, let address, _): "reaches \(name(address)) only by HTTP"
     case .consensus(.seated): "has its seat"
     case .consensus(.proposing(let ballot)): "is the proposer of ballot \(ballot)"
     case .consensus(let news): "\(news)"

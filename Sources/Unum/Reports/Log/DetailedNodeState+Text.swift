@@ -49,14 +49,16 @@ extension DetailedNodeState {
 
 extension IncompatiblePeer {
   /// The incompatibility as a sentence, without a full stop.
-  package var inWords: String {
+  package var inWords: String { inWords(as: "seed") }
+
+  func inWords(as role: String) -> String {
     switch why {
     case .version(let version):
-      "seed \(node) speaks version \(version) of the protocol, and this node version \(Wire.version)"
+      "\(role) \(node) speaks version \(version) of the protocol, and this node version \(Wire.version)"
     case .cluster:
-      "seed \(node) belongs to a cluster with another name, other voters, or voters with another initial stamp"
-    case .otherKey: "seed \(node) encrypts its datagrams with a key that this node does not have"
-    case .noKey: "seed \(node) does not encrypt its datagrams, and this node takes only encrypted ones"
+      "\(role) \(node) belongs to a cluster with another name, other voters, or voters with another initial stamp"
+    case .otherKey: "\(role) \(node) encrypts its datagrams with a key that this node does not have"
+    case .noKey: "\(role) \(node) does not encrypt its datagrams, and this node takes only encrypted ones"
     case .heldBack: "member \(node) does not know the value either, and is incompatible with one of its seeds"
     }
   }

@@ -73,7 +73,10 @@ package struct LogFormatter: Sendable {
     case .withoutMajority(let met, let needed): Self.majorityLine(met, needed)
     case .unknownGroup(let address, let member): Self.mergeLine(through: address, member: member)
     case .sizeTooSmall(let size): Self.sizeLine(size)
-    case .answersOnlyHTTP(let name, let address): Self.blockedLine(name, address)
+    case .answersOnlyHTTP(let name, let address, nil): Self.blockedLine(name, address)
+    case .answersOnlyHTTP(_, _, let peer?):
+      LogLine(
+        .warning, "Still apart: \(peer.inWords(as: "member")); give all nodes the same keys", about: peer.settings)
     case .storeFailed(let reason): Self.diskLine(reason)
     case .storeRecovered: LogLine(.notice, "The disk has recovered: this node accepts writes again")
     case .consensus(let report): Self.line(for: report)

@@ -31,7 +31,8 @@ extension LogLine {
     case .withoutMajority(let met, let needed): event("no_majority", ["count": met, "needed": needed])
     case .unknownGroup(let address, _): event("possible_merge", ["address": address])
     case .sizeTooSmall(let size): event("size_too_small", ["size": size])
-    case .answersOnlyHTTP(let name, let address): event("udp_blocked", ["member": name, "address": address])
+    case .answersOnlyHTTP(let name, let address, nil): event("udp_blocked", ["member": name, "address": address])
+    case .answersOnlyHTTP(_, _, let peer?): event("keys_differ", ["address": peer.node])
     case .storeFailed(let reason): event("disk_failed", ["error": reason])
     case .storeRecovered: event("disk_recovered")
     case .refuted(let status, let incarnation):

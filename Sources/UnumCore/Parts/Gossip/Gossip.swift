@@ -172,6 +172,10 @@ struct Gossip: Equatable, Sendable {
     return true
   }
 
+  mutating func dropped(_ reason: DropReason, from source: Address, _ context: Context) {
+    ticker.dropped(reason, from: source, context)
+  }
+
   // MARK: Time
 
   @inline(__always)

@@ -12,6 +12,8 @@ struct NotifyTicker: Equatable, Sendable {
   private var rounds = 0
   /// How many notifies dead members have answered since a member last returned.
   private var answersFromDeadMembers = 0
+  /// The last member whose datagram arrived, but had other keys than ours, since the last report.
+  private var unreadable: IncompatiblePeer?
 
   init(at first: Instant) { deadline = first }
 
@@ -72,11 +74,18 @@ struct NotifyTicker: Equatable, Sendable {
     guard let index = context.members.index(of: address), context.members[index].state == .dead else { return }
     answersFromDeadMembers += 1
     guard answersFromDeadMembers > 1, answersFromDeadMembers.nonzeroBitCount == 1 else { return }
-    outbox.report(.answersOnlyHTTP(name: context.members[index].name, address))
+    outbox.report(
+      .answersOnlyHTTP(name: context.members[index].name, address, despite: exchange(&unreadable, with: nil)))
+  }
+
+  /// Notes a datagram that we could not read. If it is a member's, then the keys keep us apart, and no firewall.
+  mutating func dropped(_ reason: DropReason, from source: Address, _ context: Context) {
+    guard reason == .encrypted || reason == .unencrypted, context.members.index(of: source) != nil else { return }
+    unreadable = IncompatiblePeer(reason == .encrypted ? .otherKey : .noKey, source)
   }
 
   /// Resets the count of answers: a member became active, so datagrams get through.
-  mutating func memberReturned() { answersFromDeadMembers = 0 }
+  mutating func memberReturned() { (answersFromDeadMembers, unreadable) = (0, nil) }
 
   /// Stops posting, because we are leaving.
   mutating func stop() { isStopped = true }

@@ -67,7 +67,7 @@ import Testing
 
   @Test func `a dead member that answers notifies is reported more and more rarely, and stays listed`() {
     var fixture = Self.bereaved(peers: 2)
-    let report = Report.answersOnlyHTTP(name: "p1", Peer(1).address)
+    let report = Report.answersOnlyHTTP(name: "p1", Peer(1).address, despite: nil)
     // Whoever asks for a token there may be anybody.
     for _ in 0..<4 { #expect(fixture.handle(.notifyDelivered(Peer(1).address, isTaken: false)).reports.isEmpty) }
     let reported = (1...9).filter { _ in
@@ -82,6 +82,21 @@ import Testing
       (0..<2).map { _ in fixture.handle(.notifyDelivered(Peer(1).address)).reports == [report] } == [false, true])
     fixture.pass(.seconds(70))
     #expect(fixture.member(Peer(1)) == nil)
+  }
+
+  @Test func `a dead member whose datagrams arrive with other keys is reported for its keys, while that lasts`() {
+    var fixture = Self.bereaved(peers: 2)
+    let dead = Peer(1).address
+    func causes(afterAnswers count: Int) -> [IncompatiblePeer?] {
+      (0..<count).flatMap { _ in fixture.handle(.notifyDelivered(dead)).reports }.map {
+        if case .answersOnlyHTTP(_, _, let peer) = $0 { peer } else { nil }
+      }
+    }
+    _ = fixture.handle(.dropped(.encrypted, from: dead))
+    #expect(causes(afterAnswers: 2) == [IncompatiblePeer(.otherKey, dead)])
+    // A stranger's datagram says nothing about the members.
+    _ = fixture.handle(.dropped(.encrypted, from: Peer(9).address))
+    #expect(causes(afterAnswers: 2) == [nil])
   }
 
   @Test func `a node that leaves posts to nobody`() {
