@@ -104,6 +104,20 @@ import Testing
     #expect(try watcher.events(for: 9).map { "\($0)".contains("no node answers") } == [true])
   }
 
+  @Test func `a new cause is reported, although the watch has warned already`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 1)
+    #expect(try watcher.events() == [.value(stamp(1))])
+    let causes: [NodeFailure.Cause] = [
+      .silence(.seconds(5)), .silence(.seconds(7)), .broken("its certificate has expired"), .silence(.seconds(5)),
+    ]
+    let warnings = try causes.map { cause in
+      for place in 0...1 { _ = watcher.end(place, with: NodeFailure(watcher.nodes[place], cause)) }
+      return try watcher.events(for: 9).count
+    }
+    #expect(warnings == [1, 0, 1, 0])
+  }
+
   @Test func `the first address decides on the cluster, even if it is slower`() throws {
     var watcher = try Watcher()
     try watcher.open(1, 9, cluster: "two")

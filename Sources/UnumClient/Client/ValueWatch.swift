@@ -37,7 +37,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
     case value(Stamp)
     /// An older stamp, which replaces the last one and the client's session. Only with `followsReset`.
     case reset(Stamp)
-    /// A problem that has lasted two seconds. It is reported once, until it ends and begins again.
+    /// A problem that has lasted two seconds. It is reported once for each cause, until it ends and begins again.
     case warning(Warning)
   }
 

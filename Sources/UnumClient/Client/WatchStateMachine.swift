@@ -28,7 +28,8 @@ struct WatchStateMachine {
   private var last: Stamp?
   private var hasReported = false
   private var wasAnswered = false
-  private var problem: (warning: ValueWatch.Warning, since: ContinuousClock.Instant, isReported: Bool)?
+  /// The present kind of problem, and those of its causes that have been reported.
+  private var problem: (warning: ValueWatch.Warning, since: ContinuousClock.Instant, said: Set<String>)?
   private let followsReset: Bool
   /// Whether the client has a token. Without one, it is no use to wait for a new one.
   private let hasToken: Bool
@@ -188,12 +189,12 @@ struct WatchStateMachine {
   }
 
   private mutating func report(_ warning: ValueWatch.Warning?, at now: ContinuousClock.Instant) -> ValueWatch.Event? {
-    guard let warning, let (earlier, since, isReported) = problem, warning.isSameKind(with: earlier) else {
-      problem = warning.map { ($0, now, false) }
+    guard let warning, let (earlier, since, said) = problem, warning.isSameKind(with: earlier) else {
+      problem = warning.map { ($0, now, []) }
       return nil
     }
-    if !isReported, now - since >= Self.warningDelay {
-      problem?.isReported = true
+    if !said.isSuperset(of: warning.causes), now - since >= Self.warningDelay {
+      problem?.said.formUnion(warning.causes)
       return .warning(warning)
     }
     guard followsReset, case .behind(let stamp) = warning, now - since >= Self.resetDelay else { return nil }
@@ -205,6 +206,14 @@ struct WatchStateMachine {
 }
 
 extension ValueWatch.Warning {
+  /// The causes in words, without the numbers in them, which may change while the cause stays.
+  fileprivate var causes: [String] {
+    switch self {
+    case .noAnswer(let failures), .refused(let failures): [""] + failures.map { $0.description.filter { !$0.isNumber } }
+    case .behind, .cutOff, .otherCluster: [""]
+    }
+  }
+
   fileprivate func isSameKind(with other: Self) -> Bool {
     switch (self, other) {
     case (.noAnswer, .noAnswer), (.refused, .refused), (.behind, .behind): true

@@ -195,7 +195,7 @@ final class Lease: Sendable {
     timeout: @escaping @Sendable () -> Duration
   ) async throws -> Verdict {
     let copies = NIOLockedValueBox(0)
-    var hasReported = false
+    var causes = ReportedCauses()
     var verdict = try await store.hedge(every: round) { [now] node throws(StoreError) in
       copies.withLockedValue { $0 += 1 }
       let (sent, timeout) = (now(), min(max(timeout(), round), Self.longestTimeout))
@@ -211,12 +211,19 @@ final class Lease: Sendable {
       // Failures of single nodes are routine.
       guard isFromAll else { return }
       guard outlastsRefusals || error.code.isRetryable else { throw error }
-      if !hasReported { report("\(error); still trying") }
-      hasReported = true
+      if causes.insert(error) { report("\(error); still trying") }
     }
     verdict.hasOtherCopies = copies.withLockedValue { $0 > 1 }
     return verdict
   }
+}
+
+/// The causes for which an operation has said that it is still trying.
+struct ReportedCauses {
+  private var texts: Set<String> = []
+
+  /// Returns whether the error has a new cause. Its numbers do not count, because they may change from try to try.
+  mutating func insert(_ error: StoreError) -> Bool { texts.insert(error.description.filter { !$0.isNumber }).inserted }
 }
 
 /// Runs the work and returns its result, or cancels it after this time and returns nil.

@@ -130,14 +130,15 @@ final class LockWaiter: Sendable {
 
   /// Reads the voters' stamp, which also shows whether there are voters. Retries after errors that satisfy `goesOn`.
   private func read(goesOn: (StoreError) -> Bool) async throws -> Stamp {
-    var hasReported = false
+    var causes = ReportedCauses()
     return try await client.hedge(every: Self.readRound) { node throws(StoreError) in
       try await node.readLinearizable(timeout: Self.readTimeout)
     } onFailure: { error, isFromAll in
       guard isFromAll else { return }
       guard goesOn(error) else { throw error }
-      if !hasReported { Terminal.printError("\(error); still trying") }
-      hasReported = true
+      if causes.insert(error) { Terminal.printError("\(error); still trying") }
+      // The last line is about the nodes now, so what the value says afterwards is news again.
+      obstacle.withLockedValue { $0 = nil }
     }
   }
 }
