@@ -130,6 +130,19 @@ private final class FakeVoters: ValueStore, LeaseStore {
     #expect(lease.standing() == .mustBeKilled)
   }
 
+  @Test(arguments: [1, 60]) func `a pause is the cause of a loss, only if the lease ran out in it`(step: Int)
+    async throws
+  {
+    let lease = try await held()
+    for seconds in [0, 30] {
+      voters.advance(.seconds(seconds))
+      #expect(lease.standing() == .mayRun)
+    }
+    try await lease.renew()
+    while lease.standing() == .mayRun { voters.advance(.seconds(step)) }
+    #expect(lease.causeOfLoss.contains(step == 1 ? "no answer" : "slept, or this process was stopped, for 60"))
+  }
+
   @Test func `a holder that was paused gets no more time before the kill`() async throws {
     let lease = try await held()
     voters.advance(.seconds(79))

@@ -36,6 +36,10 @@ final class Lease: Sendable {
     /// When to kill the command. Set once the lease is lost, which is final.
     var killTime: Instant?
     var lastFailure: String?
+    /// When the standing was last asked for, which the holder does many times in each renewal interval.
+    var checked: Instant?
+    /// How long this process did not run, if the lease ran out meanwhile.
+    var pause: Duration?
   }
 
   /// The voters' answer to a conditional write.
@@ -120,7 +124,9 @@ final class Lease: Sendable {
     let time = now()
     return state.withLockedValue { state in
       guard let sent = state.sent else { return .mustBeKilled }
+      let gap = time - (exchange(&state.checked, with: time) ?? time)
       if state.killTime == nil, state.other != nil || time >= sent + duration * Self.notice {
+        if gap >= duration * Self.renewal, time >= sent + duration * Self.notice { state.pause = gap }
         state.killTime = min(time + duration * (Self.kill - Self.notice), sent + duration * Self.kill)
       }
       return state.killTime.map { time < $0 ? .mustStop : .mustBeKilled } ?? .mayRun
@@ -130,7 +136,11 @@ final class Lease: Sendable {
   /// Why the lock was lost, for messages.
   var causeOfLoss: String {
     state.withLockedValue { state in
-      state.other.map { "the value has become \($0.value)" }
+      if let pause = state.pause {
+        let seconds = DurationText.seconds(.milliseconds(Int(pause / .milliseconds(1))))
+        return "this machine slept, or this process was stopped, for \(seconds)"
+      }
+      return state.other.map { "the value has become \($0.value)" }
         ?? "it was not renewed in time (\(state.lastFailure ?? "no answer"))"
     }
   }
