@@ -10,6 +10,9 @@ public enum UntrustedText {
   /// The most bytes of a host name (RFC 1035, section 2.3.4), which is shown whole.
   private static let hostName = 253
 
+  /// What the tokens of `unum keygen` begin with, so that messages and scanners of secrets need not guess.
+  public static let tokenPrefix = "unum_"
+
   /// The length of the shortest token: 128 bits in base64.
   private static let shortestSecret = 22
   /// The length of the longest token, with a path in front of it.
@@ -60,9 +63,14 @@ public enum UntrustedText {
 
   /// Cuts the words that look like a token or a key to their first four characters. People put secrets in the wrong
   /// place, and an error that quotes one would carry it into a log.
-  /// - Parameter mayBeSecret: rules out the words that are known to be something else, such as a name that is a UUID.
+  /// - Parameter mayBeSecret: rules out the words that are known to be something else, such as the name of a file. A
+  ///   token with ``tokenPrefix`` is cut in any case.
   public static func withoutSecrets(_ text: String, mayBeSecret: (String) -> Bool = { _ in true }) -> String {
     var bytes = Array(text.utf8)
+    for prefix in bytes.ranges(of: Array(tokenPrefix.utf8)).reversed() {
+      let token = bytes[prefix.upperBound...].prefix(while: \.isAlphanumeric)
+      if token.count >= shortestSecret { bytes.replaceSubrange(token.indices, with: "…".utf8) }
+    }
     let words = bytes.split { !$0.isAlphanumeric && !"+/-_~.".utf8.contains($0) }
     for word in words.reversed() where (shortestSecret...longestSecret).contains(word.count) {
       for part in secretParts(of: word).reversed() where mayBeSecret(String(decoding: part, as: UTF8.self)) {
@@ -78,8 +86,7 @@ public enum UntrustedText {
     let isPath = word.first == UInt8(ascii: "/") && components.count > 1 && components[0].allSatisfy(\.isLowercase)
     if !isPath, mixesCases(word) { return [word] }
     return components.suffix(isPath ? 1 : .max).filter { $0.count >= shortestSecret }.flatMap { component in
-      let isUUID = component.split(separator: UInt8(ascii: "-")).map(\.count) == [8, 4, 4, 4, 12]
-      return isUUID || mixesCases(component) ? [component] : component.split { !$0.isAlphanumeric }.filter(isLongRun)
+      mixesCases(component) ? [component] : component.split { !$0.isAlphanumeric }.filter(isLongRun)
     }
   }
 

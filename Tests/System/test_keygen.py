@@ -25,6 +25,7 @@ def test_the_files_are_private_and_random_and_the_output_shows_no_secret(tmp_pat
     assert [stat.S_IMODE(path.stat().st_mode) for path in (made, made / "keys", made / "tokens")] == [0o700, 0o600, 0o600]
     words = re.findall(r"\S{32,}", "".join([*contents(made).values(), *contents(secrets).values()]))
     assert len(set(words)) == 8 and not any(word in done.stdout for word in words)
+    assert len(re.findall(r" unum_[A-Za-z0-9]{32} ", (made / "tokens").read_text())) == 3
     assert "unum serve --secrets-dir a/b " in done.stdout
 
 
@@ -88,3 +89,12 @@ def test_the_check_of_a_voter_sends_the_token_only_to_the_addresses_that_it_was_
     check = lambda node: unum(["health", "--voter", "a", node.url, "--token-file", secrets / "tokens"]).stdout
     until(lambda: check(voter) == "voting: a holds its seat\n")
     until(lambda: "a itself must be asked; add its address" in check(other))
+
+
+def test_messages_show_the_names_of_files_and_of_this_host_and_no_token(tmp_path):
+    name, token = "RotateAllTLSCertificates", "q7RkT2mWz9Lp/Xc4VbN8sJd1HfY6gAe3"
+    assert name not in unum(["get", "--ca-file", name], tmp_path).stderr
+    assert name in unum(["get", "--ca-file", name], tmp_path, ["unshare", "--uts", *shell(f'hostname {name}; exec "$@"')]).stderr
+    (tmp_path / name).touch()
+    assert name in unum(["get", "--ca-file", name], tmp_path).stderr
+    assert token[-8:] not in complaint(unum(["get", token], tmp_path, ["unshare", "--net"]), 2)

@@ -28,7 +28,8 @@ struct OptionValue {
     self.text = text
     self.source = source
     let looksLikePath = text.hasPrefix("/") && Base64.bytes(Array(text.utf8)) == nil
-    isHidden = mayBeSecret && text.utf8.count >= AccessTokens.minimumLength && !looksLikePath
+    isHidden =
+      mayBeSecret && text.utf8.count >= AccessTokens.minimumLength && !looksLikePath && !SecretRedactor.isName(text)
   }
 
   /// The option as given, for messages: `--bind 10.0.0.300` or `BIND_ADDR=10.0.0.300`.

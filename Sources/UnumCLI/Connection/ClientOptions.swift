@@ -86,11 +86,8 @@ extension ClusterClient {
         try await command(client)
       }
     } catch let error as StoreError where error.code == .invalid && error.refusal == nil {
-      // A URL may have a token before its host or in its query, so hide both places.
-      let hidden = { (text: String) in text.replacing(/[^\/ ',]*@/, with: "…@").replacing(/[?#][^ ',]*/, with: "?…") }
       throw ConfigurationError(
-        given: hidden(given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " ")),
-        problem: hidden(error.description),
+        given: given.isEmpty ? "UNUM_ADDR" : "address", problem: error.description,
         remedy: "give host, host:port or a URL, such as 127.0.0.1:8080")
     } catch let error as StoreError {
       error.report(asJSON: json, trust: trust)

@@ -54,7 +54,7 @@ struct Endpoint: Sendable {
     guard var base = URLComponents(string: url, encodingInvalidCharacters: false),
       base.scheme == "http" || base.scheme == "https", let host = base.host, !host.isEmpty, !host.hasPrefix("-"),
       (1...65535).contains(base.port ?? 1), base.user == nil, base.query == nil, base.fragment == nil
-    else { throw .invalid("'\(text)' is not the address of a node") }
+    else { throw .invalid("'\(Self.origin(of: text))' is not the address of a node") }
     while base.path.hasSuffix("/") { base.path.removeLast() }
     if !isURL { base.port = base.port ?? Endpoint.port }
     self.base = base
@@ -65,6 +65,15 @@ struct Endpoint: Sendable {
     isLoopback =
       ["localhost", "::1", "[::1]", "0.0.0.0", "::", "[::]"].contains(host) || isNumber && host.hasPrefix("127.")
     hostToResolve = isNumber ? nil : host
+  }
+
+  /// The scheme, host and port of an address, with `…` for its other parts, where a token may stand.
+  static func origin(of text: String) -> String {
+    let scheme = text.firstRange(of: "://").map { text[..<$0.upperBound] } ?? ""
+    let rest = text.dropFirst(scheme.count).split(separator: "@", omittingEmptySubsequences: false)
+    let host = rest[rest.count - 1].prefix { !"/?#".contains($0) }
+    let tail = rest[rest.count - 1].dropFirst(host.count)
+    return scheme + (rest.count > 1 ? "…@" : "") + host + (tail.count > 1 ? tail.prefix(1) + "…" : tail)
   }
 
   /// The endpoint for one of the host's IP addresses.

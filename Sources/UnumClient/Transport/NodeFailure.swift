@@ -165,7 +165,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
 
   private var words: String {
     switch cause {
-    case .unresolved(let reason): "cannot look up the name of \(address): \(reason)"
+    case .unresolved(let reason): "cannot look up the name of \(Endpoint.origin(of: address)): \(reason)"
     case .nobodyListens: "nobody listens at \(address)"
     case .silence(let time): "no answer from \(address) within \(time)"
     case .notANode(let status): "\(address): status \(status), but not from a Unum node"

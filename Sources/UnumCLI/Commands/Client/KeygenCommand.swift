@@ -64,8 +64,11 @@ struct KeygenCommand: ParsableCommand {
     }
   }
 
-  /// A token of 192 bits from the system's random generator. A multiple of three bytes needs no padding in base64.
-  private static func token() -> String { Base64.text((0..<24).map { _ in UInt8.random(in: 0...255) }) }
+  /// A token of 190 bits from the system's random generator. It needs no escaping in a URL or a shell.
+  private static func token() -> String {
+    let alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
+    return UntrustedText.tokenPrefix + String((0..<32).compactMap { _ in alphabet.randomElement() })
+  }
 
   private static func nextSteps(with secrets: SecretsDirectory) -> String {
     """
