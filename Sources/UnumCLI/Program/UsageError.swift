@@ -1,7 +1,7 @@
 // Error messages for a command or an option that does not exist.
 //
-// ArgumentParser suggests the closest spelling of an option, and that is usually right. But it answers `--port` with
-// `--join`, so a few options that are common in other programs get their own advice here.
+// ArgumentParser suggests the closest spelling of an option, however far that is: `--join` for `--token`. Here its
+// suggestion stays only for a slip of the fingers, and options that are common in other programs get their own advice.
 
 import ArgumentParser
 import Unum
@@ -24,18 +24,33 @@ enum UsageError {
   static func line(for message: String, arguments: some Collection<String>) -> String {
     let command = arguments.first.flatMap { commands.contains($0) ? $0 : nil } ?? "serve"
     let options = arguments.map { $0.prefix { $0 != "=" } }
-    let unknown = options.first { message.hasPrefix("Unknown option '\($0)'") }
-    let advice = unknown.flatMap { option in
-      replacement(for: String(option.drop { $0 == "-" }), in: command).map { "Unknown option '\(option)'; use \($0)" }
+    guard let unknown = options.first(where: { message.hasPrefix("Unknown option '\($0)'") }) else {
+      return "\(message) (see unum help \(command))"
     }
-    return "\(advice ?? message) (see unum help \(command))"
+    let suggestion = message.split(separator: "'").dropFirst(3).first
+    let isTypo = suggestion.map { $0.difference(from: unknown).count <= typoEdits || $0.hasPrefix(unknown) } ?? false
+    let advice = replacement(for: String(unknown.drop { $0 == "-" }), in: command).map { "; use \($0)" }
+    let text = advice == nil && isTypo ? message : "Unknown option '\(unknown)'\(advice ?? "")"
+    return "\(text) (see unum help \(command))"
   }
 
+  /// How many characters a typo inserts and removes: enough for one wrong letter, or for two that are swapped.
+  private static let typoEdits = 2
+
   private static func replacement(for word: String, in command: String) -> String? {
-    guard ["port", "p", "http-port", "listen", "address", "addr", "host", "url"].contains(word) else {
-      return command == "serve" ? Setting.called(word)?.usage : nil
+    let isClient = !["serve", "local", "health", "keygen"].contains(command)
+    return switch word {
+    case "token" where isClient || command == "serve", "tokens" where isClient || command == "serve":
+      "--token-file <file>"
+    case "tls" where command == "serve", "ssl" where command == "serve": Setting.named("https").usage
+    case "tls" where isClient, "ssl" where isClient, "https" where isClient: "an address that begins with https://"
+    case "port", "p", "http-port", "listen", "address", "addr", "host", "url", "http": addressAdvice(for: command)
+    default: command == "serve" ? Setting.called(word)?.usage : nil
     }
-    return switch command {
+  }
+
+  private static func addressAdvice(for command: String) -> String? {
+    switch command {
     case "serve":
       "--http :<port> for clients (\(DefaultPort.http)), --bind :<port> for gossip (\(DefaultPort.gossip)), or "
         + "--join <host> for members to join"
