@@ -83,9 +83,9 @@ def test_the_help_names_the_commands_own_log_level(command, level):
 
 
 @pytest.mark.parametrize("line", ["--help", "help", "-h"])
-def test_the_help_fits_a_screen_and_lists_every_command(line):
+def test_the_help_lists_every_command(line):
     done = unum(line, COLUMNS="80")
-    assert (done.returncode, done.stderr) == (0, "") and done.stdout.count("\n") <= 24
+    assert (done.returncode, done.stderr) == (0, "")
     commands = {command["commandName"] for command in json.loads(unum("--experimental-dump-help").stdout)["command"]["subcommands"]}
     assert all(f"\n  {name} " in done.stdout for name in commands - {"help"})
 

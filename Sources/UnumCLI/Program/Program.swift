@@ -89,7 +89,7 @@ enum Program {
     let code = RootCommand.exitCode(for: error)
     let message = RootCommand.message(for: error)
     if code == .success {
-      Terminal.say(Completions.completed(RootCommand.shortened(message)))
+      Terminal.say(Completions.completed(message))
     } else {
       let first = message.split(separator: "\n").first.map(String.init) ?? String(describing: error)
       let arguments = CurrentProcess.arguments.dropFirst()
@@ -102,9 +102,7 @@ enum Program {
 struct RootCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "unum",
-    // With a line for each command, the help fills a screen of 24 lines exactly. A usage line would not fit.
     abstract: "Many nodes, one value: a database that gossips one integer.",
-    usage: "",
     discussion: "Try `unum local --nodes 5`. Without a subcommand, `unum` means `unum serve`.",
     version: UnumNode.version,
     subcommands: [
@@ -114,9 +112,4 @@ struct RootCommand: ParsableCommand {
       HealthCommand.self,
     ],
     defaultSubcommand: ServeCommand.self)
-
-  /// Removes the empty line before the discussion from this command's help, so that the help fits a screen.
-  static func shortened(_ text: String) -> String {
-    text.replacing("\n\n" + configuration.discussion, with: "\n" + configuration.discussion)
-  }
 }
