@@ -15,6 +15,13 @@ import Testing
     return voting
   }
 
+  /// A voter answers a poll that was sent 80 ms ago.
+  private func answerLate(from seat: Int, to voting: inout VoterFixture) {
+    var answer = VoterFixture.answer(seat)
+    answer.askedAt = Instant(microseconds: voting.fixture.time) - .milliseconds(80)
+    voting.hear(.pollAnswer(answer), from: seat)
+  }
+
   private let roundTrip = Duration.microseconds(2 * NodeFixture.delay)
 
   @Test func `a distance is the shortest round trip of the last four to eight seconds`() {
@@ -70,6 +77,38 @@ import Testing
     voting.report(answer, from: Peer(1))
     #expect(voting.pass(9999).prepares.isEmpty)
     #expect(voting.pass(1).prepares.count == 1)
+  }
+
+  @Test func `a takeover after a timeout does not delay one from a far proposer`() throws {
+    var voting = voter(proposersQuorum: .zero)
+    voting.ask(.add(1), within: .seconds(60))
+    var answer = VoterFixture.answer(1)
+    answer.highest = Ballot(counter: try voting.takeOver().counter + 1, seat: 1, random: 0)
+    answer.quorumDistance = .milliseconds(80)
+    #expect(voting.report(answer, from: Peer(1)).prepares.count == 1)
+  }
+
+  @Test func `one late answer changes no distance`() {
+    var voting = voter(proposersQuorum: .zero)
+    for seat in [1, 2] { answerLate(from: seat, to: &voting) }
+    #expect(voting.hear(.poll(nonce: 1), from: 1).pollAnswers.map(\.quorumDistance) == [roundTrip])
+  }
+
+  @Test func `a voter waits for a proposer that is far from it, but near a quorum`() {
+    var voting = voter(proposersQuorum: .zero)
+    voting.fixture.pollAnswers[Peer(1).address] = nil
+    for _ in 0..<10 {
+      voting.pass(1000)
+      answerLate(from: 1, to: &voting)
+    }
+    #expect((voting.ask(.add(1)) + voting.pass(159)).prepares.isEmpty)
+    #expect(voting.pass(82).prepares.count == 1)
+  }
+
+  @Test func `no distance that a proposer claims delays a takeover beyond the longest timeout`() {
+    var voting = voter(proposersQuorum: .seconds(4000))
+    voting.gossip(Stamp(generation: 9, value: 1))
+    #expect(voting.pass(180_000).prepares.count == 1)
   }
 
   @Test func `no takeover timeout is shorter than twice the way to the proposer and its quorum`() {

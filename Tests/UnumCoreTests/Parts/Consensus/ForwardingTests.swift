@@ -292,6 +292,16 @@ import Testing
     #expect(voting.hear(answer(second), from: 1).messages.map(\.to) == [Peer(1).address])
   }
 
+  @Test(arguments: [true, false])
+  func `an answer counts although its question was repeated, unless that operation has ended`(hasEnded: Bool) throws {
+    var voting = VoterFixture(name: "follower")
+    let first = try #require(voting.ask(.add(1), within: .milliseconds(hasEnded ? 50 : 1000)).tokenQuestions.first)
+    try #require(!voting.pass(80).tokenQuestions.isEmpty)
+    voting.ask(.add(1))
+    let effects = voting.hear(.forwardingToken(forwardingToken(1), .healthy, askedAt: first), from: 1)
+    #expect(effects.forwards.isEmpty == hasEnded)
+  }
+
   @Test func `after hearing that disks are lost, a follower asks again for the next operation`() {
     var voting = VoterFixture(name: "follower")
     voting.hear(.token(forwardingToken(1), .healthy), from: 1)
