@@ -6,6 +6,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import ServiceLifecycle
+import SystemPackage
 import TestHelpers
 import Testing
 import UnumCore
@@ -312,6 +313,23 @@ import UnumCore
     #expect(Dictionary(uniqueKeysWithValues: two.node.members.map { ($0.name, $0.httpPort) }) == ["n1": 9, "n2": 0])
     #expect(two.node.members.map(\.version) == [UnumNode.version, UnumNode.version])
     try await two.stop()
+    try await one.stop()
+  }
+
+  @Test func `datagrams and answers go out once each, in the order of the core's effects`() async throws {
+    let one = try await TestNode.start()
+    let agent = try #require(one.node.agent)
+    // The system refuses a datagram of this size at once, so the count of refusals shows when each was sent.
+    let send = Effect.send([UInt8](repeating: 0, count: 70_000), to: one.address)
+    let counts = Collected<UInt64?>()
+    let noteCount: @Sendable () -> Void = { counts.add(agent.datagrams.currentCounts.sendErrors[.messageTooLong]) }
+    let request = RequestID(.max)
+    agent.core.withLockedValue { $0.waiting[request] = AgentState.Client(request: .read) { _ in noteCount() } }
+    try await agent.loop.submit {
+      agent.perform(AgentState.PendingWork(effects: [send, .answer(request, .done(.initial)), send]))
+      noteCount()
+    }.get()
+    #expect(counts.all == [1, 2])
     try await one.stop()
   }
 
