@@ -134,6 +134,21 @@ def test_a_file_that_was_replaced_on_a_file_share_is_final_although_the_open_one
     until(lambda: "was replaced" in node.log())
 
 
+def test_a_block_that_a_running_node_cannot_read_is_reported_and_stops_no_write(start, data):
+    node = start("--data", data).writable()
+    with attached([*strace("pread64", "error=EIO:when=1"), "-P", data / "value"], [node]):
+        assert node.ask("POST /set/6").status == 200
+    until(lambda: "Input/output error" in node.log())
+
+
+def test_both_copies_of_a_record_are_written_before_the_sync(start, data):
+    node = start("--data", data).writable()
+    before = (data / "value").read_bytes()
+    with syncs_take(FOR_EVER, [node]):
+        node.ask("GET /notify/9/9")
+        until(lambda: (now := (data / "value").read_bytes()) != before and now.startswith(now[65536:]))
+
+
 @pytest.mark.parametrize("change, status", [("true", 200), ("rm value", 504)])
 @pytest.mark.skipif(os.geteuid() != 0, reason="it needs root, to enter a directory that the node may not")
 def test_a_synced_write_is_confirmed_only_by_a_check_that_succeeds(start, data, change, status):
@@ -170,6 +185,15 @@ def test_a_permission_error_names_both_users_and_advises_no_other_directory(star
     assert "chown" in node.output() and "another" not in node.output()
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="it needs root, to give files away")
+def test_a_file_of_secrets_that_belongs_to_another_user_says_what_mends_it(spawn, tmp_path):
+    (secret := tmp_path / "secret").touch(0o600)
+    os.chown(secret, 54321, 0)
+    node = spawn(f"--token-file {secret}", before=ORDINARY)
+    assert node.wait(20) == 64
+    assert "belongs to user 54321" in node.output() and "chown" in node.output()
+
+
 def test_a_node_without_its_seeds_finds_the_members_that_it_knew(network, data):
     network.host("10.0.0.1/24").start()
     node = network.host("10.0.0.2/24").start("--data", data, CLUSTER_ADDR="10.0.0.1")
@@ -195,6 +219,7 @@ def node_with_backup(start):
 
 @pytest.mark.parametrize("change, reason", [
     ("rm -r data", "removed or renamed"), ("mv data away", "removed or renamed"), ("rm data/value", "removed or renamed"),
+    ("mv data away; touch data", "removed or renamed"),
     ("cp -R data twin; mv data away; mv twin data", "was replaced"), ("mv backup/value data/value", "was replaced"),
     ("cp backup/value data/value", "no longer holds"), (": > data/value", "no longer holds"), ("echo >> data/value", "no longer holds")])
 def test_no_write_is_confirmed_once_the_file_is_not_the_nodes_any_more(start, change, reason):

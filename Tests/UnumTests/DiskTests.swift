@@ -18,10 +18,14 @@ import UnumCore
   private func open(cluster: String = "unum") throws(StartError) -> Disk { try Disk(directory, cluster: cluster) }
 
   /// Opens the file again. Another test may be starting a process, which holds all our files until its program runs.
-  private func reopen() async throws -> Disk {
+  private func reopen(
+    cluster: String = "unum", forgetsMembers: Bool = false, report: @escaping Disk.ErrorReport = { _, _ in }
+  ) async throws -> Disk {
     var disk: Disk?
     try await eventually("nobody else has the directory") {
-      do throws(StartError) { disk = try open() } catch {
+      do throws(StartError) {
+        disk = try Disk(directory, cluster: cluster, forgetsMembers: forgetsMembers, report: report)
+      } catch {
         guard error == .directoryInUse(directory) else { throw error }
       }
       return disk != nil
@@ -94,10 +98,56 @@ import UnumCore
     await close(second)
   }
 
+  /// Makes a store whose list of members cannot be read, because it is a link.
+  private func makeMembersUnreadable() async throws {
+    await close(try open())
+    try FileManager.default.createSymbolicLink(atPath: directory + "/members", withDestinationPath: "cluster")
+  }
+
+  @Test(arguments: [true, false])
+  func `a list of members that cannot be read is reported, or removed if it is to be forgotten`(forgets: Bool)
+    async throws
+  {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    try await makeMembersUnreadable()
+    let paths = Collected<String>()
+    await close(try await reopen(forgetsMembers: forgets) { path, _ in paths.add(path) })
+    #expect(paths.all == (forgets ? [] : [directory + "/members"]))
+    #expect(FileManager.default.fileExists(atPath: directory + "/members") != forgets)
+  }
+
+  @Test func `another cluster's store is not taken for unused if its members cannot be read`() async throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    try await makeMembersUnreadable()
+    let error = await #expect(throws: StartError.self) { await close(try await reopen(cluster: "other")) }
+    #expect(error?.description.contains("/members cannot be used") == true)
+  }
+
+  @Test func `a file that is longer than a store is refused`() async throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let disk = try open()
+    await close(disk)
+    try (#require(FileManager.default.contents(atPath: disk.path)) + [0]).write(to: URL(filePath: disk.path))
+    let error = await #expect(throws: StartError.self) { await close(try await reopen()) }
+    #expect(error == .damaged(disk.path, .length(DiskFormat.size + 1), hasVoters: false))
+  }
+
+  @Test func `a write that still waits for a check is not confirmed when the node stops`() async throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let disk = try open()
+    // A link to itself makes each check fail, without showing that the file is gone.
+    try FileManager.default.removeItem(atPath: directory)
+    try FileManager.default.createSymbolicLink(atPath: directory, withDestinationPath: directory)
+    let areErrors = Collected<Bool>()
+    disk.store(stamp, lineage) { areErrors.add($0 != nil) }
+    await close(disk)
+    #expect(areErrors.all == [true])
+  }
+
   @Test func `a directory belongs to one node`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let disk = try open()
-    #expect { try open() } throws: { "\($0)".contains("is in use by another process") }
+    #expect { try open() } throws: { "\($0)".contains("is in use by another process; stop that process") }
     await close(disk)
     await close(try await reopen())
     #expect { try Disk("/dev/null/x", cluster: "unum") } throws: { ($0 as? StartError)?.cause == .machine }
