@@ -13,6 +13,7 @@ import threading
 import pytest
 
 from loopback import ENVIRONMENT, PATIENCE, PROGRAM, meanwhile, until
+from test_voter_faults import strace
 
 # Says what it got, and then ends with the status that the test writes into the pipe `gate`.
 GATED = 'exec 3<> gate; echo "$UNUM_VALUE after [$UNUM_PREVIOUS]"; read status <&3; exit $status'
@@ -278,6 +279,42 @@ def test_a_watch_that_starts_on_a_full_disk_goes_on_and_writes_its_files_once_th
     for log in small_disk.glob("log*"):
         log.unlink()
     until(lambda: sorted(file.name for file in small_disk.iterdir() if file.name[0] != "." and file.read_text()) == ["seen", "value"])
+
+
+def test_systemd_hears_of_a_watch_on_a_full_disk_only_once_its_file_is_written(node, watch, small_disk):
+    (small_disk / "log").write_bytes(bytes(65536))
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(f"\0unum-test-{os.getpid()}")
+        one = watch("--file", "disk/value", "--session", "seen", before=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
+        assert "No space left on device" in one.line()
+        # The session has the second value only after the watch has done all about the first.
+        seen = (one.directory / "seen").read_text()
+        node.ask("POST /set/2")
+        until(lambda: (one.directory / "seen").read_text() != seen)
+        assert not select.select([manager], [], [], 0)[0]
+        (small_disk / "log").unlink()
+        manager.settimeout(PATIENCE)
+        assert manager.recv(99) == b"READY=1"
+
+
+def test_a_watch_without_a_command_outlives_its_directory(node, watch, tmp_path):
+    (tmp_path / "first").mkdir()
+    (tmp_path / "folder").symlink_to("first")
+    one = watch("--file", "folder/value")
+    until((tmp_path / "folder/value").exists)
+    (tmp_path / "first").rename(tmp_path / "gone")
+    assert one.line().endswith("; trying again")
+    (tmp_path / "gone").rename(tmp_path / "first")
+    assert "can be written again" in one.line()
+
+
+def test_a_reset_reaches_a_session_file_that_could_not_be_written_at_first(watch, tmp_path):
+    (seen := tmp_path / "seen").write_text('{"cluster": "unum", "stamp": {"generation": 99, "value": 5}}')
+    first_write_fails = [*strace("pwrite64", "error=ENOSPC:when=1"), "-D", "-P", seen]
+    one = watch("--file", "value", "--session", seen, "--follow-reset", before=first_write_fails)
+    until(lambda: "No space left on device" in one.line())
+    until(lambda: "can be written again" in one.line())
+    assert "99" not in seen.read_text()
 
 
 def access(file):
