@@ -194,8 +194,13 @@ struct Voter: Equatable, Sendable {
   }
 
   /// When to begin a ballot. Never before the node is authoritative: it does not know yet which stamp to stay above.
-  private func takeoverTime(_ activeVoters: ActiveVoters, isAuthoritative: Bool) -> Instant {
-    guard proposer == nil, isAuthoritative, monitor.canBeginRound else { return .distantFuture }
+  /// The very first ballot waits for all voters, as the bootstrap does. Until then no disk has promised anything, so
+  /// each may still be copied.
+  private func takeoverTime(_ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool) -> Instant {
+    guard proposer == nil, isAuthoritative, monitor.canBeginRound,
+      highest.counter > 0 || monitor.heard.count == activeVoters.addresses.count
+        || isBootstrapped(activeVoters, shown: shown)
+    else { return .distantFuture }
     let timeout = submitter.takeoverTime(
       mayHaveProposer: mayHaveProposer(activeVoters), networkTime: monitor.networkTime(in: highest),
       slowDiskTime: acceptor.explainsWait)
@@ -213,7 +218,7 @@ struct Voter: Equatable, Sendable {
     let roles = min(acceptor.deadline, submitter.deadline, proposer?.deadline ?? .distantFuture)
     return min(
       roles, poller.deadline(mayRead: isAuthoritative, now: now),
-      takeoverTime(activeVoters, isAuthoritative: isAuthoritative))
+      takeoverTime(activeVoters, shown: shown, isAuthoritative: isAuthoritative))
   }
 
   /// Brings what we know of the voters, ourselves included, up to date.
@@ -245,7 +250,7 @@ struct Voter: Equatable, Sendable {
     }
     submitter.dropUnwantedBatch(canBeginRound: monitor.canBeginRound)
     if hasBatch(activeVoters, shown: shown) { submitter.beginBatch(at: now, using: &generator) }
-    if takeoverTime(activeVoters, isAuthoritative: isAuthoritative) <= now {
+    if takeoverTime(activeVoters, shown: shown, isAuthoritative: isAuthoritative) <= now {
       if mayPreemptAt <= now, wantsToPreempt(activeVoters) { mayPreemptAt = now + Voter.preemptionInterval }
       beginBallot(shown: shown, at: now, using: &generator, into: &output)
     }

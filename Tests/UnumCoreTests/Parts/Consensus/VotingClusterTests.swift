@@ -179,6 +179,18 @@ import Testing
     #expect(harness["b"].consensusStatus?.voters[1].state == .voting)
   }
 
+  @Test func `no disk promises anything before all voters have met`() {
+    var harness = Harness()
+    harness.change = { $0.voters = VoterSet(["a", "b", "c"]) }
+    harness.start("a")
+    harness.start("b", seeds: ["a"])
+    harness.run(.seconds(10))
+    #expect(harness.hosts.allSatisfy { $0.disk?.votes.promised.counter ?? 0 == 0 })
+    harness.start("c", seeds: ["a"])
+    harness.run(.seconds(3))
+    #expect(harness.hosts.allSatisfy { $0.disk?.votes.state.round ?? 0 > 0 })
+  }
+
   @Test func `readiness needs neither the bootstrap nor a quorum`() {
     var harness = Harness()
     harness.change = { $0.voters = VoterSet(["a", "b", "c"]) }
