@@ -15,6 +15,10 @@ struct BatchSubmitter: Equatable, Sendable {
   /// The last state that we know to be decided.
   private(set) var committed = ConsensusState.blank
   private var takeoverTimeout = BatchSubmitter.shortestTimeout
+  /// How long the slowest recent batch took, which on a busy machine is many times the last one; and when a batch last
+  /// took half as long.
+  private var slowest = Duration.zero
+  private var slowestAt = Instant(microseconds: 0)
   /// Stretches the timeout by up to a half, so that two voters seldom take over together.
   private var jitter = 1.0
   /// When we began to wait for a round from the present proposer. It outlasts a batch whose clients have given up:
@@ -64,7 +68,7 @@ struct BatchSubmitter: Equatable, Sendable {
   ) -> Instant {
     guard let waitingSince else { return .distantFuture }
     let timeout = min(max(takeoverTimeout, networkTime * 2), BatchSubmitter.longestTimeout)
-    let time = max(waitingSince + timeout * jitter, slowDiskTime(waitingSince))
+    let time = max(waitingSince + max(timeout, slowest * 4) * jitter, slowDiskTime(waitingSince))
     let withoutProposer = waitingSince + min(timeout, BatchSubmitter.timeoutWithoutProposer) * jitter
     return time > withoutProposer && !mayHaveProposer() ? withoutProposer : time
   }
@@ -87,9 +91,16 @@ struct BatchSubmitter: Equatable, Sendable {
       // The wait for a seat, or for the end of an impasse, says nothing about how long a round takes.
       let taken = after == 0 || endsImpasse ? .zero : now - waitingSince
       takeoverTimeout = min(max(taken * 4, BatchSubmitter.shortestTimeout), BatchSubmitter.longestTimeout)
+      note(taken, at: now)
     }
     waitingSince = nil
     dropBatch()
+  }
+
+  private mutating func note(_ taken: Duration, at now: Instant) {
+    guard taken * 2 > slowest || slowestAt + BatchSubmitter.memory <= now else { return }
+    slowest = min(slowestAt + BatchSubmitter.memory <= now ? taken : max(taken, slowest), BatchSubmitter.longestDelay)
+    slowestAt = now
   }
 
   private mutating func decide(_ batch: Batch, by receipt: Seat, into output: inout ConsensusOutput) {
@@ -121,6 +132,10 @@ struct BatchSubmitter: Equatable, Sendable {
 
   /// The shortest takeover timeout: above a busy machine's delays, and too short for clients to notice.
   private static let shortestTimeout: Duration = .milliseconds(20)
+  /// How long a slow batch is remembered: long enough to meet the next one, if the machine is still busy.
+  private static let memory: Duration = .seconds(30)
+  /// The longest delay that we put down to a busy machine. So a proposer that hangs costs a third of a second at most.
+  private static let longestDelay: Duration = .milliseconds(50)
   /// The longest takeover timeout: a new ballot may take four syncs, each of which may take `Settings.diskTimeout`.
   private static let longestTimeout = Settings.diskTimeout * 4
   /// The longest timeout if nobody proposes: two round trips around the world, to hear of another voter's takeover.

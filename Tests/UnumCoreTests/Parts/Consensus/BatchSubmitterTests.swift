@@ -268,6 +268,20 @@ import Testing
     #expect((60...90).contains(try patience(of: &voting)))
   }
 
+  @Test(arguments: [(1000, 60...90), (31_000, 20...30)] as [(Int, ClosedRange<Int64>)])
+  func `a slow batch counts for half a minute, although quick ones follow`(pause: Int, wait: ClosedRange<Int64>) throws
+  {
+    var (voting, last) = (VoterFixture.seated(), state)
+    for (before, taken) in [(0, 15), (pause, 1)] {
+      voting.pass(before)
+      last = last.next(applying: try #require(voting.ask(.add(1)).batches.last))
+      voting.pass(taken)
+      voting.hear(.commit(last), from: 1)
+    }
+    voting.ask(.add(1))
+    #expect(wait.contains(try patience(of: &voting)))
+  }
+
   @Test func `a voter with nothing to do only polls`() {
     var voting = VoterFixture.seated()
     #expect(voting.pass(5000).messages.isEmpty)
