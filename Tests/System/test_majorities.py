@@ -44,3 +44,11 @@ def test_a_size_that_is_too_small_is_logged_and_the_members_count(network):
     until(lambda: len(nodes[0].alive()) == 3 and nodes[0].is_ready())
     assert write(nodes[0], 5)[1]["wanted"] == 2
     until(lambda: "The size is too small" in nodes[0].log())
+
+
+def test_all_counts_the_size_and_the_error_names_who_is_missing(network):
+    _, nodes = cluster(network, 3)
+    nodes[1].kill()
+    until(lambda: len(nodes[0].alive()) == 2)
+    answer = nodes[0].ask("/set/1?wait=all&timeout=500ms", "POST")
+    assert answer.status == 504 and "2 of the 3" in answer.text and "missing: h2." in answer.text

@@ -1,6 +1,7 @@
 // The errors that a node gives its clients, and the one place where the core's answer becomes a result.
 
 import UnumCore
+import UnumText
 
 extension Answer {
   /// Converts the core's answer to the client's result. `voters` is read only for error messages.
@@ -44,8 +45,8 @@ extension Receipt {
         .tooFewCopies,
         "The value is written here, as generation \(stamp.generation), but after \(waited.inWords) only "
           + "\(copies) of the \(needed) members that you want are known to hold it"
-          + "\(behind.isEmpty ? ", and no other is active" : ""). Nothing is undone: the others get it as soon as they "
-          + "can."
+          + (behind.isEmpty ? ", and this node lists no other" : "; missing: \(UntrustedText.list(behind))")
+          + ". Nothing is undone: the others get it as soon as they can."
       )
     case .overwritten:
       error = StoreError(

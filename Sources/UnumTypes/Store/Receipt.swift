@@ -4,7 +4,7 @@
 public enum CopyGoal: Equatable, Sendable {
   /// More than half of the cluster's stated size, or of the active members if they are more. The size must be stated.
   case majority
-  /// All active members, as of the answer.
+  /// The cluster's stated size, or all active members if they are more or no size is stated.
   case all
   /// This many members. For 1 or less, the node itself is enough.
   case count(Int)
@@ -29,7 +29,7 @@ public struct Receipt: Equatable, Sendable {
   public var onDisk: Int
   /// How many copies were wanted.
   public var needed: Int
-  /// The names of some active members that are not known to hold the write.
+  /// The names of some members that are not known to hold the write: active ones, and if those are too few, gone ones.
   public var behind: [String]
   /// How long the node waited for the copies.
   public var waited: Duration

@@ -216,7 +216,8 @@ private struct StoredStamps: Equatable, Sendable {
 
 /// Which members hold which of our ancestors, at one moment.
 private struct CopyCount {
-  private let active: Int
+  /// The cluster's size, or the active members if they are more.
+  private let all: Int
   private let majority: Int
   private let ancestry: Ancestry
   private let disks: StoredStamps
@@ -230,7 +231,7 @@ private struct CopyCount {
     self.ancestry = ancestry
     self.disks = disks
     self.joined = joined
-    active = context.members.activeCount
+    all = max(context.settings.size ?? 0, context.members.activeCount)
     majority = context.majority ?? context.settings.voters?.majority ?? .max
     // Without a disk, we count as holding every write. With one, our copy counts once it is on the disk.
     if let onOwnDisk {
@@ -265,7 +266,7 @@ private struct CopyCount {
   func needed(for goal: CopyGoal) -> Int {
     switch goal {
     case .majority: majority
-    case .all: active
+    case .all: all
     case .count(let count): count
     }
   }
@@ -282,16 +283,21 @@ private struct CopyCount {
     let onDisk = max(stored.firstIndex { $0 < wait.stamp } ?? stored.count, context.settings.voters?.majority ?? 0)
     return Receipt(
       stamp: wait.stamp, copies: copies, onDisk: min(onDisk, copies), needed: needed(for: wait.goal),
-      members: max(context.settings.size ?? 0, active), behind: isKept ? behind(wait.stamp, context) : [],
+      members: all, behind: isKept ? behind(wait, context) : [],
       waited: context.time - wait.since, isSuperseded: isSuperseded)
   }
 
-  /// The names of a few active members that are not known to hold this write; more would make the answer long.
-  private func behind(_ stamp: Stamp, _ context: Context) -> [String] {
-    var names: [String] = []
-    for index in 0..<context.members.count where names.count < 8 {
-      let member = context.members[index]
-      if member.isActive, member.address != context.ourselves, !hasCopy(member, stamp) { names.append(member.name) }
+  /// The names of a few members that are not known to hold this write; more would make the answer long. Members that
+  /// are gone follow the active ones, but only if those are too few.
+  private func behind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
+    let members = (0..<context.members.count).lazy.map { context.members[$0] }
+    let active = members.filter { $0.isActive && $0.address != context.ourselves && !hasCopy($0, wait.stamp) }
+    var names = Array(active.prefix(8).map(\.name))
+    guard context.members.activeCount < needed(for: wait.goal) else { return names }
+    let (dead, left) = (members.filter { $0.state == .dead }, members.filter { $0.state > .dead })
+    for gone in Array(dead) + Array(left) where names.count < 8 && !names.contains(gone.name) {
+      // A node that has restarted at another address is not missing.
+      if !members.contains(where: { $0.isActive && $0.name == gone.name }) { names.append(gone.name) }
     }
     return names
   }

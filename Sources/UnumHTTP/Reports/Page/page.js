@@ -125,9 +125,10 @@ async function write(event) {
     const result = await answer.json();
     // The user has been told the current value, and may decide again.
     if (answer.ok || answer.status === 412) basis = answer.ok ? null : answer.headers.get("ETag").slice(1, -1);
-    receipt.className = answer.ok ? "" : "bad";
-    receipt.textContent = answer.ok ? copiesText(result) : result.detail;
-    if (answer.ok) byId("write").reset();
+    receipt.className = answer.ok && !result.warning ? "" : "bad";
+    receipt.textContent = answer.ok ? result.warning ?? copiesText(result) : result.detail;
+    // With a dead member every write has too few copies, and a filled form would invite a second one.
+    if (answer.ok || result.reason === "too_few_copies") byId("write").reset();
   } catch {
     receipt.className = "bad";
     receipt.textContent = "The node did not answer, so nobody knows whether it took the value. "

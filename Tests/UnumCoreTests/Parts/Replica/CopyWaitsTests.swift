@@ -75,17 +75,21 @@ import Testing
     #expect(slowest <= .milliseconds(4))
   }
 
-  @Test func `members that died or left count neither as copies nor towards a majority`() throws {
+  @Test func `members that died or left are no copies, and are named if the size needs them`() throws {
     var fixture = NodeFixture.settled(4) { $0.size = 3 }
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     fixture.pass(.seconds(2))
     fixture.answering.removeLast(3)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     fixture.pass(.seconds(30))
-    for goal in [CopyGoal.majority, .all] {
-      let effects = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: .seconds(2), RequestID(2)))
+    for (goal, needed, missing) in [(CopyGoal.majority, 2, []), (.all, 3, ["p2", "p3", "p4"])]
+      as [(CopyGoal, Int, [String])]
+    {
+      let effects = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: .milliseconds(100), RequestID(2)))
       let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
-      #expect(receipt.copies == 2 && receipt.needed == 2 && receipt.members == 3 && receipt.behind == [], "\(receipt)")
+      #expect(receipt.copies == 2)
+      #expect(receipt.needed == needed)
+      #expect(receipt.behind == missing)
     }
   }
 
