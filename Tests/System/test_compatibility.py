@@ -20,7 +20,7 @@ def histogram(name):
 
 # What every node has.
 SERIES = [
-    *"""value generation sets_total overwritten_writes_total unknown_writes_total values_discarded_total
+    *"""value generation sets_total overwritten_writes_total unknown_writes_total replaced_writes_total values_discarded_total
     members_clock_ahead probe_failures_total suspicions_total deaths_total refutations_total advertised_address_failures_total
     stalls_total member_syncs_total local_health advertised_address_unreachable seed_incompatible ready
     datagram_receive_errors_total datagram_rebinds_total timed_sets_total
@@ -44,9 +44,9 @@ MORE_METRICS = """timer_left_seconds timer_then voters voters_active voter_state
 ROUTES = {
     "/": "GET cluster format",
     "/get": "GET If-None-Match Prefer after cluster format linearizable seen timeout wait",
-    "/set/{value}": "GET POST PUT If-Match cluster for format seen then timeout wait",
-    "/set": "POST PUT If-Match cluster for format seen then timeout wait",
-    "/set/bit-{bit}/{state}": "GET POST PUT If-Match cluster format seen timeout wait",
+    "/set/{value}": "GET POST PUT If-Match cluster for force format seen then timeout wait",
+    "/set": "POST PUT If-Match cluster for force format seen then timeout wait",
+    "/set/bit-{bit}/{state}": "GET POST PUT If-Match cluster force format seen timeout wait",
     "/add/{amount}": "POST If-Match cluster format seen timeout wait",
     "/add": "POST If-Match cluster format seen timeout wait",
     "/notify/{value}/{generation}": "GET POST cluster for format lineage notifier then",
@@ -72,7 +72,7 @@ OPTIONS = {
         log-level log-format report-interval trace-from trace-memory""",
     "local": "nodes voters http-port log-level log-format",
     "get": "linearizable timeout etag hex binary bits json session secrets-dir token-file ca-file",
-    "set": "for then bit if wait timeout etag json session secrets-dir token-file ca-file",
+    "set": "for then force bit if wait timeout etag json session secrets-dir token-file ca-file",
     "add": "if wait timeout etag json session secrets-dir token-file ca-file",
     "watch": "follow-reset json session secrets-dir token-file ca-file file timeout exec",
     "lock": "for no-wait timeout secrets-dir token-file ca-file",

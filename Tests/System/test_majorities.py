@@ -3,8 +3,10 @@
 import concurrent.futures
 import json
 import subprocess
+import time
 
 from conftest import PROGRAM, until
+from loopback import unum
 
 
 def cluster(network, size):
@@ -52,3 +54,29 @@ def test_all_counts_the_size_and_the_error_names_who_is_missing(network):
     until(lambda: len(nodes[0].alive()) == 2)
     answer = nodes[0].ask("/set/1?wait=all&timeout=500ms", "POST")
     assert answer.status == 504 and "2 of the 3" in answer.text and "missing: h2." in answer.text
+
+
+def command(host, line):
+    return unum(line, before=host.enter)
+
+
+def test_a_forced_switch_stays_thrown_although_a_host_that_was_cut_off_wrote_more_often(network):
+    nodes = network.cluster(3, "--size", "3", disks=True)
+    nodes[2].host.drop("iif eth0")
+    for _ in range(2):
+        assert nodes[2].ask("/set/0", "POST").status == 200
+    done = command(nodes[0].host, "set 1 --force --wait majority --timeout 10s --for 1h --then 0")
+    assert (done.returncode, done.stdout, done.stderr) == (0, "1\n", "")
+    nodes[2].host.drop()
+    until(lambda: [node.value() for node in nodes] == ["1"] * 3)
+    assert "unum_replaced_writes_total 2\n" in nodes[2].ask("/metrics").text
+    assert "unum_unknown_writes_total 0\n" in nodes[2].ask("/metrics").text
+
+
+def test_a_write_that_cannot_be_forced_says_so_in_its_answer_and_in_the_log(network):
+    (host, _), (node, _) = cluster(network, 2)
+    assert node.ask(f"/notify/7/{int(time.time() + 3600) * 1000}").status == 200
+    assert node.ask("/set/2?force", "POST").text.startswith("2\nCould not force")
+    for options in "", "--wait 2", "--wait 3 --timeout 100ms":
+        assert "s ahead of this node's clock" in command(host, f"set 1 --force {options}").stderr
+    assert node.value() == "1" and "Could not force" in node.log()

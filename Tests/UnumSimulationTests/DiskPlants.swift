@@ -14,7 +14,7 @@ enum DiskPlants {
           guard case .answer(let request, _) = effect else { return true }
           return !answered.contains(request)
         }
-        guard case .writeRequested(_, let request) = event, !effects.contains(where: \.isAnswer) else { return late }
+        guard case .writeRequested(_, let request, _) = event, !effects.contains(where: \.isAnswer) else { return late }
         for case .store(let stamp, _, _) in effects {
           answered.append(request)
           return late + [.answer(request, .done(stamp))]

@@ -76,9 +76,20 @@ enum TimerPlants {
         }
       }
     },
+    Plant("a forced write is a plain one", .forcedWritesWin, under: [.forcedWrites, .writes, .partition]) { bug in
+      bug.plant(hearing: { event in
+        if case .writeRequested(let change, let request, true) = event {
+          .writeRequested(change, request)
+        } else {
+          event
+        }
+      })
+    },
     Plant("0 follows by default", .answersAreTrue, under: [.timedWrites]) { bug in
       bug.plant(hearing: { event in
-        guard case .writeRequested(.setTimed(let value, let duration, nil), let request) = event else { return event }
+        guard case .writeRequested(.setTimed(let value, let duration, nil), let request, _) = event else {
+          return event
+        }
         return .writeRequested(.setTimed(value, for: duration, then: 0), request)
       })
     },

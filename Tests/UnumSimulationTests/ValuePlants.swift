@@ -134,7 +134,7 @@ enum ValuePlants {
     Plant("a ceiling from a wrong clock refuses all writes", .writable, onlyIt: true) { bug in
       bug.plant(hearing: { event in if case .writeRequested = event { nil } else { event } })
       bug.plant { event, effects in
-        guard case .writeRequested(_, let request) = event else { return effects }
+        guard case .writeRequested(_, let request, _) = event else { return effects }
         return [.answer(request, .aboveCeiling(0))]
       }
     },

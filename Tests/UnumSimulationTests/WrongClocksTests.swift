@@ -10,10 +10,10 @@ import UnumSimulation
   private static let year = 365 * day
 
   /// Hosts whose clocks are wrong by these microseconds, all running and in one cluster.
-  private func cluster(seed: UInt64, wrongBy offsets: [Int64]) -> Cluster {
+  private func cluster(seed: UInt64, wrongBy offsets: [Int64], released: UInt64 = 0) -> Cluster {
     var cluster = Cluster(seed: seed)
     var settings = Settings()
-    settings.released = 0
+    settings.released = released
     for (host, offset) in offsets.enumerated() {
       cluster.addHost(seeds: host == 0 ? [] : [[0]], settings: settings)
       cluster.perform(.turnClock(host, by: .microseconds(offset)))
@@ -61,9 +61,11 @@ import UnumSimulation
     #expect(times[20] < 1.4 && times[39] < 2.5, "\(times)")
   }
 
-  /// Every kind of fault except those that turn clocks, because the test turns them, and timed writes, which would
-  /// still end after it.
-  private static let kinds = FaultKind.plain.filter { ![.clockJump, .restartInThePast, .timedWrites].contains($0) }
+  /// Every kind of fault except those that turn clocks, because the test turns them, and timed and forced
+  /// writes, whose timers would still end after it.
+  private static let kinds = FaultKind.plain.filter {
+    ![.clockJump, .restartInThePast, .timedWrites, .forcedWrites].contains($0)
+  }
 
   /// A trial in which each clock is set again and again, wrong by up to this many years.
   private func trial(seed: UInt64, years: Int64, isSetRight: Bool) -> Cluster {
@@ -115,6 +117,19 @@ import UnumSimulation
     cluster.settle(within: .seconds(120))
     QuiescenceCheck.run(on: &cluster)
     #expect(cluster.violation == nil, "seed \(seed)")
+  }
+
+  /// Host 0 has the wrong clock; in the last case one that was never set.
+  @Test(arguments: [5_000_000, -5_000_000, year / 365, -year / 365, year, -year, -50 * year])
+  func `forced writes converge, and leave the value writable, with a wrong clock`(error: Int64) {
+    var cluster = cluster(seed: 5, wrongBy: [error, 0, 0], released: error < -Self.year ? Settings().released : 0)
+    for (value, host) in [1, 0, 2, 0, 1].enumerated() {
+      cluster.perform(.write(host, .set(Int64(value)), isForced: true))
+      cluster.run(for: .seconds(3))
+      let held: [Int64] = (0..<3).map { cluster.stamp(of: $0).value }
+      #expect(held == [Int64](repeating: Int64(value), count: 3))
+    }
+    #expect(cluster.violation == nil)
   }
 
   @Test(arguments: [1, 5])

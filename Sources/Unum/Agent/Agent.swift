@@ -67,8 +67,9 @@ final class Agent: Sendable {
 
   // MARK: Client requests; each completion is called exactly once, on any thread
 
-  func write(_ change: Write.Change, by writer: History.Source?, completion: @escaping WriteCompletion) {
-    request(for: .init(request: .write, writer: writer, completion: completion)) { .writeRequested(change, $0) }
+  func write(_ write: Write, by writer: History.Source?, completion: @escaping WriteCompletion) {
+    let client = AgentState.Client(request: .write, writer: writer, isForced: write.isForced, completion: completion)
+    request(for: client) { .writeRequested(write.change, $0, isForced: write.isForced) }
   }
 
   /// Submits an operation to the voters. Call it only in a cluster that has voters.
@@ -159,7 +160,11 @@ extension Agent {
 
   func give(_ answer: Answer, to client: AgentState.Client?) {
     guard let client else { return }
-    let result = answer.result(of: client.request, voters: consensus)
+    var result = answer.result(of: client.request, voters: consensus)
+    if client.isForced, case .done(let stamp) = answer {
+      let obstacle = core.withLockedValue { $0.unforced.removeValue(forKey: stamp) }
+      result = .success(WriteResult(stamp: stamp, warning: obstacle?.warning(about: stamp)))
+    }
     if let writer = client.writer, case .success(let written) = result {
       let isRepetition = history.withLockedValue { $0.add(written.stamp, from: writer, at: Now.timeOfDay) }
       log.write(accepted: written.stamp, from: writer, isRepetition: isRepetition)

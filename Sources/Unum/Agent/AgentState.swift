@@ -37,6 +37,7 @@ struct AgentState {
     let request: Request
     /// The writer, if the request is a write. The log and the history then show an accepted stamp as written here.
     var writer: History.Source?
+    var isForced = false
     let completion: WriteCompletion
   }
 
@@ -51,6 +52,8 @@ struct AgentState {
   var lastRequest: UInt64 = 0
   var recorder: EventRecorder
   var waiting: [RequestID: Client] = [:]
+  /// Why writes that are not answered yet could not be forced.
+  var unforced: [Stamp: ForcedWrite.Obstacle] = [:]
 
   /// Copies the node and its recorded events for a replay; nil before the node exists, or if nothing is recorded.
   mutating func copy(at now: Instant) -> (node: Node, past: EventRecorder)? {
@@ -82,12 +85,13 @@ struct AgentState {
   /// ping that is not needed. A reset at every change would cost a stream of writes more than it saves.
   private static let slack: Duration = .milliseconds(100)
 
-  private func publish(_ effect: Effect, waking wakeups: inout [ChangeSubscription.Wakeup]) {
+  private mutating func publish(_ effect: Effect, waking wakeups: inout [ChangeSubscription.Wakeup]) {
     switch effect {
     case .publish(let stamp), .retract(let stamp):
       wakeups += published.wakeupsAfterChanging(.value) { $0.stamp = stamp }
     case .readiness(let state): wakeups += published.wakeupsAfterChanging(.readiness) { $0.show(state) }
     case .publishMembers: wakeups += published.wakeupsAfterChanging(.members) { $0.memberChanges += 1 }
+    case .report(.notForced(let stamp, let obstacle)): unforced[stamp] = obstacle
     default: break
     }
   }

@@ -65,7 +65,7 @@ extension UnumNode {
       return completion(.failure(.noVoters))
     }
     guard let agent = writingAgent else { return completion(.failure(.notReady(readiness))) }
-    agent.write(write.change, by: writer, completion: completion)
+    agent.write(write, by: writer, completion: completion)
   }
 
   /// Makes a write, and calls back once it has the copies that it wants, or the wait for them is cancelled.
@@ -84,7 +84,12 @@ extension UnumNode {
         return completion(Receipt(agreed: new.stamp, by: voters, after: waited).result)
       }
       let left = min(max(hasVoters ? timeout - waited : timeout, .zero), .seconds(3600))
-      agent.waitForCopies(of: new.stamp, goal, within: left, until: cancellation, completion: completion)
+      agent.waitForCopies(of: new.stamp, goal, within: left, until: cancellation) { result in
+        guard let warning = new.warning else { return completion(result) }
+        completion(
+          result.map { WriteResult(stamp: $0.stamp, receipt: $0.receipt, warning: warning) }
+            .mapError { StoreError($0.code, "\($0) \(warning)", receipt: $0.receipt) })
+      }
     }
   }
 

@@ -188,15 +188,19 @@ public final class ClusterClient: ValueStore {
   /// Writes to the best node. The write reaches a second node only if the first certainly has not applied it. The
   /// write's timeout counts for each node that is asked, in whole milliseconds.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
+    struct Warned: Decodable { var warning: String? }
     try write.validate()
     return try await bestAfterProbing { node throws(NodeFailure) in
       var request = ClientRequest(write.change, query: sessionQuery)
       request.condition = write.condition
       request.query["wait"] = write.copies?.text
       request.query["timeout"] = write.timeLimit?.asParameter
+      // A node refuses the parameter for a sum, which voters order anyway.
+      if write.isForced, !write.needsVoters { request.query["force"] = "" }
       let answer = try await ask(node, request, within: timeout + (write.timeLimit ?? .zero))
       let receipt = write.copies == nil ? nil : try answer.decoded() as Receipt
-      let result = WriteResult(stamp: try answer.decoded(), receipt: receipt)
+      let warning = write.isForced ? (try answer.decoded() as Warned).warning : nil
+      let result = WriteResult(stamp: try answer.decoded(), receipt: receipt, warning: warning)
       keep(answer.head.session(at: result.stamp))
       return (result, answer.head.state)
     } verdict: { failure in

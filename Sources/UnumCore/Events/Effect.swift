@@ -63,6 +63,8 @@ package enum Report: Equatable, Sendable {
   case writeOverwritten(Stamp, by: Stamp)
   /// This many of this node's writes may be lost: nobody can tell whether this stamp was written on top of them.
   case writesUnknown(UInt64, since: Stamp)
+  /// A write that was to be forced is only a plain one. This comes before its answer.
+  case notForced(Stamp, because: ForcedWrite.Obstacle)
   /// A member's status changed, or a member was seen for the first time (`from` is nil).
   case memberChanged(name: String, Address, from: MemberStatus?, to: MemberStatus, because: StatusChangeReason)
   /// A dead or left member was forgotten.

@@ -6,7 +6,8 @@ extension Event {
     case .timePassed: "its timer fires"
     case .received(let bytes, let from): "\(datagram(bytes)) from \(from)"
     case .dropped(let reason, let from): "a datagram from \(from), dropped unread: \(reason.rawValue)"
-    case .writeRequested(let change, let request): "request \(request.number): \(change.inWords)"
+    case .writeRequested(let change, let request, let isForced):
+      "request \(request.number): \(change.inWords)\(isForced ? ", forced" : "")"
     case .operationRequested(let operation, let request, _): "request \(request.number): \(operation.inWords)"
     case .notified(let stamp, _, let notifier, let request):
       "request \(request.number): notify of \(stamp.inWords) by \(notifier)"

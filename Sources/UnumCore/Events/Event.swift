@@ -10,7 +10,7 @@ package enum Event: Equatable, Sendable {
   case dropped(DropReason, from: Address)
   /// A client asks for this valid change. One `Effect.answer` follows, as soon as the node knows the cluster's stamp
   /// and its disk, if it has one, has the write.
-  case writeRequested(Write.Change, RequestID)
+  case writeRequested(Write.Change, RequestID, isForced: Bool = false)
   /// A client asks for an operation by consensus, which needs voters; with voters, `writeRequested` becomes one too.
   /// The answer comes within this time, or by default within `Settings.consensusTimeout`.
   case operationRequested(ConsensusOperation, RequestID, within: Duration? = nil)

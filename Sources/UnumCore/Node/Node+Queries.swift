@@ -38,6 +38,7 @@ extension Node {
       addressProblem: lifecycle.reachability.complaint?.why,
       isLeaving: lifecycle.isLeaving, members: views, convergence: count, sets: register.ownWrites.accepted,
       overwrittenWrites: register.ownWrites.overwritten, unknownWrites: register.ownWrites.unknown,
+      replacedWrites: register.ownWrites.replaced,
       clocksAhead: clocksAhead, retractions: register.retractions, localHealth: detector.probe.localHealth,
       counters: outbox.counters, consensus: consensus)
   }

@@ -99,11 +99,12 @@ package struct Node: Equatable, Sendable {
     case .received(let bytes, let source): receive(bytes, from: source)
     case .dropped(let reason, let source): dropped(reason, from: source)
     case .operationRequested(let operation, let request, let timeout): ask(operation, request, within: timeout)
-    case .writeRequested(let change, let request) where context.settings.voters != nil:
+    case .writeRequested(let change, let request, _) where context.settings.voters != nil:
       ask(ConsensusOperation(change), request, within: nil)
-    case .writeRequested(let change, let request):
+    case .writeRequested(let change, let request, let isForced):
       replica.set(
-        change, request, readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context,
+        Write(change, isForced: isForced), request, readiness: lifecycle.readiness,
+        isAuthoritative: lifecycle.gate.isAuthoritative, context,
         into: &outbox)
     case .notified(let stamp, let lineage, let notifier, let request):
       replica.notified(of: StampWithLineage(stamp, lineage), by: notifier, request, context, into: &outbox)

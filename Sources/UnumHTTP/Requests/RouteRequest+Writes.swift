@@ -31,6 +31,7 @@ extension RouteRequest {
     var write = Write(try change(), ifCurrent: try condition())
     write.timeout = try timeout(hasVoters: hasVoters)
     write.copies = try copies()
+    write.isForced = try isOn("force")
     return write
   }
 
@@ -173,7 +174,9 @@ extension RouteRequest {
     return time
   }
 
-  func isLinearizable() throws(HTTPProblem) -> Bool {
-    try parameter("linearizable", is: "true, false or empty") { $0.isEmpty ? true : Bool($0) } ?? false
+  func isLinearizable() throws(HTTPProblem) -> Bool { try isOn("linearizable") }
+
+  private func isOn(_ name: String) throws(HTTPProblem) -> Bool {
+    try parameter(name, is: "true, false or empty") { $0.isEmpty ? true : Bool($0) } ?? false
   }
 }

@@ -359,9 +359,11 @@ extension UnumRoutes {
       guard allows(.read, in: request) else { return .ready(RouteResponse()) }
       return .ready(
         response(about: written.stamp) {
-          slot == nil
+          slot == nil && written.warning == nil
             ? RouteResponse(written.stamp, request.format, timeLeft: $0)
-            : RouteResponse(request.format, text: String(written.stamp.value), json: JSON.WithTimeLeft(written, $0))
+            : RouteResponse(
+              request.format, text: String(written.stamp.value) + (written.warning.map { "\n\($0)\n" } ?? ""),
+              json: JSON.WithTimeLeft(written, $0))
         })
     }
   }

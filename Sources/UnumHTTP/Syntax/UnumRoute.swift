@@ -110,9 +110,10 @@ extension UnumRoute {
     case .set:
       .init(
         "/set", arguments: "/<n>", .writes, needs: .write, methods: [.POST, .PUT], withArguments: [.GET, .POST, .PUT],
-        parameters: ["seen", "wait", "timeout", "for", "then"],
+        parameters: ["seen", "wait", "timeout", "for", "then", "force"],
         examples: [
           ("/5", "writes 5, also with GET"), ("/5?for=30m&then=0", "writes 5, and 0 half an hour later"),
+          ("/5?force", "wins over earlier writes on all sides of a partition"),
           ("/bit-3/on", "turns one bit on, or off"),
         ])
     // Only POST adds, because proxies may send a GET or a PUT twice.

@@ -117,7 +117,8 @@ extension Cluster {
     case .resume(let host): resume(host)
     case .leave(let host): leave(host)
     case .set(let host, let value): handle(.setRequested(value, nextRequest()), on: host)
-    case .write(let host, let change): handle(.writeRequested(change, nextRequest()), on: host)
+    case .write(let host, let change, let isForced):
+      handle(.writeRequested(change, nextRequest(), isForced: isForced), on: host)
     case .awaitCopies(let host, let goal): awaitCopies(goal, on: host)
     case .notify(let host, let ahead, let value): notify(host, of: value, in: nodes[host].stamp.generation + ahead)
     case .notifyNearCeiling(let host, let gap, let value):
@@ -182,7 +183,7 @@ extension Cluster {
     case .fillDisk(let host, let isFull): hosts[host].disk?.isFull == !isFull
     case .slowDisk(let host, let delay): hosts[host].syncDelay != delay && (hosts[host].disk != nil || delay == .zero)
     case .pause(let host), .set(let host, _), .awaitCopies(let host, _), .notify(let host, _, _),
-      .notifyNearCeiling(let host, _, _), .write(let host, _), .operate(let host, _, _, _), .forgeVote(let host, _):
+      .notifyNearCeiling(let host, _, _), .write(let host, _, _), .operate(let host, _, _, _), .forgeVote(let host, _):
       hosts[host].activity == .running
     case .renumber(let host):
       hosts[host].activity == .running && hosts[host].advertised == nil && !hosts[host].isRenumbered

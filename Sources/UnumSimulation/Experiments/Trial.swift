@@ -43,10 +43,10 @@ package struct Trial: Sendable {
     self.faults = faults
   }
 
-  /// The same trial without timed writes and single bits.
+  /// The same trial without timed and forced writes, and single bits.
   package var untimed: Trial {
     var trial = self
-    trial.kinds.removeAll { $0 == .timedWrites }
+    trial.kinds.removeAll { $0 == .timedWrites || $0 == .forcedWrites }
     return trial
   }
 

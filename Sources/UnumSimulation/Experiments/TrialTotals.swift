@@ -38,6 +38,8 @@ package struct TrialTotals: Sendable {
     trial.drawsRates = true
     var timers = Generator(seed: seed, for: "timers")
     if !timers.chance(TrialTotals.shareWithTimers) { trial = trial.untimed }
+    // A forced write hides which of the writes before it were lost, so half of these trials go without.
+    if timers.chance(0.5) { trial.kinds.removeAll { $0 == .forcedWrites } }
     var shape = Generator(seed: seed, for: "shape")
     if shape.chance(0.3) { trial.seedless = 1 + shape.below(2) }
     if shape.chance(0.2) {
@@ -77,6 +79,7 @@ package struct TrialTotals: Sendable {
     trial.kinds = FaultKind.allCases.filter { kind in
       switch kind {
       case .timedWrites: hasTimers
+      case .forcedWrites: false
       case .clonedDisk: image.chance(0.3)
       case .sites: sites.chance(0.3)
       default: shape.chance(share) || !FaultKind.plain.contains(kind)

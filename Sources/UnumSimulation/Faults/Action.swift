@@ -24,7 +24,7 @@ package enum Action: Equatable, Sendable {
   /// A client writes.
   case set(Int, Int64)
   /// A client asks for any change that needs no voters.
-  case write(Int, Write.Change)
+  case write(Int, Write.Change, isForced: Bool = false)
   /// A client waits until enough members have the host's current stamp.
   case awaitCopies(Int, CopyGoal)
   /// Somebody outside the cluster posts a notify: a generation this far above the host's, and a value.

@@ -12,7 +12,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
   // The world outside.
   case lostNames, slowNames, oddNames, falseNames, noise, lies, forgeries, flood
   // Load.
-  case writes, notifies, highNotifies, copies, timedWrites
+  case writes, notifies, highNotifies, copies, timedWrites, forcedWrites
   // Only with voters.
   case operations, turmoil, powerCut, wipedDisk, duplicateName, forgedVotes, voterPartition, emptyStart, restoredDisk
   case clonedDisk, sites

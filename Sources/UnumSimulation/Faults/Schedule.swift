@@ -59,6 +59,7 @@ package struct Schedule: Sendable {
       OutsideFaults.plan(kind, &episodes)
     case .sites: NetworkFaults.planSites(&episodes)
     case .timedWrites: TimedWriteEpisodes.plan(hasVoters: roles != nil, &episodes)
+    case .forcedWrites: TimedWriteEpisodes.planForced(&episodes)
     case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes, .voterPartition, .emptyStart,
       .restoredDisk, .clonedDisk:
       guard let roles else { preconditionFailure("\(kind) needs voters") }

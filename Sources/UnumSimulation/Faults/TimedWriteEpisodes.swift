@@ -1,6 +1,7 @@
 internal import UnumCore
 
-/// Plans timed writes and changes of single bits. Timers are short, so that many end before other load overwrites them.
+/// Plans timed and forced writes, and changes of single bits. Timers are short, so that many end before other load
+/// overwrites them.
 enum TimedWriteEpisodes {
   static func plan(hasVoters: Bool, _ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
@@ -19,6 +20,17 @@ enum TimedWriteEpisodes {
       let change = episodes.generator.pick(changes)
       let wait = episodes.randomWait(within: duration)
       episodes.addWrite(change, hasVoters, at: begin + wait)
+    }
+  }
+
+  /// Plans forced writes of every kind. Voters have no use for them.
+  static func planForced(_ episodes: inout EpisodeGenerator) {
+    episodes.plan(every: 2, lasting: 1) { episodes, begin, _ in
+      let value = Int64(episodes.generator.below(1000))
+      let changes = [.set(value), .set(value), episodes.timed(value, for: .seconds(1)), episodes.randomBit(false)]
+      let host = episodes.randomHost()
+      episodes.add(.write(host, episodes.generator.pick(changes), isForced: true), at: begin)
+      if episodes.generator.chance(0.3) { episodes.add(.awaitCopies(host, .majority), at: begin + .microseconds(1)) }
     }
   }
 }

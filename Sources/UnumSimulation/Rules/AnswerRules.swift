@@ -50,7 +50,7 @@ struct AnswerRules {
 
   private mutating func note(_ event: Event, held: Stamp, _ history: inout WriteHistory) {
     switch event {
-    case .writeRequested(let change, let request):
+    case .writeRequested(let change, let request, _):
       outstanding.append((request, change))
       // The node may hold what the client asked for, whatever it answers.
       if let stamp = change.expectedStamp(onTopOf: held) { history.mayHold(stamp) }

@@ -11,13 +11,16 @@ struct StampRules {
   /// The bases of the writes that wait for the disk, by generation.
   private var bases: [UInt64: Stamp] = [:]
   /// Generations whose write was made in one step with the one before, and on top of it.
-  private var chained: Set<UInt64> = []
+  private var chained: [ClosedRange<UInt64>] = []
   /// The base of the next write.
   private var latest: Stamp
   /// The latest write that was accepted.
   private var ownWrite: Stamp?
   /// The changes of unanswered requests.
   private var changes: [RequestID: Write.Change] = [:]
+  /// The requests for forced writes, and the stamps that the node has said it could not force.
+  private var forced: Set<RequestID> = []
+  private var unforced: Set<Stamp> = []
 
   init(_ stamp: Stamp = .initial) {
     published = stamp
@@ -28,8 +31,9 @@ struct StampRules {
   mutating func check(
     _ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout ViolationCollector
   ) {
+    checkForced(step, released: released, history, &findings)
     noteBase(step)
-    if case .writeRequested(let change, let request) = step.event { changes[request] = change }
+    if case .writeRequested(let change, let request, _) = step.event { changes[request] = change }
     var before = published
     for effect in step.effects {
       switch effect {
@@ -57,15 +61,42 @@ struct StampRules {
         if case .notified(_, _, _, request) = step.event { break }
         ownWrite = overwritten.contains(stamp) ? nil : stamp
         accepted.insert(stamp)
-        let base = bases[stamp.generation] ?? before
-        history.wrote(stamp, onTopOf: base)
-        if let change = changes.removeValue(forKey: request) { check(stamp, of: change, onTopOf: base, &findings) }
-        if chained.contains(stamp.nextGeneration) { bases[stamp.nextGeneration] = stamp }
+        link(stamp, of: request, to: bases[stamp.generation] ?? before, &history, &findings)
       case .answer(let request, _): changes[request] = nil
       default: break
       }
     }
     if step.stamp != published { findings.broken(.publishedIsHeld, "holds \(step.stamp), published \(published)") }
+  }
+
+  private mutating func link(
+    _ stamp: Stamp, of request: RequestID, to base: Stamp, _ history: inout WriteHistory,
+    _ findings: inout ViolationCollector
+  ) {
+    let change = changes.removeValue(forKey: request)
+    if chained.contains(where: { $0.contains(stamp.nextGeneration) }) { bases[stamp.nextGeneration] = stamp }
+    guard forced.remove(request) == nil || unforced.contains(stamp) else { return history.forced(stamp) }
+    history.wrote(stamp, onTopOf: base)
+    if let change { check(stamp, of: change, onTopOf: base, &findings) }
+  }
+
+  /// Checks a forced write that gets its stamp at once, as all do but those in a node's first moments.
+  private mutating func checkForced(
+    _ step: Step, released: UInt64, _ history: WriteHistory, _ findings: inout ViolationCollector
+  ) {
+    for case .report(.notForced(let stamp, _)) in step.effects {
+      unforced.insert(stamp)
+      guard step.wall >= released, stamp.generation <= step.wall / 1000 + 1001 else { continue }
+      findings.broken(.forcedWritesWin, "\(stamp) was not forced, although the clock allowed it")
+    }
+    guard case .writeRequested(_, let request, true) = step.event, !step.hasVoters else { return }
+    forced.insert(request)
+    let isMade =
+      step.latest == step.stamp ? step.effects.contains { $0.isAcceptance(of: step.latest) } : step.latest != latest
+    guard isMade, !unforced.contains(step.latest), let rival = history.greatest(below: step.wall / 1000),
+      rival >= step.latest
+    else { return }
+    findings.broken(.forcedWritesWin, "\(step.latest) was forced, and is not above \(rival)")
   }
 
   /// Notes the base of a write that nobody sees yet. Several writes of one step are made on top of each other.
@@ -75,7 +106,7 @@ struct StampRules {
     let base = max(latest, step.stamp)
     bases[base.nextGeneration] = base
     if base.nextGeneration < step.latest.generation {
-      chained.formUnion(base.nextGeneration + 1...step.latest.generation)
+      chained.append(base.nextGeneration + 1...step.latest.generation)
     }
   }
 

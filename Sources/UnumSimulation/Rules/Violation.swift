@@ -21,6 +21,9 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case answeredOnce
     /// A node accepts the value that the client asked for, on top of the stamp that it held.
     case answersAreTrue
+    /// A forced write is above every stamp that was written before it on any host, and is not ahead of its node's clock.
+    /// A node makes a plain write instead only if its clock is unset, or its own stamp is ahead.
+    case forcedWritesWin
     /// When another value takes the generation of a write, the node that accepted the write reports it as overwritten.
     case lossIsTold
     /// No write is reported as overwritten by a write that was made on top of it, or reported twice.

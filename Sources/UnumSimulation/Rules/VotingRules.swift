@@ -63,7 +63,8 @@ struct VotingRules {
     checkTime(step, &findings)
     if let disk, !ledger.hasSeated(disk) { checkUnready(step, &findings) }
     switch step.event {
-    case .writeRequested(let change, let request): begin(ConsensusOperation(change), request, within: nil, shown, step)
+    case .writeRequested(let change, let request, _):
+      begin(ConsensusOperation(change), request, within: nil, shown, step)
     case .operationRequested(let operation, let request, let timeout):
       begin(operation, request, within: timeout, shown, step)
     default: break

@@ -35,6 +35,12 @@ struct WriteHistory {
 
   func wasWritten(_ stamp: Stamp) -> Bool { written.contains(stamp) }
 
+  /// The greatest stamp so far whose generation is below this one.
+  func greatest(below generation: UInt64) -> Stamp? { written.filter { $0.generation < generation }.max() }
+
+  /// Notes a forced write. It has no base, so every path ends there.
+  mutating func forced(_ stamp: Stamp) { brought.insert(stamp) }
+
   /// Notes a stamp that a notify brought. If no node wrote it, it comes from outside.
   mutating func brought(_ stamp: Stamp) {
     written.insert(stamp)

@@ -26,15 +26,21 @@ public struct Write: Equatable, Sendable {
   /// How long a node waits for the voters and the copies together, if there are either; nil for two seconds. The most
   /// is two minutes with voters, and without them an hour, or five minutes over HTTP.
   public var timeout: Duration?
+  /// Whether the write takes the node's clock, in milliseconds since 1970, as its generation. It then wins over all
+  /// earlier writes on every side of a partition, provided that no stamp there is ahead of that clock. With voters
+  /// every write wins over earlier ones, so this changes nothing.
+  public var isForced: Bool
 
   /// Makes a write from its parts.
   public init(
-    _ change: Change, ifCurrent condition: Stamp? = nil, waitFor copies: CopyGoal? = nil, timeout: Duration? = nil
+    _ change: Change, ifCurrent condition: Stamp? = nil, waitFor copies: CopyGoal? = nil, timeout: Duration? = nil,
+    isForced: Bool = false
   ) {
     self.change = change
     self.condition = condition
     self.copies = copies
     self.timeout = timeout
+    self.isForced = isForced
   }
 
   /// Whether the write depends on the present value, which only a cluster with voters can know.
@@ -65,17 +71,24 @@ public struct WriteResult: Equatable, Sendable {
   public var stamp: Stamp
   /// Who holds the write, and how long that took; nil unless it waited for copies.
   public var receipt: Receipt?
+  /// Why a write that was to be forced is only a plain one, as a sentence; otherwise nil.
+  public var warning: String?
 
   /// Makes a result from its parts.
-  public init(stamp: Stamp, receipt: Receipt? = nil) {
+  public init(stamp: Stamp, receipt: Receipt? = nil, warning: String? = nil) {
     self.stamp = stamp
     self.receipt = receipt
+    self.warning = warning
   }
 }
 
 extension WriteResult: Encodable {
-  /// Writes the answer to `/set`: the receipt if there is one, and else the stamp.
+  private enum CodingKeys: CodingKey { case warning }
+
+  /// Writes the answer to `/set`: the receipt if there is one, and else the stamp; and any warning.
   public func encode(to encoder: any Swift.Encoder) throws {
     try receipt?.encode(to: encoder) ?? stamp.encode(to: encoder)
+    var fields = encoder.container(keyedBy: CodingKeys.self)
+    try fields.encodeIfPresent(warning, forKey: .warning)
   }
 }

@@ -57,7 +57,7 @@ struct NodeRules {
 
   private mutating func note(_ event: Event) {
     switch event {
-    case .writeRequested(_, let request), .operationRequested(_, let request, _), .notified(_, _, _, let request),
+    case .writeRequested(_, let request, _), .operationRequested(_, let request, _), .notified(_, _, _, let request),
       .copiesWanted(_, _, _, let request):
       unanswered.insert(request)
     case .leaveRequested: isAskedToLeave = true

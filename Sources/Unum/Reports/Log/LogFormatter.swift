@@ -43,6 +43,7 @@ package struct LogFormatter: Sendable {
       Self.newValueLine(
         timed.end ?? timed, notifier: "\(Self.timer) (the end of the timed write \(timed.text))")
     case .writeOverwritten(let write, let winner): Self.overwrittenLine(write, winner)
+    case .notForced(let stamp, let obstacle): LogLine(.warning, obstacle.warning(about: stamp))
     case .writesUnknown(let count, let stamp): Self.unknownLine(count, stamp)
     case .stampGivenUp(let stamp, let other): Self.discardedLine(stamp, other)
     case .initialValuesDiffer(let name, let address, let theirs, let ours):
@@ -274,5 +275,18 @@ extension LogFormatter {
       .critical,
       "The disk failed (\(reason)): this node takes no writes; reads and gossip continue. Repair the disk. If it has "
         + "reported an error, restart the node too; a disk that only hangs is used again as soon as it answers")
+  }
+}
+
+extension ForcedWrite.Obstacle {
+  /// The warning for the log and for the client.
+  func warning(about stamp: Stamp) -> String {
+    let cause =
+      switch self {
+      case .beforeRelease: "this node's clock is not set. Set it, or use another node"
+      case .stampAhead(let milliseconds):
+        "the generation is \(milliseconds / 1000) s ahead of this node's clock. Check the clocks of all nodes"
+      }
+    return "Could not force \(stamp.inWords), so it is a plain write, which may lose after a partition: \(cause)."
   }
 }

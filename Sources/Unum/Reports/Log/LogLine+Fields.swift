@@ -9,6 +9,7 @@ extension LogLine {
     case .valueChanged(_, let stamp, let notifier): event("value_changed", stamp, ["member": notifier])
     case .timerEnded(let timed): event("timer_ended", timed.end ?? timed, ["timed_write": timed.text])
     case .writeOverwritten(let write, let winner): event("write_overwritten", write, ["winner": winner.text])
+    case .notForced(let stamp, _): event("write_not_forced", stamp)
     case .writesUnknown(let count, let stamp): event("writes_unknown", stamp, ["count": count])
     case .stampGivenUp(let stamp, _): event("value_discarded", stamp)
     case .initialValuesDiffer(let name, let address, let theirs, _):

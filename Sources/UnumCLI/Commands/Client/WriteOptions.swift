@@ -27,7 +27,7 @@ struct SetCommand: AsyncParsableCommand {
 
   func run() async throws {
     try options.refuseOptions(among: words)
-    try await options.write.run(words, change: options.change)
+    try await options.write.run(words, isForced: options.force, change: options.change)
   }
 }
 
@@ -41,6 +41,7 @@ struct SetOptions: ParsableArguments {
     parsing: .unconditional,
     help: ArgumentHelp("The value that follows after --for; the one before if unset.", valueName: "value"))
   var then: String?
+  @Flag(help: "Win over all earlier writes, also beyond a partition, if the clocks are right.") var force = false
   @OptionGroup var write: WriteOptions
   @Option(help: ArgumentHelp("Change only this bit, from 0 to 63; the value is then on or off.", valueName: "number"))
   var bit: String?
@@ -127,11 +128,11 @@ struct WriteOptions: ParsableArguments {
   }
 
   /// Sends the change that `parse` makes of the first word. The other words are addresses.
-  func run(_ words: [String], change parse: (String) throws -> Write.Change) async throws {
+  func run(_ words: [String], isForced: Bool = false, change parse: (String) throws -> Write.Change) async throws {
     let words = words.filter { $0 != "--" }
     let change = try parse(words.first ?? "")
     try options.check(etag: etag)
-    let write = try Write(change, ifCurrent: stamp(), waitFor: goal(), timeout: time())
+    let write = try Write(change, ifCurrent: stamp(), waitFor: goal(), timeout: time(), isForced: isForced)
     try await options.withClient(Array(words.dropFirst())) { client in
       let line: String
       do {
@@ -173,6 +174,7 @@ struct WriteOptions: ParsableArguments {
   private func send(_ write: Write, with client: ClusterClient) async throws -> String {
     do throws(StoreError) {
       let result = try await client.write(write)
+      if let warning = result.warning { Terminal.printError("warning: \(warning)") }
       return etag ? result.stamp.text : options.line(result.stamp, result)
     } catch {
       // Scripts repeat a write that needs voters after status 1, so an applied write must never exit with 1.

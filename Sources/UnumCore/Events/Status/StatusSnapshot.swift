@@ -21,6 +21,8 @@ public struct StatusSnapshot: Equatable, Sendable {
   public var overwrittenWrites: UInt64
   /// How many of those writes were replaced by a stamp whose lineage does not show whether it was written on them.
   public var unknownWrites: UInt64
+  /// How many of those writes were replaced by a later forced write.
+  public var replacedWrites: UInt64 = 0
   /// How many active members have an incarnation too far above our clock: one of the two clocks is wrong by days.
   public var clocksAhead: Int
   /// How many stamps we retracted because they were above the ceiling.

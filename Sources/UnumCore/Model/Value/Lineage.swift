@@ -23,6 +23,9 @@ package struct Lineage: Equatable, Hashable, Sendable {
   }
 
   package static let unknown = Lineage(recent: 0, older: 0)
+  /// The lineage of a forced write: no parent, and a mark beyond that gap, where other lineages have nothing. So the
+  /// next six writes on top of it show it too.
+  package static let forced = Lineage(recent: 1 << 16, older: 0)
 
   /// The hash by which a lineage names a stamp: 1 to 65,535.
   package static func hash(of stamp: Stamp) -> UInt16 {

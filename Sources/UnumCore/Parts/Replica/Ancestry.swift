@@ -11,6 +11,7 @@ struct Ancestry: Equatable, Sendable {
   private var hashes: [UInt16] = []
   /// The generation since which there has been no gap. Hashes between it and `first` were dropped for their age.
   private var origin: UInt64 = 0
+  private var isOriginForced = false
 
   /// Whether voters order all writes, so that there are no concurrent stamps.
   let isAgreed: Bool
@@ -32,6 +33,9 @@ struct Ancestry: Equatable, Sendable {
   /// Like `contains(_:)`, for a stamp that was an ancestor before the last change: true if only its age dropped it.
   func stillContains(_ stamp: Stamp) -> Bool? { (origin..<first).contains(stamp.generation) ? true : contains(stamp) }
 
+  /// The generation of the forced write that led to the latest stamp; 0 if we know of none.
+  var forcedGeneration: UInt64 { isOriginForced ? origin : 0 }
+
   /// Makes this write the latest. Keeps the known hashes up to the last ancestor that its lineage shares with us.
   mutating func follow(_ write: StampWithLineage) {
     // After a stamp without a lineage, the next one's may reach further back than we do.
@@ -44,6 +48,7 @@ struct Ancestry: Equatable, Sendable {
       guard ancestor != 0 else {
         first = write.generation + 1 - distance
         origin = first
+        isOriginForced = write.lineage.entry(distance + 1) != 0
         hashes.removeAll()
         break
       }

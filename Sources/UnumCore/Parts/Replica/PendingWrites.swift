@@ -12,7 +12,7 @@ struct PendingWrites: Equatable, Sendable {
   /// What a write waits for.
   private enum State: Equatable, Sendable {
     /// The write waits for the cluster's stamp, because it goes on top of that.
-    case firstStamp(Write.Change)
+    case firstStamp(Write)
     case disk(StampWithLineage)
   }
 
@@ -51,7 +51,7 @@ struct PendingWrites: Equatable, Sendable {
   var awaitFirstStamp: Bool { if case .firstStamp = list.first?.state { true } else { false } }
 
   /// Adds a write that came before the cluster's stamp.
-  mutating func add(_ change: Write.Change, _ request: RequestID, at now: Instant) {
+  mutating func add(_ change: Write, _ request: RequestID, at now: Instant) {
     earlyDeadline = min(earlyDeadline, now + PendingWrites.earlyTimeout)
     list.append(Waiting(request: request, state: .firstStamp(change)))
   }
@@ -62,7 +62,7 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   /// Removes and returns the writes that wait for the cluster's stamp.
-  mutating func takeEarly() -> [(change: Write.Change, request: RequestID)] {
+  mutating func takeEarly() -> [(change: Write, request: RequestID)] {
     let early = list.compactMap { write in
       if case .firstStamp(let change) = write.state { (change, write.request) } else { nil }
     }

@@ -30,8 +30,13 @@ package struct Register: Equatable, Sendable {
   package var latest: StampWithLineage { unaccepted ?? held }
 
   /// Writes a value on top of the latest one; nil when that would pass the ceiling. Nobody sees it before `accept`.
-  mutating func write(_ value: Int64, timer: Stamp.Timer? = nil, ceiling: UInt64) -> StampWithLineage? {
-    let new = latest.next(value, timer: timer)
+  /// - Parameter forced: the generation of a forced write.
+  mutating func write(_ value: Int64, timer: Stamp.Timer? = nil, forced: UInt64? = nil, ceiling: UInt64)
+    -> StampWithLineage?
+  {
+    let new =
+      forced.map { StampWithLineage(Stamp(generation: $0, value: value, timer: timer), .forced) }
+      ?? latest.next(value, timer: timer)
     guard new.stamp.lastGeneration <= ceiling else { return nil }
     ancestry.follow(new)
     unaccepted = new
@@ -39,8 +44,11 @@ package struct Register: Equatable, Sendable {
   }
 
   /// Accepts a write of ours, once the disk, if any, has it. A greater stamp may have come meanwhile.
-  mutating func accept(_ write: StampWithLineage, at now: Instant) {
-    ownWrites.accept(write.stamp)
+  /// - Parameter clock: the wall clock in milliseconds.
+  mutating func accept(_ write: StampWithLineage, at now: Instant, clock: UInt64 = 0) {
+    // A forced write that waits for the disk behind this one came later, whatever the clock says by now.
+    let isFollowed = unaccepted != nil && write.generation < ancestry.forcedGeneration
+    ownWrites.accept(write.stamp, at: isFollowed ? 0 : clock)
     if unaccepted?.stamp == write.stamp { unaccepted = nil }
     if write.stamp > stamp { hold(write, at: now) }
   }
@@ -71,7 +79,10 @@ package struct Register: Equatable, Sendable {
   }
 
   /// Returns the writes of ours that were lost since the last call.
-  mutating func judge() -> OwnWriteOutcomes.Losses { ownWrites.judge { ancestry.stillContains($0) } }
+  mutating func judge() -> OwnWriteOutcomes.Losses {
+    ownWrites.replace(before: ancestry.forcedGeneration)
+    return ownWrites.judge { ancestry.stillContains($0) }
+  }
 
   /// Replaces our stamp with a lesser one. The ancestry is lost, so the outcomes of our writes become unknown.
   mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWriteOutcomes.Losses {

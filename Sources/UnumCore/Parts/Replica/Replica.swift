@@ -34,7 +34,7 @@ package struct Replica: Equatable, Sendable {
 
   /// Takes a client's write: at once if the node is authoritative, and otherwise when it becomes so.
   mutating func set(
-    _ change: Write.Change, _ request: RequestID, readiness: DetailedNodeState, isAuthoritative: Bool,
+    _ change: Write, _ request: RequestID, readiness: DetailedNodeState, isAuthoritative: Bool,
     _ context: Context, into outbox: inout Outbox
   ) {
     if readiness.refusesWrites { return outbox.emit(.answer(request, .notReady(readiness))) }
@@ -65,21 +65,24 @@ package struct Replica: Equatable, Sendable {
   }
 
   private mutating func write(
-    _ change: Write.Change, _ request: RequestID, _ context: Context, into outbox: inout Outbox
+    _ wanted: Write, _ request: RequestID, _ context: Context, into outbox: inout Outbox
   ) {
     // Only a sum can overflow, and that needs voters.
-    guard let (value, timer) = try? change.applied(to: register.latest.stamp) else {
+    guard let (value, timer) = try? wanted.change.applied(to: register.latest.stamp) else {
       return outbox.emit(.answer(request, .timerRunning(register.latest.stamp)))
     }
     let ceiling = context.ceiling.forMembers
-    guard let write = register.write(value, timer: timer, ceiling: ceiling) else {
+    let forced = wanted.isForced ? ForcedWrite.generation(onTopOf: register.latest.stamp, context) : nil
+    guard let write = register.write(value, timer: timer, forced: try? forced?.get(), ceiling: ceiling) else {
       return outbox.emit(.answer(request, .aboveCeiling(ceiling)))
     }
+    if case .failure(let obstacle) = forced { outbox.report(.notForced(write.stamp, because: obstacle)) }
     guard !writes.hasDisk else {
       writes.add(write, request)
       return store(context, into: &outbox)
     }
-    register.accept(write, at: context.time)
+    register.accept(write, at: context.time, clock: context.clockMilliseconds)
+    if forced != nil { report(register.judge(), into: &outbox) }
     publishOwnWrite(context, into: &outbox)
     outbox.emit(.answer(request, .done(write.stamp)))
   }
@@ -119,7 +122,7 @@ package struct Replica: Equatable, Sendable {
     let stored = writes.finishedStoring()
     let before = register.stamp
     for (write, _) in stored {
-      register.accept(write, at: context.time)
+      register.accept(write, at: context.time, clock: context.clockMilliseconds)
       report(register.judge(), into: &outbox)
     }
     if register.stamp != before { publishOwnWrite(context, into: &outbox) }

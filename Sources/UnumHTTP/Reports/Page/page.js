@@ -120,7 +120,7 @@ async function write(event) {
   try {
     const known = seen ? `&seen=${encodeURIComponent(stampText(seen))}` : "";
     const path = `/${button === "add" ? "add" : "set"}/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s${known}`
-      + timing.join("");
+      + timing.join("") + (byId("force").checked && button !== "add" ? "&force" : "");
     const answer = await ask(path, { method: "POST", headers: button === "swap" && { "If-Match": `"${basis}"` } });
     const result = await answer.json();
     // The user has been told the current value, and may decide again.

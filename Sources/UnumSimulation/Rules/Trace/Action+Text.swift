@@ -20,7 +20,8 @@ extension Action {
     case .resume(let host): "n\(host) resumes"
     case .leave(let host): "n\(host) is asked to leave"
     case .set(let host, let value): "a client sets \(value) on n\(host)"
-    case .write(let host, let change): "a client asks n\(host) to \(change.inWords)"
+    case .write(let host, let change, let isForced):
+      "a client asks n\(host) to \(change.inWords)\(isForced ? ", forced" : "")"
     case .awaitCopies(let host, let goal): "a client waits for copies of n\(host)'s value (\(goal))"
     case .notify(let host, let ahead, let value):
       "somebody outside notifies n\(host) of \(value), \(ahead) generations ahead"
