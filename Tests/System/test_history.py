@@ -162,3 +162,15 @@ def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logg
     assert "as alice@ops  repeated until 2" in unum("history", "--token-file", tokens, one.url).stdout
     until(lambda: "NewVal: 1 Gen: 16" in one.log())
     assert re.findall(r"(?i)(debug|info).* NewVal: 1 ", one.log()) == ["info", *["debug"] * 4, "info", "debug", "info"]
+
+
+def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request(start):
+    node = start(name="first")
+    for number in range(20):
+        other = start("--join", node.address, name=f"other{number}")
+        until(lambda: node.statuses().get(f"other{number}") == "alive")
+        other.process.terminate() if number else other.kill()
+        until(lambda: node.statuses()[f"other{number}"] == ("left" if number else "dead"))
+    table = unum("members", node.url).stdout
+    assert "\nNot shown: 1 dead, 19 left. " in table and "other0" not in table and table.endswith(", 1 is dead.\n")
+    assert unum("members", "--all", node.url).stdout.count("\nother") == 20

@@ -57,6 +57,42 @@ import UnumText
     #expect(lines[5...] == ["Of 7 writes to this node, 1 was overwritten, and 2 more may have been.", ""])
   }
 
+  @Test(
+    arguments: [
+      ([.alive, .dead, .left, .replaced], "1 of 2 others are current, 1 is dead."),
+      ([.dead, .dead], "0 of 2 others are current, 2 are dead."),
+    ] as [([MemberStatus], String)])
+  func `the summary counts the dead, but not those that left or moved`(statuses: [MemberStatus], summary: String) {
+    #expect(text(of: sample(statuses)).hasSuffix(": \(summary)\n"))
+  }
+
+  @Test func `a long table has the active members first, and the others only on request`() {
+    let statuses: [MemberStatus] = [.dead, .left, .dead, .suspect] + Array(repeating: .alive, count: 16)
+    func column(_ text: String) -> [String] {
+      text.split(separator: "\n").filter { $0.contains(":7946") }.map { String($0.split(separator: " ")[3]) }
+    }
+    let active = ["alive", "suspect"] + Array(repeating: "alive", count: 16)
+    let folded = text(of: sample(statuses))
+    #expect(column(folded) == active)
+    #expect(folded.contains("\nNot shown: 2 dead, 1 left. "))
+    let all = MembersText.text(NodeOverview(sample(statuses).status(), cluster: "demo"), showsAll: true)
+    #expect(column(all) == active + ["dead", "left", "dead"])
+    #expect(!all.contains("Not shown"))
+    #expect(column(text(of: sample(statuses.dropLast()))) == ["alive"] + statuses.dropLast().map(\.rawValue))
+  }
+
+  /// This node, and one other member for each status.
+  private func sample(_ statuses: [MemberStatus]) -> Sample {
+    var sample = Sample()
+    sample.members = [Sample.member("a", 1, isSelf: true)]
+    for (number, status) in zip(UInt32(2)..., statuses) {
+      var member = Sample.member("m\(number)", number, status: status)
+      if !member.isActive { member.convergence = nil }
+      sample.members.append(member)
+    }
+    return sample
+  }
+
   /// The last two have letters of Hangul that look like spaces, and a quote with an invisible mark behind it.
   @Test(arguments: [
     ("a  10.0.0.1:7946  8080  alive", "\"a  10.0.0.1:7946  8080  alive\""), ("", "\"\""), ("a\"  b", "\"a\\\"  b\""),

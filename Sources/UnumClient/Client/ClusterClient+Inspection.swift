@@ -27,7 +27,12 @@ extension ClusterClient {
   }
 
   /// The best node's member list, as the node writes it. It throws as ``members()`` does.
-  public func members(as format: Format) async throws(StoreError) -> String { try await page("members", as: format) }
+  /// - Parameters:
+  ///   - format: a table, or JSON.
+  ///   - showsAll: whether even a long table lists the members that are gone. JSON always does.
+  public func members(as format: Format, showsAll: Bool = false) async throws(StoreError) -> String {
+    try await page("members", query: showsAll ? ["all": ""] : [:], as: format)
+  }
 
   /// The last values that the best node has held, and who wrote them. It needs the scope `admin` where
   /// there are tokens, and throws as ``members()`` does.
@@ -40,8 +45,9 @@ extension ClusterClient {
   /// - Throws: `unavailable` if none is ready, with each node's reason.
   public func readiness() async throws(StoreError) -> String { try await page("readyz", as: .text) }
 
-  private func page(_ path: String, as format: Format) async throws(StoreError) -> String {
-    var request = ClientRequest(path)
+  private func page(_ path: String, query: [String: String] = [:], as format: Format) async throws(StoreError) -> String
+  {
+    var request = ClientRequest(path, query: query)
     request.accept = format.mediaType
     return try await best { node throws(NodeFailure) in
       let answer = try await ask(node, request)

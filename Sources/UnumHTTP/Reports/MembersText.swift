@@ -5,26 +5,43 @@ import UnumCore
 import UnumText
 
 enum MembersText {
+  /// The most members of a list that is always shown whole. A longer table would not fit a terminal of 24 lines.
+  private static let longestShortList = 20
+
   /// The whole report: the cluster's name, a warning, the table, and lines on convergence, timer, voters, lost writes.
-  static func text(_ overview: NodeOverview) -> String {
+  /// A long table has the active members first, and one line for those that are gone, unless `showsAll` is set.
+  static func text(_ overview: NodeOverview, showsAll: Bool = false) -> String {
     let status = overview.status
+    let isLong = status.members.count > longestShortList
+    let gone = isLong ? status.members.filter { !$0.isActive } : []
+    let shown = isLong ? status.members.filter(\.isActive) + (showsAll ? gone : []) : status.members
     let size = overview.size.map { ", of size \($0)" } ?? ""
     let heading =
       "Cluster \(UntrustedText.name(overview.cluster))\(size)\n\(overview.warning.map { "\($0).\n" } ?? "")\n"
     var rows = [["NAME", "ADDRESS", "HTTP", "STATUS", "VERSION", "INCARNATION", "GENERATION", "VALUE", "RTT", "COPY"]]
-    rows += status.members.map(row)
+    rows += shown.map(row)
     if status.members.contains(where: { $0.encryptionKey != nil }) {
-      let keys = status.members.map { $0.encryptionKey.map { $0.description } ?? "-" }
+      let keys = shown.map { $0.encryptionKey.map { $0.description } ?? "-" }
       rows = zip(rows, ["KEY"] + keys).map { $0 + [$1] }
     }
     if status.consensus != nil {
-      rows = zip(rows, ["ROLE"] + status.members.map { $0.role?.rawValue ?? "-" }).map { $0 + [$1] }
+      rows = zip(rows, ["ROLE"] + shown.map { $0.role?.rawValue ?? "-" }).map { $0 + [$1] }
     }
     let lines = [
       convergence(overview), timer(status.stamp, status.timeLeft), voters(status), initialValues(status),
       collisions(status),
     ]
-    return heading + Table.aligned(rows) + "\n" + lines.joined()
+    return heading + Table.aligned(rows) + (showsAll ? "" : folded(gone)) + "\n" + lines.joined()
+  }
+
+  /// One line in place of the rows of these members; empty without any.
+  private static func folded(_ members: [Member]) -> String {
+    guard !members.isEmpty else { return "" }
+    let counts = MemberStatus.allCases.compactMap { status in
+      let count = members.count { $0.status == status }
+      return count > 0 ? "\(count) \(status.rawValue)" : nil
+    }
+    return "Not shown: \(counts.joined(separator: ", ")). To list them, use unum members --all, or /members?all.\n"
   }
 
   /// One line about the timer; empty without one. The page's script writes the same.
@@ -70,19 +87,21 @@ enum MembersText {
     ]
   }
 
-  /// One line about how many members hold this node's value.
+  /// One line about how many members hold this node's value. It counts the dead, but not those that left or moved.
   static func convergence(_ overview: NodeOverview) -> String {
     guard overview.knowsValue else { return "This node does not know the value yet.\n" }
     let status = overview.status
     let count = status.convergence
-    let others = count.current + count.behind + count.unheard
+    let deadCount = status.members.count { $0.status == .dead }
+    let others = count.current + count.behind + count.unheard + deadCount
     let head = "Value \(status.stamp.value), generation \(status.stamp.generation)"
     guard others > 0 else { return "\(head); no other active member is known.\n" }
     let current = "\(count.current) of \(others) other\(others == 1 ? " is" : "s are") current"
     let behind = count.behind > 0 ? ", \(count.behind) \(count.behind == 1 ? "is" : "are") behind" : ""
     let unheard =
       count.unheard > 0 ? ", \(count.unheard) \(count.unheard == 1 ? "has" : "have") not been heard from since" : ""
-    return "\(head): \(current)\(behind)\(unheard).\n"
+    let dead = deadCount > 0 ? ", \(deadCount) \(deadCount == 1 ? "is" : "are") dead" : ""
+    return "\(head): \(current)\(behind)\(unheard)\(dead).\n"
   }
 
   private static func initialValues(_ status: StatusSnapshot) -> String {

@@ -23,7 +23,7 @@ extension UnumRoutes {
     case .livez: .ready(RouteResponse(request.format, text: "alive\n", json: ["alive": true]))
     case .readyz: .ready(readiness(request))
     case .history: .task { [self] () async throws(HTTPProblem) in .ready(await history(request.format)) }
-    case .members: report { [self] in memberList(overview($0), request.format) }
+    case .members: report { [self] in memberList(overview($0), for: request) }
     case .metrics: report { [self] in metrics($0) }
     case .summary where request.wantsPage:
       report { [self] in PageText.page(overview($0), node.recentLines) }
@@ -52,9 +52,9 @@ extension UnumRoutes {
       knowsValue: !node.lacksValue(holding: status.stamp))
   }
 
-  private func memberList(_ overview: NodeOverview, _ format: ResponseFormat) -> RouteResponse {
+  private func memberList(_ overview: NodeOverview, for request: RouteRequest) -> RouteResponse {
     var response = RouteResponse(
-      format, text: MembersText.text(overview),
+      request.format, text: MembersText.text(overview, showsAll: request["all"] != nil),
       json: JSON.Members(overview, httpsPort: securePort.withLockedValue { $0 }))
     response.fields.add(clusterField)
     return response

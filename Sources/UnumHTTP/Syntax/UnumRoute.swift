@@ -128,7 +128,7 @@ extension UnumRoute {
         examples: [("/5/7", "tells this node the value 5 of generation 7, as other nodes do")])
     case .members:
       .init(
-        "/members", .reads, needs: .read, methods: [.GET, .HEAD],
+        "/members", .reads, needs: .read, methods: [.GET, .HEAD], parameters: ["all"],
         examples: [("", "the members, and the value that each holds")])
     case .watch:
       .init(

@@ -12,13 +12,14 @@ struct MembersCommand: AsyncParsableCommand {
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
+  @Flag(help: "List the members that are gone even in a long table.") var all = false
   @Flag(help: "Print a line for each member, and for each change, until Ctrl-C.") var watch = false
   @OptionGroup var options: ClientOptions
 
   func run() async throws {
     try await options.withClient(addresses) { client in
       guard !watch else { return try await follow(client) }
-      try Terminal.answer(try await client.members(as: options.json ? .json : .text))
+      try Terminal.answer(try await client.members(as: options.json ? .json : .text, showsAll: all))
     }
   }
 
