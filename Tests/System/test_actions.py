@@ -82,6 +82,19 @@ def test_the_command_runs_at_the_start_and_for_each_other_value_after_the_file_h
     assert [one.successes.get(timeout=PATIENCE) for _ in "12"] == [f"unum: sh succeeded, for the value {value}" for value in (1, -2)]
 
 
+@pytest.mark.parametrize("script", [None, 'echo "$UNUM_VALUE [$UNUM_PREVIOUS] $(cat value)"'], ids=["output", "file and command"])
+@pytest.mark.parametrize("bit, on", [(3, 8), (63, -2**63)])
+def test_a_watch_of_one_bit_sees_0_or_1_and_only_when_that_bit_changes(node, watch, tmp_path, script, bit, on):
+    one = watch("--bit", str(bit), "--session", "seen", *["--file", "value"] * bool(script), script=script)
+    assert one.line() == ("0 [] 0" if script else "0")
+    for value, line in (2, None), (on + 2, "1 [0] 1"), (on + 1, None), (1, "0 [1] 0"):
+        node.ask(f"POST /set/{value}")
+        # The session has the whole value, so the watch cannot have skipped this write.
+        until(lambda: f'"text":"{value}"' in (tmp_path / "seen").read_text())
+        if line:
+            assert one.line() == (line if script else line[0])
+
+
 @pytest.mark.parametrize("script", [None, GATED], ids=["file", "command"])
 def test_systemd_hears_that_it_is_ready_once_the_file_is_written_and_a_run_has_succeeded(watch, tmp_path, script):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:

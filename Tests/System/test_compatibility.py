@@ -74,7 +74,7 @@ OPTIONS = {
     "get": "linearizable timeout etag hex binary bits json session secrets-dir token-file ca-file",
     "set": "for then force bit if wait timeout etag json session secrets-dir token-file ca-file",
     "add": "if wait timeout etag json session secrets-dir token-file ca-file",
-    "watch": "follow-reset json session secrets-dir token-file ca-file file timeout exec",
+    "watch": "follow-reset bit json session secrets-dir token-file ca-file file timeout exec",
     "lock": "for no-wait timeout secrets-dir token-file ca-file",
     "members": "all watch json session secrets-dir token-file ca-file",
     "history": "json secrets-dir token-file ca-file",

@@ -26,6 +26,7 @@ TWICE = "given more than once; give it only once"
     ("--join none --join a", "none together with hosts"), ("--notify=a,None", "none together with hosts"),
     ("--join a --join ''", "names no host"), ("--allowed-host a:1 --allowed-host b", "is not a host name alone"),
     ("trace --last 1h", "--last 1h: not a time of at most 600 s; "), ("set 5 --wait all --timeout 1h", "not a time of at most 300 s; "),
+    ("watch --bit 64", "--bit 64: not a bit; give a number from 0 to 63"), ("watch --bit=-1", "not a bit"),
     ("add x", "as in unum add 5"), ("set 5 --if 5", "--if 5: not a stamp"), ("get --etag --json", "--etag or --json"),
     ("add 1 --etag --json", "--etag or --json"), ("add 1 --timeout 3m", "at most 120 s"), ("set 1 --timeout 0", "--timeout 0: "),
     ("get --timeout 1s", "add --linearizable"), ("health 127.0.0.1", "only for --voter"), ("--name a --voters a,b,c", "--data"),

@@ -67,9 +67,7 @@ struct SetOptions: ParsableArguments {
       throw ConfigurationError(
         given: "--for \(duration)", problem: "only a whole value can be timed", remedy: "give --for or --bit")
     }
-    guard let number = Int(bit), (0..<Int64.bitWidth).contains(number) else {
-      throw ConfigurationError(given: "--bit \(bit)", problem: "not a bit", remedy: "give a number from 0 to 63")
-    }
+    let number = try BitNotation.number(ofBit: bit)
     guard let isOn = ["on": true, "off": false][word] else {
       throw ConfigurationError(
         given: word, problem: "not the state of a bit", remedy: "give on or off first, as in unum set --bit 3 on")

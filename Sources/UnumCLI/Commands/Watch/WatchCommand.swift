@@ -22,6 +22,8 @@ struct WatchCommand: AsyncParsableCommand {
   var addresses: [String] = []
   @Flag(help: "Go back to an older value if all nodes stay behind, as when the cluster has started over.")
   var followReset = false
+  @Option(help: ArgumentHelp("Follow only this bit, from 0 to 63; the value is then 0 or 1.", valueName: "number"))
+  var bit: String?
   @OptionGroup var options: ClientOptions
   @Option(
     help: ArgumentHelp("Keep the value in this file, replaced atomically.", valueName: "file"), completion: .file())
@@ -42,17 +44,18 @@ struct WatchCommand: AsyncParsableCommand {
   static func beginsCommand(_ word: String) -> Bool { word == "--exec" || word.hasPrefix("--exec=") }
 
   func run() async throws {
+    let bit = try bit.map(BitNotation.number)
     let acts = file != nil || ExternalCommand.after(Self.beginsCommand) != nil
     try await options.withClient(addresses, toleratesFileErrors: acts) { client in
       let supervisor = Supervisor(on: client.loop)
       let command = try command(under: supervisor)
       let file = try file.map { try ValueFile($0, isOnlyOutput: command == nil) }
-      guard command != nil || file != nil else { return try await printValues(of: client) }
+      guard command != nil || file != nil else { return try await printValues(of: client, bit: bit) }
       guard !options.json else {
         throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
       }
       try await withTaskExecutorPreference(EventLoopExecutor(client.loop)) {
-        try await act(on: client, keeping: file, running: command, under: supervisor)
+        try await act(on: client, bit: bit, keeping: file, running: command, under: supervisor)
       }
     }
   }
@@ -73,7 +76,7 @@ struct WatchCommand: AsyncParsableCommand {
     return ExecRunner(command, timeout: limit, supervisor: supervisor)
   }
 
-  private func printValues(of client: ClusterClient) async throws {
+  private func printValues(of client: ClusterClient, bit: Int?) async throws {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       // PID 1 of a container ignores the signals that it does not trap.
       if CurrentProcess.identifier == 1 {
@@ -82,7 +85,7 @@ struct WatchCommand: AsyncParsableCommand {
       }
       // Stop when the reader closes the pipe, as `head` does.
       tasks.addTask {
-        try await follow(client) { stamp in
+        try await follow(client, bit: bit) { stamp in
           let goesOn = try Terminal.answer(options.line(stamp, stamp))
           await Self.reportReady()
           return goesOn
@@ -95,7 +98,8 @@ struct WatchCommand: AsyncParsableCommand {
 
   /// Updates the file and runs the command until a signal arrives. Always traps signals: PID 1 ignores untrapped ones.
   private func act(
-    on client: ClusterClient, keeping file: ValueFile?, running command: ExecRunner?, under supervisor: Supervisor
+    on client: ClusterClient, bit: Int?, keeping file: ValueFile?, running command: ExecRunner?,
+    under supervisor: Supervisor
   ) async throws {
     let session = options.sessionFile.map(SessionKeeper.init)
     let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
@@ -105,7 +109,7 @@ struct WatchCommand: AsyncParsableCommand {
         for await signal in signals { return supervisor.stop(with: signal) }
       }
       tasks.addTask {
-        try await follow(client, session: session) { stamp in
+        try await follow(client, bit: bit, session: session) { stamp in
           // The file comes first, so that the command may read it.
           let isWritten = try file?.write(stamp.value) == true
           if let command { command.take(stamp) } else if isWritten { await Self.reportReady() }
@@ -136,9 +140,11 @@ struct WatchCommand: AsyncParsableCommand {
   }
 
   /// Passes on each stamp, until `take` returns false. Without a `session` keeper, an error of that file is final.
-  private func follow(_ client: ClusterClient, session: SessionKeeper? = nil, _ take: (Stamp) async throws -> Bool)
-    async throws
-  {
+  /// With a `bit`, only the changes of that bit are passed on, as stamps whose value is 0 or 1.
+  private func follow(
+    _ client: ClusterClient, bit: Int?, session: SessionKeeper? = nil, _ take: (Stamp) async throws -> Bool
+  ) async throws {
+    var previous: Int64?
     for try await event in client.watchWithWarnings(followsReset: followReset) {
       switch event {
       case .value(let stamp), .reset(let stamp):
@@ -147,7 +153,10 @@ struct WatchCommand: AsyncParsableCommand {
         } else {
           try options.sessionFile?.merge(client.session, isReset: event == .reset(stamp))
         }
-        guard try await take(stamp) else { return }
+        let shown = bit.map { Stamp(generation: stamp.generation, value: (stamp.value >> $0) & 1) } ?? stamp
+        guard bit == nil || shown.value != previous else { continue }
+        previous = shown.value
+        guard try await take(shown) else { return }
       case .warning(.behind(let stamp)) where !followReset:
         Terminal.printError("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
       case .warning(let warning): Terminal.printError(warning.description)
