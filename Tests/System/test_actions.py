@@ -95,6 +95,14 @@ def test_a_watch_of_one_bit_sees_0_or_1_and_only_when_that_bit_changes(node, wat
             assert one.line() == (line if script else line[0])
 
 
+def test_the_nodes_metrics_show_that_a_watch_has_stopped(node, watch):
+    node.await_watchers(0)
+    one = watch("--file", "value")
+    node.await_watchers(1)
+    one.process.kill()
+    node.await_watchers(0)
+
+
 @pytest.mark.parametrize("script", [None, GATED], ids=["file", "command"])
 def test_systemd_hears_that_it_is_ready_once_the_file_is_written_and_a_run_has_succeeded(watch, tmp_path, script):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:

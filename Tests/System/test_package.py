@@ -219,6 +219,7 @@ def test_the_guide_leads_to_a_switch_that_survives_a_revocation_reboots_and_a_re
         for value, page in (1, "We will be back soon."), (0, "Welcome."):
             until(lambda value=value: machine.can(f"unum set {value} --wait 3 --secrets-dir /etc/unum"))
             until(lambda page=page: machine.run("curl -s node1 node2 node3 || true").splitlines() == [page] * 3)
+        until(lambda: machine.can("systemctl is-active unum-watch@maintenance"))
 
     # `deploy/package` has run, and `put` stands in for scp.
     (tmp_path / ".build-package").mkdir()
