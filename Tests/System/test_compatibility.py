@@ -26,6 +26,7 @@ SERIES = [
     datagram_receive_errors_total datagram_rebinds_total timed_sets_total
     seed_lookup_failures_total http_connections http_connections_limit http_watchers http_watchers_limit
     http_connections_refused_total log_lines_dropped_total""".split(),
+    *labelled("cluster_info", "unum_cluster", "unum"),
     *labelled("members", "status", "alive suspect dead left replaced"),
     *labelled("members_convergence", "copy", "current behind unheard"),
     *labelled("datagram_bytes_total", "direction", "sent received"),

@@ -33,17 +33,33 @@ def test_a_nodes_metrics_follow_the_rules_of_prometheus(start):
     run([tool("promtool"), "check", "metrics"], input=node.ask("GET /metrics").text)
 
 
-def test_the_documents_query_counts_lost_writes(tmp_path):
+def check_queries(directory, series, tests):
+    """`series` maps each series to its values, one a minute. `tests` maps each query to its samples after an hour."""
+    (directory / "test.yaml").write_text(yaml.dump({"tests": [{
+        "interval": "1m", "input_series": [{"series": name, "values": values} for name, values in series.items()],
+        "promql_expr_test": [{"expr": query, "eval_time": "1h", "exp_samples": samples} for query, samples in tests.items()]}]}))
+    run([tool("promtool"), "test", "rules", directory / "test.yaml"])
+
+
+def test_every_graph_shows_only_the_cluster_that_is_chosen(start, tmp_path):
+    node = start("--cluster", "rollout", disk=True).writable()
+    series = {name: "0+1x60" for name in node.metrics()}
+    assert 'unum_cluster_info{unum_cluster="rollout"}' in series
+    check_queries(tmp_path, series, {graph["expr"].replace("$cluster", "shop"): [] for graph in GRAPHS}
+                  | {GRAPHS[0]["expr"].replace("$cluster", "rollout"): [{"labels": "{}", "value": 60}]})
+
+
+@pytest.mark.parametrize("generations, samples", [
+    ("0+20x60", [{"labels": "{}", "value": 120}]), ("0+20x30 1800000000000+20x29", [])], ids=["plain", "forced"])
+def test_the_documents_query_counts_lost_writes(tmp_path, generations, samples):
     pages = [ROOT / "README.md", ROOT / "deploy/README.md", *ROOT.glob("Sources/**/*.md")]
     blocks = [block for page in pages for block in re.findall(r"```promql\n(.*?)```", page.read_text(), re.S)]
     # Two nodes accept ten writes a minute each, one of them timed, while the generation rises by twenty.
-    series = [{"series": f'{name}{{instance="{node}"}}', "values": f"0+{step}x60"}
-              for name, step in (("unum_sets_total", 10), ("unum_timed_sets_total", 1), ("unum_generation", 20)) for node in "ab"]
-    tests = [{"expr": block, "eval_time": "1h", "exp_samples": [{"labels": "{}", "value": 120}]}
-             for block in blocks if "unum_sets_total" in block]
-    assert tests
-    (tmp_path / "test.yaml").write_text(yaml.dump({"tests": [{"interval": "1m", "input_series": series, "promql_expr_test": tests}]}))
-    run([tool("promtool"), "test", "rules", tmp_path / "test.yaml"])
+    steps = {"unum_sets_total": "0+10x60", "unum_timed_sets_total": "0+1x60", "unum_generation": generations}
+    series = {f'{name}{{job="unum",instance="{node}"}}': values for name, values in steps.items() for node in "ab"}
+    series |= {f'{name}{{job="unum-rollout",instance="c"}}': "0+99x60" for name in steps}
+    (query,) = (block for block in blocks if "unum_sets_total" in block)
+    check_queries(tmp_path, series, {query: samples})
 
 
 def faster(text):
@@ -74,6 +90,7 @@ class Prometheus:
     def query(self, expression):
         """The labels of each series that a graph would show."""
         # Grafana fills in `$__rate_interval` and the like.
+        expression = expression.replace("$cluster", "unum")
         answer = self.client.get("query", params={"query": re.sub(r"\$\{?__\w+\}?", "1m", expression)}).raise_for_status()
         return [series["metric"] for series in answer.json()["data"]["result"] if series["value"][1] != "NaN"]
 

@@ -2,12 +2,15 @@
 #
 # Each alert waits longer than a self-healing fault lasts: a node starts within four seconds, and a death is known after
 # two.
+#
+# Alerts that compare nodes take the name of their cluster from `unum_cluster_info`. Clusters of one name are kept apart
+# by the targets' labels `job`, `namespace` and `cluster` (of Kubernetes), where they have them.
 groups:
   - name: unum
     rules:
       - alert: UnumDown
-        # The job's name must match the one in prometheus.yaml.
-        expr: up{job="unum"} == 0
+        # A node that is down has no metrics, so the name of its job must begin with `unum`.
+        expr: up{job=~"unum.*"} == 0
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} does not answer"
@@ -32,16 +35,17 @@ groups:
           summary: "Members cannot reach {{ $labels.instance }} at its advertised address"
           description: "Set ADVERTISE_ADDR to an address that leads to it."
       - alert: UnumMembersDiffer
-        # A node that lists fewer members than Prometheus can scrape is in a partition, or belongs to another cluster.
+        # A node that lists fewer members than Prometheus can scrape of its cluster is in a partition.
         # Comparing the nodes' lists with each other would miss a partition into two halves, whose lists are equally
         # long.
         expr: >-
-          min by (job, namespace) (sum by (job, namespace, instance) (unum_members{status=~"alive|suspect"}))
-          < count by (job, namespace) (unum_members{status="alive"})
+          min by (cluster, job, namespace, unum_cluster) (sum without (status) (unum_members{status=~"alive|suspect"})
+          * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info)
+          < count by (cluster, job, namespace, unum_cluster) (unum_cluster_info)
         for: 1m
         annotations:
-          summary: "Some nodes do not see each other"
-          description: "Compare their /members: some cannot reach others, or have another CLUSTER_NAME."
+          summary: "Some nodes of {{ $labels.unum_cluster }} do not see each other"
+          description: "Compare their /members: some cannot reach others, or have other keys."
       - alert: UnumSizeTooSmall
         expr: sum without (status) (unum_members{status=~"alive|suspect"}) > unum_cluster_size
         # A rollout may add a node for a few minutes.
@@ -70,10 +74,12 @@ groups:
           description: "Its log says why: its disk has no seat yet, or a voter's disk was restored from a copy."
       - alert: UnumVoterCannotVote
         # Writes may still work, but the next fault stops them. All nodes report each voter, and one alert is enough.
-        expr: max by (job, namespace, voter, state) (unum_voter_state{state!="voting"}) == 1
+        expr: >-
+          max by (cluster, job, namespace, unum_cluster, voter, state) (unum_voter_state{state!="voting"}
+          * ignoring (unum_cluster, voter, state) group_left (unum_cluster) unum_cluster_info) == 1
         for: 1m
         annotations:
-          summary: "Voter {{ $labels.voter }} cannot vote: {{ $labels.state }}"
+          summary: "Voter {{ $labels.voter }} of {{ $labels.unum_cluster }} cannot vote: {{ $labels.state }}"
           description: "At least one node sees it so. Voters.md says what to do for each state."
       - alert: UnumCopiesBehind
         expr: unum_members_convergence{copy="behind"} > 0
@@ -89,17 +95,19 @@ groups:
             Its log names them. Clients that write at the same time need ?seen=, or a database with
             transactions.
       - alert: UnumSuspicions
-        # A member that dies raises one suspicion on each other node. Ten a minute mean that the network or the machines
-        # are in trouble.
-        expr: sum(rate(unum_suspicions_total[5m])) * 60 > 10
+        # Every node counts each suspicion, so the average counts it once, in a cluster of any size. A member that dies
+        # raises one. More than two a minute mean that the network or the machines are in trouble.
+        expr: >-
+          avg by (cluster, job, namespace, unum_cluster) (rate(unum_suspicions_total[5m])
+          * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info) * 60 > 2
         for: 5m
         annotations:
-          summary: "{{ $value | humanize }} suspicions a minute"
+          summary: "{{ $value | humanize }} suspicions a minute in {{ $labels.unum_cluster }}"
           description: >-
             Datagrams get lost, or machines are too busy. unum_local_health tells which nodes doubt
             themselves.
       - alert: UnumDatagramsRefused
-        expr: sum by (instance, reason) (rate(unum_messages_dropped_total[5m])) > 1
+        expr: rate(unum_messages_dropped_total[5m]) > 1
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} datagrams a second: {{ $labels.reason }}"

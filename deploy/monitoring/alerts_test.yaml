@@ -5,6 +5,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'up{job="unum",instance="a"}', values: '0x4 1x10'}
+      - {series: 'up{job="unum-rollout",instance="c"}', values: '0x4 1x10'}
       - {series: 'up{job="other",instance="b"}', values: '0x14'}
     alert_rule_test:
       - eval_time: 3m
@@ -13,6 +14,11 @@ tests:
           - exp_labels: {job: unum, instance: a}
             exp_annotations:
               summary: "a does not answer"
+              description: >-
+                Its process ended or hangs, or its machine is gone. The others keep the value and take writes.
+          - exp_labels: {job: unum-rollout, instance: c}
+            exp_annotations:
+              summary: "c does not answer"
               description: >-
                 Its process ended or hangs, or its machine is gone. The others keep the value and take writes.
       - {eval_time: 8m, alertname: UnumDown, exp_alerts: []}
@@ -54,21 +60,30 @@ tests:
               summary: "Members cannot reach a at its advertised address"
               description: "Set ADVERTISE_ADDR to an address that leads to it."
       - {eval_time: 8m, alertname: UnumAddressRefused, exp_alerts: []}
-  # Two nodes that lost each other. The lists of another cluster are longer, and that is fine.
+  # Two nodes lose each other. Other clusters are fine: in the same job, and with the same name elsewhere.
   - interval: 1m
     input_series:
       - {series: 'unum_members{job="unum",instance="a",status="alive"}', values: '1x4 2x10'}
+      - {series: 'unum_cluster_info{job="unum",instance="a",unum_cluster="shop"}', values: '1x14'}
       - {series: 'unum_members{job="unum",instance="b",status="alive"}', values: '1x4 2x10'}
+      - {series: 'unum_cluster_info{job="unum",instance="b",unum_cluster="shop"}', values: '1x14'}
+      - {series: 'unum_members{job="unum",instance="c",status="alive"}', values: '1x14'}
+      - {series: 'unum_cluster_info{job="unum",instance="c",unum_cluster="lock"}', values: '1x14'}
+      - {series: 'unum_members{job="unum-test",instance="a",status="alive"}', values: '1x14'}
+      - {series: 'unum_cluster_info{job="unum-test",instance="a",unum_cluster="shop"}', values: '1x14'}
+      - {series: 'unum_members{job="unum",namespace="test",instance="a",status="alive"}', values: '1x14'}
+      - {series: 'unum_cluster_info{job="unum",namespace="test",instance="a",unum_cluster="shop"}', values: '1x14'}
+      - {series: 'unum_members{job="unum",cluster="west",instance="a",status="alive"}', values: '1x14'}
+      - {series: 'unum_cluster_info{job="unum",cluster="west",instance="a",unum_cluster="shop"}', values: '1x14'}
       - {series: 'unum_members{job="unum",instance="b",status="dead"}', values: '1x4 0x10'}
-      - {series: 'unum_members{job="unum",namespace="other",instance="c",status="alive"}', values: '5x14'}
     alert_rule_test:
       - eval_time: 3m
         alertname: UnumMembersDiffer
         exp_alerts:
-          - exp_labels: {job: unum}
+          - exp_labels: {job: unum, unum_cluster: shop}
             exp_annotations:
-              summary: "Some nodes do not see each other"
-              description: "Compare their /members: some cannot reach others, or have another CLUSTER_NAME."
+              summary: "Some nodes of shop do not see each other"
+              description: "Compare their /members: some cannot reach others, or have other keys."
       - {eval_time: 8m, alertname: UnumMembersDiffer, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -96,17 +111,26 @@ tests:
                 Its log names them. Clients that write at the same time need ?seen=, or a database with
                 transactions.
       - {eval_time: 20m, alertname: UnumWritesOverwritten, exp_alerts: []}
+  # One cluster is in trouble. In the other, many nodes count the same few suspicions.
   - interval: 1m
     input_series:
+      - {series: 'unum_suspicions_total{instance="c"}', values: '0+1x35'}
+      - {series: 'unum_cluster_info{instance="c",unum_cluster="lock"}', values: '1x35'}
+      - {series: 'unum_suspicions_total{instance="d"}', values: '0+1x35'}
+      - {series: 'unum_cluster_info{instance="d",unum_cluster="lock"}', values: '1x35'}
+      - {series: 'unum_suspicions_total{instance="e"}', values: '0+1x35'}
+      - {series: 'unum_cluster_info{instance="e",unum_cluster="lock"}', values: '1x35'}
+      - {series: 'unum_cluster_info{instance="a",unum_cluster="shop"}', values: '1x35'}
+      - {series: 'unum_cluster_info{instance="b",unum_cluster="shop"}', values: '1x35'}
       - {series: 'unum_suspicions_total{instance="a"}', values: '0+6x15 90x20'}
       - {series: 'unum_suspicions_total{instance="b"}', values: '0+6x15 90x20'}
     alert_rule_test:
       - eval_time: 12m
         alertname: UnumSuspicions
         exp_alerts:
-          - exp_labels: {}
+          - exp_labels: {unum_cluster: shop}
             exp_annotations:
-              summary: "12 suspicions a minute"
+              summary: "6 suspicions a minute in shop"
               description: >-
                 Datagrams get lost, or machines are too busy. unum_local_health tells which nodes doubt
                 themselves.
@@ -203,9 +227,13 @@ tests:
               description: >-
                 Its log says why: its disk has no seat yet, or a voter's disk was restored from a copy.
       - {eval_time: 18m, alertname: UnumConsensusFailing, exp_alerts: []}
-  # The disk of b hangs for a while, and two nodes say so.
+  # The disk of b hangs for a while, and two nodes say so. Another cluster has a healthy voter of that name.
   - interval: 1m
     input_series:
+      - {series: 'unum_cluster_info{instance="a",unum_cluster="shop"}', values: '1x14'}
+      - {series: 'unum_cluster_info{instance="d",unum_cluster="shop"}', values: '1x14'}
+      - {series: 'unum_cluster_info{instance="e",unum_cluster="lock"}', values: '1x14'}
+      - {series: 'unum_voter_state{instance="e",voter="b",state="disk_hung"}', values: '0x14'}
       - {series: 'unum_voter_state{instance="a",voter="a",state="voting"}', values: '1x14'}
       - {series: 'unum_voter_state{instance="a",voter="b",state="voting"}', values: '0x4 1x10'}
       - {series: 'unum_voter_state{instance="a",voter="b",state="disk_hung"}', values: '1x4 0x10'}
@@ -214,9 +242,9 @@ tests:
       - eval_time: 3m
         alertname: UnumVoterCannotVote
         exp_alerts:
-          - exp_labels: {voter: b, state: disk_hung}
+          - exp_labels: {unum_cluster: shop, voter: b, state: disk_hung}
             exp_annotations:
-              summary: "Voter b cannot vote: disk_hung"
+              summary: "Voter b of shop cannot vote: disk_hung"
               description: "At least one node sees it so. Voters.md says what to do for each state."
       - {eval_time: 8m, alertname: UnumVoterCannotVote, exp_alerts: []}
   - interval: 1m

@@ -258,9 +258,13 @@ extension UnumNode {
   package var memberChanges: UInt64 { published.memberChanges }
 
   package func metrics(with status: StatusSnapshot) -> [Metric] {
+    // Prometheus would rename a label `cluster` wherever the targets have one, as they often do on Kubernetes.
+    let name = Metric.gauge(
+      "unum_cluster_info", "Always 1; the label names the node's cluster.", 1,
+      labels: [("unum_cluster", configuration.cluster)])
     let size = configuration.size.map { Metric.gauge("unum_cluster_size", "The stated size of the cluster.", $0) }
     let hidden = lacksValue(holding: status.stamp) ? ["unum_value", "unum_generation"] : []
-    return Metric.all(of: status, readiness).filter { !hidden.contains($0.name) } + [size].compactMap(\.self)
+    return Metric.all(of: status, readiness).filter { !hidden.contains($0.name) } + [name, size].compactMap(\.self)
       + (agent?.metrics() ?? [])
   }
 
