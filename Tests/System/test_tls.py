@@ -319,8 +319,8 @@ def test_a_wrong_scheme_or_a_missing_port_gets_a_hint(secure, network):
         assert "if that port speaks TLS, use https://" in unum(*command, f"localhost:{node.secure_port}")[1]
     assert "does not speak TLS, so use its HTTPS port, or http://" in unum("get", f"https://localhost:{node.port}")[1]
     host = network.host("10.0.0.1/24")
-    for scheme, meant, usual in ("https", 443, 8443), ("http", 80, 8080):
-        assert f"means {meant}, and nodes usually have {usual}" in host.run(f"! {PROGRAM} get {scheme}://10.0.0.1 2>&1")
+    for scheme, meant in ("https", 443), ("http", 80):
+        assert f"means {meant}, so add the node's port" in host.run(f"! {PROGRAM} get {scheme}://10.0.0.1 2>&1")
     assert "without a port" not in host.run(f"! {PROGRAM} get 10.0.0.1 https://10.0.0.1:443 2>&1")
 
 

@@ -88,7 +88,7 @@ extension ClusterClient {
     } catch let error as StoreError where error.code == .invalid && error.refusal == nil {
       throw ConfigurationError(
         given: given.isEmpty ? "UNUM_ADDR" : "address", problem: error.description,
-        remedy: "give host, host:port or a URL, such as 127.0.0.1:8080")
+        remedy: "give host, host:port or a URL")
     } catch let error as StoreError {
       error.report(asJSON: json, trust: trust)
       throw ExitCode(error.status)

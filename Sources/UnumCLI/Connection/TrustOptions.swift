@@ -57,7 +57,8 @@ struct TrustOptions: ParsableArguments {
   private static func requireTLS(of client: ClusterClient, given: String) throws(ConfigurationError) {
     guard let plain = client.cleartextAddresses.first else { return }
     throw ConfigurationError(
-      given: given, problem: "\(plain) does not use TLS", remedy: "give addresses such as https://node1:8443")
+      given: given, problem: "\(plain) does not use TLS",
+      remedy: "give https://<host>:<port>, with the port of the node's --https")
   }
 
   private static func given(_ path: String?, _ flag: String, or variable: String)

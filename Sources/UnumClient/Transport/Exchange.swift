@@ -98,9 +98,7 @@ struct Endpoint: Sendable {
 
   /// A hint for a failed connection to a URL without a port; nil if it has one.
   var portHint: String? {
-    let meant = isSecure ? 443 : 80
-    let usual = isSecure ? 8443 : Endpoint.port
-    return base.port == nil ? "without a port that means \(meant), and nodes usually have \(usual)" : nil
+    base.port == nil ? "without a port that means \(isSecure ? 443 : 80), so add the node's port" : nil
   }
 
   func url(of request: ClientRequest) -> String {

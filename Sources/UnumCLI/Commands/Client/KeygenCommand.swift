@@ -75,8 +75,8 @@ struct KeygenCommand: ParsableCommand {
     Wrote a key to \(secrets.path(of: .keys)), and read, write and admin tokens to \(secrets.path(of: .tokens)).
     For TLS, add a certificate as \(secrets.path(of: .certificate)), and its key as \(secrets.path(of: .privateKey)).
     Copy the directory to each node, as the user that runs it. Then:
-      unum serve --secrets-dir \(secrets.path) --join <hosts>    (for TLS, add --https :8443)
-      unum members --secrets-dir \(secrets.path)                 (for TLS, add https://<host>:8443)
+      unum serve --secrets-dir \(secrets.path) --join <hosts>    (for TLS, add --https :<port>)
+      unum members --secrets-dir \(secrets.path)                 (for TLS, add https://<host>:<port>)
     """
   }
 }

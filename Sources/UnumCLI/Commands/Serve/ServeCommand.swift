@@ -56,7 +56,7 @@ struct ServeCommand: AsyncParsableCommand {
       configuration.server.secureAddress == nil
     {
       logger.warning(
-        "\(directory.path(of: .certificate)) is not used, so tokens travel in cleartext: add --https :8443")
+        "\(directory.path(of: .certificate)) is not used, so tokens travel in cleartext: add --https and a port")
     }
     // Trap signals before anything is bound, so that none is missed during the start.
     let signals = await StopSignals()
