@@ -51,7 +51,7 @@ def enter(namespace):
 
 
 class Host(namespaces.Host):
-    """A machine with loopback, its own /etc/hosts, and no name server."""
+    """A machine with loopback, its own /etc/hosts, an empty /etc/default, and no name server."""
 
     def __init__(self, network, name):
         super().__init__(own_mounts=True, environment=ENVIRONMENT)
@@ -61,6 +61,7 @@ class Host(namespaces.Host):
         self.names({})
         self.resolver.write_text("nameserver 127.0.0.1\n")
         self.run(f"mount --bind {self.hosts} /etc/hosts; mount --bind {self.resolver} /etc/resolv.conf")
+        self.run("mount -t tmpfs -o mode=755 tmpfs /etc/default")
         # Addresses are usable at once, unless a test asks for the check for duplicates.
         self.run("echo 0 > /proc/sys/net/ipv6/conf/default/accept_dad")
 

@@ -8,7 +8,7 @@ import UnumCore
 
 struct HealthCommandTests {
   private func target(flag: String?, environment: [String: String]) throws -> Address {
-    try HealthCommand.target(OptionSources(flags: flag.map { ["http": $0] } ?? [:], environment: environment))
+    try OptionSources(flags: flag.map { ["http": $0] } ?? [:], environment: environment).localHTTPAddress()
   }
 
   @Test func aNodeIsAskedWhereItListens() throws {

@@ -102,7 +102,7 @@ struct OptionValue {
   /// The non-empty items of a comma-separated list, trimmed.
   static func items(_ list: String) -> [String] { list.split(separator: ",").map(trimmed).filter { !$0.isEmpty } }
 
-  private static func trimmed(_ text: Substring) -> String {
+  static func trimmed(_ text: Substring) -> String {
     let isBlank = { (character: Character) in character == " " || character == "\t" }
     guard let last = text.lastIndex(where: { !isBlank($0) }) else { return "" }
     return String(text[...last].drop(while: isBlank))

@@ -5,6 +5,12 @@ import Unum
 import UnumFiles
 import UnumHTTP
 
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
 struct SecretFile: Equatable, Sendable {
   enum Kind: String, Sendable {
     case tokens, keys, certificates
@@ -38,6 +44,20 @@ struct SecretFile: Equatable, Sendable {
 
   /// The size limit in bytes: room for far more than a hundred tokens or keys, or four times a system's CA bundle.
   private var longest: Int { kind == .certificates ? 1 << 20 : 65_536 }
+
+  /// Nil if this user may not read the file.
+  var unlessDenied: SecretFile? {
+    do { try FileDescriptor.reading(path).close() } catch { if error as? Errno == .permissionDenied { return nil } }
+    return self
+  }
+
+  /// The user and the group of the file, or of the nearest directory above it that this user may see.
+  var owners: String {
+    let parts = sequence(first: FilePath(path)) { $0.lastComponent == nil ? nil : $0.removingLastComponent() }
+    let found = parts.lazy.compactMap { try? FileManager.default.attributesOfItem(atPath: $0.string) }.first ?? [:]
+    let user = found[.ownerAccountName] ?? found[.ownerAccountID] ?? "?"
+    return "the user \(user) and the group \(found[.groupOwnerAccountName] ?? found[.groupOwnerAccountID] ?? "?")"
+  }
 
   func read() throws(ConfigurationError) -> Content {
     let file: Stat

@@ -22,8 +22,9 @@ struct ClientOptions: ParsableArguments {
 
   static let statuses = """
     An address is host, host:port, :port, or an http or https URL. A node connected to its cluster is preferred. Default: \
-    UNUM_ADDR, else 127.0.0.1:8080. UNUM_SECRETS_DIR stands in for --secrets-dir, UNUM_TOKEN_FILE for --token-file, \
-    UNUM_CA_FILE for --ca-file, and UNUM_SESSION for --session where there is one.
+    UNUM_ADDR, else the node of --cluster that /etc/default describes, with its secrets, else 127.0.0.1:8080. \
+    UNUM_SECRETS_DIR stands in for --secrets-dir, UNUM_TOKEN_FILE for --token-file, UNUM_CA_FILE for --ca-file, and \
+    UNUM_SESSION for --session where there is one.
 
     The exit status is 0 on success, 1 if a node refuses or is not ready, 2 if no node answers, and 64 if the command \
     itself is wrong.
@@ -66,20 +67,32 @@ struct ClientOptions: ParsableArguments {
 }
 
 extension ClusterClient {
+  /// The addresses that the user names: these, or else those of `UNUM_ADDR`.
+  static func named(_ given: [String]) -> [String] {
+    let lists = given.isEmpty ? [CurrentProcess.variable("UNUM_ADDR") ?? ""] : given
+    return lists.flatMap { $0.split(separator: ",") }.map(String.init)
+  }
+
   /// Runs a command with a client for these addresses, and turns its errors into a line and an exit status.
   static func run(
     _ given: [String], trust: TrustOptions, session: ClusterSession? = nil, json: Bool = false,
     _ command: (ClusterClient) async throws -> Void
   ) async throws {
-    let variable = CurrentProcess.variable("UNUM_ADDR") ?? ""
-    let listed = (given.isEmpty ? [variable] : given).flatMap { $0.split(separator: ",") }.map(String.init)
-    let addresses = listed.isEmpty ? ["127.0.0.1"] : listed
+    let listed = named(given)
+    // A node's secrets go only to that node's cluster, and never to an address that the user names.
+    let node = listed.isEmpty ? trust.localNode : nil
+    let addresses = listed.isEmpty ? [try node?.address().description ?? "127.0.0.1"] : listed
+    if listed.isEmpty, trust.cluster != nil, node == nil, let cause = LocalNode.unreadableFile {
+      Terminal.printError("warning: \(cause), so the default port is asked, without that node's token")
+    }
+    var hasToken = false
     do {
       let client = try ClusterClient(
         addresses: addresses, cluster: trust.cluster, session: session,
         eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get(),
         onCutOff: warnOfCutOff)
-      let files = try trust.load(into: client)
+      let files = try trust.load(into: client, defaultsOf: node)
+      hasToken = client.hasToken
       try await withThrowingTaskGroup(of: Void.self) { tasks in
         tasks.addTask { await FileReloader.follow(files) { Terminal.printError($1) } }
         defer { tasks.cancelAll() }
@@ -90,7 +103,7 @@ extension ClusterClient {
         given: given.isEmpty ? "UNUM_ADDR" : "address", problem: error.description,
         remedy: "give host, host:port or a URL")
     } catch let error as StoreError {
-      error.report(asJSON: json, trust: trust)
+      error.report(asJSON: json, trust: trust, hasToken: hasToken)
       throw ExitCode(error.status)
     } catch let error as NodeFailure {
       Terminal.printError(error.description)
@@ -122,8 +135,9 @@ extension MultiThreadedEventLoopGroup {
 
 extension StoreError {
   /// Prints the node's own JSON, or else a one-line message.
-  func report(asJSON json: Bool, trust: TrustOptions) {
-    if json, let refusal { Terminal.say(refusal.body) } else { Terminal.printError(advice(hasToken: trust.hasToken)) }
+  func report(asJSON json: Bool, trust: TrustOptions, hasToken: Bool) {
+    if json, let refusal { return Terminal.say(refusal.body) }
+    Terminal.printError(advice(trust: trust, hasToken: hasToken))
   }
 
   fileprivate var status: Int32 {
@@ -135,7 +149,16 @@ extension StoreError {
     }
   }
 
-  private func advice(hasToken: Bool) -> String {
+  private func advice(trust: TrustOptions, hasToken: Bool) -> String {
+    if refusal?.status == 401, !hasToken, let file = trust.localNode?.tokens, file.unlessDenied == nil {
+      return
+        "the node wants a token, and \(file.path) is only for \(file.owners); use sudo and no address, or give --token-file"
+    }
+    let names = trust.cluster == nil && !hasToken ? LocalNode.all.filter { $0.tokens != nil }.map(\.cluster) : []
+    if refusal?.status == 401, !names.isEmpty {
+      return
+        "the node wants a token; give --token-file, or on its machine only --cluster \(names.joined(separator: " or "))"
+    }
     if refusal?.status == 401 {
       return hasToken
         ? "the node does not know this token; use one from the node's own file of tokens"

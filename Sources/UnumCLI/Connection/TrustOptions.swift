@@ -6,7 +6,9 @@ import UnumHTTP
 
 /// The options of every command that takes addresses.
 struct TrustOptions: ParsableArguments {
-  @Option(help: ArgumentHelp("Use only nodes of the cluster with this name.", valueName: "name"), completion: .nothing)
+  @Option(
+    help: ArgumentHelp("Use only this cluster; without an address, its node on this machine.", valueName: "name"),
+    completion: .nothing)
   var cluster: String?
   @Option(
     help: ArgumentHelp(
@@ -23,8 +25,18 @@ struct TrustOptions: ParsableArguments {
     completion: .file())
   private var caFile: String?
 
-  /// Whether `load` gives the client a token.
-  var hasToken: Bool { givenDirectory != nil || single(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE") != nil }
+  /// This machine's node of the cluster that `--cluster` names.
+  var localNode: LocalNode? { cluster.flatMap { name in LocalNode.all.first { $0.cluster == name } } }
+
+  /// Refuses a write that could be meant for any of this machine's clusters, because the default port is only one's.
+  func requireOneCluster(given addresses: [String]) throws(ConfigurationError) {
+    guard cluster == nil, ClusterClient.named(addresses).isEmpty else { return }
+    let names = Set(LocalNode.all.map(\.cluster)).sorted()
+    guard names.count > 1 else { return }
+    throw ConfigurationError(
+      given: LocalNode.directory, problem: "this machine has the clusters \(names.joined(separator: ", "))",
+      remedy: "say which one to write to with --cluster")
+  }
 
   private var givenDirectory: OptionValue? {
     Self.given(secretsDir, "--secrets-dir", or: "UNUM_SECRETS_DIR")
@@ -36,14 +48,19 @@ struct TrustOptions: ParsableArguments {
   }
 
   /// Loads the token and the CA certificates into the client, and returns the reloaders of their files.
-  func load(into client: ClusterClient) throws(ConfigurationError) -> [FileReloader] {
+  /// - Parameter node: has the tokens, if no option or variable names any. They are left out if this user may not read
+  ///   them, because the request may need no token.
+  func load(into client: ClusterClient, defaultsOf node: LocalNode? = nil) throws(ConfigurationError) -> [FileReloader]
+  {
     let directory = try givenDirectory.map(SecretsDirectory.init)
     let trusted = directory?.trustedFile()
     let tokens = try single(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens)
     let authorities = try single(caFile, "--ca-file", or: "UNUM_CA_FILE")?.file(of: .certificates)
     if let file = authorities ?? trusted { try Self.requireTLS(of: client, given: file.given) }
     var followed: [FileReloader] = []
-    if let file = tokens ?? directory?.file(.tokens) { followed.append(try Self.load(file, with: client.useToken)) }
+    if let file = tokens ?? directory?.file(.tokens) ?? node?.tokens?.unlessDenied {
+      followed.append(try Self.load(file, with: client.useToken))
+    }
     if let file = authorities ?? trusted { followed.append(try Self.load(file, with: client.useAuthorities)) }
     return followed
   }

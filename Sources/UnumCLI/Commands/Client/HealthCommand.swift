@@ -16,7 +16,8 @@ struct HealthCommand: AsyncParsableCommand {
     commandName: "health",
     abstract: "Ask whether the local node, or a voter, is ready.",
     discussion: """
-      Prints one line. The exit status is 0 if the node is ready, and 1 if it is not or does not answer.
+      Prints one line. The exit status is 0 if the node is ready, and 1 if it is not or does not answer. With \
+      --cluster and no --http, it finds the node's port in /etc/default.
 
       With --voter it is 0 only if that voter is ready, holds its seat, and reaches a quorum. The voter itself is \
       asked. Any node can say where it is, but with a token and without TLS, give its own address. Addresses and \
@@ -46,8 +47,8 @@ struct HealthCommand: AsyncParsableCommand {
   }
 
   private func checkSeat(of name: String) async throws {
-    let isLocal = http != nil || addresses.isEmpty && (CurrentProcess.variable("UNUM_ADDR") ?? "").isEmpty
-    let asked = isLocal ? ["\(try HealthCommand.target(.ofProcess(["http": http])))"] : addresses
+    let usesHTTPAddress = http != nil || hasHTTPAddress && ClusterClient.named(addresses).isEmpty
+    let asked = usesHTTPAddress ? ["\(try target())"] : addresses
     try await ClusterClient.run(asked, trust: trust) { client in
       let problem = try await VoterHealthCheck(name: name, client: client).problem()
       HealthCommand.say(problem.map { "not voting: \($0)" } ?? "voting: \(UntrustedText.name(name)) holds its seat")
@@ -56,7 +57,7 @@ struct HealthCommand: AsyncParsableCommand {
   }
 
   private func checkReadiness() async throws {
-    let target = try HealthCommand.target(.ofProcess(["http": http]))
+    let target = try target()
     do {
       let client = try ClusterClient(
         addresses: ["\(target)"], cluster: trust.cluster, timeout: HealthCommand.timeLimit,
@@ -80,16 +81,11 @@ struct HealthCommand: AsyncParsableCommand {
   /// The request's timeout: below the 3 s after which Docker kills its check. An answer takes a millisecond.
   private static let timeLimit: Duration = .seconds(2)
 
-  /// The address at which a node with these options is reached from its own machine.
-  static func target(_ options: OptionSources) throws -> Address {
-    let http = Setting.named("http")
-    let bound = try options.resolve([http]).server.bindAddress()
-    guard bound.port != 0 else {
-      throw ConfigurationError(
-        given: options.given(http)?.description ?? "", problem: "with port 0 the node takes any free port",
-        remedy: "give the port that its first log line names with --http")
-    }
-    // A socket bound to all addresses also listens on loopback, and one bound to `::` also takes IPv4.
-    return bound.isUnspecified ? Address(ipv4: 0x7F00_0001, port: bound.port) : bound
+  /// The address that `--http` or its variable gives, or else that of this machine's node of the cluster.
+  private func target() throws -> Address {
+    if !hasHTTPAddress, let node = trust.localNode { return try node.address() }
+    return try OptionSources.ofProcess(["http": http]).localHTTPAddress()
   }
+
+  private var hasHTTPAddress: Bool { OptionSources.ofProcess(["http": http]).given(.named("http")) != nil }
 }

@@ -131,7 +131,9 @@ struct WriteOptions: ParsableArguments {
     let change = try parse(words.first ?? "")
     try options.check(etag: etag)
     let write = try Write(change, ifCurrent: stamp(), waitFor: goal(), timeout: time(), isForced: isForced)
-    try await options.withClient(Array(words.dropFirst())) { client in
+    let addresses = Array(words.dropFirst())
+    try options.trust.requireOneCluster(given: addresses)
+    try await options.withClient(addresses) { client in
       let line: String
       do {
         line = try await send(write, with: client)
@@ -177,7 +179,7 @@ struct WriteOptions: ParsableArguments {
     } catch {
       // Scripts repeat a write that needs voters after status 1, so an applied write must never exit with 1.
       guard error.code.wasWritten == true, write.needsVoters else { throw error }
-      error.report(asJSON: options.json, trust: options.trust)
+      error.report(asJSON: options.json, trust: options.trust, hasToken: client.hasToken)
       throw ExitCode(3)
     }
   }

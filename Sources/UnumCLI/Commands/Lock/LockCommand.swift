@@ -12,7 +12,7 @@ struct LockCommand: AsyncParsableCommand {
     discussion: """
       The cluster's value is the lock, and 0 means free. The command gets UNUM_FENCING_TOKEN, which rises with each \
       holder. If the lock cannot be renewed, the command and its descendants get SIGTERM and then SIGKILL, before \
-      anybody else can have it. Addresses are as for unum get; the default is UNUM_ADDR, else 127.0.0.1:8080.
+      anybody else can have it. Addresses and their default are as for unum get.
 
       The exit status is the command's, or 128 plus the number of a signal. It is 75 if the lock was not free in time, \
       76 if it was lost, 69 if the cluster cannot be asked or has no voters, 127 if the command cannot be started, and \
@@ -62,6 +62,7 @@ struct LockCommand: AsyncParsableCommand {
     }
     let (duration, limit) = (try leaseDuration(), try waitLimit())
     let least = try atLeast.map { try DurationText.timeOfTimer("--at-least", $0) } ?? .zero
+    try trust.requireOneCluster(given: addresses)
     try await ClusterClient.run(addresses, trust: trust) { client in
       let lease = Lease(for: duration, in: client) { Terminal.printError($0) }
       let outcome = await takeTurn(running: command, under: lease, with: client, within: limit, atLeast: least)
@@ -112,7 +113,7 @@ struct LockCommand: AsyncParsableCommand {
         let holder = LockHolder(command, lease: lease, watchdog: current, on: client.loop)
         outcome = await release(lease, after: holder.hold(token: token, forwarding: forCommand), atLeast: least)
       } catch {
-        outcome = self.outcome(afterWait: error)
+        outcome = self.outcome(afterWait: error, of: client)
         await lease.release()
       }
       await watchdog?.dismiss()
@@ -180,13 +181,13 @@ struct LockCommand: AsyncParsableCommand {
     }
   }
 
-  private func outcome(afterWait error: any Error) -> LockHolder.Outcome {
+  private func outcome(afterWait error: any Error, of client: ClusterClient) -> LockHolder.Outcome {
     switch error {
     case let interruption as Interruption: return .ended(.signaled(interruption.signal.rawValue))
     case let code as ExitCode: return .failed(status: code.rawValue)
     case let error as StoreError where error.code == .noVoters:
       Terminal.printError("a lock needs voters, and this cluster has none; start its nodes with --voters")
-    case let error as StoreError: error.report(asJSON: false, trust: trust)
+    case let error as StoreError: error.report(asJSON: false, trust: trust, hasToken: client.hasToken)
     default: Terminal.printError("\(error)")
     }
     return .failed(status: Status.unavailable)
