@@ -39,8 +39,8 @@ ELSEWHERE = {
     r".*deploy/examples/single-active-service|systemctl enable --now scheduler": "test_lock.py",
     r"deploy/chaos": "test_chaos.py",
     r"deploy/package|apt-get \w+ \S*unum|tar .*unum-": "test_package.py",
-    r".* /etc/default/unum|systemctl enable --now unum|unum \w+ .*localhost:808[12]$": "test_systemd.py and test_package.py",
-    r"systemd-sysusers|.*(unum@limits|unum-limits)": "test_systemd.py and test_package.py",
+    r".* /etc/default/unum|systemctl enable --now unum": "test_systemd.py and test_package.py",
+    r"systemd-sysusers|.*(unum[@-]rollout|rollout\.tar|--cluster rollout)": "test_systemd.py and test_package.py",
 }
 # What runs in place of the reader's words: the program under test, and an end for a stream.
 STAND_INS = {r"^(swift run (-c release )?|\.build/release/)unum": "unum", r"^curl -N .*": r"\g<0> --max-time 1 || true"}
@@ -92,6 +92,16 @@ def blocks(path):
             yield [Command(*part.split("\n", 1)) for part in re.split(r"^\$ ", token.content, flags=re.M)[1:]]
         elif token.type in ("fence", "code_block"):
             assert token.info in ("text", "swift", "yaml", "ini", "promql", "crontab", "nginx", "caddy"), token.content
+
+
+def recipe_for_instance(name="rollout", number=0, variables=""):
+    """The blocks that prepare, start and try a further cluster, with this name, ports that are higher by `number`, and more variables."""
+    def adapt(line):
+        line = re.sub("7947|8081|8444", lambda port: str(int(port[0]) + number), line)
+        return line.replace("rollout", name).replace("INITIAL_VALUE", f"{variables} INITIAL_VALUE")
+
+    found = [commands for commands in blocks(ROOT / "deploy/README.md") if re.search("(unum.|cluster )rollout", commands[0].line)]
+    return [[Command(adapt(command.line), command.shown) for command in commands] for commands in found]
 
 
 def spans(path, kind):

@@ -532,7 +532,6 @@ def test_the_guides_crontab_line_runs_a_job_once_on_three_hosts_and_mails_nothin
     until(lambda: all(node.ask("/get?linearizable").status == 200 for node in nodes))
     jobs = []
     for node in nodes:
-        node.host.names({f"app{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
         script = f"sleep {len(jobs)}; {PROGRAM} {line} -- echo ran 2>&1"
         jobs.append(network.spawn([*node.host.enter, "sh", "-c", script], stdout=subprocess.PIPE, text=True))
     assert sorted((job.communicate(timeout=PATIENCE)[0], job.returncode) for job in jobs) == [("", 75), ("", 75), ("ran\n", 0)]

@@ -1,5 +1,6 @@
 """What `deploy/package` makes, and the life of the package on a clean system with a real systemd."""
 
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -12,7 +13,7 @@ import pytest
 
 from loopback import IMAGE_FILES, PROGRAM, ROOT, run, tool, until
 from systemd_machine import booted
-from test_documents import GUIDE, blocks
+from test_documents import GUIDE, blocks, recipe_for_instance
 
 pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("package")]
 
@@ -182,7 +183,7 @@ def test_the_value_survives_an_upgrade_and_a_removal_but_not_a_purge(machine):
 
 
 def test_the_archive_brings_a_unit_that_runs(machine):
-    machine.run(documented("deploy/README.md", "tar -xf") + "; " + documented("deploy/README.md", "systemd-sysusers"))
+    machine.run(documented("deploy/README.md", "tar -xf .build") + "; " + documented("deploy/README.md", "systemd-sysusers"))
     machine.run("cp /usr/local/share/doc/unum/unum.default /etc/default/unum")
     start_cluster(machine)
     await_value(machine, 42)
@@ -192,64 +193,144 @@ def test_the_archive_brings_a_unit_that_runs(machine):
 
 
 @pytest.fixture
-def hosts(network, clean_system):
-    """The guide's three hosts."""
+def add_host(network, clean_system):
+    """Boots one of the guide's hosts."""
     with contextlib.ExitStack() as stack:
-        machines = [stack.enter_context(booted(network, clean_system, f"10.0.0.{number}/24")) for number in (1, 2, 3)]
-        for number, machine in enumerate(machines, 1):
+        def add(number):
+            machine = stack.enter_context(booted(network, clean_system, f"10.0.0.{number}/24"))
             machine.run(f"hostname node{number}; hostname > /etc/hostname; cat > /etc/hosts",
-                        "127.0.0.1 localhost\n" + "".join(f"10.0.0.{other} node{other}\n" for other in (1, 2, 3)))
-        yield machines
+                        "127.0.0.1 localhost\n" + "".join(f"10.0.0.{other} node{other}\n" for other in (1, 2, 3, 4)))
+            return machine
+
+        yield add
 
 
-def test_the_guide_leads_to_a_switch_that_survives_a_revocation_reboots_and_a_restore(network, hosts, made, tmp_path):
-    prepare, start, members, switch, trial, hand_out, revoke, token, backup, lose, restore = blocks(GUIDE / "Production.md")
-    assert (len(start), len(switch)) == (4, 3)
+def type_on(machines, commands):
+    for command in commands:
+        for machine in machines:
+            apt(machine, f"true; cd /root; {command.line}")
 
-    def on_all(commands):
-        for command in commands:
-            for machine in hosts:
-                apt(machine, f"true; cd /root; {command.line}")
 
-    def follow(commands, machine=hosts[0]):
-        for command in commands:
-            until(lambda command=command: command.fits(machine.run(f"cd /root; {command.line} || echo failed")))
+def follow(machine, commands):
+    for command in commands:
+        until(lambda command=command: command.fits(machine.run(f"cd /root; {command.line} || echo failed")))
 
-    def try_switch(machine):
-        for value, page in (1, "We will be back soon."), (0, "Welcome."):
-            until(lambda value=value: machine.can(f"unum set {value} --wait 3 --secrets-dir /etc/unum"))
-            until(lambda page=page: machine.run("curl -s node1 node2 node3 || true").splitlines() == [page] * 3)
-        until(lambda: machine.can("systemctl is-active unum-watch@maintenance"))
 
-    # `deploy/package` has run, and `put` stands in for scp.
-    (tmp_path / ".build-package").mkdir()
-    run(f"ln -s {ROOT}/deploy .; cp {made}/* .build-package\n" + "\n".join(command.line for command in prepare[1:-1]), cwd=tmp_path)
+def copy_setup(folder, machine):
+    """Stands in for scp."""
+    for file in (file for file in (folder / "setup").rglob("*") if file.is_file()):
+        machine.put(file, f"/root/{file.relative_to(folder)}")
+
+
+def try_switch(machine, count=3):
+    names = " ".join(f"node{number}" for number in range(1, count + 1))
+    for value, page in (1, "We will be back soon."), (0, "Welcome."):
+        until(lambda value=value: machine.can(f"unum set {value} --wait {count} --cluster shop"))
+        until(lambda page=page: machine.run(f"curl -s {names} || true").splitlines() == [page] * count)
+    until(lambda: machine.can("systemctl is-active unum-watch@maintenance"))
+
+
+def add_cluster(hosts, name, *changes):
+    """Follows the recipe for a further cluster, and returns the commands that try it."""
+    prepare, start, trial = recipe_for_instance(name, *changes)
+    assert len(start) == 3
+    type_on(hosts[:1], prepare)
+    archive = hosts[0].run(f"base64 /root/{name}.tar")
+    for machine in hosts[1:]:
+        machine.run(f"base64 --decode > /root/{name}.tar", archive)
+    # A node waits for a majority, so the reader's terminals do not wait for each other.
+    with concurrent.futures.ThreadPoolExecutor() as terminals:
+        list(terminals.map(lambda machine: type_on([machine], start), hosts))
+    return trial
+
+
+def add_rollout_with_a_watch(hosts):
+    follow(hosts[0], add_cluster(hosts, "rollout"))
+    hosts[1].run("printf '%s\\n' CLUSTER_NAME=rollout OPTIONS= > /etc/default/unum-watch@rollout")
+    assert not hosts[1].can("systemctl start unum-watch@rollout")
+    assert "is only for the user root and the group unum-rollout" in hosts[1].journal()
+    hosts[1].run("install -D -m 644 /dev/stdin /etc/systemd/system/unum-watch@rollout.service.d/override.conf",
+                 "[Service]\nSupplementaryGroups=unum-rollout\n")
+    hosts[1].run("systemctl daemon-reload; systemctl restart unum-watch@rollout")
+    until(lambda: hosts[1].run("cat /var/lib/unum-watch/rollout/value") == "10")
+    assert "written by 127.0.0.1 as admin" in hosts[2].run("unum history --cluster rollout")
+
+
+def add_cron_lock(hosts):
+    add_cluster(hosts, "reports", 1, "VOTERS=node1,node2,node3")
+    line = re.search(r"(?m)^0 \* \* \* \* (.*)", (GUIDE / "Locks.md").read_text())[1]
     for machine in hosts:
-        for file in (file for file in (tmp_path / "setup").rglob("*") if file.is_file()):
-            machine.put(file, f"/root/{file.relative_to(tmp_path)}")
-    on_all(start)
-    follow(members)
-    on_all(switch)
-    follow(trial + hand_out)
-    on_all(revoke)
-    until(lambda: not any(hosts[0].can(f"unum get --secrets-dir /root/writer https://node{number}:8443") for number in (1, 2, 3)))
-    assert hosts[0].run(f"cd /root; {hand_out[1].line} 2>&1 || true").startswith("unum: the node does not know this token")
+        machine.run("install /dev/stdin /usr/local/bin/report", "#!/bin/sh\necho ran\n")
+        until(lambda machine=machine: machine.can("unum get --linearizable --cluster reports"))
+    # With the environment that cron gives.
+    assert [machine.run(f"env -i PATH=/usr/bin:/bin {line} 2>&1 || echo $?") for machine in hosts] == ["ran", "75", "75"]
 
+
+def forget_the_port(machine):
+    """Means to roll out to 1 %, with a command whose default address is the switch's."""
+    assert "has the clusters reports, rollout, shop" in machine.run("! unum set 1 --secrets-dir /etc/unum@rollout 2>&1")
+    assert "does not know this token" in machine.run("! unum set 1 --secrets-dir /etc/unum@rollout localhost 2>&1")
+    assert machine.run("unum set 1 --cluster rollout; unum get --cluster shop").split() == ["1", "0"]
+
+
+def scrape(network, host, token, folder):
     client = network.host("10.0.0.9/24")
     client.names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
-    (tmp_path / "prometheus.yaml").write_text(
+    (folder / "prometheus.yaml").write_text(
         "global: {scrape_interval: 1s}\n" + re.search(r"(?s)```yaml\n(.*?)```", (GUIDE / "Production.md").read_text())[1])
-    (tmp_path / "unum.token").write_text(hosts[0].run(token[0].line))
-    run("cp deploy/monitoring/alerts.yaml setup/secrets/tls.crt .", cwd=tmp_path)
-    network.spawn([*client.enter, tool("prometheus"), f"--config.file={tmp_path}/prometheus.yaml", f"--storage.tsdb.path={tmp_path}/data"])
+    (folder / "unum.token").write_text(host.run(token[0].line))
+    run(f"cp {ROOT}/deploy/monitoring/alerts.yaml setup/secrets/ca.crt .", cwd=folder)
+    network.spawn([*client.enter, tool("prometheus"), f"--config.file={folder}/prometheus.yaml", f"--storage.tsdb.path={folder}/data"])
     query = "curl -s localhost:9090/api/v1/query -d 'query=unum_cluster_size==3' || echo {}"
     until(lambda: len(json.loads(client.run(query).replace("Service Unavailable", "{}")).get("data", {}).get("result", [])) == 3, 60)
+
+
+def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_clusters_and_a_fourth_host(network, add_host, made, tmp_path):
+    prepare, start, members, switch, trial, hand_out, revoke, token, backup, lose, restore = blocks(GUIDE / "Production.md")
+    assert (len(start), len(switch)) == (4, 3)
+    hosts = [add_host(number) for number in (1, 2, 3)]
+
+    # `deploy/package` has run.
+    clone, folder = tmp_path / "clone", tmp_path / "shop"
+    (clone / ".build-package").mkdir(parents=True)
+    run(f"ln -s {ROOT}/deploy .; cp {made}/* .build-package\n" + "\n".join(command.line for command in prepare[1:-1]),
+        cwd=clone, env=os.environ | {"HOME": str(tmp_path)})
+    assert sorted(path.name for path in clone.iterdir()) == [".build-package", "deploy"]
+    for machine in hosts:
+        copy_setup(folder, machine)
+    type_on(hosts, start)
+    follow(hosts[0], members)
+    type_on(hosts, switch)
+    follow(hosts[0], trial + hand_out)
+    type_on(hosts, revoke)
+    until(lambda: not any(hosts[0].can(f"unum get --secrets-dir /root/writer https://node{number}:8443") for number in (1, 2, 3)))
+    assert hosts[0].run(f"cd /root; {hand_out[1].line} 2>&1 || true").startswith("unum: the node does not know this token")
+    scrape(network, hosts[0], token, folder)
 
     for machine in hosts:
         machine.reboot()
         try_switch(machine)
-    follow(backup)
-    on_all(lose)
-    follow(restore)
+    follow(hosts[0], backup)
+    type_on(hosts, lose)
+    follow(hosts[0], restore)
     try_switch(hosts[2])
     assert "succeeded, for the value 1" in hosts[1].journal()
+
+    add_rollout_with_a_watch(hosts)
+    add_cron_lock(hosts)
+    forget_the_port(hosts[0])
+
+    # The four steps of "Add a fourth host".
+    grow = "sed -i s/^CLUSTER_SIZE=3/CLUSTER_SIZE=4/"
+    for machine in hosts:
+        machine.run(f"{grow} /etc/default/unum; systemctl restart unum")
+    _, certify = (command.line for command in prepare if command.line.startswith("openssl"))
+    run(f"{grow} setup/variables; sed -i 's/node3/& node4/' setup/site.conf", cwd=folder)
+    run(certify.replace("DNS:node3", "DNS:node3,DNS:node4"), cwd=folder)
+    (folder / "setup/secrets/tokens").write_text(hosts[0].run("cat /etc/unum/tokens"))
+    copy_setup(folder, fourth := add_host(4))
+    type_on([fourth], start + switch)
+    try_switch(fourth, 4)
+    # An old host and an old client trust the new certificate, and the revoked token stays revoked.
+    assert "node4 " in hosts[0].run("unum history --cluster shop")
+    assert "does not know this token" in hosts[0].run("! unum get --secrets-dir /root/writer https://node4:8443 2>&1")

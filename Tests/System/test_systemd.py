@@ -7,6 +7,7 @@ import pytest
 
 from loopback import PROGRAM, ROOT, run, tool, until
 from systemd_machine import booted
+from test_documents import recipe_for_instance
 
 pytestmark = [pytest.mark.slow, pytest.mark.release]
 
@@ -94,28 +95,25 @@ def test_the_template_differs_from_the_unit_only_in_what_belongs_to_an_instance(
     assert {line.split("=")[0] for line in unit - template} == {"Description", "Environment", "EnvironmentFile", "StateDirectory", "User"}
 
 
-def test_the_guides_two_instances_have_their_own_cluster_value_and_user(installed):
+def test_the_guides_instances_have_their_own_cluster_value_user_and_secrets(installed):
     machine = installed
     machine.run("ip link add eth0 up type veth peer name eth1; ip link set eth1 up; ip address add 10.0.0.1/24 dev eth0")
     machine.run("cat > /etc/hosts", "127.0.0.1 localhost\n10.0.0.1 node1\n")
+    machine.run("mkdir -p /etc/unum; cd /etc/unum; openssl req -x509 -newkey ed25519 -nodes -subj /CN=unum -keyout tls.key -out tls.crt")
+    machine.run("cp /etc/unum/tls.crt /etc/unum/ca.crt")
     assert not machine.can("systemctl start unum@limits")
-    # The other machines, as far as a majority needs them. A node of another cluster could not join.
-    for cluster, port in ("limits", 7951), ("rollout", 7952):
-        machine.run(f"systemd-run unum --cluster {cluster} --size 3 --bind 0.0.0.0:0 --http 0.0.0.0:0 --join node1:{port}")
-    section = (ROOT / "deploy/README.md").read_text().partition("### Several clusters on one machine")[2]
-    setup, session, secure = re.findall(r"(?s)```\w+\n(.*?)```", section)[:3]
-    machine.run(setup)
-    until(lambda: machine.can("unum health --http 127.0.0.1:8081; unum health --http 127.0.0.1:8082"))
-    for command, shown in re.findall(r"\$ (.*)\n(.*)", session):
-        assert machine.run(command) == shown
+    for name, number in ("rollout", 0), ("limits", 1):
+        prepare, start, _ = recipe_for_instance(name, number, "ALONE=yes")
+        machine.run("cd /root\n" + "\n".join(command.line for command in prepare + start))
+    assert machine.run("unum set 500 --cluster limits; unum get --cluster rollout").split() == ["500", "0"]
     machine.run("systemctl stop unum@limits; systemctl clean --what=state unum@limits")
-    assert machine.run("ls /var/lib/private") == "unum@rollout"
+    assert machine.run("cd /var/lib; ls -d unum@*") == "unum@rollout"
     machine.run("systemctl start unum@limits")
     assert len(set(machine.run("stat -Lc %u /var/lib/unum@limits /var/lib/unum@rollout").split())) == 2
 
-    # With secrets of its own, which the other instance may not read, and which a reload replaces.
-    machine.run("cd /root; unum keygen secrets; echo ALONE=yes >> /etc/default/unum@limits\n" + secure)
-    assert machine.can("unum get --secrets-dir /root/secrets :8081") and not machine.can("unum get :8081")
-    assert not machine.can("setpriv --reuid $(stat -Lc %u /var/lib/unum@rollout) --regid 65534 --clear-groups cat /etc/unum@limits/keys")
+    # The other instance may not read its secrets, and a reload replaces them.
+    own = "unum get --secrets-dir /root/limits/unum@limits :8082"
+    assert machine.can(own) and not machine.can("unum get :8082")
+    assert not machine.can("setpriv --reuid unum-rollout --regid unum-rollout --init-groups cat /etc/unum@limits/keys")
     machine.run("sed -i /^admin/d /etc/unum@limits/tokens; systemctl reload unum@limits")
-    until(lambda: "SIGHUP" in machine.journal() and not machine.can("unum get --secrets-dir /root/secrets :8081"))
+    until(lambda: "SIGHUP" in machine.journal() and not machine.can(own))
