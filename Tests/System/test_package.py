@@ -225,7 +225,7 @@ def copy_setup(folder, machine):
 def try_switch(machine, count=3):
     names = " ".join(f"node{number}" for number in range(1, count + 1))
     for value, page in (1, "We will be back soon."), (0, "Welcome."):
-        until(lambda value=value: machine.can(f"unum set {value} --wait {count} --cluster shop"))
+        until(lambda value=value: machine.can(f"unum set {value} --force --wait {count} --cluster shop"))
         until(lambda page=page: machine.run(f"curl -s {names} || true").splitlines() == [page] * count)
     until(lambda: machine.can("systemctl is-active unum-watch@maintenance"))
 
