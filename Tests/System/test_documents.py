@@ -91,7 +91,7 @@ def blocks(path):
         elif token.info == "console":
             yield [Command(*part.split("\n", 1)) for part in re.split(r"^\$ ", token.content, flags=re.M)[1:]]
         elif token.type in ("fence", "code_block"):
-            assert token.info in ("text", "swift", "yaml", "ini", "promql", "crontab", "nginx", "caddy"), token.content
+            assert token.info in ("text", "swift", "yaml", "ini", "promql", "crontab", "nginx", "caddy", "mermaid"), token.content
 
 
 def recipe_for_instance(name="rollout", number=0, variables=""):
