@@ -29,7 +29,7 @@ patches:
                   - {name: tls, mountPath: /tls, readOnly: true}
                 # TLS adds about 25 KB to each connection.
                 resources:
-                  limits: {memory: 256Mi}
+                  limits: {memory: 384Mi}
             volumes:
               - name: tls
                 secret:
