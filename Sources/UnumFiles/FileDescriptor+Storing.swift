@@ -35,22 +35,20 @@ extension FileDescriptor {
   public func content(
     limit: Int, from start: Int = 0, substitute: (Int) throws -> ArraySlice<UInt8> = { _ in throw Errno.ioError }
   ) throws -> [UInt8] {
-    var bytes = [UInt8](repeating: 0, count: limit)
-    var count = 0
-    while count < limit {
+    // A limit may be a thousand times the file's size, and the allocator would keep a buffer of that size for good.
+    var chunk = [UInt8](repeating: 0, count: min(limit, 16_384))
+    var bytes: [UInt8] = []
+    while bytes.count < limit {
       do {
-        let taken = try unsafe bytes.withUnsafeMutableBytes {
-          try unsafe read(fromAbsoluteOffset: Int64(start + count), into: .init(rebasing: $0[count...]))
+        let taken = try unsafe chunk.withUnsafeMutableBytes {
+          try unsafe read(fromAbsoluteOffset: Int64(start + bytes.count), into: $0)
         }
         guard taken > 0 else { break }
-        count += taken
+        bytes += chunk.prefix(min(taken, limit - bytes.count))
       } catch Errno.ioError {
-        let others = try substitute(count)
-        bytes.replaceSubrange(count..<count + others.count, with: others)
-        count += others.count
+        bytes += try substitute(bytes.count)
       }
     }
-    bytes.removeLast(limit - count)
     return bytes
   }
 
