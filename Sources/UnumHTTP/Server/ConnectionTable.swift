@@ -38,10 +38,6 @@ final class ConnectionTable {
   private var bodies: [ObjectIdentifier: Int] = [:]
   private var bodyBytes = 0
   private var lastNumber = 0
-  /// The peak number of connections since we last released memory.
-  private var peak = 0
-  /// The number of connections at the last sweep.
-  private var before = 0
   private var swept = Instant.sinceBoot
   /// When the loop will have caught up after a stall.
   private var caughtUp = Instant(microseconds: 0)
@@ -49,8 +45,9 @@ final class ConnectionTable {
   /// The gap between sweeps that counts as a stall: the loop stood still for at least a second, and few clients give up
   /// sooner. It takes about as long to read the backlog afterwards.
   private static let stall: Duration = .seconds(2)
-  /// How many connections must close before free memory is released. This many take some megabytes.
-  private static let releaseThreshold = 256
+  /// The sweeps between two releases of free memory. No event says when to release it, because a watcher's tasks end
+  /// after its connection.
+  private static let releaseInterval = 10
 
   init(
     routes: UnumRoutes, limits: HTTPLimits, loop: any EventLoop, jobs: AsyncThrowingStream<Job, any Error>.Continuation
@@ -91,12 +88,7 @@ final class ConnectionTable {
     if .sinceBoot - swept > ConnectionTable.stall { caughtUp = .sinceBoot + ConnectionTable.stall }
     swept = .sinceBoot
     for connection in Array(connections.values) { connection.guard.handle(.swept) }
-    // While the number is still falling, most of the memory is still in use.
-    if peak - connections.count >= ConnectionTable.releaseThreshold, connections.count >= before {
-      peak = connections.count
-      Machine.releaseFreeMemory()
-    }
-    before = connections.count
+    if tick.isMultiple(of: ConnectionTable.releaseInterval) { Machine.releaseFreeMemory() }
   }
 
   /// The number of connections besides watchers, which have a limit of their own.
@@ -117,7 +109,6 @@ final class ConnectionTable {
     share.connections += 1
     lastNumber += 1
     connections[ObjectIdentifier(connection)] = (connection, share, lastNumber)
-    peak = max(peak, connections.count)
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
