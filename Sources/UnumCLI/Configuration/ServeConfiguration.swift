@@ -14,6 +14,6 @@ struct ServeConfiguration: Sendable {
     node.reportInterval = .seconds(5)
     // This holds ten minutes of a quiet node's trace, or one second under full load. With less, the minute before a
     // partition would be gone by the time somebody asks.
-    node.traceMemory = 8 << 20
+    node.traceMemory = 2 << 20
   }
 }

@@ -121,7 +121,8 @@ private struct LocalCluster: Service {
     node.advertise = "127.0.0.1"
     node.voters = (0..<voters).map(LocalCluster.name)
     if let disks, index < voters { node.dataDirectory = disks.path.appending(name).string }
-    node.traceMemory = ServeConfiguration().node.traceMemory / nodes
+    // All nodes share 8 MB, so that a hundred of them stay small.
+    node.traceMemory = (8 << 20) / nodes
     var server = UnumServer.Configuration(address: "127.0.0.1:\(httpPort == 0 ? 0 : httpPort + index)")
     server.openFiles = openFiles / nodes
     var logger = logger
