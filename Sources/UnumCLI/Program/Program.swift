@@ -25,7 +25,7 @@ enum Program {
     }
     do {
       try UsageError.refuseUnknownCommand(in: CurrentProcess.arguments.dropFirst())
-      var command = try RootCommand.parseAsRoot(ownArguments)
+      var command = try parse(ownArguments)
       try RepeatedOption.refuseAny(in: CurrentProcess.arguments.dropFirst())
       if command is LockCommand || command is WatchCommand { try prepareForChildren() }
       // Commands that run nodes warn in their log, which may be JSON.
@@ -43,6 +43,17 @@ enum Program {
       flushLog()
       CurrentProcess.end(status(after: error))
     }
+  }
+
+  /// Tries the named command alone, because the root would first build all options of `serve`, its default. Help and
+  /// errors are left to the root, whose name they show.
+  private static func parse(_ arguments: [String]) throws -> any ParsableCommand {
+    guard
+      let named = RootCommand.configuration.subcommands.first(where: { $0.configuration.commandName == arguments.first }
+      ),
+      let command = try? named.parseAsRoot(Array(arguments.dropFirst())), type(of: command) == named
+    else { return try RootCommand.parseAsRoot(arguments) }
+    return command
   }
 
   private static func prepareForChildren() throws {
