@@ -1,18 +1,24 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// Every target has the same strict settings: what the compiler can check, no reader has to.
-let strict: [SwiftSetting] = [
+/// The settings of every target.
+var strict: [SwiftSetting] = [
   .enableUpcomingFeature("ExistentialAny"),
   .enableUpcomingFeature("InternalImportsByDefault"),
   .enableUpcomingFeature("MemberImportVisibility"),
   .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
   .enableUpcomingFeature("InferIsolatedConformances"),
   .strictMemorySafety(),
-  .treatAllWarnings(as: .error),
-  // `deploy/build` turns these checks off for the whole build. This form overrides that, so only dependencies lose them.
-  .unsafeFlags(["-Xfrontend", "-enforce-exclusivity=checked"], .when(configuration: .release)),
 ]
+
+// `.ci/run` and `deploy/build` set this variable. Elsewhere a newer compiler's warning must not stop a build.
+if Context.environment["UNUM_STRICT"] != nil {
+  strict += [
+    .treatAllWarnings(as: .error),
+    // `deploy/build` turns these checks off for the whole build. This overrides that, so only dependencies lose them.
+    .unsafeFlags(["-Xfrontend", "-enforce-exclusivity=checked"], .when(configuration: .release)),
+  ]
+}
 
 /// The core and its simulation are optimised in debug builds too: tests simulate days, and take one minute instead of
 /// four. Their assertions stay on. `-Xswiftc -Onone` turns the optimiser off. A debugger needs that, and so does
