@@ -66,7 +66,7 @@ def test_a_node_that_is_killed_in_the_middle_of_writes_finds_all_that_it_answere
 
 @pytest.mark.parametrize("call, number, error", [
     ("openat", 1, "EIO"), ("openat", 2, "EIO"), ("openat", 3, "EIO"), ("pwrite64", 1, "EIO"), ("pwrite64", 1, "ENOSPC"),
-    ("fdatasync", 1, "EIO"), ("fsync", 1, "EIO"), ("rename", 1, "EIO")])
+    ("fdatasync", 1, "EIO"), ("fsync", 1, "EIO"), ("/^rename", 1, "EIO")])
 def test_a_node_whose_disk_fails_at_its_start_says_so_in_one_line_and_leaves_nothing_broken(network, data, call, number, error):
     program = failing(call, number, error, data, data / "value", data / "value.new")
     node = network.host("10.0.0.1/24").start("--data", data, program=program, wait=False)
