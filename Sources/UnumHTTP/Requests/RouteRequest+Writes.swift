@@ -176,7 +176,7 @@ extension RouteRequest {
 
   func isLinearizable() throws(HTTPProblem) -> Bool { try isOn("linearizable") }
 
-  private func isOn(_ name: String) throws(HTTPProblem) -> Bool {
+  func isOn(_ name: String) throws(HTTPProblem) -> Bool {
     try parameter(name, is: "true, false or empty") { $0.isEmpty ? true : Bool($0) } ?? false
   }
 }

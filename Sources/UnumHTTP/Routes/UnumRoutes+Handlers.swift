@@ -23,7 +23,10 @@ extension UnumRoutes {
     case .livez: .ready(RouteResponse(request.format, text: "alive\n", json: ["alive": true]))
     case .readyz: .ready(readiness(request))
     case .history: .task { [self] () async throws(HTTPProblem) in .ready(await history(request.format)) }
-    case .members: report { [self] in memberList(overview($0), for: request) }
+    case .members:
+      report { [self, showsAll = try request.isOn("all")] in
+        memberList(overview($0), request.format, showsAll: showsAll)
+      }
     case .metrics: report { [self] in metrics($0) }
     case .summary where request.wantsPage:
       report { [self] in PageText.page(overview($0), node.recentLines) }
@@ -52,9 +55,9 @@ extension UnumRoutes {
       knowsValue: !node.lacksValue(holding: status.stamp))
   }
 
-  private func memberList(_ overview: NodeOverview, for request: RouteRequest) -> RouteResponse {
+  private func memberList(_ overview: NodeOverview, _ format: ResponseFormat, showsAll: Bool) -> RouteResponse {
     var response = RouteResponse(
-      request.format, text: MembersText.text(overview, showsAll: request["all"] != nil),
+      format, text: MembersText.text(overview, showsAll: showsAll),
       json: JSON.Members(overview, httpsPort: securePort.withLockedValue { $0 }))
     response.fields.add(clusterField)
     return response
