@@ -226,11 +226,13 @@ def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memo
     assert peak_with_all_connections_in_use(node, kind, node.connect) < memory_limit() * 3 / 4
 
 
-def test_a_client_that_closes_its_sending_side_behind_many_requests_gets_every_answer(start):
+# A hundred requests fit the node's receive buffer, so the close arrives while the first one still waits.
+@pytest.mark.parametrize("count", [100, 1500])
+def test_a_client_that_closes_its_sending_side_behind_many_requests_gets_every_answer(start, count):
     node = start().writable()
-    connection = node.connect().write(request("POST /set/0?wait=2&timeout=1s") + request("POST /set/1") * 1500).finish()
-    assert [connection.answer().status for _ in range(1501)] == [504] + [200] * 1500
-    assert connection.rest() == b"" and node.stamp() == "1502.1"
+    connection = node.connect().write(request("POST /set/0?wait=2&timeout=1s") + request("POST /set/1") * count).finish()
+    assert [connection.answer().status for _ in range(1 + count)] == [504] + [200] * count
+    assert connection.rest() == b"" and node.stamp() == f"{2 + count}.1"
 
 
 def test_connections_are_given_back_however_they_end(start):
