@@ -20,12 +20,14 @@ import time
 
 import pytest
 
-from loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, ROOT, complaint, run, tool, until, unum
+from loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, ROOT, complaint, run, tool, until, unum, write_secret
 
 USAGE, UNAVAILABLE, NOT_ACQUIRED, LOST, NOT_STARTED = 64, 69, 75, 76, 127
 RECIPE = ROOT / "deploy/examples/single-active-service"
 # It prints the number of a child that only SIGKILL ends, and a line for each SIGTERM.
 STUBBORN = "trap '' TERM; sleep 100 & trap 'echo notice' TERM; echo $!; while :; do wait; done"
+# It starts a daemon, which prints its number.
+DAEMON = "setsid -f sh -c 'echo $$; exec sleep 100 > /dev/null 2>&1'"
 
 # It prints all that it can see of its process, but for its family, Unum's variables, and the signals that may be reset.
 PROBE = r"""
@@ -218,7 +220,7 @@ def test_a_run_ends_with_all_its_descendants_in_whichever_group(lock, voter, wra
 
 
 def test_only_a_run_that_ends_by_itself_leaves_a_daemon(lock):
-    daemon = "setsid -f sh -c 'echo $$; exec sleep 100 > /dev/null 2>&1'; read end"
+    daemon = f"{DAEMON}; read end"
     finished = lock(daemon)
     spared = int(finished.stdout.readline())
     assert finished.communicate("\n", PATIENCE)[1] == "" and finished.returncode == 0 and runs(spared)
@@ -227,6 +229,29 @@ def test_only_a_run_that_ends_by_itself_leaves_a_daemon(lock):
     ended = int(stopped.stdout.readline())
     stopped.terminate()
     assert stopped.wait(PATIENCE) == 143 and not runs(ended)
+
+
+def test_a_command_that_exits_with_0_at_sigterm_leaves_no_daemon(lock):
+    holder = lock(f"trap 'exit 0' TERM; {DAEMON}; read end")
+    daemon = int(holder.stdout.readline())
+    holder.terminate()
+    assert holder.wait(PATIENCE) == 0 and not runs(daemon)
+
+
+def test_a_shell_that_reports_a_signal_in_its_status_leaves_no_daemon(lock):
+    holder = lock(f"{DAEMON}; read end; sh -c 'kill $$'; exit $?")
+    daemon = int(holder.stdout.readline())
+    holder.communicate("\n", PATIENCE)
+    assert holder.returncode == 143 and not runs(daemon)
+
+
+def test_a_supervisor_that_is_killed_after_the_commands_end_takes_what_is_left_along(lock):
+    # The child has a group of its own, and its parent has ended.
+    holder = lock("set -m; trap '' TERM; sleep 100 & echo $!", shell="bash")
+    child = int(holder.stdout.readline())
+    assert "sending SIGTERM" in holder.stderr.readline()
+    holder.kill()
+    until(lambda: not runs(child))
 
 
 def test_what_is_left_after_timeout_has_ended_su_is_no_daemon(lock):
@@ -259,6 +284,22 @@ def test_the_daemon_of_a_finished_run_outlives_a_later_run_that_is_ended(node):
         watch.terminate()
     assert runs(first) and not runs(second)
     os.kill(first, signal.SIGKILL)
+
+
+def test_a_process_that_an_earlier_runs_daemon_starts_is_no_part_of_a_later_run(node, tmp_path):
+    node.ask("POST /set/1")
+    os.mkfifo(tmp_path / "reload")
+    # The daemon's worker loses its parent during the second run, and so becomes a child of the watch.
+    (tmp_path / "daemon").write_text("echo started; read line < reload; echo $(sleep 100 > /dev/null & echo $!)")
+    script = "if [ $UNUM_VALUE = 1 ]; then setsid -f sh daemon; else echo > reload; sleep 100; fi"
+    command = [PROGRAM, "watch", node.url, "--exec", "sh", "-c", script]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, env=ENVIRONMENT, cwd=tmp_path) as watch:
+        watch.stdout.readline()
+        node.ask("POST /set/2")
+        worker = int(watch.stdout.readline())
+        watch.terminate()
+    assert runs(worker)
+    os.kill(worker, signal.SIGKILL)
 
 
 def test_a_run_leaves_no_zombie_where_the_first_process_reaps_nothing(voter):
@@ -339,6 +380,25 @@ def test_a_silent_node_is_passed_over_and_is_named_as_the_cause_if_it_is_the_onl
             assert unum(f"lock --no-wait {options} {silent} {voter.url} -- echo ran").stdout == "ran\n"
         done = unum(f"lock --quiet --timeout 200ms {silent} -- echo ran")
         assert done.returncode == NOT_ACQUIRED and "have not answered" in done.stderr
+
+
+def test_a_waiter_names_each_new_obstacle(start, spawn, tmp_path):
+    tokens, others = f"write {'w' * 24}\nread {'r' * 24}", f"read {'x' * 24}"
+    node = start("--voters", "n1", disk=True, tokens=tokens).writable(f"Authorization: Bearer {'w' * 24}")
+    waiter = spawn(f"lock --token-file {write_secret(tmp_path / 'tokens', tokens)} {node.url} -- true")
+    until(lambda: waiter.output().endswith("; waiting\n"))
+    for text, ending in (others, "still trying"), (tokens, "waiting"):
+        node.reload("tokens", text)
+        until(lambda ending=ending: waiter.output().endswith(f"; {ending}\n"))
+    node.reload("tokens", others)
+    until(lambda: waiter.output().endswith("; still trying\n"))
+    node.kill()
+    until(lambda: "nobody listens" in waiter.output())
+
+
+@pytest.mark.parametrize("command, separator", [("lock", "--"), ("watch", "--exec")])
+def test_a_missing_command_is_named_although_it_looks_like_a_token(voter, command, separator):
+    assert "RotateAllTLSCertificates" in unum([command, voter.url, separator, "RotateAllTLSCertificates"]).stderr
 
 
 def test_addresses_in_two_clusters_need_the_name_of_one(voter, start):
@@ -427,6 +487,24 @@ def test_ctrl_c_ends_the_script_although_the_command_has_caught_it(voter, first,
         expect(b"", b"\n")
         expect(b"runs", b"\x03")
         assert (shell.wait(PATIENCE), state(voter)["value"]) == (-signal.SIGINT, 0)
+
+
+def test_a_command_that_exits_with_0_at_ctrl_c_leaves_no_daemon(voter, tmp_path):
+    (script := tmp_path / "script").write_text(
+        f"trap 'exit 0' INT; read a; ({DAEMON}) | cat > {tmp_path}/daemon; echo runs; while :; do sleep 0.05; done")
+    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh {script}; exit 0") as (shell, expect):
+        expect(b"", b"\n")
+        expect(b"runs", b"\x03")
+        shell.wait(PATIENCE)
+        assert not runs(int((tmp_path / "daemon").read_text()))
+
+
+def test_a_command_that_asks_in_the_background_is_reported_and_gets_its_answer_in_the_foreground(voter):
+    line = f"set -m; {PROGRAM} lock {voter.url} -- sh -c 'read a; echo got $a' & read key; fg"
+    with at_a_terminal(line) as (shell, expect):
+        expect(b"is stopped, and keeps the lock", b"\nyes\n")
+        expect(b"got yes")
+        assert shell.wait(PATIENCE) == 0
 
 
 def test_a_command_gets_its_answer_under_sudo_in_a_pipeline(voter, tmp_path):
