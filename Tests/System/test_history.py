@@ -140,6 +140,13 @@ def test_the_log_names_the_client_and_its_token_but_not_to_those_who_watch_it(st
     assert "alice" not in str(shown) and "127.0.0.7" not in str(shown)
 
 
+def test_the_last_value_of_a_burst_is_logged_with_its_client(start):
+    node = start().writable()
+    node.write_often(200)
+    node.ask("POST /set/7777", machine=7)
+    assert until(lambda: re.search(r"NewVal: 7777 .*", node.log()))[0].endswith("client=127.0.0.7")
+
+
 def test_with_voters_each_write_is_logged_with_its_client(start):
     voter = start("--voters", "a", name="a", disk=True).writable()
     follower = start("--voters", "a", "--join", voter.address).writable()
@@ -165,12 +172,14 @@ def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logg
 
 
 def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request(start):
-    node = start(name="first")
+    # Its name comes last, so its row moves when the table is folded.
+    node = start("--voters", "voter", name="voter", disk=True)
     for number in range(20):
-        other = start("--join", node.address, name=f"other{number}")
+        other = start("--join", node.address, "--voters", "voter", name=f"other{number}")
         until(lambda: node.statuses().get(f"other{number}") == "alive")
         other.process.terminate() if number else other.kill()
         until(lambda: node.statuses()[f"other{number}"] == ("left" if number else "dead"))
     table = unum("members", node.url).stdout
-    assert "\nNot shown: 1 dead, 19 left. " in table and "other0" not in table and table.endswith(", 1 is dead.\n")
+    assert "\nNot shown: 1 dead, 19 left. " in table and "other0" not in table and ", 1 is dead.\n" in table
+    assert re.search(r"\nvoter .* (proposer|voter)\n", table)
     assert unum("members", "--all", node.url).stdout.count("\nother") == 20
