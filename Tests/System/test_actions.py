@@ -95,6 +95,13 @@ def test_a_watch_of_one_bit_sees_0_or_1_and_only_when_that_bit_changes(node, wat
             assert one.line() == (line if script else line[0])
 
 
+def test_a_watch_of_the_whole_value_prints_a_write_that_repeats_the_value(node, watch):
+    one = watch()
+    assert one.line() == "1"
+    node.ask("POST /set/1")
+    assert one.line() == "1"
+
+
 def test_the_nodes_metrics_show_that_a_watch_has_stopped(node, watch):
     node.await_watchers(0)
     one = watch("--file", "value")

@@ -53,6 +53,7 @@ def test_options_and_variables_win_and_a_named_address_gets_no_local_token(clust
             ("", {"UNUM_SECRETS_DIR": "/run/shop"}), ("", {"UNUM_TOKEN_FILE": "/run/shop/tokens"})]:
         assert "does not know this token" in complaint(ask(clusters, f"get --cluster rollout {option}", **variables), 1)
     assert "wants a token" in complaint(ask(clusters, "get --cluster rollout :8081"), 1)
+    assert "wants a token" in complaint(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8081"), 1)
     assert ":8099" in complaint(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8099"), 2)
     assert ask(clusters, "health --cluster rollout", HTTP_ADDR=":8099").returncode == 1
     clusters.run("echo TOKEN_FILE=/run/shop/tokens >> /etc/default/unum@rollout")

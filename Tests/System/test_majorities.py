@@ -73,6 +73,14 @@ def test_a_forced_switch_stays_thrown_although_a_host_that_was_cut_off_wrote_mor
     assert "unum_unknown_writes_total 0\n" in nodes[2].ask("/metrics").text
 
 
+def test_force_may_be_spelled_out_or_turned_off(start):
+    node = start().writable()
+    assert node.ask("POST /set/1?force=false").stamp == "2.1"
+    assert node.ask("POST /set/1?force=no").status == 400
+    before = time.time()
+    assert int(node.ask("POST /set/1?force=true").stamp.split(".")[0]) >= int(before * 1000)
+
+
 def test_a_write_that_cannot_be_forced_says_so_in_its_answer_and_in_the_log(network):
     (host, _), (node, _) = cluster(network, 2)
     assert node.ask(f"/notify/7/{int(time.time() + 3600) * 1000}").status == 200

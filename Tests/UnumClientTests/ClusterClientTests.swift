@@ -177,6 +177,12 @@ import UnumClient
     #expect(node.requests.first?.hasPrefix("POST /set/5?timeout=2000ms&wait=2 ") == true)
   }
 
+  @Test func `a sum is sent without force, which a node would refuse`() async throws {
+    let node = try await FakeNode(.value(5))
+    _ = try await client(node.address).write(Write(.add(1), isForced: true))
+    #expect(node.requests.last?.hasPrefix("POST /add/1 ") == true, "\(node.requests)")
+  }
+
   @Test func `a request has the prefix, the token, and the session with its cluster`() async throws {
     let node = try await FakeNode(.value(5))
     let client = try ClusterClient(addresses: ["http://\(node.address)/unum/"], token: "secret", timeout: .seconds(90))
