@@ -82,7 +82,7 @@ import Testing
     fixture.answering.removeLast(3)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     fixture.pass(.seconds(30))
-    for (goal, needed, missing) in [(CopyGoal.majority, 2, []), (.all, 3, ["p2", "p3", "p4"])]
+    for (goal, needed, missing) in [(CopyGoal.majority, 2, []), (.all, 3, ["p3", "p4", "p2"])]
       as [(CopyGoal, Int, [String])]
     {
       let effects = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: .milliseconds(100), RequestID(2)))
