@@ -222,7 +222,8 @@ def test_a_write_with_too_few_copies_is_504_and_stays_written(node):
 
 @pytest.mark.parametrize("later, problem", [(0, (409, "overwritten")), (50, (504, "unknown"))])
 def test_a_write_that_is_replaced_while_it_waits_says_so(node, later, problem):
-    generation = node.ask("GET /get", JSON).json["generation"] + 1
+    # This write cancels any timer of an earlier test, whose end would take a generation.
+    generation = node.ask("POST /set/6", JSON).json["generation"] + 1
     connection = node.connect().send("POST /set/7?wait=2&timeout=2s", JSON)
     until(lambda: node.stamp() == f"{generation}.7")
     notify(node, f"{generation + later}.8")
