@@ -76,7 +76,8 @@ enum TimerPlants {
         }
       }
     },
-    Plant("a forced write is a plain one", .forcedWritesWin, under: [.forcedWrites, .writes, .partition]) { bug in
+    Plant("a forced write is a plain one", .forcedWritesWin, under: [.forcedWrites, .writes, .partition], onlyIt: true)
+    { bug in
       bug.plant(hearing: { event in
         if case .writeRequested(let change, let request, true) = event {
           .writeRequested(change, request)
