@@ -32,10 +32,11 @@ private struct BrowserFields {
   init(_ fields: RequestFields) {
     site = fields["sec-fetch-site"]
     origin = fields["origin"]
+    @inline(__always) func announcesPrefetch(_ name: String) -> Bool { fields[name]?.hasPrefix("pre") == true }
     // The last three are what browsers sent before there was a standard.
-    isPrefetch = [fields["sec-purpose"], fields["purpose"], fields["x-purpose"], fields["x-moz"]].contains {
-      $0?.hasPrefix("pre") == true
-    }
+    isPrefetch =
+      announcesPrefetch("sec-purpose") || announcesPrefetch("purpose") || announcesPrefetch("x-purpose")
+      || announcesPrefetch("x-moz")
     // Every browser's User-Agent begins like this. So does PowerShell's, but people use that like curl.
     isNamed = fields.values("user-agent").contains { $0.hasPrefix("Mozilla/") && !$0.contains("PowerShell") }
     hasLanguageButNoMode = fields["accept-language"] != nil && fields["sec-fetch-mode"] == nil

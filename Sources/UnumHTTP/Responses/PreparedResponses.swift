@@ -14,11 +14,16 @@ final class PreparedResponses: Sendable {
     case allFlags(outcome: String, stream: String?)
   }
 
+  private struct Entry {
+    let kind: Kind
+    let response: RouteResponse
+  }
+
   private struct Prepared {
     var stamp = Stamp.initial
     var state = NodeState.starting
     /// The cached responses. Clients ask for few kinds, so a search is quicker than hashing.
-    var responses: [(kind: Kind, response: RouteResponse)] = []
+    var responses: [Entry] = []
   }
 
   /// The most responses to cache. There are some 80 kinds; only a mount under a wildcard path could make more.
@@ -31,13 +36,13 @@ final class PreparedResponses: Sendable {
     -> RouteResponse
   {
     let found = prepared.withLockedValue {
-      $0.stamp == stamp && $0.state == state ? $0.responses.first { $0.kind == kind } : nil
+      $0.stamp == stamp && $0.state == state ? $0.responses.first { $0.kind == kind }?.response : nil
     }
-    if let found { return found.response }
+    if let found { return found }
     let response = make()
     prepared.withLockedValue { prepared in
       if prepared.stamp != stamp || prepared.state != state { prepared = Prepared(stamp: stamp, state: state) }
-      if prepared.responses.count < Self.limit { prepared.responses.append((kind, response)) }
+      if prepared.responses.count < Self.limit { prepared.responses.append(Entry(kind: kind, response: response)) }
     }
     return response
   }

@@ -59,10 +59,11 @@ final class HTTPConnection: ChannelInboundHandler {
   // MARK: Events
 
   func handle(_ event: ConnectionStateMachine.Event) {
-    if let action = machine.handle(event, at: table.tick) { perform(action) }
+    let sweep = table.tick
+    if let action = machine.handle(event, at: sweep) { perform(action) }
     guard !isAdvancing else { return }
     isAdvancing = true
-    while let action = machine.nextAction(at: table.tick) { perform(action) }
+    while let action = machine.nextAction(at: sweep) { perform(action) }
     isAdvancing = false
   }
 
@@ -122,7 +123,7 @@ final class HTTPConnection: ChannelInboundHandler {
   /// Takes the routes' response to the present request.
   func answer(_ response: consuming RouteResponse) {
     let isStream = response.stream != nil
-    self.response = response
+    self.response = consume response
     handle(.responseReady(isStream: isStream))
     self.response = nil
   }

@@ -23,7 +23,7 @@ final class IncomingRequest {
     let isHTTP10 = head.version.minor == 0
     var fields = RequestFields(head.headers)
     // Several fields are joined by commas, so they never equal a known host.
-    if fields["host"] != knownHost { knownHost = try IncomingRequest.host(in: fields, isHTTP10: isHTTP10) }
+    if fields.host != knownHost { knownHost = try IncomingRequest.host(in: fields, isHTTP10: isHTTP10) }
     let expect = fields["expect"]
     guard expect?.matches("100-continue") ?? true else {
       throw HTTPProblem(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")

@@ -29,21 +29,20 @@ struct RequestFramer {
   /// The bytes that the decoder has got of this request, and of the present line.
   private var size = 0
   private var lineLength = 0
-  /// As much of the request line as has come.
-  private var requestLine: ByteBuffer?
+  /// The first five and the latest ten bytes of the request line. A buffer would make each state costly to copy.
+  private var beginning: UInt64 = 0
+  private var ending: UInt128 = 0
 
   private static let lineFeed = UInt8(ascii: "\n")
 
   /// How many more bytes the request may have.
   var room: Int { HTTPLimits.request + (summary?.bodyLimit ?? 0) - size }
 
-  /// Whether the method is HEAD. That is known even if the decoder refuses the rest.
-  var isHead: Bool { requestLine?.readableBytesView.starts(with: "HEAD ".utf8) ?? false }
+  /// Whether the request begins with `HEAD `. That is known even if the decoder refuses the rest.
+  var isHead: Bool { beginning == 0x48_4541_4420 }
 
   /// Whether the request line ends in `RTSP/1.0`, or another version of it.
-  var isOtherProtocol: Bool {
-    requestLine.flatMap { $0.getInteger(at: $0.writerIndex - "RTSP/1.0\r\n".utf8.count) } == 0x5254_5350 as UInt32
-  }
+  var isOtherProtocol: Bool { UInt32(truncatingIfNeeded: ending >> (8 * "/1.0\r\n".utf8.count)) == 0x5254_5350 }
 
   /// Takes the next piece from the input; nil if there is no input, or no room.
   mutating func piece(from input: inout ByteBuffer) -> ByteBuffer? {
@@ -55,21 +54,29 @@ struct RequestFramer {
   }
 
   private mutating func lengthToEmptyLine(in input: ByteBuffer, atMost most: Int) -> Int {
-    var needsRequestLine = requestLine?.readableBytesView.last != RequestFramer.lineFeed
     var start = 0
     while start < most {
       let end = input.firstOffset(of: RequestFramer.lineFeed, in: start..<most).map { $0 + 1 }
       let length = (end ?? most) - start
       lineLength += length
       let isEmpty = end != nil && lineLength <= 2
-      if needsRequestLine, let part = input.getSlice(at: input.readerIndex + start, length: length) {
-        requestLine.setOrWriteImmutableBuffer(part)
-        needsRequestLine = false
+      if UInt8(truncatingIfNeeded: ending) != RequestFramer.lineFeed {
+        note(input, from: input.readerIndex + start, to: input.readerIndex + start + length)
       }
       start += length
       if end != nil { lineLength = 0 }
       if isEmpty { break }
     }
     return start
+  }
+
+  /// Notes a part of the request line.
+  private mutating func note(_ input: ByteBuffer, from start: Int, to end: Int) {
+    for index in start..<min(end, start + max(5 - size, 0)) {
+      beginning = beginning << 8 | UInt64(input.getInteger(at: index, as: UInt8.self) ?? 0)
+    }
+    for index in max(start, end - 10)..<end {
+      ending = ending << 8 | UInt128(input.getInteger(at: index, as: UInt8.self) ?? 0)
+    }
   }
 }

@@ -3,12 +3,23 @@ import NIOHTTP1
 /// A request's header fields, by lower-case name. Routes ask for a dozen that are usually absent, so a miss is cheap.
 struct RequestFields: Sendable {
   let all: HTTPHeaders
-  /// A filter with one bit set for the length of each field's name, modulo 64.
-  private let lengths: UInt64
+  /// The values of Host, joined by commas. Every request is checked for it.
+  private(set) var host: String?
+  /// Two filters, with a bit for the length and a bit for the first letter of each field's name.
+  private var lengths: UInt64 = 0
+  private var initials: UInt64 = 0
 
   init(_ headers: HTTPHeaders) {
     all = headers
-    lengths = headers.reduce(0) { $0 | 1 &<< UInt64($1.name.utf8.count) }
+    for (name, value) in headers {
+      if name.matches("host") { host = host.map { $0 + ", " + value } ?? value }
+      lengths |= 1 &<< UInt64(name.utf8.count)
+      initials |= Self.initial(of: name)
+    }
+  }
+
+  @inline(__always) private static func initial(of name: String) -> UInt64 {
+    1 &<< UInt64((name.utf8.first ?? 0) | 0x20)
   }
 
   /// The values of the fields with this name, without trailing whitespace (RFC 9110, section 5.5).
@@ -17,8 +28,10 @@ struct RequestFields: Sendable {
   /// The values of the fields with this name, joined by commas (RFC 9110, section 5.3); nil if there is none.
   @inline(__always) subscript(name: String) -> String? { mayHave(name) ? joined(name) : nil }
 
-  /// Whether the field may be present; false for nearly all absent ones. With a literal name it takes two instructions.
-  @inline(__always) func mayHave(_ name: String) -> Bool { lengths & 1 &<< UInt64(name.utf8.count) != 0 }
+  /// Whether the field may be present; false for nearly all absent ones. That takes only a few instructions.
+  @inline(__always) func mayHave(_ name: String) -> Bool {
+    lengths & 1 &<< UInt64(name.utf8.count) != 0 && initials & Self.initial(of: name) != 0
+  }
 
   private func search(_ name: String) -> [String] { all.compactMap { $0.matches(name) ? Self.trimmed($1) : nil } }
 
