@@ -61,7 +61,7 @@ struct RequestFramer {
       lineLength += length
       let isEmpty = end != nil && lineLength <= 2
       if UInt8(truncatingIfNeeded: ending) != RequestFramer.lineFeed {
-        note(input, from: input.readerIndex + start, to: input.readerIndex + start + length)
+        note(input.readableBytesUInt8Span.extracting(start..<start + length))
       }
       start += length
       if end != nil { lineLength = 0 }
@@ -71,12 +71,8 @@ struct RequestFramer {
   }
 
   /// Notes a part of the request line.
-  private mutating func note(_ input: ByteBuffer, from start: Int, to end: Int) {
-    for index in start..<min(end, start + max(5 - size, 0)) {
-      beginning = beginning << 8 | UInt64(input.getInteger(at: index, as: UInt8.self) ?? 0)
-    }
-    for index in max(start, end - 10)..<end {
-      ending = ending << 8 | UInt128(input.getInteger(at: index, as: UInt8.self) ?? 0)
-    }
+  private mutating func note(_ part: Span<UInt8>) {
+    for index in part.indices.prefix(max(5 - size, 0)) { beginning = beginning << 8 | UInt64(part[index]) }
+    for index in part.indices.suffix(10) { ending = ending << 8 | UInt128(part[index]) }
   }
 }
