@@ -74,6 +74,17 @@ def browse():
         yield open_page
 
 
+def test_the_page_can_force_a_write(start, browse):
+    node = start().writable()
+    page = browse(node.url)
+    until(lambda: page["force"].is_displayed())
+    page["force"].click()
+    page["new"].send_keys("7", Keys.ENTER)
+    until(lambda: page["number"].text == "7")
+    # The generation is the clock in milliseconds.
+    assert re.fullmatch(r"\d{13}\.7", node.stamp())
+
+
 def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, browse):
     pages, addresses = local
     victim = start("--cluster", "local", "--size", "5", "--join", addresses[0], name="victim")
