@@ -31,20 +31,18 @@ struct Suspicions: Equatable, Sendable {
     }
   }
 
-  private var list: [Suspicion] = []
+  private var table = SuspicionTable()
   /// Limits the ports that we try because others claim to have evidence. Sixty-four members in one rack may end at
   /// once, and an attacker can make us try no more than ten a second.
   private var dials: TokenBucket
 
   init(at now: Instant) { dials = TokenBucket(perSecond: 10, burst: 64, at: now) }
 
-  var isEmpty: Bool { list.isEmpty }
+  var isEmpty: Bool { table.isEmpty }
 
-  var deadline: Instant { list.reduce(.distantFuture) { min($0, $1.nextPing) } }
+  var deadline: Instant { table.deadline }
 
-  subscript(address: Address) -> Suspicion? { list.first { $0.address == address } }
-
-  private func index(of address: Address) -> Int? { list.firstIndex { $0.address == address } }
+  subscript(address: Address) -> Suspicion? { table[address] }
 
   /// A record as we send it: with its first accuser, if the member is suspect.
   func withAccuser(_ record: Record) -> Record {
@@ -78,8 +76,7 @@ struct Suspicions: Equatable, Sendable {
       suspicion.becomeBystander(delay: context.turn(using: &generator), context.settings)
     }
     suspicion.hasAnswered = self[member.address]?.hasAnswered ?? false
-    remove(member.address)
-    list.append(suspicion)
+    table[member.address] = suspicion
   }
 
   /// Whether we are one of the members that keep pinging this suspect. In a large cluster a hash of both addresses
@@ -91,24 +88,22 @@ struct Suspicions: Equatable, Sendable {
     return lot % UInt64(context.members.activeCount) < context.settings.witnesses
   }
 
-  mutating func remove(_ address: Address) { list.removeAll { $0.address == address } }
+  mutating func remove(_ address: Address) { table[address] = nil }
 
-  mutating func removeAll() { list = [] }
+  mutating func removeAll() { table = SuspicionTable() }
 
   /// Adds an accuser to a suspicion. For the first few, returns a rumour to pass on: the order of claims ignores
   /// accusers, so merging would drop it as known.
   mutating func confirm(_ address: Address, by accuser: Address, _ context: Context) -> Rumour? {
-    guard let index = index(of: address),
-      list[index].confirm(by: accuser, wanted: Suspicions.wanted(context), at: context.time)
+    guard var suspicion = table[address],
+      suspicion.confirm(by: accuser, wanted: Suspicions.wanted(context), at: context.time)
     else { return nil }
-    return Rumour(
-      address: address, incarnation: list[index].incarnation, state: .suspect, accuser: accuser)
+    table[address] = suspicion
+    return Rumour(address: address, incarnation: suspicion.incarnation, state: .suspect, accuser: accuser)
   }
 
   /// Notes that another member declared a suspect dead.
-  mutating func confirmFully(_ address: Address, at now: Instant) {
-    if let index = index(of: address) { list[index].confirmFully(at: now) }
-  }
+  mutating func confirmFully(_ address: Address, at now: Instant) { table[address]?.confirmFully(at: now) }
 
   /// Notes the evidence against a suspect, if the accuser in this record has any.
   mutating func heardOfEvidence(in record: Record, _ context: Context) {
@@ -118,14 +113,12 @@ struct Suspicions: Equatable, Sendable {
 
   /// Notes evidence against a suspect, if we may connect to its port.
   mutating func heardOfEvidence(against address: Address, _ context: Context) {
-    guard let index = index(of: address),
-      let member = context.members.index(of: address), context.members[member].maySoonBeDialled
-    else { return }
-    list[index].heardOfEvidence(at: context.time)
+    guard let member = context.members.index(of: address), context.members[member].maySoonBeDialled else { return }
+    table[address]?.heardOfEvidence(at: context.time)
   }
 
   mutating func portAnswered(_ address: Address, isOpen: Bool, at now: Instant) {
-    if let index = index(of: address) { list[index].portAnswered(isOpen: isOpen, at: now) }
+    table[address]?.portAnswered(isOpen: isOpen, at: now)
   }
 
   /// Pings the suspects whose next ping is due.
@@ -136,43 +129,42 @@ struct Suspicions: Equatable, Sendable {
     // After a verdict, a bystander needs one ping, and more only if its own pings often get lost or are answered late.
     let checksNeeded = (min(pingsNeeded, Settings.mostPingsNeeded) - 1) / settings.pingsBeforeDeath + 1
     var results = PingResults()
-    for index in list.indices where list[index].nextPing <= context.time {
-      list[index].pingWentUnanswered()
-      let unanswered = list[index].unanswered
-      let expiry = list[index].expiry(wanted: wanted, settings)
-      if unanswered == settings.pingsBeforeDeath { results.unresponsive.append(list[index].address) }
-      let follows = list[index].isBystander && list[index].isConfirmed && !list[index].hasAnswered
+    for var suspicion in table.due(at: context.time) {
+      suspicion.pingWentUnanswered()
+      let unanswered = suspicion.unanswered
+      let expiry = suspicion.expiry(wanted: wanted, settings)
+      if unanswered == settings.pingsBeforeDeath { results.unresponsive.append(suspicion.address) }
+      let follows = suspicion.isBystander && suspicion.isConfirmed && !suspicion.hasAnswered
       let hasChecked = unanswered >= (follows ? checksNeeded : settings.pingsBeforeDeath)
-      if hasChecked && expiry <= context.time || list[index].isProven(by: pingsNeeded) {
-        results.expired.append(list[index].address)
-      } else if !list[index].waits(hasChecked: hasChecked, expiry: expiry, at: context.time) {
-        ping(index, needed: pingsNeeded, context, into: &outbox)
+      if hasChecked && expiry <= context.time || suspicion.isProven(by: pingsNeeded) {
+        results.expired.append(suspicion.address)
+      } else if !suspicion.waits(hasChecked: hasChecked, expiry: expiry, at: context.time) {
+        ping(&suspicion, needed: pingsNeeded, context, into: &outbox)
       }
+      table[suspicion.address] = suspicion
     }
     return results
   }
 
   /// Pings a suspect, and as a witness tries its port if somebody has evidence.
-  private mutating func ping(_ index: Int, needed: Int, _ context: Context, into outbox: inout Outbox) {
-    let address = list[index].address
-    if list[index].evidence == .told, !list[index].isBystander, let member = context.members.index(of: address),
+  private mutating func ping(_ suspicion: inout Suspicion, needed: Int, _ context: Context, into outbox: inout Outbox) {
+    let address = suspicion.address
+    if suspicion.evidence == .told, !suspicion.isBystander, let member = context.members.index(of: address),
       context.members[member].mayBeDialled, dials.take(at: context.time)
     {
-      list[index].seek()
+      suspicion.seek()
       outbox.emit(.dial(address, http: context.members[member].http))
     }
     let interval = context.isUnreached(address) ? Suspicions.unreachedInterval : context.settings.suspectPingInterval
-    if list[index].isBystander {
-      list[index].checked(window: max(context.window, interval), context)
+    if suspicion.isBystander {
+      suspicion.checked(window: max(context.window, interval), context)
     } else {
-      list[index].pinged(interval: interval, needed: needed, context.settings, at: context.time)
+      suspicion.pinged(interval: interval, needed: needed, context.settings, at: context.time)
     }
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 
-  mutating func answered(_ address: Address) {
-    if let index = index(of: address) { list[index].answered() }
-  }
+  mutating func answered(_ address: Address) { if !table.isEmpty { table[address]?.answered() } }
 
   /// The time between two pings to a member that only others reach. An attacker may have said that it reaches this
   /// address, whose owner may not want our pings. So the death of such a member may take some seconds longer.

@@ -1,0 +1,56 @@
+// In a partition of a large cluster a node suspects thousands of members, so no event may look at all suspicions.
+//
+// Two sorted arrays find a suspicion by its address, and the next one that is due. An insertion moves entries, but
+// that takes microseconds even with thousands, as in the member list. Rejected: a heap with an index into it, which
+// needs three times the code.
+
+/// Suspicions by address, and by the time of their next ping.
+struct SuspicionTable: Equatable, Sendable {
+  private struct Timer: Equatable, Sendable {
+    let time: Instant
+    let address: Address
+  }
+
+  private var list: [Suspicion] = []
+  /// The latest first, so that those that are due leave from the end.
+  private var timers: [Timer] = []
+
+  var isEmpty: Bool { list.isEmpty }
+
+  /// When the first ping is due.
+  var deadline: Instant { timers.last?.time ?? .distantFuture }
+
+  /// The suspicion of this member. Setting it adds, replaces or removes the suspicion.
+  subscript(address: Address) -> Suspicion? {
+    get { index(of: address).map { list[$0] } }
+    set {
+      let held = index(of: address)
+      if let held { timers.remove(at: position(of: Timer(time: list[held].nextPing, address: address))) }
+      guard let newValue else {
+        if let held { list.remove(at: held) }
+        return
+      }
+      if let held { list[held] = newValue } else { list.insert(newValue, at: position(of: address)) }
+      let timer = Timer(time: newValue.nextPing, address: address)
+      timers.insert(timer, at: position(of: timer))
+    }
+  }
+
+  /// The suspicions whose next ping is due, the earliest first.
+  func due(at now: Instant) -> [Suspicion] {
+    timers.reversed().prefix { $0.time <= now }.compactMap { self[$0.address] }
+  }
+
+  private func index(of address: Address) -> Int? {
+    let index = position(of: address)
+    return index < list.count && list[index].address == address ? index : nil
+  }
+
+  private func position(of address: Address) -> Int {
+    BinarySearch.first(below: list.count) { list[$0].address >= address }
+  }
+
+  private func position(of timer: Timer) -> Int {
+    BinarySearch.first(below: timers.count) { (timers[$0].time, timers[$0].address) <= (timer.time, timer.address) }
+  }
+}

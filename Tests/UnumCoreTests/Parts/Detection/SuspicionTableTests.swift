@@ -1,0 +1,29 @@
+// The table of suspicions, against a dictionary that is searched whole.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct SuspicionTableTests {
+  @Test(arguments: 1...5 as ClosedRange<UInt64>)
+  func `it finds each suspicion by address, and those that are due in order`(seed: UInt64) {
+    var generator = Generator(seed: seed)
+    var table = SuspicionTable()
+    var model: [Address: Suspicion] = [:]
+    for _ in 0..<500 {
+      let address = Peer(1 + generator.below(30)).address
+      // Few different times, so that many are equal.
+      let now = Instant(microseconds: Int64(generator.below(8)))
+      let suspicion = Suspicion(
+        of: address, incarnation: generator.next(), accuser: nil, isConfirmed: false, unanswered: 0,
+        timeoutMultiplier: 1, firstPing: .zero, at: now)
+      model[address] = generator.chance(0.4) ? nil : suspicion
+      table[address] = model[address]
+      let inOrder = model.values.sorted { ($0.nextPing, $0.address) < ($1.nextPing, $1.address) }
+      #expect((1...30).allSatisfy { table[Peer($0).address] == model[Peer($0).address] })
+      #expect(table.deadline == inOrder.first?.nextPing ?? .distantFuture)
+      #expect(table.due(at: now) == inOrder.filter { $0.nextPing <= now })
+      #expect(table.isEmpty == model.isEmpty)
+    }
+  }
+}
