@@ -34,7 +34,10 @@ struct FailureDetector: Equatable, Sendable {
   /// Does what is due. Refuting comes first, because it changes how others see us.
   mutating func advance(_ context: inout Context, using generator: inout Generator, into outbox: inout Outbox) {
     refute(&context, into: &outbox)
-    for silent in relays.advance(at: context.time, into: &outbox) { probe.prioritize(silent, context) }
+    // In a large cluster, each helper's probe would ask three more helpers, until all members probe one address.
+    for silent in relays.advance(at: context.time, into: &outbox) where !context.isLarge {
+      probe.prioritize(silent, context)
+    }
     if monitor.deadline <= context.time { advanceMonitor(&context, using: &generator, into: &outbox) }
     if suspicions.deadline <= context.time { advanceSuspicions(&context, using: &generator, into: &outbox) }
     if let failure = probe.advance(context, using: &generator, into: &outbox) {

@@ -88,6 +88,14 @@ import Testing
     #expect(accepted == IndirectPings.perMember)
     #expect(ask(3, for: 2) == nil && ask(1, for: 3) == .flood)
   }
+
+  @Test(arguments: [(60, true), (80, false)])
+  func `only in a small cluster does a helper go on to probe a silent target`(members: Int, isProbed: Bool) {
+    var fixture = NodeFixture.crowded(members)
+    let target = fixture.answering.remove(at: 30)
+    fixture.receive(.pingRequest(target: target.address, deadline: 100), from: Peer(1), nonce: 7)
+    #expect(fixture.pass(.milliseconds(250)).sent(.pingRequest).isEmpty != isProbed)
+  }
 }
 
 extension NodeFixture {
