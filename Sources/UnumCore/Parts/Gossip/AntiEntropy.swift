@@ -4,9 +4,12 @@
 // A pull is as large as its answer, so a node may answer anyone's pull: that is also how a newcomer gets the list.
 // Rejected: pushing whole lists over TCP every 30 s (a megabyte at ten thousand members, whether or not they differ).
 //
-// A node that has just joined does all this up to twenty times as often, because it misses rumours while it is still
-// learning of members. In a large cluster, a pull takes more pages and news takes longer to settle, so no wait is
-// shorter than the window in which members take turns.
+// In a large cluster, a pull takes more pages and news takes longer to settle, so no wait is shorter than the window in
+// which members take turns.
+//
+// A node that has just joined pulls far more often, because it misses rumours while it is still learning of members.
+// In a mass start all lists differ, so such a node pulls from a random member. Otherwise all would pull from the few
+// that they hear from first: the seed, and the members on the last page of a list.
 
 struct AntiEntropy: Equatable, Sendable {
   /// A member whose digest differs from ours.
@@ -39,26 +42,37 @@ struct AntiEntropy: Equatable, Sendable {
   /// Whether our list is out of date after a rejoin. Until we have pulled a new one, we answer no pulls.
   private(set) var isRestarting = false
   private(set) var pathSize: PathMTU
-  /// Until when we count as a new node.
+  /// Until when we count as a new node, and the latest time to which that may be extended.
   private var joinsUntil: Instant
-  /// `Context.window` with its slowdown, when the list last changed.
+  private let joinsAtMostUntil: Instant
+  /// `Context.window` and `Context.slowdown`, when the list last changed.
   private var window = Duration.zero
+  private var slowdown = 1.0
 
   init(at now: Instant, _ settings: Settings) {
     notBefore = now
     joinsUntil = now + AntiEntropy.joining
+    joinsAtMostUntil = now + AntiEntropy.longestJoining
     wait = AntiEntropy.quickInterval
     pathSize = PathMTU(at: now)
   }
 
+  /// Whether this node has just joined.
+  func isNew(at now: Instant) -> Bool { now < joinsUntil }
+
   /// How long a difference that began at this time must last before we pull.
   private func grace(from start: Instant, _ settings: Settings) -> Duration {
-    max(window, start < joinsUntil ? min(AntiEntropy.quickInterval, settings.mismatchGrace) : settings.mismatchGrace)
+    adjusted(settings.mismatchGrace, at: start)
   }
 
   /// The time from a pull that taught us something to the next pull.
-  private func interval(at now: Instant, _ settings: Settings) -> Duration {
-    max(window, now < joinsUntil ? min(AntiEntropy.quickInterval, settings.pullInterval) : settings.pullInterval)
+  private func interval(at now: Instant, _ settings: Settings) -> Duration { adjusted(settings.pullInterval, at: now) }
+
+  /// A wait that is shorter for a new node, and longer in a large cluster.
+  private func adjusted(_ usual: Duration, at now: Instant) -> Duration {
+    let (usual, window) =
+      isNew(at: now) ? (min(usual, AntiEntropy.quickInterval), min(window, AntiEntropy.newWindow)) : (usual, window)
+    return max(usual, .microseconds(Int64(Double(window.microseconds) * slowdown)))
   }
 
   func deadline(_ settings: Settings) -> Instant {
@@ -89,8 +103,12 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// Asks a peer whether its digest still differs, and repeats a pull that was not answered.
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
-    if let peer = peerToAsk(at: context.time, context.settings), context.isActive(peer) {
-      outbox.ask(.ping(target: peer), peer, for: .comparison)
+    if var peer = peerToAsk(at: context.time, context.settings) {
+      if context.isLarge, isNew(at: context.time) {
+        peer = context.members.active(generator.next(), after: context.ourselves) ?? peer
+        difference?.peer = peer
+      }
+      if context.isActive(peer) { outbox.ask(.ping(target: peer), peer, for: .comparison) }
     }
     guard let current = pull, current.due <= context.time else { return }
     if current.tries < context.settings.pageTries {
@@ -128,15 +146,16 @@ struct AntiEntropy: Equatable, Sendable {
   }
 
   /// Resets the backoff after fruitless pulls, because our list changed.
-  mutating func listChanged(window: Duration = .zero, at now: Instant, _ settings: Settings) {
+  mutating func listChanged(window: Duration = .zero, slowdown: Double = 1, at now: Instant, _ settings: Settings) {
     self.window = window
+    self.slowdown = slowdown
     wait = interval(at: now, settings)
     notBefore = min(notBefore, now + wait)
   }
 
   /// Extends the time in which we count as new, for as long as we keep meeting members.
   mutating func memberArrived(at now: Instant) {
-    if now < joinsUntil { joinsUntil = max(joinsUntil, now + AntiEntropy.joining / 2) }
+    if isNew(at: now) { joinsUntil = min(max(joinsUntil, now + AntiEntropy.joining / 2), joinsAtMostUntil) }
   }
 
   /// Returns to large datagrams, because a large page has come, even if too late for its pull.
@@ -154,29 +173,35 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// The records of the buckets whose digests differ from these, in address order, as many as fit into `room` bytes.
   ///
-  /// Of a long list, a newcomer that knows only us gets a single page, from a position that depends on its address, and
-  /// pulls the rest from those members. Otherwise a seed would send the whole list to each, and all would contact the
-  /// same few members first.
+  /// Of a long list, a node that lacks most of our buckets altogether gets one page of active members, from a random position, and
+  /// pulls the rest from other members. Such a node knows too few members to spread its pulls, so a seed would send the
+  /// whole list to each newcomer, and all would contact the same few members first.
   /// - Parameters:
   ///   - after: where the previous page ended.
+  ///   - sampledAbove: the number of active members above which a list is long.
+  ///   - nonce: the pull's nonce, which makes the position random.
   ///   - prepare: turns a record into the form that we send.
   static func makePage(
     for recipient: Address, after: Address?, _ theirs: [UInt64], room: Int, of members: Membership,
-    sampledAbove: Int = .max, prepare: (Record) -> Record
+    sampledAbove: Int, nonce: UInt64, prepare: (Record) -> Record
   ) -> (records: [Record], more: Bool) {
     let ours = members.buckets(foldedTo: theirs.count)
     var records: [Record] = []
     var room = room
-    let isSample = after == nil && members.count > sampledAbove && theirs.count { $0 != 0 } <= 2
-    let start = isSample ? Int(Membership.hash(of: recipient) % UInt64(members.count - sampledAbove / 2)) : 0
-    var index = after.map { members.insertionIndex(of: $0) } ?? start
+    let knowsFew = 2 * theirs.count { $0 != 0 } < ours.count { $0 != 0 }
+    let isSample = after == nil && members.activeCount > sampledAbove && knowsFew
+    var index = after.map { members.insertionIndex(of: $0) } ?? 0
+    if isSample {
+      let number = (Membership.hash(of: recipient) ^ nonce) % UInt64(members.activeCount - sampledAbove / 2)
+      index = members.insertionIndex(of: members.active(Int(number)))
+    }
     while index < members.count {
       let member = members[index]
       index += 1
       let bucket = Membership.bucket(of: member.address) % theirs.count
-      guard ours[bucket] != theirs[bucket], member.address != after, member.address != recipient else {
-        continue
-      }
+      guard ours[bucket] != theirs[bucket], member.address != after, member.address != recipient,
+        member.isActive || !isSample
+      else { continue }
       let record = prepare(member.record)
       room -= Wire.size(of: record)
       guard room >= 0 else { return (records, !isSample) }
@@ -248,6 +273,10 @@ struct AntiEntropy: Equatable, Sendable {
   /// that start together know each other after a quarter of a second; with the usual waits it would take two seconds.
   private static let joining: Duration = .seconds(10)
   private static let quickInterval: Duration = .milliseconds(100)
+  /// The longest that a node is new. Where members are replaced all the time, it would otherwise be new for ever.
+  private static let longestJoining: Duration = .seconds(60)
+  /// What a new node waits in place of a longer window: about the time that it takes to pull thousands of records.
+  private static let newWindow: Duration = .milliseconds(300)
   /// How long we wait for the answer to a comparing ping: several round trips.
   private static let comparisonTimeout: Duration = .milliseconds(500)
   /// How many peers we ask for one page before we give up the pull.

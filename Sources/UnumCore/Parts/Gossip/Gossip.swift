@@ -50,8 +50,7 @@ struct Gossip: Equatable, Sendable {
   mutating func stampRepeated() { push.receivedDuplicate() }
 
   mutating func membersChanged(byArrival: Bool, _ context: Context) {
-    let window = Duration.microseconds(Int64(Double(context.window.microseconds) * context.slowdown))
-    antiEntropy.listChanged(window: window, at: context.time, context.settings)
+    antiEntropy.listChanged(window: context.window, slowdown: context.slowdown, at: context.time, context.settings)
     guard byArrival else { return }
     antiEntropy.memberArrived(at: context.time)
     ticker.memberReturned()
@@ -154,7 +153,7 @@ struct Gossip: Equatable, Sendable {
     let accusation = context.accusation(of: recipient).map { Wire.size(of: prepare($0)) } ?? 0
     let page = AntiEntropy.makePage(
       for: recipient, after: after, buckets, room: limit - AntiEntropy.pageOverhead - accusation, of: context.members,
-      sampledAbove: context.settings.smallCluster, prepare: prepare)
+      sampledAbove: context.settings.smallCluster, nonce: message.nonce, prepare: prepare)
     return Outgoing(
       body: .page(more: page.more), destination: destination, nonce: message.nonce, recipient: recipient,
       first: page.records, limit: limit, isBrief: true)

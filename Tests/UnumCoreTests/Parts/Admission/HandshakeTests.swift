@@ -76,6 +76,25 @@ import Testing
     #expect(Set(pages.flatMap(\.message.rumours).map(\.address)).count > 170)
   }
 
+  @Test(arguments: [(30, false), (100, true)])
+  func `a node gets the whole of a long list only once it knows enough members to spread its pulls`(
+    known: Int, isWhole: Bool
+  ) {
+    var fixture = NodeFixture.crowded(200)
+    let pull = Message.Body.pull(after: nil, buckets: NodeFixture.crowded(known).node.context.members.buckets)
+    let pages = (1...10).flatMap { fixture.receive(pull, from: Peer(1), nonce: 77 * $0, padded: 1184).sent(.page) }
+    #expect(pages.allSatisfy { $0.message.body == .page(more: isWhole) })
+    #expect((Set(pages.map(\.message.rumours.first?.address)).count == 1) == isWhole)
+  }
+
+  @Test func `a single page has no tombstones, however many the list has`() {
+    var fixture = NodeFixture.crowded(400)
+    for number in 101...400 { fixture.receive(from: Peer(1), rumours: [Peer(number - 99).record(.left)]) }
+    let empty = Message.Body.pull(after: nil, buckets: Array(repeating: 0, count: Wire.buckets))
+    let pages = (900..<910).flatMap { fixture.receive(empty, from: Peer($0), nonce: 1, padded: 1184).sent(.page) }
+    #expect(pages.map { $0.message.rumours.count { $0.state == .alive } > 30 } == Array(repeating: true, count: 10))
+  }
+
   @Test(arguments: [(60, 1), (200, 3)])
   func `the seed of a large cluster names two more members to each newcomer`(members: Int, records: Int) {
     var fixture = NodeFixture.crowded(members)
@@ -109,10 +128,11 @@ import Testing
 
   @Test func `what we have pulled is verified at once, at any size`() throws {
     var fixture = NodeFixture.crowded(200)
+    fixture.pass(.seconds(6))
     fixture.digests[Peer(1).address] = 1
     fixture.receive(from: Peer(1))
     var pulls: [Sent] = []
-    for _ in 0..<1000 where pulls.isEmpty { pulls = fixture.pass(.milliseconds(1)).sent(.pull) }
+    for _ in 0..<3000 where pulls.isEmpty { pulls = fixture.pass(.milliseconds(1)).sent(.pull) }
     let pull = try #require(pulls.first)
     let effects = fixture.receive(
       .page(more: false), from: Peer(1), nonce: pull.message.nonce, rumours: [Self.newcomer.record()])

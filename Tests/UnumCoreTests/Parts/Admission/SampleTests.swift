@@ -14,6 +14,8 @@ import Testing
   ) -> (fixture: NodeFixture, effects: [Effect]) {
     var fixture = NodeFixture.crowded(members, seed: seed, change)
     fixture.node.detector.probe.stop()
+    // A new node would compare its list with that of a random member, and so verify the member.
+    fixture.pass(.seconds(6))
     fixture.answering += crowd.prefix(running)
     let effects = fixture.receive(from: Peer(1), rumours: records) + fixture.pass(.milliseconds(800))
     return (fixture, effects)

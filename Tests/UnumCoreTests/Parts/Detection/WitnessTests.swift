@@ -116,7 +116,7 @@ import Testing
     #expect(pings.count > 1 && abs(pings[1] - pings[0] - period) <= 1, "\(pings)")
   }
 
-  @Test(arguments: [(1000, 402), (124_445, 804)])
+  @Test(arguments: [(1000, 300), (124_445, 600)])
   func `if all answers are slow, a large cluster waits longer between pulls`(roundTrip: Int, wait: Int) {
     var fixture = Self.bystander()
     for second in 1...200 {

@@ -83,6 +83,39 @@ import Testing
     #expect((100...1_000).contains(pull.at), "\(pull.at) ms")
   }
 
+  /// The first pull of a node among 200 members, whose lists all differ from its own after a join.
+  private static func firstPull(age: Int, seed: UInt64) -> (milliseconds: Int, to: Address)? {
+    var fixture = NodeFixture.crowded(200, seed: seed) { $0.turnSpacing = .milliseconds(20) }
+    fixture.node.detector.probe.stop()
+    fixture.pass(.seconds(age))
+    for peer in fixture.answering { fixture.digests[peer.address] = 1 }
+    fixture.receive(from: Peer(2))
+    fixture.join([Peer(900)])
+    return fixture.timeline(.seconds(6)).lazy.compactMap { at, effect in [effect].sent(.pull).first.map { (at, $0.to) }
+    }.first
+  }
+
+  @Test
+  func
+    `in a large cluster a new node pulls soon from any member, and an old one after a window from the one that differed`()
+  {
+    let new = (1...5).compactMap { Self.firstPull(age: 0, seed: $0) }
+    #expect(new.map { $0.milliseconds / 100 } == [3, 3, 3, 3, 3])
+    #expect(Set(new.map(\.to)).count > 3)
+    let old = Self.firstPull(age: 10, seed: 1)
+    #expect(old.map { $0.milliseconds / 100 } == 40)
+    #expect(old?.to == Peer(2).address)
+  }
+
+  @Test func `a node that keeps meeting members is new for a minute`() {
+    var antiEntropy = AntiEntropy(at: start, Settings())
+    let seconds = (0..<100).prefix { second in
+      antiEntropy.memberArrived(at: start + .seconds(second))
+      return antiEntropy.isNew(at: start + .seconds(second))
+    }
+    #expect(seconds.count == 60)
+  }
+
   @Test func `a mismatch that has ended causes no pull`() {
     var fixture = Self.fixture(1...3)
     fixture.receive(from: Peer(2), digest: 1)
