@@ -121,7 +121,10 @@ struct MemberEntry: Equatable, Sendable {
     assert(record.address == address)
     if !isActive, record.state < .dead, now - since > MemberEntry.absence { roundTrip.interrupted(at: now) }
     if state == .alive, record.state == .suspect { noteSuspicion(at: now) }
-    if state != record.state { since = now }
+    if state != record.state {
+      since = now
+      if state == .dead { traits.insert(.returned) } else { traits.remove(.returned) }
+    }
     state = record.state
     name = record.name
     httpPort = record.httpPort
@@ -131,6 +134,9 @@ struct MemberEntry: Equatable, Sendable {
     // A new incarnation may be another process, whose stamp is unknown until we hear from it.
     forgetStamp()
   }
+
+  /// Whether we list the member as dead, or did until some time after this one.
+  func wasDead(after time: Instant) -> Bool { state == .dead || traits.contains(.returned) && since > time }
 
   /// Whether the member was suspected twice in a row, each time soon after it joined or refuted. It is probably slow.
   var isFlapping: Bool { traits.contains(.flapping) }
@@ -151,6 +157,8 @@ struct MemberEntry: Equatable, Sendable {
     static let shaky = Traits(rawValue: 4)
     static let flapping = Traits(rawValue: 8)
     static let presumed = Traits(rawValue: 16)
+    /// The member's previous state was dead.
+    static let returned = Traits(rawValue: 32)
   }
 
   /// How long a member must be inactive to count as really gone. A distant member that we declared dead before we knew

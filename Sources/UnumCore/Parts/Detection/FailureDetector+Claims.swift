@@ -22,7 +22,9 @@ extension FailureDetector {
         record, from: sender.address, hints: &hints, learnt: &learnt, &context, using: &generator, into: &outbox)
       learnVersion(from: record, &context)
     }
+    let isOutdated = !records.isEmpty && FailureDetector.hasOutdatedView(sender.address, context)
     for record in records where record.address != sender.address {
+      if isOutdated, FailureDetector.accusesAnotherAlive(record, context) { continue }
       let held = merge(
         record, from: sender.address, hints: &hints, learnt: &learnt, &context, using: &generator, into: &outbox)
       if let held { owed.append(held) }
@@ -37,6 +39,24 @@ extension FailureDetector {
       }
     }
     return (owed, learnt)
+  }
+
+  /// Whether to ignore this member's accusations of others, because it has just returned to a large cluster. After a
+  /// partition, each side lists the other as dead until it has pinged them all, which takes a few windows. If we believed
+  /// the other side meanwhile, we would suspect our own. The accused refute as soon as that side pings them.
+  private static func hasOutdatedView(_ member: Address, _ context: Context) -> Bool {
+    guard context.isLarge, let index = context.members.index(of: member) else { return false }
+    // A node pulls after the grace or a window, and pings within two more. One window is to spare.
+    let healing = context.settings.mismatchGrace + context.window * 4
+    return context.members[index].wasDead(after: context.time - healing)
+  }
+
+  /// Whether this claim would make us suspect another member.
+  private static func accusesAnotherAlive(_ claim: Record, _ context: Context) -> Bool {
+    guard claim.state == .suspect || claim.state == .dead, claim.address != context.ourselves,
+      let held = context.record(of: claim.address)
+    else { return false }
+    return held.state == .alive && claim.outranks(held)
   }
 
   /// Notes the cookie of a member that has answered us, and has the member verified again if it may be another process.
