@@ -136,7 +136,10 @@ struct MemberEntry: Equatable, Sendable {
   }
 
   /// Whether we list the member as dead, or did until some time after this one.
-  func wasDead(after time: Instant) -> Bool { state == .dead || traits.contains(.returned) && since > time }
+  func wasDead(after time: Instant) -> Bool { state == .dead || hasReturned && since > time }
+
+  /// Whether the member's previous state was dead.
+  var hasReturned: Bool { traits.contains(.returned) }
 
   /// Whether the member was suspected twice in a row, each time soon after it joined or refuted. It is probably slow.
   var isFlapping: Bool { traits.contains(.flapping) }
@@ -157,7 +160,6 @@ struct MemberEntry: Equatable, Sendable {
     static let shaky = Traits(rawValue: 4)
     static let flapping = Traits(rawValue: 8)
     static let presumed = Traits(rawValue: 16)
-    /// The member's previous state was dead.
     static let returned = Traits(rawValue: 32)
   }
 

@@ -260,7 +260,7 @@ import Testing
     while fixture.member(ghost)?.status != .dead, fixture.time < 100_000_000 {
       effects += fixture.pass(.milliseconds(100))
     }
-    let sent = effects.sent.filter { $0.to == ghost.address && $0.message.body != .join }
+    let sent = effects.sent.filter { $0.to == ghost.address }
     #expect(fixture.member(ghost)?.status == .dead && (8...20).contains(sent.count), "\(sent.count)")
     #expect(sent.allSatisfy { $0.message.body.kind == .ping && $0.size < 140 })
   }
