@@ -232,19 +232,25 @@ package struct Node: Equatable, Sendable {
     case .arrived(let member):
       lifecycle.memberArrived(member, context, into: &outbox)
       gossip.membersChanged(byArrival: true, context)
-      replica.copies.memberJoined(at: context.time)
+      replica.copies.memberJoined(member, context)
       summaries.changed(member)
     case .gone(let member, let isDead):
       lifecycle.memberGone(member, isDead: isDead, context)
       gossip.membersChanged(byArrival: false, context)
       summaries.changed(member)
-    case .changed(let member): summaries.changed(member)
+    case .changed(let member):
+      admission.memberChanged(member, context)
+      summaries.changed(member)
     case .rumour(let rumour): gossip.spread(rumour, context)
     case .newcomer(let rumour): gossip.announce(rumour, context)
     case .hints(let records, let teller, let isPulled):
       admission.verify(records, toldBy: teller, isPulled: isPulled, context, using: &generator, into: &outbox)
     case .presumed(let record, let teller):
       detector.admit(record, because: .presumed(toldBy: teller), &context, using: &generator, into: &outbox)
+    case .seconded(let record, let teller):
+      detector.admitSeconded(record, by: teller, &context, using: &generator, into: &outbox)
+    case .verified(let member): replica.copies.memberJoined(member, context)
+    case .unanswered(let member): detector.suspectSeconded(member, &context, using: &generator, into: &outbox)
     case .doubt(let member, let teller): admission.reverify(member, becauseOf: teller, context, using: &generator)
     case .reachedByHelper(let address, let incarnation, let helper):
       detector.admitUnreached(address, incarnation: incarnation, by: helper, &context, using: &generator, into: &outbox)
@@ -281,7 +287,10 @@ package struct Node: Equatable, Sendable {
       lifecycle.advance(context, using: &generator, into: &outbox)
       catchUp()
     }
-    if admission.deadline <= now { admission.advance(context, using: &generator, into: &outbox) }
+    if admission.deadline <= now {
+      admission.advance(context, using: &generator, into: &outbox)
+      passOnNews()
+    }
     if detector.deadline(context.settings) <= now {
       detector.advance(&context, using: &generator, into: &outbox)
       catchUp()

@@ -107,6 +107,9 @@ struct Context: Equatable, Sendable {
     members.index(of: address).map { members[$0].isActive && members[$0].isPresumed } ?? false
   }
 
+  /// Whether the member at this address is listed only on the word of two (see `MemberEntry.isSeconded`).
+  func isSeconded(_ address: Address) -> Bool { members.index(of: address).map { members[$0].isSeconded } ?? false }
+
   /// Whether a datagram to this address can reach the right member. A loopback address identifies a member only if all
   /// nodes advertise one; otherwise it leads to whatever process has that port on this machine.
   func canReach(_ address: Address) -> Bool {

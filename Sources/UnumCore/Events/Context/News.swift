@@ -10,12 +10,18 @@ enum News: Equatable, Sendable {
   case changed(Address)
   /// The other members should hear this claim.
   case rumour(Rumour)
-  /// We have listed a member for the first time, and not merely as presumed.
+  /// We have listed a member for the first time, and not merely because of a sample.
   case newcomer(Rumour)
   /// A member reports running nodes that we do not list as active. Unless we pulled them, all members hear of them now.
   case hints([Record], by: Address, isPulled: Bool)
   /// The sample of a member's hints has answered, so we may list this hint too.
   case presumed(Record, by: Address)
+  /// A second member has named this newcomer, so we may list it until our own ping decides.
+  case seconded(Record, by: Address)
+  /// A seconded member has turned out to be real.
+  case verified(Address)
+  /// A seconded member has missed the pings that were to verify it.
+  case unanswered(Address)
   /// A listed member should be verified again, because of another member's claim or by our own choice (nil).
   case doubt(Address, by: Address?)
   /// A helper reaches a node that does not answer us.

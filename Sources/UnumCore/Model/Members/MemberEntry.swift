@@ -57,8 +57,11 @@ struct MemberEntry: Equatable, Sendable {
   /// Whether the member has answered us at its address. Until then we list and ping it, and send it nothing else.
   var isReached: Bool { cookie != 0 }
 
-  /// Whether we list the member only because a sample answered, until our first ping to it (see `AddressVerifier`).
+  /// Whether we list the member only on the word of others, until our first ping to it (see `AddressVerifier`).
   var isPresumed: Bool { traits.contains(.presumed) }
+
+  /// Whether we presume an active member because two members have named it. Our own ping is then still to come.
+  var isSeconded: Bool { traits.contains(.seconded) }
 
   /// Whether others reach the member, but it has not answered us.
   var isUnreached: Bool { isActive && !isReached && !isPresumed }
@@ -103,8 +106,10 @@ struct MemberEntry: Equatable, Sendable {
   /// Ends the presumption. The HTTP port stays only if the member reported it, so nobody else can choose where we post.
   mutating func stopPresuming(hasOwnPort: Bool) {
     if isPresumed, !hasOwnPort { httpPort = 0 }
-    traits.remove(.presumed)
+    traits.subtract([.presumed, .seconded])
   }
+
+  mutating func markSeconded() { traits.insert(.seconded) }
 
   var hasAnswered: Bool { answers > 0 }
 
@@ -126,6 +131,7 @@ struct MemberEntry: Equatable, Sendable {
       if state == .dead { traits.insert(.returned) } else { traits.remove(.returned) }
     }
     state = record.state
+    if !isActive { traits.remove(.seconded) }
     name = record.name
     httpPort = record.httpPort
     guard record.incarnation != incarnation else { return }
@@ -161,6 +167,7 @@ struct MemberEntry: Equatable, Sendable {
     static let flapping = Traits(rawValue: 8)
     static let presumed = Traits(rawValue: 16)
     static let returned = Traits(rawValue: 32)
+    static let seconded = Traits(rawValue: 64)
   }
 
   /// How long a member must be inactive to count as really gone. A distant member that we declared dead before we knew

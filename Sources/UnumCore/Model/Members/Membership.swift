@@ -172,6 +172,10 @@ extension Membership {
     return unreached <= max(1, (activeCount - 1) / 4)
   }
 
+  /// Whether we may list one more member on the word of two: at most an eighth of the active ones. So fakes cannot
+  /// outnumber the real members, of which a write may need a majority.
+  var mayListSeconded: Bool { list.indices.count { list[$0].isSeconded } < activeCount / 8 }
+
   /// Up to `count` different active members that satisfy the condition, each choice equally likely.
   ///
   /// It uses rejection sampling, which takes a few draws at any size as long as a third qualifies. If that finds too

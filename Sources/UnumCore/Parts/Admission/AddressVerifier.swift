@@ -14,6 +14,10 @@
 // that a datagram mentions. If it answers, we *presume* the others: we list them, and our first ordinary ping to each
 // verifies it. If it does not, we ping them all. So fake members are listed only together with real newcomers, which an
 // attacker would have to run, and they fail their first probe. Until then, newcomers may pull them too.
+//
+// All members of a large cluster hear of a newcomer at once, and their pings take turns for seconds. So we also presume
+// a newcomer that a second member names, which makes it *seconded*. Our ping still goes out in its turn, and if the
+// address does not answer, we suspect it. Two liars can list fakes in this way, but few at a time, and each only that long.
 
 struct AddressVerifier: Equatable, Sendable {
   /// Why we verify an address.
@@ -115,14 +119,32 @@ struct AddressVerifier: Equatable, Sendable {
     return true
   }
 
+  /// Whether this teller seconds a newcomer: another member has named it before, and our ping still waits for its turn.
+  func isSeconded(_ hint: Record, by teller: Address, _ context: Context) -> Bool {
+    guard let entry = list.first(where: { $0.address == hint.address }), case .told(let first) = entry.reason else {
+      return false
+    }
+    return first != teller && entry.takesTurns && entry.tries == 0 && AddressVerifier.mayPresume(hint, context)
+  }
+
+  /// Ends a verification without a result.
+  mutating func cancel(_ address: Address) {
+    list.removeAll { $0.address == address }
+    schedule()
+  }
+
+  /// Whether this hint may be listed before its address has answered: never if we hold a tombstone of the address.
+  private static func mayPresume(_ hint: Record, _ context: Context) -> Bool {
+    hint.state == .alive && hint.incarnation <= context.ceiling.forHearsay
+      && context.members.index(of: hint.address) == nil
+  }
+
   /// In a large cluster, pings one of these newly reported members first. If it answers, the others are listed
   /// unverified. The cluster must already have half the size of a large one, or an attacker could add fakes to any.
   mutating func sample(_ hints: [Record], _ context: Context, using generator: inout Generator) {
     let listed = context.members.activeCount
     let small = context.settings.smallCluster
-    let hints = hints.filter {
-      $0.state == .alive && $0.incarnation <= context.ceiling.forHearsay && context.members.index(of: $0.address) == nil
-    }
+    let hints = hints.filter { AddressVerifier.mayPresume($0, context) }
     guard hints.count > 1, listed > small / 2, listed + hints.count > small else { return }
     let sample = generator.pick(hints).address
     guard let asked = list.last(where: { $0.address == sample })?.next else { return }
@@ -194,7 +216,7 @@ struct AddressVerifier: Equatable, Sendable {
         over.append(list[index])
       }
     }
-    for entry in over { conclude(entry, with: .unreachable, into: &outbox) }
+    for entry in over { conclude(entry, with: .unreachable, context, into: &outbox) }
     schedule()
     return unreached
   }
@@ -228,7 +250,7 @@ struct AddressVerifier: Equatable, Sendable {
     if entry.reason == .known, entry.tries == 0 { return nil }
     let isAnother = entry.claim.map { $0.isAnother(than: sender, at: entry.address) } ?? false
     if context.isActive(sender.address) || entry.reason == .known {
-      conclude(entry, with: isAnother ? .taken : nil, into: &outbox)
+      conclude(entry, with: isAnother ? .taken : nil, context, into: &outbox)
     } else {
       list[index].reason = .known
       list[index].tries = 0
@@ -244,7 +266,8 @@ struct AddressVerifier: Equatable, Sendable {
   mutating func settleHints(by address: Address, _ context: Context, into outbox: inout Outbox) -> [Address] {
     var tellers: [Address] = []
     list.removeAll { entry in
-      guard case .told(let teller) = entry.reason, entry.address == address || entry.waiting?.sample == address
+      guard case .told(let teller) = entry.reason, entry.address == address || entry.waiting?.sample == address,
+        !context.isSeconded(entry.address)
       else { return false }
       tellers.append(teller)
       if let hint = entry.waiting?.hint, entry.tries == 0, context.members.index(of: hint.address) == nil {
@@ -257,14 +280,17 @@ struct AddressVerifier: Equatable, Sendable {
   }
 
   /// Ends a verification because another process answered at the address.
-  mutating func misdirected(_ address: Address, into outbox: inout Outbox) {
+  mutating func misdirected(_ address: Address, _ context: Context, into outbox: inout Outbox) {
     guard let entry = list.first(where: { $0.address == address }) else { return }
-    conclude(entry, with: .taken, into: &outbox)
+    conclude(entry, with: .taken, context, into: &outbox)
     schedule()
   }
 
-  private mutating func conclude(_ entry: Entry, with refused: AdvertisedAddressProblem?, into outbox: inout Outbox) {
+  private mutating func conclude(
+    _ entry: Entry, with refused: AdvertisedAddressProblem?, _ context: Context, into outbox: inout Outbox
+  ) {
     list.removeAll { $0.address == entry.address }
+    if context.isSeconded(entry.address) { outbox.tell(.unanswered(entry.address)) }
     guard let refused, let claim = entry.claim, let nonce = claim.join else { return }
     outbox.notice(refused, to: claim.source, nonce: nonce)
   }

@@ -268,7 +268,7 @@ struct Admission: Equatable, Sendable {
     case (.ack, .verification):
       let teller = verifications.answered(by: incoming.message.sender, context, into: &outbox)
       if let teller { rateLimiter.returnHearsay(to: teller, at: context.time) }
-    case (.misdirected, .verification): verifications.misdirected(request.target, into: &outbox)
+    case (.misdirected, .verification): verifications.misdirected(request.target, context, into: &outbox)
     // Either we contacted that node under an alias, or we list it as dead and it is about to object.
     case (.ack, .join) where !context.isActive(incoming.sender):
       guard context.canVerify(incoming.sender, seenAt: incoming.source) else { return outbox.counters.drop(.address) }
@@ -316,8 +316,10 @@ struct Admission: Equatable, Sendable {
     }
     let isNew = verifications.verify(
       hint.address, because: .told(by: teller), expecting: Admission.room(for: hint), after: delay, context)
-    if !isNew { rateLimiter.returnHearsay(to: teller, at: context.time) }
-    return isNew
+    guard !isNew else { return true }
+    rateLimiter.returnHearsay(to: teller, at: context.time)
+    if verifications.isSeconded(hint, by: teller, context) { outbox.tell(.seconded(hint, by: teller)) }
+    return false
   }
 
   /// The bytes that a member needs to answer with this record and a challenge.
@@ -334,6 +336,11 @@ struct Admission: Equatable, Sendable {
     if let teller, !rateLimiter.admitsHearsay(from: teller, at: context.time) { return }
     verifications.verify(
       member, because: .known, after: teller == nil ? .zero : context.turn(using: &generator), context)
+  }
+
+  /// Leaves a seconded member that has become suspect to the pings of that suspicion. All members would send it both.
+  mutating func memberChanged(_ member: Address, _ context: Context) {
+    if context.isSeconded(member) { verifications.cancel(member) }
   }
 
   // MARK: Our own requests

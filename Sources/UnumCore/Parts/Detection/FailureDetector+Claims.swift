@@ -29,7 +29,8 @@ extension FailureDetector {
         record, from: sender.address, hints: &hints, learnt: &learnt, &context, using: &generator, into: &outbox)
       if let held { owed.append(held) }
     }
-    if !hints.isEmpty { outbox.tell(.hints(hints, by: sender.address, isPulled: isPulled)) }
+    // An answer may give any address as its sender's, so it speaks for the address that we have asked.
+    if !hints.isEmpty { outbox.tell(.hints(hints, by: incoming.request?.target ?? sender.address, isPulled: isPulled)) }
     if !records.isEmpty { incoming.locate(in: context) }
     // The sender may not know what we hold about it.
     if let index = incoming.member {
@@ -72,10 +73,8 @@ extension FailureDetector {
       let port = context.members[index].httpPort
       let isIntroduced = incoming.message.rumours.contains { $0.address == sender.address && $0.httpPort == port }
       if context.members[index].cookie != sender.cookie, !isIntroduced { isInQuestion = true }
-      context.members.observe(at: index) { member in
-        member.learn(cookie: sender.cookie)
-        member.stopPresuming(hasOwnPort: isIntroduced)
-      }
+      context.members.observe(at: index) { $0.learn(cookie: sender.cookie) }
+      stopPresuming(at: index, hasOwnPort: isIntroduced, &context, into: &outbox)
     }
     if isInQuestion { outbox.tell(.doubt(sender.address, by: nil)) }
   }
@@ -126,6 +125,8 @@ extension FailureDetector {
     defer { if context.members.changes != changes { learnt = true } }
     let held = context.record(of: claim.address)
     let isOwnWord = claim.address == sender
+    // Others could keep a fake alive for ever, by refuting for it.
+    if !isOwnWord, let held, claim.incarnation > held.incarnation, context.isSeconded(held.address) { return nil }
     let isReachable = context.canReach(claim.address)
     let merge = MergeResult(
       claim, over: held, isOwnWord: isOwnWord, ceiling: context.ceiling.forHearsay, isReachable: isReachable)
@@ -215,11 +216,39 @@ extension FailureDetector {
       return admit(record, because: .told(by: helper), &context, using: &generator, into: &outbox)
     }
     guard record.outranks(context.members[index].record) else { return }
-    context.members.observe(at: index) { member in
-      member.learn(cookie: 0)
-      member.stopPresuming(hasOwnPort: false)
-    }
+    context.members.observe(at: index) { $0.learn(cookie: 0) }
+    stopPresuming(at: index, hasOwnPort: false, &context, into: &outbox)
     change(to: record, because: .told(by: helper), &context, using: &generator, into: &outbox)
+  }
+
+  // MARK: Seconded members
+
+  /// Lists a newcomer that two members have named, and passes the news on.
+  mutating func admitSeconded(
+    _ hint: Record, by teller: Address, _ context: inout Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
+    guard context.members.index(of: hint.address) == nil, context.members.mayListSeconded else { return }
+    admit(hint, because: .presumed(toldBy: teller), &context, using: &generator, into: &outbox)
+    guard let index = context.members.index(of: hint.address) else { return }
+    context.members.observe(at: index) { $0.markSeconded() }
+    outbox.tell(.newcomer(Rumour(hint, accuser: nil)))
+  }
+
+  /// Suspects a seconded member that has missed its verification. We tell no other member yet: all of them verify it,
+  /// with two pings each, so where datagrams get lost some are bound to fail.
+  mutating func suspectSeconded(
+    _ address: Address, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    guard let record = context.record(of: address), record.state == .alive else { return }
+    let accusation = Suspicions.Accusation(accuser: context.ourselves, isOurs: true, isSpread: false)
+    suspect(record, accusation, because: .probeFailed, &context, using: &generator, into: &outbox)
+  }
+
+  /// Ends the presumption of the member at this index, because it has answered us or a helper.
+  func stopPresuming(at index: Int, hasOwnPort: Bool, _ context: inout Context, into outbox: inout Outbox) {
+    if context.members[index].isSeconded { outbox.tell(.verified(context.members[index].address)) }
+    context.members.observe(at: index) { $0.stopPresuming(hasOwnPort: hasOwnPort) }
   }
 
   // MARK: Changes of the list
@@ -288,6 +317,7 @@ extension FailureDetector {
     var record = claim
     record.state = .suspect
     change(to: record, because: reason, &context, using: &generator, into: &outbox)
+    guard accusation.isSpread else { return }
     spread(Rumour(record, accuser: accusation.accuser, hasEvidence: accusation.hasEvidence), context, into: &outbox)
   }
 

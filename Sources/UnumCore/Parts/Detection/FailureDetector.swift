@@ -135,7 +135,7 @@ struct FailureDetector: Equatable, Sendable {
     case .indirectAck(let target, _):
       // A presumed member has missed our own pings by now, so only others reach it.
       if let index = context.members.index(of: target), context.members[index].isPresumed {
-        context.members.observe(at: index) { $0.stopPresuming(hasOwnPort: false) }
+        stopPresuming(at: index, hasOwnPort: false, &context, into: &outbox)
       }
       probe.helperAnswered(sender)
       suspicions.answered(target)

@@ -22,6 +22,8 @@ struct Suspicions: Equatable, Sendable {
     var isOurs = false
     /// Whether the accuser's connection to the suspect ended, and its port refuses another one.
     var hasEvidence = false
+    /// Whether other members are told of the suspicion.
+    var isSpread = true
 
     /// What we know of the evidence when the suspicion begins. We do not look for it at an address that never answered
     /// us, which may belong to an uninvolved third party.

@@ -35,11 +35,13 @@ struct Gossip: Equatable, Sendable {
   }
 
   /// Tells others of a newcomer. Those that join in a burst get no push, and in a large cluster no rumour either: pulls
-  /// bring them by the page, and they would hold up more urgent news.
+  /// bring them by the page, and they would hold up more urgent news. But in a large cluster a pull takes long to come,
+  /// so there a few newcomers a second are no burst, unless we are new ourselves.
   mutating func announce(_ newcomer: Rumour, _ context: Context) {
-    let isAlone = newsRounds.noteNewcomer(at: context.time)
-    if isAlone || !context.isLarge { rumours.add(newcomer, limit: 2 * context.settings.maximumMembers) }
-    if isAlone { newsRounds.added(context) }
+    let expectsChurn = context.isLarge && !antiEntropy.isNew(at: context.time)
+    let isPushed = newsRounds.noteNewcomer(expectingChurn: expectsChurn, at: context.time)
+    if isPushed || !context.isLarge { rumours.add(newcomer, limit: 2 * context.settings.maximumMembers) }
+    if isPushed { newsRounds.added(context) }
   }
 
   /// Pushes our stamp. A lone node has nobody to push to; a newcomer will cause a push anyway.

@@ -16,11 +16,13 @@ struct RumourPush: Equatable, Sendable {
   private var rounds = 0
   private var lastNewcomer: Instant
   private var tokens: TokenBucket
+  private var churn: TokenBucket
 
   init(at now: Instant, _ settings: Settings) {
     began = now - RumourPush.largeSpacing
     lastNewcomer = now - RumourPush.burstGap
     tokens = TokenBucket(perSecond: settings.newsRate, burst: settings.newsBurst, at: now)
+    churn = TokenBucket(perSecond: RumourPush.churnRate, burst: 4 * RumourPush.churnRate, at: now)
   }
 
   /// Schedules a first round for a new rumour.
@@ -29,10 +31,10 @@ struct RumourPush: Equatable, Sendable {
     schedule(context)
   }
 
-  /// Notes a newcomer, and returns whether it came alone, and not soon after another.
-  mutating func noteNewcomer(at now: Instant) -> Bool {
+  /// Notes a newcomer, and returns whether to push it: if it came alone, or within the expected churn.
+  mutating func noteNewcomer(expectingChurn: Bool, at now: Instant) -> Bool {
     defer { lastNewcomer = now }
-    return now - lastNewcomer >= RumourPush.burstGap
+    return now - lastNewcomer >= RumourPush.burstGap || expectingChurn && churn.take(at: now)
   }
 
   /// The receivers of the round that is due, if one is.
@@ -73,6 +75,8 @@ struct RumourPush: Equatable, Sendable {
   private static let largeSpacing: Duration = .milliseconds(40)
   /// Newcomers that follow each other within this time have started together.
   private static let burstGap: Duration = .seconds(2)
+  /// How many newcomers a second count as churn. If 1 % of 10,000 members are replaced each minute, two join each second.
+  private static let churnRate = 5
   /// About how many records fit into a datagram: accusations of members with names like those of pods.
   private static let rumoursPerRound = 24
 }

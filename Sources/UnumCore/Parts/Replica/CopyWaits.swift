@@ -73,7 +73,10 @@ struct CopyWaits: Equatable, Sendable {
     firstEnd = now
   }
 
-  mutating func memberJoined(at now: Instant) { joined = now }
+  /// Begins the count anew. A seconded member joins only once it is verified, or fakes could keep the count from ending.
+  mutating func memberJoined(_ member: Address, _ context: Context) {
+    if !context.isSeconded(member) { joined = context.time }
+  }
 
   /// Refunds the rate limit for a ping that was answered.
   mutating func answered(at now: Instant) { budget.giveBack(at: now) }

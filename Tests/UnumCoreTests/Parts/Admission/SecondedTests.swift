@@ -1,0 +1,201 @@
+// In a large cluster, a newcomer that two members name is listed before our own ping, which still goes out.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct SecondedTests {
+  private static let newcomer = Peer(1000)
+
+  /// A node among 80 members that probes nobody. Its turn comes within 8 s, so hardly ever in the first millisecond.
+  private static func fixture(members: Int = 80) -> NodeFixture {
+    var fixture = NodeFixture.crowded(members) { $0.turnSpacing = .milliseconds(100) }
+    fixture.node.detector.probe.stop()
+    return fixture
+  }
+
+  /// Two members name these records, each in a datagram of its own, so that no sample stands for them.
+  @discardableResult
+  private static func name(_ records: [Record], to fixture: inout NodeFixture, by tellers: [Int] = [1, 2]) -> [Effect] {
+    tellers.flatMap { teller in records.flatMap { fixture.receive(from: Peer(teller), rumours: [$0]) } }
+  }
+
+  @Test func `the second member that names a newcomer gets it listed and passed on`() {
+    var fixture = Self.fixture()
+    var effects = Self.name([Self.newcomer.record()], to: &fixture, by: [1, 1, 1])
+    #expect(fixture.member(Self.newcomer) == nil)
+    effects += Self.name([Self.newcomer.record()], to: &fixture, by: [2])
+    #expect(fixture.node.context.isPresumed(Self.newcomer.address))
+    #expect(effects.told(of: Self.newcomer.address).count == 4)
+    #expect(!effects.sent.contains { $0.to == Self.newcomer.address })
+  }
+
+  @Test func `a record that one datagram has twice is listed once`() {
+    var fixture = Self.fixture()
+    Self.name([Self.newcomer.record()], to: &fixture, by: [1])
+    let effects = fixture.receive(from: Peer(2), rumours: [Self.newcomer.record(), Self.newcomer.record()])
+    #expect(effects.changes(of: Self.newcomer) == [.alive])
+  }
+
+  @Test func `our own ping still verifies the newcomer`() {
+    var fixture = Self.fixture()
+    fixture.answering.append(Self.newcomer)
+    Self.name([Self.newcomer.record()], to: &fixture)
+    let effects = fixture.pass(.seconds(40))
+    #expect(effects.sent(.ping, to: Self.newcomer.address).count == 1)
+    #expect(fixture.node.recognizes(Self.newcomer.cookie, of: Self.newcomer.address))
+    #expect(effects.changes(of: Self.newcomer) == [])
+  }
+
+  @Test func `a small cluster lists nobody on the word of two`() {
+    var fixture = Self.fixture(members: 60)
+    Self.name([Self.newcomer.record()], to: &fixture)
+    #expect(fixture.member(Self.newcomer) == nil)
+  }
+
+  @Test func `an address that has missed our ping is not listed on the word of two`() {
+    var fixture = Self.fixture()
+    Self.name([Self.newcomer.record()], to: &fixture, by: [1])
+    while fixture.pass(.milliseconds(100)).sent(.ping, to: Self.newcomer.address).isEmpty, fixture.time < 20_000_000 {}
+    Self.name([Self.newcomer.record()], to: &fixture, by: [2])
+    #expect(fixture.member(Self.newcomer) == nil)
+  }
+
+  @Test func `a suspect, an absurd incarnation and a member that was gone are not listed on the word of two`() {
+    var fixture = Self.fixture()
+    fixture.receive(from: Peer(5), rumours: [Peer(5).record(.left)])
+    let doubtful = [
+      Peer(2000).record(.suspect), Peer(2001).record(incarnation: Wire.maximumIncarnation),
+      Peer(5).record(incarnation: Peer(5).incarnation + 1),
+    ]
+    Self.name(doubtful, to: &fixture)
+    #expect(fixture.node.activeMembers.count == 80)
+  }
+
+  @Test func `a fake gets only pings, and is dead after three windows, although nobody probes it`() {
+    var fixture = Self.fixture()
+    Self.name([Self.newcomer.record()], to: &fixture)
+    var effects = fixture.pass(fixture.node.context.window * 3 + .seconds(3))
+    #expect(effects.changes(of: Self.newcomer) == [.suspect, .dead])
+    effects += fixture.pass(.seconds(600))
+    let sent = effects.sent.filter { $0.to == Self.newcomer.address }
+    #expect(sent.allSatisfy { $0.message.body.kind == .ping })
+    #expect(sent.count < 20)
+  }
+
+  @Test func `one member cannot second itself by answering in the name of another`() throws {
+    var fixture = Self.fixture()
+    fixture.answering.removeFirst()
+    let relayed = fixture.receive(.pingRequest(target: Peer(1).address, deadline: 250), from: Peer(2), nonce: 7)
+    var other = Peer(3)
+    other.cookie = 1
+    Self.name([Self.newcomer.record()], to: &fixture, by: [1])
+    let nonce = try #require(relayed.sent(.ping).first).message.nonce
+    fixture.receive(.misdirected, from: other, source: Peer(1).address, nonce: nonce, rumours: [Self.newcomer.record()])
+    #expect(fixture.member(Self.newcomer) == nil)
+  }
+
+  @Test(arguments: [Record.State.alive, .suspect])
+  func `others cannot keep a fake listed by raising its incarnation`(state: Record.State) {
+    var fixture = Self.fixture()
+    Self.name([Self.newcomer.record()], to: &fixture)
+    var changes: [MemberStatus] = []
+    for step in 1...100 as ClosedRange<UInt64> {
+      let claim = Self.newcomer.record(state, incarnation: Self.newcomer.incarnation + step)
+      changes += (Self.name([claim], to: &fixture) + fixture.pass(.milliseconds(300))).changes(of: Self.newcomer)
+    }
+    #expect(changes == [.suspect, .dead])
+  }
+
+  @Test func `a missed verification is no reason to tell others, and the newcomer may still answer`() {
+    var fixture = Self.fixture()
+    Self.name([Self.newcomer.record()], to: &fixture)
+    var effects: [Effect] = []
+    while effects.changes(of: Self.newcomer).isEmpty, fixture.time < 60_000_000 {
+      effects = fixture.pass(.milliseconds(50))
+    }
+    var refuted = Self.newcomer
+    refuted.incarnation += 1
+    fixture.answering.append(refuted)
+    effects += fixture.pass(.seconds(2))
+    #expect(effects.changes(of: Self.newcomer) == [.suspect, .alive])
+    #expect(effects.sent(.gossip).flatMap(\.message.rumours).allSatisfy { $0.state == .alive })
+  }
+
+  @Test func `a sample that answers does not stand for a seconded member`() {
+    let real = (1001...1020).map { Peer($0) }
+    var fixture = NodeFixture.crowded(400) { $0.turnSpacing = .milliseconds(10) }
+    fixture.node.detector.probe.stop()
+    fixture.answering += real
+    fixture.receive(from: Peer(1), rumours: real.map { $0.record() } + [Self.newcomer.record()])
+    Self.name([Self.newcomer.record()], to: &fixture, by: [2])
+    #expect(fixture.pass(.seconds(20)).changes(of: Self.newcomer) == [.suspect, .dead])
+  }
+
+  @Test func `another process at the address makes the member suspect`() throws {
+    var fixture = Self.fixture()
+    Self.name([Self.newcomer.record()], to: &fixture)
+    var pings: [Sent] = []
+    while pings.isEmpty, fixture.time < 20_000_000 {
+      pings = fixture.pass(.milliseconds(50)).sent(.ping, to: Self.newcomer.address)
+    }
+    let nonce = try #require(pings.first).message.nonce
+    let effects = fixture.receive(.misdirected, from: Peer(2000), source: Self.newcomer.address, nonce: nonce)
+    #expect(effects.changes(of: Self.newcomer) == [.suspect])
+  }
+
+  @Test func `once others accuse a seconded member, it gets only the pings of that suspicion`() {
+    var fixture = NodeFixture.crowded(80) { ($0.turnSpacing, $0.witnesses) = (.milliseconds(100), 0) }
+    fixture.node.detector.probe.stop()
+    Self.name([Self.newcomer.record()], to: &fixture)
+    fixture.receive(from: Peer(3), rumours: [Self.newcomer.record(.dead, accuser: Peer(3).address)])
+    let effects = fixture.pass(.seconds(40))
+    #expect(effects.changes(of: Self.newcomer) == [.dead])
+    #expect(effects.sent(.ping, to: Self.newcomer.address).count <= 2)
+    #expect(effects.sent(.pingRequest).isEmpty)
+  }
+
+  /// The copies that a client is told of, if the first member shows one, then a newcomer is seconded, and nobody answers.
+  @Test(arguments: [(false, 2), (true, 1)])
+  func `copies are counted anew when a seconded member is verified, and not when it is listed`(
+    isReal: Bool, copies: Int
+  ) {
+    var fixture = Self.fixture()
+    fixture.answering = isReal ? [Self.newcomer] : []
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    var peer = Peer(1)
+    peer.stamp = fixture.node.stamp
+    fixture.receive(from: peer)
+    fixture.pass(.milliseconds(1))
+    Self.name([Self.newcomer.record()], to: &fixture, by: [2, 3])
+    let effects =
+      fixture.handle(.copiesWanted(peer.stamp, .all, within: .seconds(9), RequestID(2))) + fixture.pass(.seconds(9))
+    let counted = effects.answers.compactMap { if case .copied(let receipt) = $0 { receipt.copies } else { nil } }
+    // A real newcomer holds a copy itself.
+    #expect(counted == [copies + (isReal ? 1 : 0)])
+  }
+
+  @Test func `fakes stay an eighth of the list, so a majority of copies can be had`() {
+    var fixture = NodeFixture.crowded(80) { ($0.turnSpacing, $0.size) = (.milliseconds(100), 81) }
+    for number in 1000..<1090 { Self.name([Peer(number).record()], to: &fixture) }
+    #expect(fixture.node.activeMembers.count == 81 + 11)
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    let wish = Event.copiesWanted(Stamp(generation: 1, value: 5), .majority, within: .seconds(1), RequestID(2))
+    let answers = (fixture.handle(wish) + fixture.pass(.milliseconds(100))).answers
+    #expect(answers.contains { if case .copied(let receipt) = $0 { receipt.outcome == .copied } else { false } })
+  }
+
+  /// - Parameter age: how long the node has run when the newcomers arrive, 50 ms apart.
+  @Test(arguments: [(80, 20, 26...30), (80, 0, 1...1), (40, 20, 1...1)])
+  func `a large cluster pushes a few newcomers a second, unless the node is new itself`(
+    members: Int, age: Int, pushed: ClosedRange<Int>
+  ) {
+    var fixture = NodeFixture.crowded(members) { ($0.newsRate, $0.smallCluster, $0.pushes) = (1000, 79, [.zero]) }
+    fixture.pass(.seconds(age))
+    let announced = (1000..<1035).count { number in
+      let effects = fixture.join([Peer(number)]) + fixture.pass(.milliseconds(50))
+      return !effects.sent(.gossip).isEmpty
+    }
+    #expect(pushed.contains(announced), "\(announced)")
+  }
+}
