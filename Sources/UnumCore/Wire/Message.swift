@@ -49,10 +49,8 @@ package struct Message: Equatable, Sendable {
     /// Whether the sender's datagrams often get lost, so that it needs several copies of a push (see `Probe.isLossy`).
     package var isLossy = false
     package var durability = DurabilityState.inMemory
-    /// The generation on the sender's disk, while the present stamp is still being stored.
-    package var storedGeneration: UInt64?
-    /// The hash of the stamp on that disk, as in a lineage. It is sent only with the generation.
-    package var storedHash: UInt16?
+    /// The stamp on the sender's disk, while the present stamp is still being stored.
+    package var stored: StoredStamp?
     /// The highest version of the wire format that the sender understands.
     package var highestVersion = Wire.version
     /// Proof that the datagram is from this sender, whatever its source address (see `Cookies`).
@@ -68,6 +66,12 @@ package struct Message: Equatable, Sendable {
       self.wantsIntroduction = wantsIntroduction
       self.isHeldBack = isHeldBack
     }
+  }
+
+  /// A stamp on a disk: its generation, and its hash as in a lineage.
+  package struct StoredStamp: Equatable, Sendable {
+    var generation: UInt64
+    var hash: UInt16
   }
 
   /// The kinds of datagram; the raw value is the byte on the wire. One that we do not know is read as `gossip`.

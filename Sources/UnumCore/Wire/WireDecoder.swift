@@ -70,20 +70,18 @@ struct WireDecoder {
     sender.cookie = cookie
     stamp.timer = try timer(announcedBy: generation)
     let timeLeft: Duration? = stamp.timer == nil ? nil : .milliseconds(try integer(UInt32.self))
-    var bodyDecoder = try part(ofSize: Int(try integer(UInt16.self)))
-    var body = Message.Body.gossip
-    if let kind = Message.Kind(rawValue: kind) {
-      body = try bodyDecoder.body(of: kind)
-      if durability == Wire.storingWithGeneration {
-        sender.storedGeneration = try bodyDecoder.integer()
-        sender.storedHash = try? bodyDecoder.integer(UInt16.self)
-      }
-    }
-    var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body)
+    var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: .gossip)
     message.lineage = lineage
     message.timeLeft = timeLeft
-    if case .ack = body, sender.storedGeneration == nil, bodyDecoder.end - bodyDecoder.position >= Wire.challengeSize {
-      message.challenge = try bodyDecoder.integer()
+    let sizeAndFlags = try integer(UInt16.self)
+    try Wire.requireKnown(UInt8(sizeAndFlags >> 8))
+    var fields = try part(ofSize: Int(sizeAndFlags & Wire.bodySizeBits))
+    if let kind = Message.Kind(rawValue: kind) {
+      message.body = try fields.body(of: kind)
+      if durability == Wire.storingWithGeneration {
+        message.sender.stored = Message.StoredStamp(generation: try fields.integer(), hash: try fields.integer())
+      }
+      if sizeAndFlags & Wire.challengeFlag != 0 { message.challenge = try fields.integer(UInt64.self) }
     }
     message.rumours = try records()
     message.paddedSize = position < end ? end + Wire.checksumSize : 0

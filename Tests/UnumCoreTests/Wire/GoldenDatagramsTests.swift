@@ -51,7 +51,7 @@ import Testing
     var dead = Record(address: v6, incarnation: 7, state: .dead, name: "d", httpPort: 1, accuser: v4)
     dead.hasEvidence = true
     let storing = changed(.ping(target: v4)) {
-      ($0.sender.durability, $0.sender.storedGeneration, $0.sender.storedHash) = (.storing, 0x71, 0x7273)
+      ($0.sender.durability, $0.sender.stored) = (.storing, .init(generation: 0x71, hash: 0x7273))
     }
     let starting = changed(.gossip) {
       ($0.sender.address, $0.sender.isAuthoritative, $0.sender.isHeldBack, $0.sender.isLossy) = (v6, false, true, true)
@@ -101,7 +101,7 @@ import Testing
     return all.map { ($0, message(.consensus($1))) }
   }()
 
-  private static let all = messages + variants + voting
+  static let all = messages + variants + voting
   private static let cluster = Hash.of("unum")
   private static let folder = TidyTests.root + "/Tests/Golden"
   /// The release whose bytes this version writes. To write others, add a folder, and name it here.

@@ -17,7 +17,7 @@ import Testing
     var (storing, telling) = (message, message)
     storing.sender.durability = .storing
     telling.sender.durability = .storing
-    (telling.sender.storedGeneration, telling.sender.storedHash) = (5, 7)
+    telling.sender.stored = .init(generation: 5, hash: 7)
     return [message, storing, telling]
   }
 
@@ -61,26 +61,56 @@ import Testing
         var news = message
         news.body = .gossip
         // Nobody knows where it stands there.
-        (news.sender.storedGeneration, news.sender.storedHash) = (nil, nil)
+        news.sender.stored = nil
         let read = Self.read(message) { $0[Wire.kindOffset] = kind }
         #expect(read == (kind < 128 ? .success(news) : .failure(DecodeError(.unsupported))), "\(kind)")
       }
     }
   }
 
-  @Test func `extra bytes in a body are ignored`() {
-    for var message in Self.messages {
-      if message.body == .ack, message.sender.storedGeneration == nil { message.challenge = 7 }
-      for more in [1, 5, 255] {
-        let read = Self.read(message) { bytes in
-          let size = Int(bytes[Self.bodySize]) << 8 | Int(bytes[Self.bodySize + 1])
-          bytes.insert(contentsOf: Array(repeating: 0xAB, count: more), at: Self.body + size)
-          bytes[Self.bodySize] = UInt8((size + more) >> 8)
-          bytes[Self.bodySize + 1] = UInt8((size + more) & 0xFF)
-        }
-        #expect(read == .success(message), "\(message.body.kind)")
+  /// Every message that has a golden datagram, with each combination of the optional fields that follow a body.
+  private static let withOptionalFields = GoldenDatagramsTests.all.flatMap { _, message in
+    [nil, Message.StoredStamp(generation: 5, hash: 7)].flatMap { stored in
+      [nil, 0, 7].map { (challenge: UInt64?) in
+        var message = message
+        (message.sender.durability, message.sender.stored) = (.storing, stored)
+        (message.challenge, message.paddedSize) = (challenge, 0)
+        return message
       }
     }
+  }
+
+  @Test(arguments: [0, 0xAB] as [UInt8])
+  func `any number of extra bytes in a body is ignored`(filler: UInt8) {
+    for message in Self.withOptionalFields {
+      let timer = message.stamp.timer == nil ? 0 : Wire.timerSize + 4
+      let start = Wire.addressOffset + Wire.size(of: message.sender.address) + timer
+      let room = Wire.maximumSize - Wire.encode(message, cluster: Self.cluster).count
+      let misread = (1...room).filter { more in
+        let read = Self.read(message) { bytes in
+          let word = UInt16(bytes[start]) << 8 | UInt16(bytes[start + 1])
+          bytes.insert(contentsOf: Array(repeating: filler, count: more), at: start + 2 + Int(word & Wire.bodySizeBits))
+          bytes.replaceSubrange(start..<start + 2, with: (word + UInt16(more)).bigEndianBytes)
+        }
+        return read != .success(message)
+      }
+      #expect(misread == [], "\(message)")
+    }
+  }
+
+  @Test func `flags beside the size of a body are ignored, and critical ones refused`() {
+    for message in Self.messages {
+      for bit in [16, 32, 64, 128] as [UInt8] {
+        let read = Self.read(message) { $0[Self.bodySize] |= bit }
+        #expect(read == (bit < 64 ? .success(message) : .failure(DecodeError(.unsupported))), "\(bit)")
+      }
+    }
+  }
+
+  @Test func `a field that is announced and missing makes a datagram malformed`() throws {
+    let ack = try #require(Self.messages.first { $0.body == .ack })
+    #expect(Self.read(ack) { $0[Self.bodySize] |= 8 } == .failure(DecodeError(.malformed)))
+    #expect(Self.read(ack) { $0[Wire.flagsOffset] |= 24 } == .failure(DecodeError(.malformed)))
   }
 
   @Test func `flags of a kind are ignored, and critical ones refused`() {
@@ -100,15 +130,19 @@ import Testing
     #expect(read == .success(message))
   }
 
-  @Test func `extra bytes in a record are ignored`() {
+  @Test func `any number of extra bytes in a record is ignored`() {
     for message in Self.messages {
       for (index, start) in Self.records(in: message).enumerated() {
-        let read = Self.read(message) { bytes in
-          let size = Int(bytes[start])
-          bytes.insert(contentsOf: [1, 2, 3, 4, 5], at: start + 1 + size)
-          bytes[start] = UInt8(size + 5)
+        let size = Wire.size(of: message.rumours[index]) - 1
+        let room = Wire.maximumSize - Wire.encode(message, cluster: Self.cluster).count
+        let misread = (1...min(255 - size, room)).filter { more in
+          let read = Self.read(message) { bytes in
+            bytes.insert(contentsOf: Array(repeating: 0xAB, count: more), at: start + 1 + size)
+            bytes[start] = UInt8(size + more)
+          }
+          return read != .success(message)
         }
-        #expect(read == .success(message), "record \(index)")
+        #expect(misread == [], "record \(index)")
       }
     }
   }
@@ -131,7 +165,7 @@ import Testing
 
   @Test func `bytes after the records are ignored, whatever they are`() {
     for message in Self.messages {
-      for more in [1, 40] {
+      for more in 1...64 {
         let read = Self.read(message) { $0 += Array(repeating: 0xCD, count: more) }
         var expected = message
         expected.paddedSize = Wire.size(of: message) + message.rumours.reduce(0) { $0 + Wire.size(of: $1) } + more

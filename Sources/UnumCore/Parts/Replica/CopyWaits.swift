@@ -90,8 +90,8 @@ struct CopyWaits: Equatable, Sendable {
     case .stored: disks.keep(message.stamp, hash: Lineage.hash(of: message.stamp), of: message.sender)
     case .storing:
       // The disk may have another value of that generation.
-      if let generation = message.sender.storedGeneration, let hash = message.sender.storedHash {
-        disks.keep(Stamp(generation: generation, value: .min), hash: hash, of: message.sender)
+      if let stored = message.sender.stored {
+        disks.keep(Stamp(generation: stored.generation, value: .min), hash: stored.hash, of: message.sender)
       }
       let early = max(now + CopyWaits.usualSync, allowedAt)
       if !isEarly, roundAt > early {

@@ -158,8 +158,8 @@ package struct Replica: Equatable, Sendable {
     message.lineage = register.lineage
     message.timeLeft = timeLeft(at: uptime)
     guard message.sender.durability == .storing, !isBrief else { return }
-    message.sender.storedGeneration = writes.stored.generation
-    message.sender.storedHash = Lineage.hash(of: writes.stored)
+    message.sender.stored = Message.StoredStamp(
+      generation: writes.stored.generation, hash: Lineage.hash(of: writes.stored))
   }
 
   // MARK: Other nodes

@@ -49,7 +49,8 @@ package enum FutureWireFormat {
     let size = Wire.addressOffset + Wire.size(of: message.sender.address) + timer
     let body = size + 2..<position - 1
     bytes.insert(contentsOf: filler(moreOfBody), at: body.upperBound)
-    bytes.replaceSubrange(size..<body.lowerBound, with: bigEndian(UInt16(body.count + moreOfBody)))
+    let flags = UInt16(bytes[size]) << 8 & ~Wire.bodySizeBits | announcement
+    bytes.replaceSubrange(size..<body.lowerBound, with: bigEndian(UInt16(body.count + moreOfBody) | flags))
   }
 
   private static func limit(_ size: Int, isPadded: Bool) -> Int {
@@ -60,8 +61,11 @@ package enum FutureWireFormat {
   /// The bytes of a timer and its time left, on the wire.
   private static let timerSize = 16
 
-  // About the bytes that a flag, an address and another field would take.
-  private static let moreOfBody = 3
+  /// The flag that announces the added bytes of a body.
+  private static let announcement: UInt16 = 0x1000
+
+  // The bytes that further fields would take. Those of a body are enough to be mistaken for any optional field.
+  private static let moreOfBody = 11
   private static let moreOfRecord = 5
   private static let moreAtEnd = 16
 

@@ -116,7 +116,7 @@ import Testing
     for body in longest + Self.golden.map(\.message) {
       var message = Peer(1).message(.consensus(body))
       message.sender.address = Address(high: 0xFD00 << 48, low: 1, port: 7946)
-      (message.sender.durability, message.sender.storedGeneration, message.sender.storedHash) = (.storing, 1, 2)
+      (message.sender.durability, message.sender.stored) = (.storing, .init(generation: 1, hash: 2))
       let bytes = Wire.encode(message, cluster: NodeFixture.cluster)
       #expect(bytes.count <= Wire.safePlainSize && bytes.count == Wire.size(of: message), "\(body)")
       #expect(try Wire.decode(bytes, cluster: NodeFixture.cluster) == message)

@@ -250,8 +250,7 @@ import Testing
     var message = peer.message(.gossip)
     message.sender.durability = .storing
     for (generation, isEnough) in [(1, false), (2, true)] as [(UInt64, Bool)] {
-      message.sender.storedGeneration = generation
-      message.sender.storedHash = Lineage.hash(of: stamp(generation, 5))
+      message.sender.stored = .init(generation: generation, hash: Lineage.hash(of: stamp(generation, 5)))
       let effects = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: peer.address))
       #expect(receipts(effects).isEmpty != isEnough, "\(generation)")
     }

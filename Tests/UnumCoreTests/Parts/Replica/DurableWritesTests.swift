@@ -161,7 +161,7 @@ import Testing
   func `every datagram says how its sender keeps the stamp`(durability: DurabilityState) throws {
     var message = Peer(1).message(.ack)
     message.sender.durability = durability
-    if durability == .storing { message.sender.storedGeneration = 7 }
+    if durability == .storing { message.sender.stored = .init(generation: 7, hash: 8) }
     #expect(try Wire.decode(Wire.encode(message, cluster: 1), cluster: 1) == message)
   }
 
