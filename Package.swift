@@ -119,7 +119,7 @@ let package = Package(
       packageAccess: false,
       swiftSettings: strict),
     .executableTarget(
-      name: "UnumSimulationCLI", dependencies: ["UnumCore", "UnumSimulation", arguments, system],
+      name: "UnumSimulationCLI", dependencies: ["UnumCore", "UnumSimulation", "UnumText", arguments, system],
       swiftSettings: strict),
     // Frequent operations, whose instructions and allocations `Tests/Benchmarks/counters` counts.
     .executableTarget(

@@ -17,10 +17,13 @@ struct OptionsTests {
   ])
   func `trials name a wrong option`(line: String) { expectRefusal(of: line, by: TrialsCommand.self) }
 
+  @Test(arguments: ["--nodes 9", "--nodes 10001", "--loss 21", "--loss=-1"])
+  func `fleet names a wrong option`(line: String) { expectRefusal(of: line, by: FleetCommand.self) }
+
   private func expectRefusal<Command: ParsableCommand>(of line: String, by command: Command.Type) {
     let words = line.split(separator: " ").map(String.init)
     guard let error = #expect(throws: (any Error).self, performing: { try Command.parse(words) }) else { return }
     #expect(Command.exitCode(for: error) == .validationFailure)
-    #expect(Command.message(for: error).contains(words[0]))
+    #expect(Command.message(for: error).contains(words[0].prefix { $0 != "=" }))
   }
 }

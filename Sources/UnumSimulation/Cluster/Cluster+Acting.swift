@@ -22,6 +22,14 @@ extension Cluster {
     for host in hosts.indices { perform(.start(host)) }
   }
 
+  /// Makes room for thousands of hosts, by leaving out all that grows with the square of their number: the log of each
+  /// change in a list, and the rules that follow each node's view of each member. The rules about stamps, answers and
+  /// load remain. Call it before the first host is added.
+  package mutating func checkOnlyStampsAndLoad() {
+    invariants.followsPairs = false
+    membershipLog.keepsChanges = false
+  }
+
   /// Adds a host that is down. `seeds` lists the hosts that each of its seeds' names resolves to.
   @discardableResult
   package mutating func addHost(seeds: [[Int]] = [], settings: Settings = Settings()) -> Int {
@@ -34,6 +42,7 @@ extension Cluster {
     owners.append(number)
     wakeUps.addHost()
     network.addHost()
+    connections.addHost()
     invariants.addHost()
     nodes.append(makeNode(on: number, restored: .initial))
     return number
@@ -58,7 +67,7 @@ extension Cluster {
     for number in 0..<count {
       let address = hosts[number].address
       nodes[number].preload(members, cookies: hosts.indices.map { nodes[$0].cookie(for: address) })
-      invariants.acquaint(number, with: records.map(\.address))
+      invariants.acquaint(number, with: records)
     }
   }
 

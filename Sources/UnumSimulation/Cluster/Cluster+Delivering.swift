@@ -51,7 +51,9 @@ extension Cluster {
 
   /// Delivers a datagram to the machine at this address. A busy host reads it late.
   mutating func arrived(_ bytes: [UInt8], from: Address, to: Address) {
-    guard let host = receiver(at: to), hosts[host].activity != .down else { return }
+    guard let host = receiver(at: to) else { return }
+    hosts[host].arrivals += 1
+    guard hosts[host].activity != .down else { return }
     let lateness = hosts[host].lateness
     guard lateness > .zero, hosts[host].activity == .running else { return read(bytes, from: from, on: host) }
     let wait = Duration.microseconds(latenessGenerator.below(Int(lateness.microseconds)))

@@ -132,7 +132,7 @@ package struct Cluster {
     guard violation == nil else { return [] }
     if case .moved = event { hosts[host].isRenumbered = false }
     let now = readClock(of: host)
-    let heldBefore = nodes.read(host) { IncarnationRules.claimInQuestion(event, $0) }
+    let heldBefore = invariants.followsPairs ? nodes.read(host) { IncarnationRules.claimInQuestion(event, $0) } : nil
     let before: NodeSnapshot? = if case .dropped = event { nodes.read(host, NodeSnapshot.init) } else { nil }
     var effects: [Effect] = []
     if let delivered = changed(event, for: host) {
@@ -222,11 +222,14 @@ package struct Cluster {
 
   /// Whether all running nodes list the same active members, and as many as are running. It takes time in proportion
   /// to the hosts, so that we can check thousands often.
-  package var isAcquainted: Bool {
+  package var isAcquainted: Bool { shareAcquainted == 1 }
+
+  /// The share of the running nodes that list as many active members as are running, and the same ones as the first.
+  var shareAcquainted: Double {
     let running = running
-    guard let first = running.first else { return true }
+    guard let first = running.first else { return 1 }
     let digest = nodes[first].activeMembers.digest
-    return running.allSatisfy { nodes[$0].activeMembers == (running.count, digest) }
+    return Double(running.count { nodes[$0].activeMembers == (running.count, digest) }) / Double(running.count)
   }
 
   /// Runs until the cluster has converged, or the bound has passed.

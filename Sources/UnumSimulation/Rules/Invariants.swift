@@ -34,6 +34,8 @@ struct Invariants {
 
   /// Rules that are left out, to see whether another one finds the same bug.
   var ignored: Set<Violation.Rule> = []
+  /// Whether to check the rules that keep something for each pair of a node and a member.
+  var followsPairs = true
   /// The rules about voters; nil without voters.
   var voting: VotingRules?
   private(set) var history = WriteHistory()
@@ -108,10 +110,13 @@ struct Invariants {
   }
 
   /// Notes that the host's process knows these members from the start.
-  mutating func acquaint(_ host: Int, with members: [Address]) { processes[host].reached.acquaint(with: members) }
+  mutating func acquaint(_ host: Int, with members: [Record]) {
+    if followsPairs { processes[host].reached.acquaint(with: members.map(\.address)) }
+  }
 
   /// Notes an outside action that may have blocked or cleared a path.
   mutating func note(_ now: HostsSnapshot, _ network: Network, isFlooded: Bool, namesAreTrue: Bool) {
+    guard followsPairs else { return }
     reach.note(now, network, isQuiet: network.isQuiet && !isFlooded, namesAreTrue: namesAreTrue)
     for host in processes.indices { processes[host].countdown.note(isHealthy: now.isHealthy(host), at: now.time) }
   }
@@ -160,6 +165,8 @@ struct Invariants {
     if voting == nil { ends.check(step, &history, &findings) }
     processes[host].countdown.check(step, node, &findings)
     processes[host].stamps.check(step, released: released, &history, &findings)
+    load.check(step, &findings)
+    guard followsPairs else { return violation(findings, host, at: step.time) }
     receipts.check(step, history, hosts: processes[host].countedVoters ?? members, &findings)
     processes[host].authority.check(step, &findings)
     processes[host].datagrams.check(step, &findings)
@@ -172,7 +179,6 @@ struct Invariants {
     processes[host].authorship.check(step, node, &accusations, &findings)
     processes[host].copies.check(step, node, &lives, &findings)
     reach.check(step, node, now, &findings)
-    load.check(step, &findings)
     return violation(findings, host, at: step.time)
   }
 

@@ -63,6 +63,8 @@ package struct Host: Sendable {
   package internal(set) var stampSince = Instant(microseconds: 0)
   /// The traffic of all the host's processes.
   package internal(set) var sent = Traffic()
+  /// How many datagrams have reached the machine, whether or not a process was there to read them.
+  var arrivals = 0
 
   init(slot: Int, clock: HostClock, seeds: [[Int]], settings: Settings) {
     self.slot = slot

@@ -16,35 +16,38 @@ struct Connections {
   }
 
   private var monitored: [Int: [Address]] = [:]
-  private var list: [Connection] = []
+  /// The connections that each host has opened. Every notify looks at its sender's, so those must be quick to find.
+  private var opened: [[Connection]] = []
   /// How long connections to each host may be idle before a firewall forgets them.
   private var idleTimeouts: [Int: Duration] = [:]
+
+  mutating func addHost() { opened.append([]) }
 
   /// Sets the members that a host's process monitors, and closes its other connections.
   mutating func monitor(_ members: [Address], by host: Int) {
     monitored[host] = members
-    list.removeAll { $0.from.host == host && !members.contains($0.member) }
+    opened[host].removeAll { !members.contains($0.member) }
   }
 
   /// Opens the connection of a delivered notify, if the member is monitored.
   mutating func open(from: Process, to: Process, of member: Address, at now: Instant) {
     guard monitored[from.host]?.contains(member) ?? false else { return }
-    list.removeAll { $0.from.host == from.host && $0.member == member }
-    list.append(Connection(from: from, to: to, member: member, used: now))
+    opened[from.host].removeAll { $0.member == member }
+    opened[from.host].append(Connection(from: from, to: to, member: member, used: now))
   }
 
   /// Ends the connections of a host's process. Returns those whose other end hears of it.
   mutating func endAll(of host: Int, isBehindProxy: Bool, at now: Instant) -> [Connection] {
     monitored[host] = nil
-    list.removeAll { $0.from.host == host }
+    opened[host] = []
     return isBehindProxy ? [] : reset(to: host, at: now)
   }
 
   /// Ends the connections to a host. Returns those whose other end hears of it.
   mutating func reset(to host: Int, at now: Instant) -> [Connection] {
     forgetIdle(at: now)
-    let ended = list.filter { $0.to.host == host && !$0.isForgotten }
-    list.removeAll { $0.to.host == host }
+    let ended = opened.joined().filter { $0.to.host == host && !$0.isForgotten }
+    for opener in opened.indices { opened[opener].removeAll { $0.to.host == host } }
     return ended
   }
 
@@ -56,14 +59,16 @@ struct Connections {
   /// Removes and returns the connection for the next notify if it was forgotten: the sender notices only now.
   mutating func takeForgotten(from host: Int, of member: Address, at now: Instant) -> Connection? {
     forgetIdle(at: now)
-    return list.firstIndex { $0.from.host == host && $0.member == member && $0.isForgotten }.map { list.remove(at: $0) }
+    return opened[host].firstIndex { $0.member == member && $0.isForgotten }.map { opened[host].remove(at: $0) }
   }
 
   private mutating func forgetIdle(at now: Instant) {
     guard !idleTimeouts.isEmpty else { return }
-    for index in list.indices {
-      guard let limit = idleTimeouts[list[index].to.host], now - list[index].used > limit else { continue }
-      list[index].isForgotten = true
+    for host in opened.indices {
+      for (index, connection) in opened[host].enumerated() {
+        guard let limit = idleTimeouts[connection.to.host], now - connection.used > limit else { continue }
+        opened[host][index].isForgotten = true
+      }
     }
   }
 }

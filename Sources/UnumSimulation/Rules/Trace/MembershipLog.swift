@@ -15,8 +15,9 @@ package struct MembershipLog: Sendable {
     package var wasRunning: Bool
   }
 
-  /// All changes, in order.
+  /// All changes, in order; empty unless `keepsChanges`.
   package private(set) var changes: [Change] = []
+  var keepsChanges = true
   /// Running members marked suspect or dead.
   package private(set) var falseAlarms = FalseAlarms()
   /// How often a member whose process was not running was marked dead.
@@ -24,7 +25,7 @@ package struct MembershipLog: Sendable {
 
   /// Records one change. It takes no cluster to find `wasRunning`, because that would copy this log each time.
   mutating func note(_ change: Change) {
-    changes.append(change)
+    if keepsChanges { changes.append(change) }
     switch (change.to, change.wasRunning) {
     case (.suspect, true): falseAlarms.suspicions += 1
     case (.dead, true): falseAlarms.deaths += 1

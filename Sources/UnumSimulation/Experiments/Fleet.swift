@@ -1,0 +1,171 @@
+// Measures a cluster of thousands in the situations in which the member list is the limit.
+//
+// The hosts and the network are those of a trial, but only the rules about stamps and about load are checked (see
+// `Cluster.checkOnlyStampsAndLoad`). Each node has a processor of its own, whose work takes no time.
+
+internal import UnumCore
+
+/// A large cluster to be measured.
+package struct Fleet: Sendable {
+  /// What happens to the cluster. Each situation lasts until all running nodes agree again.
+  package enum Situation: String, CaseIterable, Sendable {
+    /// All nodes start within a second, and know one seed.
+    case start
+    case write
+    /// One process is killed.
+    case kill
+    /// One more node starts.
+    case join
+    /// A tenth of the processes are killed at once.
+    case tenth
+    /// A partition in halves ends, as soon as each half lists the other as dead.
+    case heal
+  }
+
+  /// What one situation took.
+  package struct Result: Sendable {
+    package var situation: Situation
+    package var nodes: Int
+    package var duration: Duration
+    /// The datagrams that a node has sent on average, idle traffic included.
+    package var datagrams: Double
+    /// The datagrams to and from the busiest host, divided by the mean.
+    package var busiest: Double
+    /// The most datagrams that reached a host without a process within one second.
+    package var toDead: Int
+    /// How often a node has suspected a running member, on average.
+    package var falseSuspicions: Double
+  }
+
+  private let nodes: Int
+  private let seed: UInt64
+  private var conditions = NetworkConditions.lan
+  private var settings = Settings()
+
+  /// The most nodes of the partition. Its work grows with the square of the nodes, and takes minutes at this size.
+  package static let mostPartitioned = 1000
+  /// The longest that a situation may last: several times what a death takes to reach ten thousand members.
+  private static let timeLimit: Duration = .seconds(120)
+  /// How long members run before they are measured, so that they no longer count as new.
+  private static let warmUp: Duration = .seconds(11)
+
+  /// - Parameter loss: the probability that a datagram gets lost.
+  package init(nodes: Int, loss: Double = 0, seed: UInt64 = 1) {
+    self.nodes = nodes
+    self.seed = seed
+    conditions.loss = loss
+    settings.reportInterval = .zero
+    settings.maximumMembers = max(settings.maximumMembers, nodes + 1)
+  }
+
+  /// Plays a situation on a cluster of its own.
+  /// - Parameter progress: gets the share of the nodes that agree, now and then.
+  /// - Throws: the rule that was broken, also if the nodes do not agree in the end.
+  package func play(_ situation: Situation, progress: (Double) -> Void = { _ in }) throws(Violation) -> Result {
+    var cluster = Cluster(seed: seed, conditions: conditions)
+    cluster.checkOnlyStampsAndLoad()
+    prepare(&cluster, for: situation)
+    var meter = Meter(cluster)
+    begin(situation, in: &cluster)
+    let isWrite = situation == .write
+    while cluster.violation == nil {
+      meter.sample(cluster)
+      let agreed = isWrite ? Fleet.share(holdingStampOf: 0, in: cluster) : cluster.shareAcquainted
+      progress(agreed)
+      guard agreed < 1 else { break }
+      if cluster.time - meter.start > Fleet.timeLimit {
+        cluster.breaks(.stormsEnd, 0, "the nodes still differ \(Fleet.timeLimit) after the \(situation)")
+      }
+      cluster.run(for: isWrite ? .microseconds(100) : .milliseconds(10))
+    }
+    var result = meter.result(of: situation, cluster)
+    if situation == .join {
+      // Members list a newcomer before they verify it, which takes up to three windows.
+      cluster.run(for: settings.turnSpacing * nodes * 3 + .seconds(3))
+      result.falseSuspicions = meter.result(of: situation, cluster).falseSuspicions
+    }
+    try cluster.check()
+    return result
+  }
+
+  /// Brings a cluster into the state in which the situation begins.
+  private func prepare(_ cluster: inout Cluster, for situation: Situation) {
+    guard situation != .start else {
+      for seeds in ClusterConfiguration.joiningFirst(nodes) { cluster.addHost(seeds: seeds, settings: settings) }
+      cluster.perform(.start(0))
+      return cluster.run(for: .seconds(2))
+    }
+    let count = situation == .heal ? min(nodes, Fleet.mostPartitioned) : nodes
+    cluster.startAcquainted(count, settings: settings)
+    cluster.run(for: Fleet.warmUp)
+    guard situation == .heal else { return }
+    cluster.perform(.impair(FaultID(1), Impairment.partition([Array(0..<count / 2), Array(count / 2..<count)])))
+    let deaths = cluster.membershipLog.falseAlarms.deaths + 2 * (count / 2) * (count - count / 2)
+    let isSplit = cluster.run(until: cluster.time + Fleet.timeLimit) { $0.membershipLog.falseAlarms.deaths >= deaths }
+    if !isSplit { cluster.breaks(.deadIsDead, 0, "the halves still list each other \(Fleet.timeLimit) after the cut") }
+  }
+
+  private func begin(_ situation: Situation, in cluster: inout Cluster) {
+    switch situation {
+    case .start:
+      // Machines do not start in the order of their addresses.
+      var hosts = Array(1..<nodes)
+      var generator = Generator(seed: seed, for: "starts")
+      generator.shuffle(&hosts)
+      for host in hosts {
+        cluster.perform(.start(host))
+        cluster.run(for: .seconds(1) / nodes)
+      }
+    case .write: cluster.perform(.set(0, 1))
+    case .kill: cluster.perform(.crash(1))
+    case .join: cluster.perform(.start(cluster.addHost(seeds: [[0]], settings: settings)))
+    case .tenth: for host in stride(from: 1, to: nodes, by: 10) { cluster.perform(.crash(host)) }
+    case .heal: cluster.perform(.end(FaultID(1)))
+    }
+  }
+
+  private static func share(holdingStampOf writer: Int, in cluster: borrowing Cluster) -> Double {
+    let stamp = cluster.stamp(of: writer)
+    return Double(cluster.hosts.indices.count { cluster.stamp(of: $0) >= stamp }) / Double(cluster.hosts.count)
+  }
+}
+
+/// Measures a cluster's traffic from the start of a situation.
+private struct Meter {
+  let start: Instant
+  private let sent: Int
+  private let suspicions: Int
+  /// The datagrams to and from each host at the start.
+  private let loads: [Int]
+  /// The arrivals at each host without a process, at each sample of the last second.
+  private var recent: [(time: Instant, arrivals: [Int])] = []
+  private var toDead = 0
+
+  init(_ cluster: borrowing Cluster) {
+    start = cluster.time
+    sent = cluster.sent.datagrams
+    suspicions = cluster.membershipLog.falseAlarms.suspicions
+    loads = cluster.hosts.map { $0.sent.datagrams + $0.arrivals }
+  }
+
+  mutating func sample(_ cluster: borrowing Cluster) {
+    let arrivals = cluster.hosts.indices.filter { cluster.hosts[$0].activity == .down }.map {
+      cluster.hosts[$0].arrivals
+    }
+    let now = cluster.time
+    recent = recent.filter { now - $0.time <= .seconds(1) } + [(now, arrivals)]
+    toDead = max(toDead, zip(arrivals, recent[0].arrivals).map(-).max() ?? 0)
+  }
+
+  func result(of situation: Fleet.Situation, _ cluster: borrowing Cluster) -> Fleet.Result {
+    let count = Double(cluster.hosts.count)
+    let loads = cluster.hosts.enumerated().map { index, host in
+      host.sent.datagrams + host.arrivals - (index < self.loads.count ? self.loads[index] : 0)
+    }
+    return Fleet.Result(
+      situation: situation, nodes: self.loads.count, duration: cluster.time - start,
+      datagrams: Double(cluster.sent.datagrams - sent) / count,
+      busiest: Double(loads.max() ?? 0) * count / Double(max(loads.reduce(0, +), 1)), toDead: toDead,
+      falseSuspicions: Double(cluster.membershipLog.falseAlarms.suspicions - suspicions) / count)
+  }
+}

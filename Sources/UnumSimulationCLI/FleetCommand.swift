@@ -1,0 +1,99 @@
+// `unum-sim fleet`: measures how a cluster of thousands starts, writes, and deals with joins, kills and a partition.
+
+import ArgumentParser
+import UnumCore
+import UnumSimulation
+import UnumText
+
+struct FleetCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "fleet",
+    abstract: "Measure a large cluster in a mass start, a mass failure and more.",
+    discussion: """
+      Time and memory grow with the square of --nodes: 1000 take two minutes, and 5000 take a quarter of an hour and \
+      4 GB. The partition has \(Fleet.mostPartitioned) nodes at most. The exit status is 1 when the nodes did not agree \
+      in the end, or when members sent one address more than 1000 requests in a second.
+      """)
+
+  @Option(help: "Number of nodes, \(Self.sizes.lowerBound) to \(Self.sizes.upperBound).") var nodes = 300
+  @Option(help: "Percent of the datagrams that get lost.") var loss = 0
+  @Option(help: "The seed of all random choices.") var seed: UInt64 = 1
+  @Flag(help: "Print JSON instead of text.") var json = false
+
+  /// The limits of `--nodes`: a tenth must be at least one node, and a node lists no more than 10,000.
+  private static let sizes = 10...Settings().maximumMembers
+  /// The limit of `--loss`. With more, running members are suspected so often that lists may never agree.
+  private static let mostLoss = 20
+
+  func validate() throws {
+    try check("--nodes", nodes, in: Self.sizes)
+    try check("--loss", loss, in: 0...Self.mostLoss)
+  }
+
+  func run() throws {
+    let results = try results()
+    try Output.write(json ? object(of: results).text + "\n" : text(of: results))
+  }
+
+  func results() throws -> [Fleet.Result] {
+    let fleet = Fleet(nodes: nodes, loss: Double(loss) / 100, seed: seed)
+    let situations = Fleet.Situation.allCases
+    var bar = ProgressBar(isShown: Output.showsProgress, startedAt: .now)
+    defer { Output.show(bar.end()) }
+    return try situations.enumerated().map { number, situation in
+      do {
+        return try fleet.play(situation) { agreed in
+          Output.show(bar.update(to: (Double(number) + agreed) / Double(situations.count), at: .now))
+        }
+      } catch {
+        throw Failure(description: "\(situation.label): \(error)")
+      }
+    }
+  }
+
+  /// The table for people, in eighty columns.
+  func text(of results: [Fleet.Result]) -> String {
+    let heads = [
+      ["", "", "all agree", "datagrams", "busiest", "to a dead", "false"],
+      ["", "nodes", "after", "per node", "/ mean", "host, /s", "suspicions"],
+    ]
+    let rows = results.map { result in
+      let seconds = result.duration.inSeconds
+      return [
+        result.situation.label, "\(result.nodes)",
+        seconds < 0.1 ? "\((seconds * 1000).inThreeDigits) ms" : "\(seconds.inThreeDigits) s",
+        result.datagrams.inThreeDigits, result.busiest.inThreeDigits, "\(result.toDead)",
+        result.falseSuspicions.inThreeDigits,
+      ]
+    }
+    return "\(nodes) simulated nodes, \(loss) % loss, seed \(seed)\n\n" + Table.aligned(heads + rows)
+  }
+
+  func object(of results: [Fleet.Result]) -> JSONObject {
+    let situations = results.map { result -> (String, JSONObject) in
+      let figures: JSONObject = [
+        "nodes": result.nodes, "seconds": result.duration.inSeconds.printable,
+        "datagrams_per_node": result.datagrams.printable, "busiest_over_mean": result.busiest.printable,
+        "to_dead_host_per_second": result.toDead, "false_suspicions_per_node": result.falseSuspicions.printable,
+      ]
+      return (result.situation.rawValue, figures)
+    }
+    return [
+      "nodes": nodes, "loss_percent": loss, "seed": seed, "situations": Dictionary(uniqueKeysWithValues: situations),
+    ]
+  }
+}
+
+extension Fleet.Situation {
+  /// The situation's name in the table.
+  fileprivate var label: String {
+    switch self {
+    case .start: "all start"
+    case .write: "one write"
+    case .kill: "one is killed"
+    case .join: "one joins"
+    case .tenth: "a tenth is killed"
+    case .heal: "a partition heals"
+    }
+  }
+}
