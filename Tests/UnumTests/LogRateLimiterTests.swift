@@ -13,7 +13,8 @@ import UnumCore
   @Test func `a flood becomes a burst and then a line a second, and no line is uncounted`() {
     var limits = LogRateLimiter()
     #expect((0...10_000).count { limits.admit("a", level: .info, at: start + .milliseconds($0)) } == 32 + 10)
-    #expect(limits.takeDropped() == [.info: ["a": 10_001 - 42]] && limits.takeDropped().isEmpty)
+    #expect(limits.takeDropped() == [.info: ["a": UInt64(10_001 - 42)]])
+    #expect(limits.takeDropped().isEmpty)
   }
 
   @Test func `a flood of deaths hides no member that returns, and no lost write`() throws {
