@@ -27,8 +27,9 @@ private let sizes = (isFull ? [8, 32, 128, 512, 1000] : [8, 128, 1000]) + named(
 
 /// Resident memory of this process in bytes; 0 if the system does not say.
 private func residentMemory() -> Double {
-  let text = (try? String(contentsOfFile: "/proc/self/statm", encoding: .utf8)) ?? ""
-  return (text.split(separator: " ").dropFirst().first.flatMap { Double($0) } ?? 0) * 4096
+  let text = (try? String(contentsOfFile: "/proc/self/status", encoding: .utf8)) ?? ""
+  let kibibytes = text.split(whereSeparator: \.isWhitespace).drop { $0 != "VmRSS:" }.dropFirst().first
+  return (kibibytes.flatMap { Double($0) } ?? 0) * 1024
 }
 
 /// One after another, because they measure time, and the memory of the whole process.

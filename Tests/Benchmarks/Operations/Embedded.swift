@@ -72,8 +72,9 @@ enum Embedded {
   }
 
   private static func residentMegabytes() throws -> Double {
-    let pages = try String(contentsOfFile: "/proc/self/statm", encoding: .utf8).split(separator: " ").dropFirst().first
-    return (pages.flatMap { Double($0) } ?? 0) * 4096 / 1_000_000
+    let text = try String(contentsOfFile: "/proc/self/status", encoding: .utf8)
+    let kibibytes = text.split(whereSeparator: \.isWhitespace).drop { $0 != "VmRSS:" }.dropFirst().first
+    return (kibibytes.flatMap { Double($0) } ?? 0) * 1024 / 1_000_000
   }
 
   private static func nanosecondsForARead(of node: UnumNode) -> Double {
