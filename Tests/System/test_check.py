@@ -35,7 +35,7 @@ def test_it_needs_the_right_to_read(start):
 
 @pytest.mark.parametrize("server, closed", [("nginx", "403"), ("caddy", "503")])
 def test_a_proxy_serves_its_site_only_while_the_value_is_0(network, tmp_path, server, closed):
-    lines = re.search(rf"(?s)```{server}\n(.*?)```", (ROOT / "Sources/Unum/Unum.docc/HTTP.md").read_text())[1]
+    lines = re.search(rf"(?s)```{server}\n(.*?)```", (ROOT / "deploy/docs/HTTP.md").read_text())[1]
     node = network.host("10.0.0.1/24").start("--initial", "0")
     # Operators put in a name, which the node does not know as its own.
     node.host.names({"unum.internal": ["10.0.0.1"]})

@@ -21,10 +21,10 @@ from markdown_it import MarkdownIt
 
 from loopback import ENVIRONMENT, PROGRAM, ROOT, SIMULATOR, until
 
-GUIDE = ROOT / "Sources/Unum/Unum.docc"
+GUIDE = ROOT / "deploy/docs"
 DOCUMENTS = sorted(
-    path for pattern in ("*.md", ".github/*.md", "deploy/*.md", "deploy/examples/*/*.md", "Sources/**/*.md", "Tests/**/*.md")
-    for path in ROOT.glob(pattern) if ".pytest_cache" not in path.parts)
+    path for pattern in ("*.md", ".github/*.md", "deploy/**/*.md", "findings/*.md", "Sources/**/*.md", "Tests/**/*.md")
+    for path in ROOT.glob(pattern) if not {".pytest_cache", ".build"} & set(path.relative_to(ROOT).parts))
 each_document = pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
 
 # The commands that do not run here, and who runs them, or their like. Every other command runs here.

@@ -605,7 +605,7 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
 
 
 def test_the_guides_crontab_line_runs_a_job_once_on_three_hosts_and_mails_nothing(network, tmp_path):
-    line = re.search(r"^(?:[\d*/]+ ){5}unum (lock .*) -- ", (ROOT / "Sources/Unum/Unum.docc/Locks.md").read_text(), re.M)[1]
+    line = re.search(r"^(?:[\d*/]+ ){5}unum (lock .*) -- ", (ROOT / "deploy/docs/Locks.md").read_text(), re.M)[1]
     nodes = network.cluster(3, "--cluster", re.search(r"--cluster (\S+)", line)[1], "--voters", "h1,h2,h3", "--initial", "0", disks=True)
     until(lambda: all(node.ask("/get?linearizable").status == 200 for node in nodes))
     jobs = []

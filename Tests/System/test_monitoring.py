@@ -52,8 +52,7 @@ def test_every_graph_shows_only_the_cluster_that_is_chosen(start, tmp_path):
 @pytest.mark.parametrize("generations, samples", [
     ("0+20x60", [{"labels": "{}", "value": 120}]), ("0+20x30 1800000000000+20x29", [])], ids=["plain", "forced"])
 def test_the_documents_query_counts_lost_writes(tmp_path, generations, samples):
-    pages = [ROOT / "README.md", ROOT / "deploy/README.md", *ROOT.glob("Sources/**/*.md")]
-    blocks = [block for page in pages for block in re.findall(r"```promql\n(.*?)```", page.read_text(), re.S)]
+    blocks = re.findall(r"```promql\n(.*?)```", (ROOT / "deploy/docs/Monitoring.md").read_text(), re.S)
     # Two nodes accept ten writes a minute each, one of them timed, while the generation rises by twenty.
     steps = {"unum_sets_total": "0+10x60", "unum_timed_sets_total": "0+1x60", "unum_generation": generations}
     series = {f'{name}{{job="unum",instance="{node}"}}': values for name, values in steps.items() for node in "ab"}

@@ -80,7 +80,7 @@ groups:
         for: 1m
         annotations:
           summary: "Voter {{ $labels.voter }} of {{ $labels.unum_cluster }} cannot vote: {{ $labels.state }}"
-          description: "At least one node sees it so. Voters.md says what to do for each state."
+          description: "At least one node sees it so. deploy/docs/Voters.md says what to do for each state."
       - alert: UnumCopiesBehind
         expr: unum_members_convergence{copy="behind"} > 0
         for: 1m
@@ -111,7 +111,7 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} datagrams a second: {{ $labels.reason }}"
-          description: "A non-member, a faulty peer, or another version. Troubleshooting.md has the reasons."
+          description: "A non-member, a faulty peer, or another version. See deploy/docs/Troubleshooting.md."
       - alert: UnumConnectionsNearLimit
         expr: unum_http_connections > 0.9 * unum_http_connections_limit
         for: 1m

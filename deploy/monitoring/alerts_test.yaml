@@ -145,7 +145,7 @@ tests:
           - exp_labels: {instance: a, reason: flood}
             exp_annotations:
               summary: "a refuses 10 datagrams a second: flood"
-              description: "A non-member, a faulty peer, or another version. Troubleshooting.md has the reasons."
+              description: "A non-member, a faulty peer, or another version. See deploy/docs/Troubleshooting.md."
       - {eval_time: 25m, alertname: UnumDatagramsRefused, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -245,7 +245,7 @@ tests:
           - exp_labels: {unum_cluster: shop, voter: b, state: disk_hung}
             exp_annotations:
               summary: "Voter b of shop cannot vote: disk_hung"
-              description: "At least one node sees it so. Voters.md says what to do for each state."
+              description: "At least one node sees it so. deploy/docs/Voters.md says what to do for each state."
       - {eval_time: 8m, alertname: UnumVoterCannotVote, exp_alerts: []}
   - interval: 1m
     input_series:
