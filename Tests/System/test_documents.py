@@ -220,11 +220,23 @@ def test_commands_that_run_elsewhere_name_what_exists(path):
 @each_document
 def test_links_lead_somewhere(path):
     links = [span.attrs["href"] for span in spans(path, "link_open")] + [span.attrs["src"] for span in spans(path, "image")]
-    # DocC checks its own links, and the internet is not ours to test.
+    # `.ci/docs` checks DocC's own links, and the internet is not ours to test.
     for link in (link for link in links if not re.match("https?:|doc:", link)):
         file, _, anchor = link.partition("#")
         target = path.parent / file if file else path
         assert target.exists() and (not anchor or anchor in anchors(target)), link
+
+
+def test_the_index_of_the_guide_has_every_page():
+    linked = {span.attrs["href"] for span in spans(GUIDE / "README.md", "link_open")}
+    assert {path.name for path in GUIDE.glob("*.md")} - linked == {"README.md"}
+
+
+def test_pages_that_are_named_where_no_link_works_exist():
+    """DocC's pages, comments and alerts give a page's path."""
+    texts = [swift("Sources"), *(path.read_text() for path in [*DOCUMENTS, ROOT / "deploy/monitoring/alerts.yaml"])]
+    named = {name for text in texts for name in re.findall(r"deploy/(?:docs|examples)(?:/\w+\.md)?", text)}
+    assert [name for name in named if not (ROOT / name).exists()] == []
 
 
 def test_the_guide_has_every_option_with_its_variable_and_default():
