@@ -1,6 +1,5 @@
 // Exponential backoff, for attempts and reports that repeat, and matter less the longer they go on.
 
-/// How long to wait before the next attempt or report.
 struct Backoff: Equatable, Sendable {
   private let first: Duration
   private let longest: Duration

@@ -31,7 +31,7 @@ package enum Checksum {
     return word
   }
 
-  /// The remainder of four bytes with `row` more after them.
+  /// The CRC remainder of four bytes that are followed by `row` more bytes.
   @inline(__always) private static func remainders(of word: UInt32, row: Int, _ table: [UInt32]) -> UInt32 {
     var remainder = table[(row + 3) << 8 | Int(word & 0xFF)]
     remainder ^= table[(row + 2) << 8 | Int(word >> 8 & 0xFF)]

@@ -1,4 +1,4 @@
-// A rate limit shared by many sources, in which a source that takes all it can get still leaves the others their share.
+// A rate limit that many sources share fairly: a greedy source cannot starve the others.
 //
 // Some tokens, usually half, go to the sources that come first. The rest are reserved for sources that have taken
 // little recently, so that a few flooding sources crowd out only themselves. Rejected: a queue for each source (a
@@ -12,7 +12,7 @@ struct FairShareLimiter: Equatable, Sendable {
   /// How many tokens are kept for sources that have not used up their share.
   private let reserve: Int
   private let key: SecretKey
-  /// When each slot of the table has its whole share again, in microseconds; empty until first needed.
+  /// When each slot of the table will have regained all its tokens, in microseconds; empty until first needed.
   private var fullAt: [Int64] = []
 
   /// - Parameters:
@@ -79,6 +79,6 @@ struct FairShareLimiter: Equatable, Sendable {
   private static let slots = 1024
   /// How many tokens one source may take from the reserve at once: a newcomer needs a `join`, a pull and two answers.
   private static let perSource: Int64 = 4
-  /// The microseconds in which a source regains a token. Newcomers retry each second; less would only help flooders.
+  /// The refill interval in microseconds. Newcomers retry each second, so a shorter one would only help a flood.
   private static let spacing: Int64 = 1_000_000
 }

@@ -6,8 +6,8 @@
 
 /// Decides when an overloaded node drops datagrams unread (`DropReason.stale`).
 package struct LoadShedder: Sendable {
-  /// How many datagrams one read takes from the socket. Under load, a wake-up then costs one system call for so many.
-  /// With more, one busy node of `unum local` could hold up the others on its loop.
+  /// How many datagrams one read takes from the socket, so that under load they share one system call. With more, one
+  /// busy node of `unum local` could hold up the others on its loop.
   package static let batchSize = 16
 
   /// Since when every read has returned a full batch.
@@ -30,8 +30,8 @@ package struct LoadShedder: Sendable {
     return age > (now - (since ?? now) > LoadShedder.target ? LoadShedder.target : LoadShedder.longestWait)
   }
 
-  /// The longest wait of a datagram while the node is behind: short enough to answer before the probe fails.
+  /// The longest queueing delay while the node is overloaded: short enough to answer before the probe fails.
   private static let target: Duration = .milliseconds(200)
-  /// The longest wait of a datagram in any full batch. By then members have sent newer pings, and pushed newer news.
+  /// The longest queueing delay of any full batch. By then members have sent newer pings, and pushed newer news.
   private static let longestWait: Duration = .seconds(1)
 }

@@ -1,7 +1,6 @@
 // Durations, counted in fixed ranges from 0.1 ms to 10 s, which covers a round trip in a rack and a slow disk. Unlike
 // percentiles, counts can be added up across nodes and over time.
 
-/// Durations, counted by range.
 package struct TimeHistogram: Equatable, Sendable {
   /// The upper ends of the ranges, in microseconds. Anything longer than the last one falls into one more range.
   package static let bounds: [Int64] = [

@@ -16,7 +16,7 @@ struct MemberEntry: Equatable, Sendable {
   private(set) var durability = DurabilityState.inMemory
   private(set) var incarnation: UInt64
   private(set) var name: String
-  /// When the member entered this state; if it is dead and answers notifies, when it last did.
+  /// When the member entered this state. For a dead member that still answers notifies, the time of its last answer.
   private(set) var since: Instant
   private(set) var roundTrip = RoundTrip()
   private var lastHeard = Instant.never
@@ -103,7 +103,8 @@ struct MemberEntry: Equatable, Sendable {
   /// Sets the version that the member itself has told us.
   mutating func learn(version: SoftwareVersion) { self.version = version }
 
-  /// Ends the presumption. The HTTP port stays only if the member reported it, so nobody else can choose where we post.
+  /// Clears `isPresumed`. A presumed member keeps its HTTP port only if it has reported that port itself, so that no
+  /// other node can choose where we post.
   mutating func stopPresuming(hasOwnPort: Bool) {
     if isPresumed, !hasOwnPort { httpPort = 0 }
     traits.subtract([.presumed, .seconded])
@@ -179,7 +180,7 @@ struct MemberEntry: Equatable, Sendable {
 }
 
 extension Instant {
-  /// Stands for "not yet" where an optional would take twice the room: 292,000 years before the clock's zero.
+  /// A sentinel for "not yet", 292,000 years before the clock's zero. An optional would be twice as large.
   fileprivate static let never = Instant(microseconds: .min)
 }
 
@@ -191,12 +192,12 @@ extension Instant {
 struct RoundTrip: Equatable, Sendable {
   /// The round trip expected of an unknown member, in microseconds: the time between two pings of a probe.
   private static let expected: Int64 = 70_000
-  /// The longest measurement in microseconds: a minute, which no answer takes, and with which all fits into 32 bits.
+  /// The cap on a measurement, in microseconds. No real answer takes a minute, and a minute fits into 32 bits.
   private static let longest: Int64 = 60_000_000
   /// The smoothed round trip in microseconds; 0 means "not measured".
   private var smoothed: Int32 = 0
   private var deviation: Int32 = 0
-  /// The end of the last hold-up. Requests from before it may have been delayed together.
+  /// When the last delay ended. Requests sent before then may have been delayed together.
   private var heldUpUntil = Instant.never
 
   /// The smoothed round trip; nil until it has been measured.
@@ -234,7 +235,7 @@ struct RoundTrip: Equatable, Sendable {
     return true
   }
 
-  /// Discounts the answers to earlier requests, when a machine returns. Our kernel has queued those requests, so their
+  /// Ignores the answers to earlier requests when a machine comes back. Our kernel has queued those requests, so their
   /// answers take as long as the machine was gone, and counting them would delay the next death by seconds.
   mutating func interrupted(at now: Instant) { heldUpUntil = now }
 }

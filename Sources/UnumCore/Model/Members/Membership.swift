@@ -145,7 +145,7 @@ extension Membership {
   /// The addresses of all active members except this one, in address order.
   func active(except address: Address) -> [Address] {
     var addresses: [Address] = []
-    // With room for some newcomers.
+    // Leave room for some new members.
     addresses.reserveCapacity(activeCount + activeCount / 8)
     for member in list where member.isActive && member.address != address { addresses.append(member.address) }
     return addresses

@@ -2,9 +2,9 @@
 //
 // Five rules apply on top of SWIM's order of claims (see `Record`). A death that others report becomes a suspicion (see
 // `Suspicion`). A report that an unlisted or gone member runs is only a hint, which we check (see `AddressVerifier`).
-// An incarnation that no clock can have reached counts only from the member itself, so we ping it. A sender that
-// accuses a member that has left missed the announcement, and we tell it. And a tombstone of an unknown member is
-// dropped, or each node that forgot one would learn it again from another, and it would never expire.
+// An incarnation that no clock can have reached counts only from the member itself, so we ping it. If a sender accuses
+// a member that has left, it missed the announcement, so we tell it. And a tombstone of an unknown member is dropped,
+// or each node that forgot one would learn it again from another, and it would never expire.
 
 /// The result of merging a claim.
 enum MergeResult: Equatable, Sendable {

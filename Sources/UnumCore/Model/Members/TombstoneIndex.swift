@@ -1,4 +1,4 @@
-// Finds active members quickly in a list that also holds tombstones, after a rollout ten for each active member.
+// Finds active members quickly in a list that also holds tombstones. After a rollout, nine in ten entries may be those.
 //
 // With the tombstones' sorted positions, the n-th active member is found in logarithmic time, and a list without any
 // has no overhead. Two separate lists would not do, because pages of anti-entropy are slices of one.

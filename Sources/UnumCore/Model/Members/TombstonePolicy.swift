@@ -4,7 +4,6 @@
 // lifetime, or earlier if a newcomer needs its place. We never evict our own record or an active member, or a flood of
 // newcomers could push the cluster out of the list.
 
-/// Decides which tombstones to remove from a member list.
 struct TombstonePolicy {
   private let ourselves: Address
   private let lifetime: Duration

@@ -32,7 +32,7 @@ package struct Settings: Equatable, Sendable {
   /// The cluster's name. Nodes with different cluster names ignore each other.
   package var cluster = "unum"
 
-  /// How many nodes the cluster should have (`--size`). No node can work that out, and a majority needs it.
+  /// How many nodes the cluster should have (`--size`). It defines a majority, and no node can infer it.
   package var size: Int?
 
   /// The voters (`--voters`); nil if every node writes on its own.
@@ -159,8 +159,8 @@ package struct Settings: Equatable, Sendable {
   /// hundred members, if none is lossy. With half as many, one in five of 200 writes a second on 50 nodes would go by
   /// fan-out, which costs 50 % more datagrams.
   package var pushBurst = 260
-  /// How many pushes repeats leave for the first rounds of newer stamps: fifteen rounds. A repeat only makes up for one
-  /// loss in fifty, but a first round that has to wait loses a write.
+  /// The pushes that are reserved for the first rounds of newer stamps, and that repeats may not use: fifteen rounds. A
+  /// repeat helps only one time in fifty, but a delayed first round loses a write.
   package var pushReserve = 60
   /// Pushes of news about members: this many a second, and a burst of `newsBurst` after a quiet time, which is enough
   /// for one death with all its rounds. If more members change, each datagram carries more of them (see `RumourPush`).
@@ -208,12 +208,12 @@ package struct Settings: Equatable, Sendable {
   /// The most members that are listed, dead ones included. 10,000 take 1.6 MB: 120 bytes each, 24 for their place in
   /// the probe order, and spare room for an eighth more.
   package var maximumMembers = 10_000
-  /// The base of five limits in `SourceRateLimiter`, per second: datagrams from known addresses, from unknown ones and
-  /// from foreign nodes; proven addresses before shares apply; and, scaled, addresses that members mention.
+  /// The base rate per second of `SourceRateLimiter`. It limits datagrams from known addresses, from unknown ones and
+  /// from foreign nodes; proven addresses, before fair shares apply; and, scaled, the addresses that members mention.
   package var unverifiedPeerRate = 100
-  /// How many newcomers above that limit are challenged each second to prove their address: 190 bytes for their 500. A
-  /// flood of as many forged newcomers, 2 MB/s, keeps no real one out; among ten times as many a real one gets in at
-  /// its tenth contact. More would send over 750 KB/s to forged addresses, and cost over 4 % of a core.
+  /// How many newcomers above that limit are challenged each second to prove their address. A challenge has 190 bytes,
+  /// and a join 500. A flood of forged joins at this rate (2 MB/s) keeps no real node out; at ten times the rate, a
+  /// real node needs ten tries. More would send over 750 KB/s to forged addresses, and cost over 4 % of a core.
   package var challengeRate = 4000
   /// How many newcomers that answered a challenge are admitted each second, and how many pings of unverified peers are
   /// answered. The newcomers are real, and an answer is no longer than its ping, so both cost some microseconds each.
@@ -231,7 +231,7 @@ package struct Settings: Equatable, Sendable {
   /// How long the writes of a node without seeds wait. Members that miss it contact it every second, so a restarted
   /// node learns the generation before it writes. More would delay the first writes of a node that really is alone.
   package var firstStampTimeout: Duration = .milliseconds(1500)
-  /// Whether to go on after those waits in any case (`--alone`), if the operator knows that no value need be kept.
+  /// Whether to become ready after those waits even without a majority (`--alone`), at the risk of losing the value.
   package var startsAlone = false
   /// Whether this node has a disk. Then its own writes are shown and answered only once they are on the disk.
   package var hasDisk = false

@@ -33,7 +33,7 @@ package struct DiskFormat: Sendable {
     package var sequence: UInt64
     package var stamp: Stamp
     package var lineage: Lineage
-    /// What was left of the stamp's timer; nil without one.
+    /// The time left on the stamp's timer; nil without one.
     package var timeLeft: Duration?
     /// The voter's record. Its identity is the first half of the store's, with the lowest bit set.
     package var votes: VoterRecord

@@ -29,7 +29,7 @@ package struct GenerationCeiling: Equatable, Sendable {
 
   /// The ceiling for stamps from members and for our own writes. A node whose clock is a year behind accepts a stamp
   /// that a client gave to a node whose clock is a year ahead. That still leaves a day's room, 86 billion writes, on
-  /// top of it. More would cost nothing, because writable generations follow a member's lie at once.
+  /// top of it. A high ceiling does no harm: it rises with the clock, so even a stamp at it cannot block writes.
   package var forMembers: UInt64 { effectiveClock + 2 * GenerationCeiling.year + 2 * GenerationCeiling.day }
 
   /// The highest incarnation that we accept from anyone but the member itself. We check a higher one by pinging the

@@ -23,8 +23,8 @@ package struct Lineage: Equatable, Hashable, Sendable {
   }
 
   package static let unknown = Lineage(recent: 0, older: 0)
-  /// The lineage of a forced write: no parent, and a mark beyond that gap, where other lineages have nothing. So the
-  /// next six writes on top of it show it too.
+  /// The lineage of a forced write: an unknown parent, and a marker in the grandparent's place. No other lineage has an
+  /// entry after a gap, so the marker can still be recognised in the next six writes on top of it.
   package static let forced = Lineage(recent: 1 << 16, older: 0)
 
   /// The hash by which a lineage names a stamp: 1 to 65,535.

@@ -17,7 +17,7 @@ package struct Ballot: Comparable, Sendable {
     self.init(counter: counter, proposer: UInt64(seat) << 56 | random >> 8)
   }
 
-  /// The ballot below all that any proposer begins.
+  /// The lowest ballot, which no proposer uses.
   package static let zero = Ballot(counter: 0, proposer: 0)
 
   package var seat: Int { Int(proposer >> 56) }
@@ -96,7 +96,7 @@ package struct VoterRecord: Equatable, Sendable {
   /// A random number, drawn at each start until the disk has voted, and never `Seat.vacant`. An emptied disk has
   /// forgotten its promises, and must not pass for the old one.
   package var identity: UInt64
-  /// The ballot below which the voter accepts nothing.
+  /// The highest ballot that the voter has promised. It accepts no lower one.
   package var promised = Ballot.zero
   /// The ballot in which the voter accepted the state.
   package var accepted = Ballot.zero

@@ -10,9 +10,9 @@ struct Acceptor: Equatable, Sendable {
   /// The latest record, which the disk may not have yet.
   private(set) var record: VoterRecord
   private var inFlight: VoterRecord?
-  /// The seats that have asked, and not been answered with the latest record.
+  /// The seats that are owed a vote once the latest record is synced.
   private var owed: [Int] = []
-  /// The last shown stamp that went to the disk, and when to store a later one although nothing else has changed.
+  /// The last shown stamp that was stored, and when to store a newer one even if the record has not changed.
   private var stamp: Stamp
   private var storeAt = Instant.distantFuture
   /// When the record in flight went to the disk.
@@ -52,8 +52,8 @@ struct Acceptor: Equatable, Sendable {
     return inFlight != nil && now - storingSince >= Acceptor.longestSync ? .hung : .working
   }
 
-  /// Until when our own disk's speed explains the wait for a round that began at `start`. A batch may have to wait for
-  /// the round before it and for a stored stamp, and the other disks may be a little slower.
+  /// How long a round that began at `start` may take, given our own disk's speed. A batch may have to wait for the
+  /// previous round and for a stored stamp, and the other disks may be a little slower.
   func explainsWait(since start: Instant) -> Instant {
     inFlight == nil ? start + lastSyncTime * 4 : storingSince + Acceptor.longestSync
   }
@@ -105,7 +105,7 @@ struct Acceptor: Equatable, Sendable {
   /// How long a sync may take before the disk stops counting towards a quorum. With less, clients that would wait for
   /// slow disks would be refused; with more, the other voters would not know within ten seconds.
   private static let longestSync: Duration = .seconds(8)
-  /// How long a shown stamp waits to be stored with the next round. It is short, because a voter that restarts shows
-  /// what it had stored until it hears from another; but a client that writes in a loop never reaches it.
+  /// How long a new shown stamp waits to share the next round's sync. It is short, because a restarted voter shows its
+  /// stored stamp until it hears from another. A client that writes in a loop always starts the next round sooner.
   private static let stampDelay: Duration = .milliseconds(100)
 }

@@ -1,4 +1,4 @@
-// The voters' addresses, and sending to them. The member list only supplies addresses; quorums do not depend on it.
+// Finds the voters' addresses in the member list, and sends to them. Quorums do not depend on that list.
 
 /// The active members that have the voters' names.
 struct ActiveVoters: Equatable, Sendable {
@@ -39,9 +39,9 @@ struct ActiveVoters: Equatable, Sendable {
     return addresses != before
   }
 
-  /// Rechecks the members that share a voter's name, and without a majority all members in turn. A member may stay
-  /// listed under an earlier process's name, or under none, if we heard of it from others and our pings were lost. That
-  /// would keep a voter from its seat, or us from a voter, for ever.
+  /// Verifies the names of members that share a voter's name, and of all members in turn while no majority is listed.
+  /// If we heard of a member from others and our pings were lost, we may list it under an earlier process's name, or
+  /// under none. Without this check, a voter might never get its seat, or we might never find that voter.
   mutating func verifyNames(_ context: Context, into outbox: inout Outbox) {
     guard !hasMajority || addresses.contains(where: { $0.count > 1 }) else { return askAt = .distantFuture }
     askAt = min(askAt, context.time + ActiveVoters.askInterval)
@@ -72,7 +72,7 @@ struct ActiveVoters: Equatable, Sendable {
   /// How often to recheck voters' names: below the 3 s after which duplicates are logged. It is no shorter, because all
   /// nodes keep asking about a real duplicate.
   private static let askInterval: Duration = .seconds(2)
-  /// How many members are rechecked at a time: most clusters take one turn or two, for 2 kB a second.
+  /// How many members are rechecked at a time. That covers most clusters in one or two turns, and costs 2 kB/s.
   private static let askedAtOnce = 8
   /// The most addresses for one seat: a voter, its predecessor that is not yet known to be dead, and two mistakes. If a
   /// whole fleet has been given one name, a round must not go to all of it.

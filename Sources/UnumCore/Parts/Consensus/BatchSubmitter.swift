@@ -1,4 +1,5 @@
-// Submits a voter's operations, each at most once: one batch is in flight, and the voter's seat in a commit decides it.
+// Submits a voter's operations, each at most once. One batch is in flight, and its result is in the voter's seat of the
+// committed state.
 //
 // There is no election. A voter sends its batch to whoever has begun the highest ballot, and after the takeover timeout
 // it begins a higher one. That timeout doubles with each new ballot until the batch is decided, so however slow the
@@ -15,8 +16,8 @@ struct BatchSubmitter: Equatable, Sendable {
   /// The last state that we know to be decided.
   private(set) var committed = ConsensusState.blank
   private var takeoverTimeout = BatchSubmitter.shortestTimeout
-  /// How long the slowest recent batch took, which on a busy machine is many times the last one; and when a batch last
-  /// took half as long.
+  /// The latency of the slowest recent batch, which on a busy machine is many times that of the last one. `slowestAt`
+  /// is when a batch last took more than half as long.
   private var slowest = Duration.zero
   private var slowestAt = Instant(microseconds: 0)
   /// Stretches the timeout by up to a half, so that two voters seldom take over together.
@@ -61,8 +62,8 @@ struct BatchSubmitter: Equatable, Sendable {
 
   /// When to begin a ballot.
   /// - Parameter mayHaveProposer: false if we know that nobody proposes, so that there is no slow round to wait for.
-  /// - Parameter networkTime: what a batch takes on the network alone. We wait at least twice as long.
-  /// - Parameter slowDiskTime: until when slow disks explain a wait that began at this time.
+  /// - Parameter networkTime: a batch's network latency. We wait at least twice as long.
+  /// - Parameter slowDiskTime: given the start of a wait, the time by which even slow disks should have finished.
   func takeoverTime(
     mayHaveProposer: @autoclosure () -> Bool, networkTime: Duration, slowDiskTime: (Instant) -> Instant
   ) -> Instant {
@@ -79,7 +80,7 @@ struct BatchSubmitter: Equatable, Sendable {
     output.send(.submit(identity: identity, batch), to: proposer)
   }
 
-  /// Takes a later commit than the last. If our seat has moved in it, that decides the batch.
+  /// Applies a newer commit. If our seat has a new receipt in it, the batch is decided.
   mutating func learn(_ state: ConsensusState, endsImpasse: Bool, at now: Instant, into output: inout ConsensusOutput) {
     assert(state.round > committed.round, "the committed round never falls")
     let after = batch?.after ?? committed.round
@@ -132,9 +133,9 @@ struct BatchSubmitter: Equatable, Sendable {
 
   /// The shortest takeover timeout: above a busy machine's delays, and too short for clients to notice.
   private static let shortestTimeout: Duration = .milliseconds(20)
-  /// How long a slow batch is remembered: long enough to meet the next one, if the machine is still busy.
+  /// How long a slow batch is remembered: on a machine that stays busy, the next slow batch comes within this time.
   private static let memory: Duration = .seconds(30)
-  /// The longest delay that we put down to a busy machine. So a proposer that hangs costs a third of a second at most.
+  /// The cap on `slowest`, so that a hung proposer delays a takeover by a third of a second at most.
   private static let longestDelay: Duration = .milliseconds(50)
   /// The longest takeover timeout: a new ballot may take four syncs, each of which may take `Settings.diskTimeout`.
   private static let longestTimeout = Settings.diskTimeout * 4

@@ -21,7 +21,7 @@ struct Consensus: Equatable, Sendable {
   private var forwarder: Forwarder?
   private var reports = ConsensusReporter()
   private var outcomes = OutcomeCounts()
-  /// Until when we count as just started, so that voters that we have not met are no reason to fail early.
+  /// The end of the start-up grace period, in which voters that we have not met yet do not make operations fail.
   private var settledAt: Instant
   private var dueAt: Instant
   /// Whether the node had heard what the cluster holds, or had waited long enough for that, at the last `advance`.
@@ -45,8 +45,8 @@ struct Consensus: Equatable, Sendable {
     voter?.problem(activeVoters, shown: shown) ?? forwarder?.survey.problem
   }
 
-  /// Whether this is a voter whose disk has yet to get its seat in a cluster that exists or, in its first moments, may
-  /// exist. An orchestrator must not take it for a working voter, and go on to replace the next one.
+  /// Whether this voter's disk still needs its seat in a bootstrapped cluster. Just after the start, we assume such a
+  /// cluster. An orchestrator must not take the node for a working voter, and go on to replace the next one.
   func awaitsSeat(shown: Stamp, at now: Instant) -> Bool {
     voter?.hasHeldSeat == false && (now < settledAt || voter?.isBootstrapped(activeVoters, shown: shown) == true)
   }
@@ -84,8 +84,8 @@ struct Consensus: Equatable, Sendable {
     add(OperationGroup(owner: .client(request), operations: [operation], deadline: context.time + time), context)
   }
 
-  /// Submits the end of a timed write. Each voter does, and the condition lets at most one through: the first, unless
-  /// another write came before.
+  /// Submits the end of a timed write. Every voter submits it as a conditional write, so only the first is applied, and
+  /// none if another write came before.
   mutating func submitEnd(of stamp: Stamp, _ context: Context) {
     guard voter != nil, !isEndingTimer, let timer = stamp.timer else { return }
     isEndingTimer = true
@@ -200,7 +200,7 @@ struct Consensus: Equatable, Sendable {
     dueAt = now
   }
 
-  /// Has a voter's disk store the time left of the shown stamp's timer.
+  /// On a voter, stores the shown stamp again, to update the time left on its timer.
   mutating func storeAgain(at now: Instant) {
     voter?.acceptor.storeAgain(at: now)
     dueAt = now

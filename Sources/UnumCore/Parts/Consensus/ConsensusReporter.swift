@@ -65,6 +65,6 @@ struct ConsensusReporter: Equatable, Sendable {
 
   /// How long a problem must last: longer than failure detection takes, and than a new cluster's first node waits.
   private static let delay: Duration = .seconds(3)
-  /// How long we remember a disk: above two polls, and below `delay`, so that a disk that has moved is no copy.
+  /// How long we remember a disk: longer than two polls, but shorter than `delay`, or a moved disk would look copied.
   private static let diskLifetime: Duration = .milliseconds(2500)
 }

@@ -25,8 +25,8 @@ struct Forwarder: Equatable, Sendable {
   private var voter: Address?
   private var resends = Forwarder.usualResends
   private var sendAt = Instant.distantFuture
-  /// Since when the waiting operations have needed a token. An answer to an earlier question may be from a far voter,
-  /// although it comes first.
+  /// When we began to ask for a token. Answers to earlier requests are ignored, because they may arrive first although
+  /// their voter is far away.
   private var wantedSince = Instant.distantFuture
   /// Until when we stay with the voter that answered first.
   private var keepVoterUntil = Instant.distantFuture
@@ -81,7 +81,7 @@ struct Forwarder: Equatable, Sendable {
     if pending.deadline <= context.time {
       pending.expire(at: context.time, because: survey.problem ?? .timeout, mayBeApplied: true, into: &output)
     }
-    // Later operations need not wait for a voter that is of no more use, and reads may go to another.
+    // Give up a batch that nobody waits for, or whose voter has failed. Its reads can be retried at another voter.
     if let voter, !pending.isInFlight || !survey.isWorthWaiting(for: voter) {
       if batch?.operations.areReads == true { pending.retryBatch() }
       endBatch(.unknown(.timeout), into: &output)
@@ -122,7 +122,7 @@ struct Forwarder: Equatable, Sendable {
 
   private mutating func beginBatch(with offer: Offer, at now: Instant) {
     let operations = pending.beginBatch()
-    // The voter gives up a little sooner than we do, because it may know more than "unknown".
+    // The voter times out a little before we do, because it may be able to give a definite answer.
     let left = (pending.batchDeadline ?? now) - now
     let timeout = Duration.milliseconds((left - min(left / 10, Forwarder.longestMargin)).microseconds / 1000)
     last.number += 1
@@ -136,7 +136,7 @@ struct Forwarder: Equatable, Sendable {
   private static let choiceInterval: Duration = .seconds(2)
   /// The largest margin that we subtract from a forwarded deadline: a round trip around the world.
   private static let longestMargin: Duration = .milliseconds(300)
-  /// How long we use a forwarding token. It is short, because a batch for a voter that has died has an unknown outcome.
+  /// How long we use a forwarding token. It is short, because a batch sent to a dead voter has an unknown outcome.
   private static let freshness: Duration = .milliseconds(20)
   /// The waits between resends. A voter answers within milliseconds; a dozen tries fit into a client's deadline.
   private static let usualResends = Backoff(from: .milliseconds(20), to: .milliseconds(250))

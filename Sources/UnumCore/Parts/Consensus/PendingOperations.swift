@@ -1,7 +1,7 @@
 // The queue of operations that wait for the voters, at a voter or at a forwarder.
 //
 // One batch is in flight at a time, and whatever comes meanwhile shares the next. An operation that never left the
-// queue has certainly not been applied; of one in flight, only a verdict can say that.
+// queue has certainly not been applied; for one in flight, only the batch's verdict can tell.
 
 /// Operations of one owner, which stay together in a batch.
 struct OperationGroup: Equatable, Sendable {

@@ -29,7 +29,7 @@ struct Proposer: Equatable, Sendable {
   enum Blocker: Equatable {
     /// The node shows a later stamp than this ballot knows, so we must prepare again.
     case overtaken
-    /// A problem that only more promises or an operator can end.
+    /// A problem that lasts until more voters promise, or an operator steps in.
     case impasse(ConsensusProblem)
   }
 
@@ -42,8 +42,8 @@ struct Proposer: Equatable, Sendable {
   private var votes = SeatSet()
   /// The seats that another disk had claimed when that proposal was made.
   private var claimed = SeatSet()
-  /// The claimed seats that a quorum has just done without. Only the very next round may vacate them: a state that the
-  /// remaining disks cannot commit would stop all writes, even when the old disk comes back.
+  /// The claimed seats without which the last round was committed. Only the very next round may vacate them: a state
+  /// that the remaining disks cannot commit would stop all writes, even when the old disk comes back.
   private var vacatable = SeatSet()
   /// The last state that this ballot has decided.
   private(set) var committed: ConsensusState?
@@ -191,7 +191,7 @@ struct Proposer: Equatable, Sendable {
     -> ConsensusState
   {
     var new = old
-    // A voter knows a later round than ours only if disks have forgotten it. Its receipt must be later still.
+    // After a restored disk, a submitter may know a higher round than ours. The new round must be above that too.
     new.round = inbox.reduce(old.round) { max($0, $1.batch.after) } + 1
     var claims: [Submission] = []
     for submission in inbox {
@@ -214,8 +214,8 @@ struct Proposer: Equatable, Sendable {
     return new
   }
 
-  /// Fills or vacates one seat that a new disk claims. A claim to a held seat waits for one round, which shows whether
-  /// the others can do without that seat; the round that vacates it then leaves the claim for the one that fills it.
+  /// Fills or vacates one seat that a new disk claims. Replacing a disk takes three rounds: the first shows that a
+  /// quorum can commit without the seat, the second vacates the seat, and the third fills it.
   private mutating func consider(_ claims: [Submission], in state: inout ConsensusState, mayReconfigure: Bool) {
     var mayReconfigure = mayReconfigure
     let wasClaimed = claimed

@@ -1,4 +1,4 @@
-// Measures at a voter who can vote now, and how far away, by the answers of each seat to its polls.
+// A voter's measurement of which voters can vote now, and of their distances, from the answers to its polls.
 //
 // The member list cannot tell. A voter may be a live member because others reach it, while a firewall keeps it from the
 // voters; or it runs, but its disk hangs or is not the one that holds the seat.
@@ -117,7 +117,7 @@ struct QuorumMonitor: Equatable, Sendable {
   /// Forgets the impasses that voters have reported, because a commit shows that they are over.
   mutating func forgetImpasses() { for seat in entries.indices { entries[seat]?.answer.impasse = nil } }
 
-  /// Our distance to the farthest member of our nearest quorum: what a round of ours takes, apart from the sync.
+  /// Our distance to the farthest member of our nearest quorum: the latency of our rounds without the sync.
   func quorumDistance(of known: ConsensusState, _ activeVoters: ActiveVoters) -> Duration? {
     let distances = entries.indices.compactMap { seat in
       state(of: seat, in: known, activeVoters) == .voting ? entries[seat]?.distance.value : nil
@@ -126,19 +126,19 @@ struct QuorumMonitor: Equatable, Sendable {
   }
 
   /// Whether the quorum of this ballot's proposer is much farther from that proposer than ours is from us. Each
-  /// takeover for this reason halves the distance, so the role comes to rest.
+  /// takeover for this reason halves the distance, so such takeovers soon stop.
   func isProposerFar(in ballot: Ballot, ours: @autoclosure () -> Duration?) -> Bool {
     guard let theirs = entries[ballot.seat]?.answer.quorumDistance, theirs > QuorumMonitor.margin, let ours = ours()
     else { return false }
     return theirs > ours * 2 + QuorumMonitor.margin
   }
 
-  /// What the network takes for a batch of ours in this ballot: to its proposer, to that proposer's quorum, and back.
+  /// The network latency of our batches in this ballot: to its proposer, to that proposer's quorum, and back.
   func networkTime(in ballot: Ballot) -> Duration {
     (entries[ballot.seat]?.distance.value ?? .zero) + (entries[ballot.seat]?.answer.quorumDistance ?? .zero)
   }
 
-  /// The gain below which the proposer stays. Distances within one site differ by less, also on busy machines.
+  /// The least gain that justifies a takeover. Distances within one site differ by less, even on busy machines.
   private static let margin: Duration = .milliseconds(5)
   /// How long an answer counts: several polls, so that loss or a busy machine makes no client fail. With more, an
   /// operator would wait longer than ten seconds to see an outage at a node that does not vote.

@@ -15,7 +15,7 @@ struct Voter: Equatable, Sendable {
   private var wasSeated: Bool
   /// Why no round can commit although enough voters answer, as our last attempt has shown.
   private var impasse: ConsensusProblem?
-  /// From when we may take over from a proposer because it is far away.
+  /// The earliest time for the next takeover from a distant proposer.
   private var mayPreemptAt: Instant
 
   init(
@@ -105,7 +105,7 @@ struct Voter: Equatable, Sendable {
 
   mutating func refuseWaiting(because problem: ConsensusProblem, into output: inout ConsensusOutput) {
     submitter.pending.refuseWaiting(because: problem, into: &output)
-    // A poll changes nothing, so its reads need not wait for it.
+    // A poll has no side effects, so its reads can be refused while it is still in flight.
     poller.reads.retryBatch()
     poller.reads.refuseWaiting(because: problem, into: &output)
   }
@@ -176,9 +176,9 @@ struct Voter: Equatable, Sendable {
 
   // MARK: Time
 
-  /// Whether we want a round without any client: to get our seat, to see whether an impasse has ended, to catch up, or
-  /// because we have stored a stamp that nobody shows. Its proposer may have answered a client and died, and then it
-  /// would stay hidden until the next write. We do not take over from a proposer that other voters still reach.
+  /// Whether we need a round although no client waits: to get our seat, to see whether an impasse has ended, to catch
+  /// up, or to publish a stamp that we have accepted but nobody shows. That stamp's proposer may have answered a client
+  /// and died. We do not take over from a proposer that other voters still reach.
   private func wantsRound(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
     if !submitter.isSeated || !wasSeated || acceptor.record.state.round == 0 || impasse != nil { return true }
     if isBehind(shown: shown) { return monitor.heard.contains(highest.seat) || !mayHaveProposer(activeVoters) }
@@ -207,7 +207,7 @@ struct Voter: Equatable, Sendable {
     return wantsToPreempt(activeVoters) ? min(timeout, mayPreemptAt) : timeout
   }
 
-  /// Whether clients wait here whose rounds would be much quicker if we proposed.
+  /// Whether our waiting clients would be served much faster if we were the proposer.
   private func wantsToPreempt(_ activeVoters: ActiveVoters) -> Bool {
     submitter.pending.isInFlight
       && monitor.isProposerFar(in: highest, ours: monitor.quorumDistance(of: known, activeVoters))

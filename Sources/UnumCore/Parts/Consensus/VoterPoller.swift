@@ -104,7 +104,7 @@ struct VoterPoller: Equatable, Sendable {
     return .committed(state)
   }
 
-  /// Hands over the reads of a poll that will not be confirmed, or not soon.
+  /// Removes and returns the reads of a poll that is unlikely to reach a quorum. They need a round instead.
   /// - Parameter expected: the seats that have answered lately. We do not wait for the others.
   mutating func takeUnanswerable(expected: @autoclosure () -> SeatSet) -> [OperationGroup] {
     guard reads.isInFlight, let poll else { return [] }

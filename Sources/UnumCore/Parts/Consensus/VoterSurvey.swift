@@ -1,5 +1,5 @@
-// Learns at a node that does not vote who can vote now. It asks the voters every few seconds, and each answers with a
-// forwarding token and with what it has measured itself (`QuorumMonitor`).
+// A follower's view of which voters can vote now. The follower asks the voters every few seconds, and each answers with
+// a forwarding token and with what it has measured itself (`QuorumMonitor`).
 
 struct VoterSurvey: Equatable, Sendable {
   private struct Report: Equatable, Sendable {
@@ -78,7 +78,7 @@ struct VoterSurvey: Equatable, Sendable {
   /// Asks at once, because a voter has come or gone; but not in a large cluster, where all would ask together.
   mutating func askSoon(_ context: Context) { if !context.isLarge { askAt = context.time } }
 
-  /// The time between surveys: two seconds, and more above a hundred members, so that a voter gets 50 a second at most.
+  /// The time between surveys: 2 s, or longer above 100 members, so that no voter gets more than 50 requests a second.
   static func interval(_ context: Context) -> Duration {
     max(.seconds(2), .milliseconds(20) * context.members.activeCount)
   }

@@ -71,8 +71,8 @@ struct AddressBook: Equatable, Sendable {
   /// Whether each seed's first look-up has ended.
   var hasLookedUpAll: Bool { seeds.allSatisfy(\.hasBeenLookedUp) }
 
-  /// Whether we may contact a seed that we cannot read now: once a second, for all seeds together. Somebody may pretend
-  /// to be one, and our `join` is longer than the datagram that came.
+  /// Whether we may now send a `join` to a seed whose datagrams we cannot read. The limit is one a second for all seeds
+  /// together, because the source may be forged, and a `join` is longer than the datagram that we got.
   mutating func contactsUnreadable(at now: Instant) -> Bool {
     guard unreadableAt <= now else { return false }
     unreadableAt = now + .seconds(1)
@@ -164,9 +164,9 @@ struct AddressBook: Equatable, Sendable {
     }
   }
 
-  /// How many members contact a missing seed in each interval, and how many any other entry: all of them in a small
-  /// cluster, and this many on average in a large one. There, one restarted seed in 3,000 hears nothing in its first
-  /// second. More would only load a seed that returns, or whoever has its address.
+  /// How many members of a large cluster contact a missing seed, or any other entry, in each interval on average. In a
+  /// small cluster all do. One restarted seed in 3,000 then hears nothing in its first second. More would only load a
+  /// seed that returns, or whoever has its address.
   private static let seedContacts = 8.0
   private static let entryContacts = 4.0
 
@@ -208,7 +208,7 @@ struct AddressBook: Equatable, Sendable {
     if seeds[seed].isQuick { quickAt = min(quickAt, context.time + SeedAddresses.quickInterval) }
   }
 
-  /// Contacts a few addresses of each seed that lead to no active member.
+  /// For each seed, contacts a few of its addresses that lead to no active member.
   private func contactMissing(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
     for seed in seeds {
       var missing = seed.missing(context) ?? []

@@ -95,8 +95,8 @@ struct ReachabilityMonitor: Equatable, Sendable {
     if let member { outbox.join(member, for: .reach) }
   }
 
-  /// The member that we contacted last, if it lists us. Against a complaint that takes several listings in a row,
-  /// because one lost notice must not outweigh two that arrived.
+  /// The member that we contacted last, if it lists us. While there is a complaint, several members in a row must list
+  /// us, because one lost notice must not outweigh two that arrived.
   mutating func listing() -> Address? {
     guard let listedBy else { return nil }
     listings += 1
@@ -130,8 +130,8 @@ struct ReachabilityMonitor: Equatable, Sendable {
         ? ReachabilityMonitor.firstRecheckInterval : ReachabilityMonitor.recheckInterval)
   }
 
-  /// How long without a member's ping before we contact one, and how long a ping outweighs notices. A member is pinged
-  /// 12 times in this time, in a cluster of any size. With less, healthy nodes would ask now and then.
+  /// We contact a member after this long without a ping, and ignore notices for this long after a ping. A member is
+  /// pinged 12 times in this time, in a cluster of any size. With less, healthy nodes would ask now and then.
   private static let recheckInterval: Duration = .seconds(5)
   /// How often we ask at first: two notices take 0.6 s each, so people learn of a wrong address within three seconds.
   private static let firstRecheckInterval: Duration = .seconds(1)

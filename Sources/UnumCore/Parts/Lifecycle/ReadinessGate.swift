@@ -16,7 +16,7 @@
 // cluster next time), and taking readiness back (one newcomer with a wrong setting would stop a cluster).
 
 struct ReadinessGate: Equatable, Sendable {
-  /// An incompatible peer, and until when it counts unless we hear of it again.
+  /// An incompatible peer, and when this entry expires.
   private struct Sighting: Equatable, Sendable {
     let peer: IncompatiblePeer
     let until: Instant
@@ -95,7 +95,7 @@ struct ReadinessGate: Equatable, Sendable {
     }
   }
 
-  /// Whether a seed that we cannot understand keeps us waiting. A majority that has a value need not wait for the rest.
+  /// Whether an incompatible seed keeps us waiting. A node that has a value and has met a majority does not wait.
   private func waitsForIncompatiblePeers(_ context: Context) -> Bool {
     switch condition {
     case .none: false
@@ -150,7 +150,7 @@ struct ReadinessGate: Equatable, Sendable {
       if sightings.count == ReadinessGate.capacity { sightings.removeFirst() }
       sightings.append(Sighting(peer: peer, until: context.time + ReadinessGate.memory))
     }
-    // During an upgrade it is no news that some seeds speak another version. But a key may become wrong at any time.
+    // During an upgrade, seeds of another version are expected. A wrong key is always worth reporting.
     let isNews = waits || peer.isAboutKeys || peer.why != .heldBack && context.others == 0
     guard isNews, reportAt <= context.time else { return }
     reportAt = context.time + reportBackoff.wait()

@@ -30,7 +30,7 @@ struct Ancestry: Equatable, Sendable {
     isAgreed ? true : hash(of: generation).map { $0 == other }
   }
 
-  /// Like `contains(_:)`, for a stamp that was an ancestor before the last change: true if only its age dropped it.
+  /// Like `contains(_:)`, for a former ancestor. Also true if the stamp's hash was evicted merely for its age.
   func stillContains(_ stamp: Stamp) -> Bool? { (origin..<first).contains(stamp.generation) ? true : contains(stamp) }
 
   /// The generation of the forced write that led to the latest stamp; 0 if we know of none.
@@ -38,7 +38,7 @@ struct Ancestry: Equatable, Sendable {
 
   /// Makes this write the latest. Keeps the known hashes up to the last ancestor that its lineage shares with us.
   mutating func follow(_ write: StampWithLineage) {
-    // After a stamp without a lineage, the next one's may reach further back than we do.
+    // If our last stamp had no lineage, this lineage may reach further back than our hashes.
     if first > 0, first <= write.generation, write.lineage.entry(write.generation - first + 1) != 0 {
       hashes.removeAll()
     }
@@ -69,7 +69,7 @@ struct Ancestry: Equatable, Sendable {
     generation >= first && generation - first < UInt64(hashes.count) ? hashes[Int(generation - first)] : nil
   }
 
-  /// How many generations we keep at least, in 128 kB at most: what one node writes at full speed during a round trip
-  /// around the world. With fewer, distant members of a busy cluster would never count as copies.
+  /// The fewest generations that we keep, in at most 128 kB. A node at full speed makes that many writes in one round
+  /// trip around the world. With fewer, distant members of a busy cluster would never count as copies.
   static let reach = 32_000
 }

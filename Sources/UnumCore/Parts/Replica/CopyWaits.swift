@@ -46,7 +46,7 @@ struct CopyWaits: Equatable, Sendable {
   /// The stamp that the last round asked for, and how many rounds have asked for it.
   private var asked = Stamp.initial
   private var rounds = 0
-  /// Whether a round for this stamp was brought forward, for disks that will be done in a moment.
+  /// Whether a round for this stamp was already brought forward, because members' disks were about to finish.
   private var isEarly = false
   private var budget = TokenBucket(
     perSecond: CopyWaits.pingRate, burst: CopyWaits.pingBurst, at: Instant(microseconds: 0))
@@ -165,10 +165,10 @@ struct CopyWaits: Equatable, Sendable {
   /// loss, one member in twenty thousand misses that many. Large clusters get more, as a round asks only some members.
   private static let quickRounds = 10
   private static let longInterval: Duration = .milliseconds(100)
-  /// The delay of the next round for each ping of the last. That makes 1 ms in a cluster of five, and 12 ms with fifty.
-  /// So a node sends at most four thousand pings a second, which, with their answers, cost it a tenth of a core.
+  /// How long each ping delays the next round: 1 ms in all with five members, and 12 ms with fifty. So a node sends at
+  /// most 4,000 pings a second, which with their answers cost a tenth of a core.
   private static let spacing: Duration = .microseconds(250)
-  /// The fewest pings that a round counts as, so that the write's own push, which may wait a millisecond, goes first.
+  /// A round is charged for at least this many pings, so that the write's push, which may wait 1 ms, goes out first.
   private static let leastPings = 4
   /// The time within which most disks sync. For each stamp, one round may be brought forward to this time.
   private static let usualSync: Duration = .milliseconds(2)
@@ -200,7 +200,7 @@ private struct StoredStamps: Equatable, Sendable {
     if index == list.count || list[index].address != sender.address {
       list.insert(copy, at: index)
     } else if list[index].incarnation != sender.incarnation || list[index].stored < stored {
-      // Datagrams may overtake each other, so the greatest counts.
+      // Datagrams may be reordered, so keep the greatest stamp.
       list[index] = copy
     }
   }
@@ -290,8 +290,8 @@ private struct CopyCount {
       waited: context.time - wait.since, isSuperseded: isSuperseded)
   }
 
-  /// The names of a few members that are not known to hold this write; more would make the answer long. Members that
-  /// are gone follow the active ones, but only if those are too few.
+  /// The names of a few members that are not known to hold this write; more would make the answer long. Dead and
+  /// departed members are named only if there are too few active ones.
   private func behind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
     let members = (0..<context.members.count).lazy.map { context.members[$0] }
     let active = members.filter { $0.isActive && $0.address != context.ourselves && !hasCopy($0, wait.stamp) }

@@ -6,7 +6,7 @@
 // back to the write, its outcome is unknown.
 //
 // We report an outcome at once and never revise it, although a branch on top of an overwritten write may win in the
-// end. We keep tracking a write that all members hold, because a node that started within a partition does not know all members.
+// end. We track a write even after all members hold it, because a node that started in a partition knows only some.
 
 /// Counts a node's own writes by outcome. Its counts only grow, and no write is in two.
 package struct OwnWriteOutcomes: Equatable, Sendable {
@@ -35,7 +35,7 @@ package struct OwnWriteOutcomes: Equatable, Sendable {
   mutating func accept(_ write: Stamp, at time: UInt64) {
     assert(recent.last.map { $0.stamp < write } ?? true, "writes are accepted in the order of their stamps")
     accepted += 1
-    // A stamp can name a write of its own generation, and those of its lineage.
+    // Keep only as many writes as a stamp and its lineage can identify.
     if recent.count > Lineage.reach {
       recent.removeFirst()
       older += 1
@@ -43,8 +43,8 @@ package struct OwnWriteOutcomes: Equatable, Sendable {
     recent.append(OwnWrite(stamp: write, time: time))
   }
 
-  /// Counts and forgets the writes that came before a forced write of this generation, which is its time. Later writes
-  /// on another side of a partition lose too, but nobody meant them to, so they are left to `judge`.
+  /// Counts as replaced the writes that were made before a forced write, whose generation is its time. Later writes on
+  /// another side of a partition lose too, but not by intent, so `judge` reports them.
   mutating func replace(before forced: UInt64) {
     let count = recent.prefix { $0.stamp.generation < forced && $0.time <= forced }.count
     guard count > 0 else { return }

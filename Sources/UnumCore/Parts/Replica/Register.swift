@@ -46,7 +46,7 @@ package struct Register: Equatable, Sendable {
   /// Accepts a write of ours, once the disk, if any, has it. A greater stamp may have come meanwhile.
   /// - Parameter clock: the wall clock in milliseconds.
   mutating func accept(_ write: StampWithLineage, at now: Instant, clock: UInt64 = 0) {
-    // A forced write that waits for the disk behind this one came later, whatever the clock says by now.
+    // If a forced write is queued behind this write, this write is the earlier one, whatever the clock says now.
     let isFollowed = unaccepted != nil && write.generation < ancestry.forcedGeneration
     ownWrites.accept(write.stamp, at: isFollowed ? 0 : clock)
     if unaccepted?.stamp == write.stamp { unaccepted = nil }

@@ -49,7 +49,7 @@ package struct Replica: Equatable, Sendable {
     }
   }
 
-  /// Takes the writes that waited for the cluster's stamp once that wait is over, or refuses them if no end is near.
+  /// Applies the writes that waited for the cluster's stamp, or refuses them if the node will not be ready soon.
   @inline(__always)
   mutating func releaseWrites(
     readiness: DetailedNodeState, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
@@ -301,7 +301,7 @@ package struct Replica: Equatable, Sendable {
   @inline(__always)
   var deadline: Instant { min(writes.earlyDeadline, writes.diskDeadline, copies.deadline) }
 
-  /// Gives up on writes that came too early and on a disk that hangs, and serves the clients that wait for copies.
+  /// Times out the writes of a starting node and a hung disk, and serves the clients that wait for copies.
   mutating func advance(
     readiness: DetailedNodeState, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {

@@ -2,8 +2,8 @@
 //
 // One wrong wall clock would end a write early, or never. So nodes exchange the time that is left, rounded up, and
 // never a time of day. A node counts from when it learnt the stamp, and keeps the earliest end that a member tells it.
-// Each step can only make it late, so no node ends a timer before the cluster's fastest clock has counted all of it.
-// The clock is the monotonic one, including this process's stalls and the machine's sleep.
+// Each of these steps can only delay the end, so no node ends a timer before the cluster's fastest clock has counted
+// all of it. The clock is the monotonic one, including this process's stalls and the machine's sleep.
 
 struct TimedWriteCountdown: Equatable, Sendable {
   /// When the timer ends. All instants here are on the clock of `Context.uptime`.

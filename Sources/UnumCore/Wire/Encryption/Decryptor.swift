@@ -12,9 +12,9 @@ struct Decryptor: Sendable {
     var window: ReplayWindow
     /// The sender's advertised address.
     let address: Address?
-    /// When the sender was last heard, counted in datagrams.
+    /// The value of `decryptedCount` at the sender's last datagram.
     var heard: UInt64
-    /// Whether the sender has answered with a plain datagram since.
+    /// Whether the sender has answered unencrypted since that datagram.
     var isPlain = false
 
     /// Records another datagram; false if it is a replay.
@@ -71,7 +71,7 @@ struct Decryptor: Sendable {
     return plain
   }
 
-  /// Forgets the half of the senders that has been silent for longest. It takes a full pass, so it should be rare.
+  /// Evicts the least recently heard half of the senders. That takes a full pass, so it should be rare.
   private mutating func forgetSilent() {
     let middle = senders.map(\.heard).sorted()[senders.count / 2]
     senders.removeAll { $0.heard < middle }
@@ -84,7 +84,7 @@ struct Decryptor: Sendable {
     senders[place].window.prove(EncryptedDatagram.counter(in: encrypted), at: now)
   }
 
-  /// Notes that a sender answered in plain. This matters only to operators, while a cluster gets its first key.
+  /// Notes that a sender answered unencrypted. This matters only to operators, while a cluster gets its first key.
   mutating func heardPlain(from address: Address?) {
     for place in senders.indices where senders[place].address == address { senders[place].isPlain = true }
   }

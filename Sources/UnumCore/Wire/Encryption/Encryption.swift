@@ -69,7 +69,7 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
 /// The key with which a process encrypted its last datagram.
 struct KeyUse: Sendable {
   let address: Address
-  /// When that datagram came, counted in datagrams.
+  /// How many datagrams we had decrypted when that one arrived.
   let heard: UInt64
   let id: KeyID
 }

@@ -13,8 +13,8 @@ package protocol EncryptionKey: Equatable, Sendable {
   func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey
 }
 
-/// The key that one process encrypts with. As an associated type of `EncryptionKey` it would cost each datagram a
-/// look-up of its sender's layout, because the compiler does not specialise across targets.
+/// The key that one process encrypts with. It is not an associated type of `EncryptionKey`, because the compiler does
+/// not specialise generics across targets, and each datagram would pay for a run-time look-up of the type's layout.
 package protocol ProcessKey: Sendable {
   /// Appends the encrypted body and a tag that also covers the header; false if the cipher fails.
   /// - Parameter datagram: the header, which ends in a nonce that was never used with this key.

@@ -1,8 +1,9 @@
-// Replay protection for one sender: each datagram has a number, and a number that comes again is refused.
+// Replay protection for one sender: each datagram has a sequence number, and a repeated number is refused.
 
-/// The numbers that one sender has used lately, as IPsec keeps them (RFC 6479).
+/// The sequence numbers that one sender has used recently, in a sliding window as in IPsec (RFC 6479).
 struct ReplayWindow: Sendable {
-  /// How far behind the highest number a datagram may be: a second at a thousand a second. It takes 136 bytes a sender.
+  /// How far a datagram's number may lag behind the highest: one second of traffic at 1,000 datagrams/s. The window
+  /// takes 136 bytes for each sender.
   static let size: UInt64 = 1024
   private static let blocks: UInt64 = size / 64 + 1
 
@@ -15,7 +16,7 @@ struct ReplayWindow: Sendable {
   /// A bit for each number, 64 in a block; the blocks form a ring.
   private var bits = [UInt64](repeating: 0, count: Int(blocks))
   private var highest: UInt64
-  /// The proven number. It and all lower ones are refused, unless they are merely late.
+  /// The number that `prove` marked as fresh. It and all lower ones are refused, apart from a few late arrivals.
   private var floor: UInt64 = 0
   private var lateUntil = Instant(microseconds: .min)
   /// Whether a datagram of this sender was shown to be fresh. Until then, all may be replays from before our restart.
