@@ -130,7 +130,7 @@ public enum UntrustedText {
   }
 
   /// Whether a scalar is visible and changes nothing around it. Format characters can reverse text, and unassigned ones
-  /// may do so tomorrow. ASCII skips the slow Unicode tables, which would take a twentieth of an idle node's time.
+  /// may become such. ASCII skips the slow Unicode tables, which would take a twentieth of an idle node's time.
   private static func isVisible(_ scalar: Unicode.Scalar) -> Bool {
     if scalar.isASCII { return (" "..."~").contains(scalar) }
     return switch scalar.properties.generalCategory {

@@ -39,7 +39,7 @@ extension Agent {
     // Check even if nobody writes, because this node keeps telling others that its stamp is on disk.
     disk.check { [weak self] in self?.handle(.storeFailed($0)) }
     disk.keep(core.withLockedValue { $0.node?.lastSeen } ?? [])
-    // A crash forgets the members that joined within this interval.
+    // After a crash, the stored list lacks the members that joined within this interval.
     loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.checkDisk() }
   }
 

@@ -235,8 +235,8 @@ extension Agent {
     if mustArm { arm() }
   }
 
-  /// The seeds' addresses that may belong to a load balancer: those that no active member has. A join to a member also
-  /// tests our advertised address, and must keep its source port: a failure is reported to only one of our ports.
+  /// The seeds' addresses that no active member has, and that may therefore belong to a load balancer. Joins to members
+  /// must use our usual port: they also test our advertised address, and a member reports a failure to one port only.
   private func unmetSeeds() -> Set<Address> {
     let active = (core.withLockedValue { $0.node?.lastSeen } ?? []).filter { $0.lost == nil }
     return Set((workers?.resolver.addresses ?? []).joined()).subtracting(active.map(\.address))

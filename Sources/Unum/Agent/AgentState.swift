@@ -81,8 +81,8 @@ struct AgentState {
     return outcome
   }
 
-  /// How early the timer may be before it is set again. Without a reset, each ack would wake an idle node for a second
-  /// ping that is not needed. A reset at every change would cost a stream of writes more than it saves.
+  /// How much too early the timer may fire before we reschedule it. If we never did, each ack would wake an idle node
+  /// for a ping that is no longer needed. Rescheduling at every change would slow down a stream of writes.
   private static let slack: Duration = .milliseconds(100)
 
   private mutating func publish(_ effect: Effect, waking wakeups: inout [ChangeSubscription.Wakeup]) {

@@ -119,7 +119,7 @@ package final class Trace: Sendable {
 
 /// Formats a node's events and effects as the lines of a trace.
 struct TraceFormatter {
-  /// The names of which a line must mention one to be shown; nil shows all lines.
+  /// A line is shown only if it mentions one of these names; nil shows all lines.
   private let names: [String]?
   private let log: LogFormatter
 

@@ -8,8 +8,9 @@
 // Neither check touches the disk. We do not put the file back, because that would overwrite a restored backup.
 //
 // Only a failed write or sync is final, or a check that shows that the file is no longer ours. A check that itself
-// fails, as while a file share is away, shows nothing. It is reported, and a write waits until a check succeeds. To the
-// node that is a slow disk: it confirms nothing meanwhile, refuses writes if it lasts, and takes them again afterwards.
+// fails, as when a file share is unreachable, is inconclusive. It is reported, and a write waits until a check
+// succeeds. To the node this looks like a slow disk: it confirms nothing meanwhile, refuses writes if it lasts, and
+// takes them again afterwards.
 
 import NIOConcurrencyHelpers
 import NIOPosix
@@ -22,7 +23,7 @@ import struct NIOCore.TimeAmount
 
 /// The store of one node: the file `value` in a directory that no other process uses.
 package final class Disk: Sendable {
-  /// Takes a file's path and each new cause of an error that is not final; nil when the error has ended.
+  /// Receives a file's path, and each new cause of a transient error; the cause is nil once the error is over.
   package typealias ErrorReport = @Sendable (_ path: String, _ cause: String?) -> Void
 
   private struct State {
@@ -64,7 +65,7 @@ package final class Disk: Sendable {
   private let cluster: String
   private let lock: FileDescriptor
   private let file: FileDescriptor
-  /// The file's device and inode. On a network file system, a file that was replaced no longer tells them.
+  /// The file's device and inode, cached because `fstat` fails on a network file system once the file is replaced.
   private let opened: Stat
   private let state: NIOLockedValueBox<State>
   private let thread = NIOThreadPool(numberOfThreads: 1)
@@ -109,7 +110,7 @@ package final class Disk: Sendable {
     try mappingErrors(directory) {
       try Directory.createParents(of: FilePath(directory))
       let isNew = try Directory.create(directory)
-      // Sync the directory's name even if it is not new: its creator may have been killed before syncing.
+      // Fsync the parent even if the directory is not new: its creator may have been killed before doing so.
       do { try Directory.sync(directory + "/..") } catch { if isNew { throw error } }
     }
     let path = directory + "/lock"
@@ -158,7 +159,7 @@ package final class Disk: Sendable {
         try write(block, at: offset, to: file)
         state.expect(block, at: offset)
       }
-      // Sync the file's name too: its creator may have been killed before syncing.
+      // Fsync the directory too: the file's creator may have been killed before doing so.
       try Directory.sync(directory)
     }
     return (file, state, found.isDamaged)
@@ -206,7 +207,7 @@ package final class Disk: Sendable {
     let store = DiskFormat(cluster: Hash.of(cluster), identityLow: system.next(), identityHigh: system.next())
     let file = try mappingErrors(path) { try FileDescriptor.ownNew(path + ".new") }
     try mappingErrors(path, closing: file) {
-      // Block by block, or Linux caches the file in large pages, and counts a whole one as dirty at each write.
+      // Write block by block, or Linux caches the file in large pages, and each write dirties a whole one.
       let image = store.image
       for offset in stride(from: 0, to: image.count, by: DiskFormat.blockSize) {
         try file.overwrite(Array(image[offset..<offset + DiskFormat.blockSize]), at: offset)
@@ -291,7 +292,7 @@ extension Disk {
   }
 
   /// Why the disk has failed, now or before; nil if the file is as we left it. Runs on the disk's thread.
-  /// - Throws: an error that shows neither, after reporting it.
+  /// - Throws: an error if the check was inconclusive, after reporting it.
   private func failure() throws -> String? {
     let (expected, failure) = state.withLockedValue { ($0.copies, $0.failure) }
     if let failure { return failure }
@@ -317,7 +318,7 @@ extension Disk {
     return named.deviceID == opened.deviceID && named.inode == opened.inode
   }
 
-  /// Reports an error that is not final, once for each cause. Nil ends it.
+  /// Reports a transient error, once for each cause. Nil reports that the error is over.
   private func track(_ error: (any Error)?, of path: String) {
     let cause = error.map { FilePath(path).explanation(of: $0).description }
     guard cause != state.withLockedValue({ $0.errors[path] }) else { return }

@@ -45,7 +45,7 @@ struct LocalNode {
 
   var cluster: String { options.given(.named("cluster"))?.label ?? Setting.named("cluster").defaultText }
 
-  /// Why the file of `unum.service` does not tell its cluster's name, if it cannot be read.
+  /// Why the file of `unum.service` cannot be read, which leaves its cluster's name unknown; nil if it can be.
   static var unreadableFile: String? { all.first { $0.path == "\(directory)/unum" }?.problem?.cause }
 
   func address() throws -> Address {

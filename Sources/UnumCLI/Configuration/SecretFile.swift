@@ -21,7 +21,7 @@ struct SecretFile: Equatable, Sendable {
   /// The option as given, for messages: `--token-file /etc/unum/tokens`.
   let given: String
   let path: String
-  /// Advice on how to get the file, if its name is fixed and so the user cannot name another.
+  /// Advice on how to create the file, for files whose name the user cannot choose.
   var origin: String?
 
   /// What a file held at one moment.

@@ -1,5 +1,5 @@
-// The directory of keys, tokens and certificates that `unum keygen` fills and `--secrets-dir` names. It only gives the
-// files' options their defaults, so the same checks and the same reloading apply.
+// The directory of keys, tokens and certificates that `unum keygen` fills and `--secrets-dir` names. It only supplies
+// the defaults of the options for those files, so the same checks and the same reloading apply.
 //
 // Keys and tokens must exist, and `--https` turns TLS on. If a file's presence turned its feature on, a node whose key
 // or certificate was not copied would run unprotected.
@@ -25,7 +25,7 @@ struct SecretsDirectory: Equatable, Sendable {
       throw value.error("names no directory", remedy: "give the path of one, or leave it out")
     }
     let exists = (try? FilePath(value.text).stat()) != nil
-    // Refuse a hidden text now, because later errors about the files would show it in their paths.
+    // If the value may be a secret, fail now: later errors would reveal it as part of the files' paths.
     guard exists || !value.isHidden else {
       throw value.error("there is no such directory", remedy: "give the path of one, and not a secret itself")
     }

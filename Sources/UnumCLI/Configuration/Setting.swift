@@ -14,7 +14,7 @@ struct Setting: Sendable {
     /// No value. The variable takes yes or no.
     case flag
     case text(String)
-    /// An integer, which may begin with a minus as options do.
+    /// An integer. It may be negative, and then looks like an option.
     case integer
     /// A list. The flag may be repeated, and its values add up.
     case list(String)

@@ -41,7 +41,7 @@ struct SessionFile {
       if let held, held.cluster != session.cluster { throw belongs(to: held.cluster) }
       if let held, held.stamp >= session.stamp, !isReset { return held }
       let line = Array((JSON.text(session) + "\n").utf8)
-      // Newlines cover the rest of a longer session, in case this process dies before it truncates the file.
+      // Pad with newlines to the old length, in case this process dies before it truncates the file.
       try file.writeAll(toAbsoluteOffset: 0, line + repeatElement(UInt8(ascii: "\n"), count: max(size - line.count, 0)))
       try file.resize(to: Int64(line.count))
       return session

@@ -28,7 +28,7 @@ struct TrustOptions: ParsableArguments {
   /// This machine's node of the cluster that `--cluster` names.
   var localNode: LocalNode? { cluster.flatMap { name in LocalNode.all.first { $0.cluster == name } } }
 
-  /// Refuses a write that could be meant for any of this machine's clusters, because the default port is only one's.
+  /// Refuses an ambiguous write: this machine runs several clusters, and the default port reaches only one of them.
   func requireOneCluster(given addresses: [String]) throws(ConfigurationError) {
     guard cluster == nil, ClusterClient.named(addresses).isEmpty else { return }
     let names = Set(LocalNode.all.map(\.cluster)).sorted()

@@ -25,7 +25,7 @@ enum CurrentProcess {
 
   /// The bytes of each argument, beginning with the program's name.
   ///
-  /// Swift looks for them next to the variables, and finds none once a preloaded library has added a variable.
+  /// Swift's runtime locates them relative to `environ`, which fails once a preloaded library has added a variable.
   static let argumentBytes: [[UInt8]] = {
     guard CommandLine.argc == 0 else { return unsafe bytes(of: CommandLine.unsafeArgv) }
     return bytes(in: "/proc/self/cmdline").split(separator: 0, omittingEmptySubsequences: false).dropLast().map(
@@ -50,7 +50,7 @@ enum CurrentProcess {
     return all
   }
 
-  /// The bytes of a file in /proc, whose size the system does not tell; none if it cannot be read.
+  /// The bytes of a file in /proc, which reports no size; empty if the file cannot be read.
   static func bytes(in path: String) -> [UInt8] {
     guard let file = try? FileDescriptor.reading(path) else { return [] }
     defer { try? file.close() }

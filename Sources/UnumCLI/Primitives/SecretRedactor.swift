@@ -1,7 +1,7 @@
 // Keeps a token that the user has put into the wrong argument or variable out of everything on standard error.
 //
 // Unum's own tokens have a prefix. Other tokens can only be guessed at, and the name of a script or a host may look
-// like one. So such a word is hidden only if this process was given it, and not as the name of something.
+// like one. So such a word is redacted only if it is among our arguments or variables, and is not known to be a name.
 
 import SystemPackage
 import UnumText

@@ -20,7 +20,7 @@ struct JobControl {
 
   /// The controlling terminal's descriptor, which stays open until the process ends.
   private let terminal = unsafe open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC)
-  /// Whether no script or pipeline shares our process group, and with it our claim to the terminal.
+  /// Whether we are alone in our process group. A script or pipeline in that group may need the terminal too.
   let isAlone: Bool
 
   /// Ignores the terminal's stop signals from now on. Nil if there is no terminal.
@@ -32,8 +32,8 @@ struct JobControl {
     if isAlone, tcgetpgrp(terminal) == getpgrp() { tcsetpgrp(terminal, group) }
   }
 
-  /// Gives the command the terminal whenever we have it and one of the command's processes has stopped for using it, as
-  /// for a password. Until then it stays with the script or pipeline around us, which gets it back in the same way.
+  /// If we have the terminal, hands it to the command once one of its processes is stopped for using it, as for a
+  /// prompt. Until then the terminal stays with the enclosing script or pipeline, which gets it back in the same way.
   /// - Parameter pause: how long this process may be stopped to ask for the terminal; less than a second.
   func lendWhenNeeded(to run: Run, stoppingFor pause: Duration) async throws {
     var pollsInBackground = 0
@@ -72,7 +72,7 @@ struct JobControl {
   }
 
   /// Stops our group as the terminal would, because that is how `sudo` learns that its child wants the terminal. A
-  /// timer of the kernel's continues this process, which must go on guarding the lease.
+  /// kernel timer sends this process SIGCONT, because it must go on guarding the lease.
   private static func askForTerminal(stoppingFor pause: Duration) async throws {
     var event = unsafe sigevent()
     unsafe event.sigev_signo = SIGCONT

@@ -48,7 +48,7 @@ final class ProcessSpawner: Sendable {
 
   /// `POSIX_SPAWN_SETSID`, which glibc's headers hide from Swift.
   private static let newSessionFlag: Int32 = 0x80
-  /// How many free descriptors a child closes too, because another thread may open connections while the child starts.
+  /// How many unused descriptor numbers the child also closes, in case another thread opens them during the spawn.
   private static let spareDescriptors: Int32 = 64
 
   private let thread = NIOThreadPool(numberOfThreads: 1)

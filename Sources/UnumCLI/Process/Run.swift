@@ -58,7 +58,7 @@ final class Run: Sendable, CustomStringConvertible {
   /// Notes that somebody has asked the run to stop, so that it leaves no more daemons.
   func interrupt() { end(.interrupted) }
 
-  /// Takes the daemons back into the run, because it turns out to have been interrupted.
+  /// Counts the daemons as part of the run again, once the run turns out to have been interrupted.
   func reclaimDaemons() {
     interrupt()
     state.withLockedValue { $0.daemons = [] }
@@ -80,8 +80,8 @@ final class Run: Sendable, CustomStringConvertible {
     }
   }
 
-  /// Whether a child of ours is part of this run. The orphan of a daemon is known by the daemon's session, and that of
-  /// a process from before our `exec` by our own group.
+  /// Whether a child of ours is part of this run. An orphan is excluded if it is in a daemon's session, or if it is in
+  /// our own process group, which means that it descends from a process started before our `exec`.
   private func belongs(_ child: ProcessStatus) -> Bool {
     state.withLockedValue { state in
       let isOutside = (earlier + state.daemons).contains { other in

@@ -86,7 +86,6 @@ private func handleSignals(
 }
 
 extension UnixSignal {
-  /// The usual name, such as `SIGTERM`.
   fileprivate var name: String { self == .sigint ? "SIGINT" : self == .sighup ? "SIGHUP" : "SIGTERM" }
 
   /// The signal's number. Shells report status 128 plus this number for a process that the signal ended.

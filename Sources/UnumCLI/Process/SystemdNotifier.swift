@@ -1,7 +1,7 @@
 // Tells systemd that the node has started, that it still works, what its status is, and that it is stopping. The
 // messages are lines of text in datagrams to a socket that systemd names in the environment (see `man sd_notify`).
 //
-// A node has started once it has found out whether it knows the cluster's value, so units that are ordered after it can
+// A node counts as started once its first wait for the cluster's value is over, so units that are ordered after it can
 // read that value. This takes milliseconds in a running cluster, and three seconds at most without other nodes. Waiting
 // for `/readyz` could take days with incompatible seeds, and systemd would kill the node every 90 s.
 

@@ -32,7 +32,7 @@ final class ValueFile: Sendable {
 
   /// The most bytes to read: more than the longest value with its newline.
   private static let longest = 32
-  /// What errors of an atomic replacement mean. These come from how the file is set up, and do not pass by themselves.
+  /// The permanent errors of an atomic replacement, which come from how the file is set up, with their explanations.
   private static let obstacles: [Errno: String] = [
     .resourceBusy: "it is a mount; mount its directory instead",
     .readOnlyFileSystem: "its directory is read-only",
@@ -44,7 +44,7 @@ final class ValueFile: Sendable {
   private let path: FilePath
   /// The temporary file. It is in the same directory, because a rename cannot cross file systems.
   private let temporary: FilePath
-  /// Whether the watch has nothing to do but to keep this file.
+  /// Whether this file is the watch's only output.
   private let isOnlyOutput: Bool
   private let state = NIOLockedValueBox(State())
 
@@ -173,7 +173,7 @@ final class ValueFile: Sendable {
   private func overwrite(with text: String) throws {
     let file = try FileDescriptor.open(path, .writeOnly, options: [.noFollow, .nonBlocking, .closeOnExec])
     try file.closeAfter {
-      // Newlines cover the rest of a longer value until the file is truncated, so it is never empty or a mix of two.
+      // Pad with newlines to the old length before truncating, so that readers never see an empty or a mixed value.
       let rest = min(Int(try file.stat().size), Self.longest) - text.utf8.count
       try file.put(text + String(repeating: "\n", count: max(rest, 0)))
       try file.resize(to: Int64(text.utf8.count))

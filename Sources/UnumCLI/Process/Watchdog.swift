@@ -1,6 +1,6 @@
 // A small process that kills a command and its descendants when their supervisor is gone, even after SIGKILL.
 //
-// The watchdog waits for the end of a pipe that only the supervisor writes to. It starts first, in the group that the
+// The watchdog waits for EOF on a pipe that only the supervisor writes to. It starts first, in the group that the
 // command joins, so the command never runs unguarded. It has a parent of its own, because process managers kill a
 // process together with its children. Both are shells, which start in a millisecond and are not hit by `pkill unum`.
 // Linux's parent-death signal would reach the command but not its children.
@@ -17,8 +17,8 @@ import SystemPackage
 final class Watchdog: Sendable {
   /// The parent's script. It exits with 2 if its group has got SIGINT, which we do not see if the command has the
   /// terminal. The watchdog is the subshell: it prints its process ID, and reads the IDs of the run's processes until
-  /// the word `end`. If the pipe ends first, it stops each process that is one of those, or whose parent, group or
-  /// session is, so that none can fork. When it finds no more, it kills them all.
+  /// the word `end`. On EOF it sends SIGSTOP to those processes, and to all whose parent, group or session is among
+  /// them, so that none can fork. When it finds no more, it kills them all.
   private static let script = """
     trap '' HUP QUIT TERM USR1 USR2 ALRM PIPE TSTP TTIN TTOU; trap status=2 INT; status=0
     (

@@ -5,7 +5,7 @@ import UnumCore
 import UnumText
 
 enum MembersText {
-  /// The most members of a list that is always shown whole. A longer table would not fit a terminal of 24 lines.
+  /// Up to this many members, the table lists all of them. A longer table would not fit a terminal of 24 lines.
   private static let longestShortList = 20
 
   /// The whole report: the cluster's name, a warning, the table, and lines on convergence, timer, voters, lost writes.

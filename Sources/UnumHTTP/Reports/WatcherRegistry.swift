@@ -32,9 +32,9 @@ final class WatcherRegistry: Sendable {
       return entry
     }
 
-    /// Frees the slot of a client that may be gone. Otherwise frees the oldest slot of the machine that has the most, if
-    /// that has more than its share and the newcomer's does not. An evicted client reconnects at once, so without that
-    /// condition clients would evict each other for ever.
+    /// Frees the slot of a client that may be gone. Otherwise frees the oldest slot of the machine that has the most,
+    /// if it is over its share and the new client's machine is not. An evicted client reconnects at once, so without
+    /// that condition clients would evict each other for ever.
     mutating func makeRoom(for machine: Address, share: Int) -> Entry? {
       if let oldest = halfClosed.min() { return remove(oldest) }
       guard machines[machine, default: 0] < share, let most = machines.max(by: { $0.value < $1.value }),

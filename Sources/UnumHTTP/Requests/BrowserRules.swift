@@ -98,7 +98,7 @@ struct BrowserRules: Sendable {
           + "ask for its IP address or localhost, or allow the name.", about: [.allowedHosts])
     }
     let writes = request.specification.effect != .reads || request["seen"] != nil
-    // A page of another site gains nothing by a false User-Agent: that takes CORS, so its request has an Origin.
+    // A false User-Agent does not help another site's page: setting it needs CORS, which adds an Origin field.
     guard fields.isBrowser, writes, request.method != .OPTIONS, let reason = reason(fields, host) else { return }
     throw HTTPProblem(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
   }

@@ -24,8 +24,9 @@ final class ConnectionShedder: ChannelInboundHandler {
   private static let probes = ["GET", "HEAD", "OPTIONS"].flatMap { method in
     [Route.livez, .readyz].map { Array("\(method) \($0.specification.path)".utf8) }
   }
-  /// How long to wait for the first bytes; a real client sends them at once. With longer waits, 10,000 clients (a third
-  /// silent) use up `undecided`, and probes are refused: 0.1 % at 20 ms, 0.5 % at 50 ms, and none of 5,800 at 5 ms.
+  /// How long to wait for the first bytes, which a real client sends at once. Longer waits use up `undecided`, and then
+  /// probes are refused. With 10,000 clients, a third of them silent, that happened to 0.5 % of probes at 50 ms, to
+  /// 0.1 % at 20 ms, and to none of 5,800 at 5 ms.
   private static let firstBytes: TimeAmount = .milliseconds(5)
 
   init(table: ConnectionTable, limits: HTTPLimits) {

@@ -121,8 +121,8 @@ final class ConnectionTable {
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
-  /// Evicts one connection: of a machine with more than its share if there is one, and of those the idlest. The spare
-  /// connections are used up before we evict a client that waits for us, or one of a machine within its share.
+  /// Evicts the idlest connection, preferring those of machines that have more than their share. The spare connections
+  /// are used up before we evict a client that waits for us, or one of a machine within its share.
   private func makeRoom() {
     var lowest: (rank: (Int, ConnectionStateMachine.Activity, Int), guard: HTTPConnection)?
     for (connection, share, number) in connections.values {
@@ -137,7 +137,7 @@ final class ConnectionTable {
     connection.handle(.aborted(.evicted))
   }
 
-  /// Records the memory of a large body. Over the limit, the machine with the most loses its largest slow ones.
+  /// Accounts for a large body's memory. Above the limit, evicts the largest slow bodies of the machine that uses most.
   func charge(_ connection: HTTPConnection, forBody bytes: Int) {
     releaseBody(of: connection)
     guard let share = connections[ObjectIdentifier(connection)]?.share else { return }

@@ -202,7 +202,7 @@ final class HTTPConnection: ChannelInboundHandler {
     } else {
       let bytes = ByteBuffer(bytes: table.scratch)
       send(bytes)
-      // The members of a large cluster may need more than the whole limit.
+      // Cap the charge, because one response with a large cluster's members may exceed the whole limit.
       if !machine.isWritable { table.charge(self, forBody: min(bytes.capacity, HTTPLimits.largeBodies / 4)) }
     }
     if framing.hasBody, let stream = response.stream { begin(stream, isChunked: framing.isChunked) }

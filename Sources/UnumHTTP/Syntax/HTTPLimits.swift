@@ -44,7 +44,7 @@ package struct HTTPLimits: Sendable {
   /// Open connections, excluding watchers. A cluster of a hundred nodes and its monitors opens a few hundred. With
   /// more, one careless client could take the memory that the machine's other work needs.
   let connections: Int
-  /// Extra connections for when no machine over its share has one to evict, so that health probes get through.
+  /// Extra connections that let health probes through when no greedy machine has a connection to evict.
   let spare: Int
   /// Connections that wait for a change or for copies.
   let watchers: Int
@@ -55,7 +55,7 @@ package struct HTTPLimits: Sendable {
   /// Fits the limits into the available file descriptors. If connections used up all of them, the system would refuse
   /// to accept the next one, and that client would never learn why.
   init(openFiles: Int, watchers wanted: Int, share: Int?) {
-    // Sockets, event loops, the log, DNS lookups and notifies take about 30. If there are enough, as many stay free.
+    // Sockets, event loops, the log, DNS lookups and notifies take about 30. If possible, another 32 stay free.
     let files = max(openFiles - 32, 2)
     let ordinary = min(1024, max(files - 64 - 32, files / 2))
     spare = min(64, files - ordinary)

@@ -5,7 +5,7 @@ struct RequestFields: Sendable {
   let all: HTTPHeaders
   /// The values of Host, joined by commas. Every request is checked for it.
   private(set) var host: String?
-  /// Two filters, with a bit for the length and a bit for the first letter of each field's name.
+  /// Two bit sets that rule out absent fields quickly: the lengths of the fields' names, and their first letters.
   private var lengths: UInt64 = 0
   private var initials: UInt64 = 0
 

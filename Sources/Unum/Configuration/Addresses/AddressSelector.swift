@@ -9,7 +9,7 @@ package struct AddressSelector: Sendable {
   private let bound: Address
   private let port: UInt16
   private let scope: AdvertisedAddress.InterfaceFilter?
-  /// The addresses whose routes to try, the best evidence of where the cluster is first.
+  /// The addresses whose routes to try, starting with those most likely to lead to the cluster.
   private var targets: [Target] = []
   /// Whether some seed or member is on another machine.
   private var hasOthers = false
@@ -111,7 +111,7 @@ package struct AddressSelector: Sendable {
     }
   }
 
-  /// The address that a route uses, or a better one of the same interface: a stable one, in the same network if any is.
+  /// Prefers a stable address on the route's interface to the route's own source, if possible one in the same network.
   private func stableAddress(near used: InterfaceAddress, among usable: [InterfaceAddress], for target: Target)
     -> InterfaceAddress?
   {

@@ -91,7 +91,7 @@ extension HostPort {
     return isName && !last.isEmpty && !last.allSatisfy(\.isNumber)
   }
 
-  /// The port's digits, if their being out of range is the only thing wrong with this text; else nil.
+  /// The port's digits if the text is valid except for a port that is out of range; otherwise nil.
   static func impossiblePort(_ text: String) -> Substring? {
     guard let colon = text.lastIndex(of: ":") else { return nil }
     let port = text[text.index(after: colon)...]

@@ -61,8 +61,8 @@ package final class DatagramEncryption: Sendable {
   func addKeys(to members: inout [Member]) { encryption.withLockedValue { $0?.keysInUse }?.add(to: &members) }
 
   /// This machine's addresses that cannot be spoofed from the network, without ports. The kernel drops spoofed packets
-  /// for loopback and IPv4 addresses, but accepts them for other IPv6 addresses. So a node that finds only itself
-  /// there, or behind a gateway, waits three seconds before it is ready.
+  /// for loopback and IPv4 addresses, but accepts them for other IPv6 addresses. A node that is its own only seed, at
+  /// such an address or behind a gateway, therefore waits 3 s to become ready.
   private static func findOwnHosts() -> Set<Address> {
     let devices = (try? System.enumerateDevices()) ?? []
     let all = devices.compactMap { $0.address.flatMap { Address($0) }?.with(port: 0) }

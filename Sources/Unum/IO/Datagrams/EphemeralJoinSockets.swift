@@ -54,8 +54,8 @@ final class EphemeralJoinSockets: Sendable {
     return parts
   }
 
-  /// Sends the next joins to this address from the usual socket, after an undecryptable datagram from there. Nodes with
-  /// different keys know each other only by the source of their joins, and need a few of them to stay unready.
+  /// Sends the next joins to this address from the usual socket, after an undecryptable datagram from there. A node
+  /// with another key can recognise us only by our source address, and stays unready only while it does.
   func keepUsualPort(for source: Address) {
     if state.value.turns[source] != nil { state.value.turns[source] = 1 - EphemeralJoinSockets.cycle }
   }

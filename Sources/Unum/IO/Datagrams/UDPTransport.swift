@@ -54,8 +54,8 @@ package final class UDPTransport: Sendable {
   /// The send buffer. The kernel keeps a datagram to an unused address in our own network for three seconds, and
   /// charges it to the socket. In a smaller buffer, pings to such addresses could crowd out a write.
   private static let sendBuffer = 1 << 20
-  /// The first and the longest wait before binding again: long enough to cost nothing, and short enough that the first
-  /// few tries come before others would declare this node dead (0.85 s).
+  /// The bounds of the backoff before binding again. The first few tries come within the 0.85 s after which others
+  /// would declare this node dead.
   static let rebindDelays: (first: TimeAmount, last: TimeAmount) = (.milliseconds(50), .seconds(5))
 
   private init(channel: any Channel, localAddress: Address) {

@@ -22,7 +22,6 @@ package struct NotifyTimeouts: Sendable {
 final class NotifyConnection: Sendable {
   private let channel: any Channel
   private let handler: NIOLoopBound<NotifyHandler>
-  /// The `Host` header.
   private let host: String
   private let answerTime: TimeAmount
 

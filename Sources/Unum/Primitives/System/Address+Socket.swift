@@ -27,8 +27,8 @@ extension Address {
     }
   }
 
-  /// Lends this address in the kernel's form, on the stack: as `sockaddr_in6` (an IPv4 address in its mapped form) for
-  /// an IPv6 socket, else as `sockaddr_in`.
+  /// Calls `body` with this address in the kernel's form, on the stack: as `sockaddr_in6` (an IPv4 address in its
+  /// mapped form) for an IPv6 socket, else as `sockaddr_in`.
   package func withSocketAddress<Result>(
     isV6: Bool, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Result
   ) -> Result {

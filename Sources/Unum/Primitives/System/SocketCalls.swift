@@ -9,7 +9,7 @@ import UnumFiles
   import Darwin
 #endif
 
-/// The socket calls that NIO lacks, or where it costs too much or closes the channel on an error. None blocks.
+/// Non-blocking socket calls that NIO lacks, or whose NIO version is too slow or closes the channel on an error.
 package enum SocketCalls {
   /// Up to `count` unread bytes of a connected socket, which stay in the socket; nil if none have arrived yet.
   package static func peek(_ count: Int, on socket: CInt) -> [UInt8]? {

@@ -27,7 +27,7 @@ package struct History: Sendable {
     case timer
 
     /// Whether a timed write from this source continues one from `earlier`. Only the node that accepts a write knows
-    /// its writer, so a local write after a notifier's begins a new entry, or its writer would be lost.
+    /// its writer, so a local write after a remote one begins a new entry, which records the writer.
     fileprivate func continues(_ earlier: Source) -> Bool {
       switch (self, earlier) {
       case (.client(let one), .client(let other)): one.address?.host == other.address?.host && one.token == other.token
@@ -50,8 +50,8 @@ package struct History: Sendable {
     case unknown(count: UInt64, before: Stamp)
   }
 
-  /// The size of each ring: months of writes by hand, in 50 kB. More would make each answer longer, and a program that
-  /// writes in a loop fills any ring.
+  /// The size of each ring. It holds months of manual writes, in 50 kB. More would make each answer longer, and a
+  /// program that writes in a loop fills any ring.
   private static let limit = 500
 
   private var values = CircularBuffer<Value>()
@@ -111,10 +111,10 @@ package struct History: Sendable {
         entries[index].outcome = .overwritten
         entries[index].overwrittenBy = winner
       case .unknown(let count, let stamp):
-        // The report does not name the writes. They are the latest that the new stamp has passed.
+        // The report has only a count. It refers to our latest writes below the new stamp.
         let passed = open.prefix { entries[$0].stamp < stamp }
         var places = passed.indices.suffix(Int(clamping: count))
-        // Repetitions are writes too, and may make up the whole count.
+        // The repetitions of a timed write are writes too, and may account for the whole count.
         if let repeated = places.last(where: { entries[open[$0]].repeatedUntil != nil }) {
           places = places[repeated...]
         }

@@ -76,7 +76,7 @@ extension LogFormatter {
     return lines.map { $0.event("data_loaded", ["path": disk.path]) }
   }
 
-  /// An error of a file in the data directory that is not final, or with nil its end.
+  /// The line for a transient error of a file in the data directory. A nil `cause` reports that the error is over.
   static func fileError(at path: String, cause: String?) -> LogLine {
     guard let cause else {
       return LogLine(.notice, "The error of \(path) has ended").event("file_recovered", ["path": path])

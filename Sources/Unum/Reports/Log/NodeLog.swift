@@ -72,7 +72,7 @@ final class NodeLog: Sendable {
     write(NewValue(stamp: stamp, isNew: isNew(stamp), writer: client), isRepetition: isRepetition)
   }
 
-  /// Whether this stamp is above all that the log was given so far, and notes it. Always true without voters.
+  /// Records the stamp, and returns whether it is the greatest so far. Always true without voters.
   private func isNew(_ stamp: Stamp) -> Bool {
     guard !configuration.voters.isEmpty else { return true }
     return newest.withLockedValue { newest in

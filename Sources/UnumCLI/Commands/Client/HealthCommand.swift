@@ -66,7 +66,7 @@ struct HealthCommand: AsyncParsableCommand {
       try trust.loadIfTyped(into: client)
       return HealthCommand.say(try await client.readiness())
     } catch let error as StoreError where error.code == .unavailable {
-      // A node's own line begins with "not ready" too.
+      // The node's own message already begins with "not ready".
       for failure in error.failures { HealthCommand.say(failure.refusal?.detail ?? "not ready: \(failure)") }
     } catch let error as ConfigurationError {
       throw error

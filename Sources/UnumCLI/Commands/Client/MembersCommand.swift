@@ -44,7 +44,7 @@ struct MembersCommand: AsyncParsableCommand {
           guard try Terminal.answer(options.json ? event.data : Self.line(change)) else { return }
         }
       } catch let error as StoreError where wasAnswered && error.code == .unavailable {
-        // Retry, because the nodes will come back. Only before the first answer may the address be a typing error.
+        // Retry, because the nodes will come back. A node has answered before, so the address is not a typo.
       } catch let error as StoreError where wasAnswered && error.refusal?.status == 401 {
         // The nodes may get new tokens before we do.
         if !isRefused { Terminal.printError("the node no longer takes the token; trying again") }

@@ -28,9 +28,7 @@ struct TopView: Sendable {
   private var roles: [Address: Member.Role] = [:]
   /// The log's last lines, newest first.
   private var log: [(time: String, message: String)] = []
-  /// When the stamp last changed.
   private var changed: ContinuousClock.Instant?
-  /// When the node last answered.
   private var answered: ContinuousClock.Instant
 
   init(of node: String, at now: ContinuousClock.Instant) {

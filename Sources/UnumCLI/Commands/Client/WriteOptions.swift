@@ -177,7 +177,7 @@ struct WriteOptions: ParsableArguments {
       if let warning = result.warning { Terminal.printError("warning: \(warning)") }
       return etag ? result.stamp.text : options.line(result.stamp, result)
     } catch {
-      // Scripts repeat a write that needs voters after status 1, so an applied write must never exit with 1.
+      // Scripts retry an add or a conditional write after status 1, so one that was applied must never exit with 1.
       guard error.code.wasWritten == true, write.needsVoters else { throw error }
       error.report(asJSON: options.json, trust: options.trust, hasToken: client.hasToken)
       throw ExitCode(3)

@@ -51,8 +51,8 @@ final class Lease: Sendable {
     var hasOtherCopies = false
   }
 
-  /// The lease's deadlines, as fractions of the duration after `State.sent`. We promise that the command is gone by
-  /// 0.9: the tenth before that is for a busy machine, and the tenth after it for clock drift.
+  /// The lease's deadlines, as fractions of the duration after `State.sent`. We promise that the command is gone at
+  /// 0.9. Killing at 0.8 leaves a margin for a busy machine, and the last tenth is a margin for clock drift.
   private static let renewal = 0.2
   private static let latestStart = 0.4
   private static let notice = 0.6
@@ -62,7 +62,7 @@ final class Lease: Sendable {
   private static let round = 0.1
   /// The longest timeout that a node accepts for waiting for the voters.
   private static let longestTimeout: Duration = .seconds(120)
-  /// The limit on a round of taking the lock, and on the wait for a release. Users and standbys wait for both.
+  /// The cap on one round of taking the lock, and on releasing it. Both keep a user or a standby waiting.
   private static let longestWait: Duration = .seconds(10)
 
   let duration: Duration
@@ -145,7 +145,7 @@ final class Lease: Sendable {
     }
   }
 
-  /// Frees the lock if it is ours. The release either precedes a pending write and voids it, or finds its result.
+  /// Frees the lock if it is ours. A pending renewal then either fails its condition, or is released too.
   /// - Parameter least: the lock stays taken until this time has passed since `take`.
   /// - Returns: somebody else's stamp, if that has certainly replaced ours since the last renewal.
   @discardableResult
@@ -228,11 +228,11 @@ final class Lease: Sendable {
   }
 }
 
-/// The causes for which an operation has said that it is still trying.
+/// The causes that have been reported with "still trying", so that each is reported only once.
 struct ReportedCauses {
   private var texts: Set<String> = []
 
-  /// Returns whether the error has a new cause. Its numbers do not count, because they may change from try to try.
+  /// Returns whether the error has a new cause. Digits are ignored, because they may change from try to try.
   mutating func insert(_ error: StoreError) -> Bool { texts.insert(error.description.filter { !$0.isNumber }).inserted }
 }
 

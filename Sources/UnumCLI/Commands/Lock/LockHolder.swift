@@ -52,12 +52,12 @@ final class LockHolder: Sendable {
       tasks.addTask { try? await terminal?.lendWhenNeeded(to: self.run, stoppingFor: self.checkInterval) }
       defer { tasks.cancelAll() }
       let outcome = await runCommand(token: token)
-      // Only the watchdog knows of a Ctrl-C that went to the command's group, and that the command caught.
+      // If the command caught a Ctrl-C, only the watchdog has seen it, because it shares the command's group.
       guard terminal != nil, await watchdog.dismiss() else { return outcome }
       isInterrupted = true
       run.reclaimDaemons()
       await supervisor.end(run, of: command.name)
-      // Bash ends a script only if its child has died of the signal, as `flock` does.
+      // Bash aborts a script only if its child dies of the signal, so we do that, as `flock` does.
       return terminal?.isAlone == true ? outcome : .ended(.signaled(UnixSignal.sigint.rawValue))
     }
     // Check once more: this process may have been paused since the last check, while the command ran without the lock.

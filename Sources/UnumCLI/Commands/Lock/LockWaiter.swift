@@ -137,7 +137,7 @@ final class LockWaiter: Sendable {
       guard isFromAll else { return }
       guard goesOn(error) else { throw error }
       if causes.insert(error) { Terminal.printError("\(error); still trying") }
-      // The last line is about the nodes now, so what the value says afterwards is news again.
+      // The last line printed is now this error, so report the lock's state again once the nodes answer.
       obstacle.withLockedValue { $0 = nil }
     }
   }

@@ -31,7 +31,7 @@ struct SettingOptionGroup<Group: SettingGroup>: ParsableArguments, CustomReflect
     }
   }
 
-  /// Joins the values of a repeated option. An empty value is a mistake, so it replaces the list, to be refused later.
+  /// Joins the values of a repeated option. If one is empty, returns only that one, so that validation refuses it.
   private static func joined(_ values: [String]) -> String? {
     values.isEmpty ? nil : values.first { OptionValue.items($0).isEmpty } ?? values.joined(separator: ",")
   }
