@@ -18,7 +18,7 @@ import Testing
 
     mutating func end(_ place: Int, with failure: NodeFailure?) -> Bool { view.end(nodes[place], with: failure) }
 
-    mutating func open(_ place: Int, _ generation: UInt64, _ state: NodeState = .ready, cluster: String = "one") throws
+    mutating func open(_ place: Int, _ generation: UInt64, _ state: Readiness = .ready, cluster: String = "one") throws
     {
       try view.take(.head(NodeHeaders(state: state, cluster: cluster)), from: nodes[place])
       try send(place, "value", #"{"generation":\#(generation),"value":5}"#)

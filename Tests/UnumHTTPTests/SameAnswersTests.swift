@@ -116,7 +116,7 @@ import UnumText
   @Test func `a prepared answer is made again for another stamp, state or kind, and only then`() {
     let prepared = PreparedResponses()
     var made = 0
-    func ask(_ format: ResponseFormat, _ generation: UInt64, _ state: NodeState) -> String {
+    func ask(_ format: ResponseFormat, _ generation: UInt64, _ state: Readiness) -> String {
       prepared.response(.value(isJSON: format == .json), at: Stamp(generation: generation, value: 5), in: state) {
         made += 1
         return RouteResponse("\(made)")

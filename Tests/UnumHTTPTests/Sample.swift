@@ -4,7 +4,7 @@
 
 struct Sample {
   var stamp = Stamp.initial
-  var readiness = DetailedNodeState.ready(.first)
+  var readiness = DetailedReadiness.ready(.first)
   var members: [Member] = []
   var overwrittenWrites: UInt64 = 0
   var unknownWrites: UInt64 = 0

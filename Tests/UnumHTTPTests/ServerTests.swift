@@ -30,7 +30,7 @@ import Unum
     try await test()
     running.cancel()
     try await running.value
-    #expect(server.node.state == .leaving)
+    #expect(server.node.readiness == .leaving)
   }
 
   @Test(arguments: ["127.0.0.1:0", "[::1]:0"])

@@ -136,7 +136,7 @@ import UnumCore
       while status != .left, status != .dead, let event = await events.next() {
         if case .changed(let member) = event, member.name == "n2" { status = member.status }
       }
-      try await eventually("it knows that it is cut off") { one.node.state == .alone || status == .left }
+      try await eventually("it knows that it is cut off") { one.node.readiness == .alone || status == .left }
       try await one.stop()
       guard status == .dead, attempt < 4 else { return #expect(status == .left) }
     }
@@ -163,7 +163,7 @@ import UnumCore
   @Test func `a node does nothing until it runs, and a write that comes just before waits for that`() async throws {
     let log = Log()
     let node = UnumNode(configuration: TestNode.configuration("n 1"), logger: log.logger)
-    #expect(node.state == .starting && node.members == [] && node.address == nil && log.all == [])
+    #expect(node.readiness == .starting && node.members == [] && node.address == nil && log.all == [])
     async let early = node.set(5)
     let group = ServiceGroup(services: [node], logger: Logger(label: "services"))
     async let running: Void = group.run()
@@ -176,7 +176,7 @@ import UnumCore
       ))
     await group.triggerGracefulShutdown()
     try await running
-    #expect(node.state == .leaving && log.all.last == "info Stopped")
+    #expect(node.readiness == .leaving && log.all.last == "info Stopped")
     await #expect(throws: StoreError.notReady(.leaving)) { try await node.set(6) }
     await #expect(throws: UnumNode.Stopped.self) { try await node.waitUntilReady() }
     await #expect(throws: StartError.self) { try await node.run() }
@@ -197,9 +197,9 @@ import UnumCore
       $0.size = 3
       $0.tuning.joinTimeout = .milliseconds(100)
     }
-    for await state in one.node.states where state != .starting {
-      #expect(state == .unready && one.node.stateReason.contains("has met 1 of the 2 nodes"))
-      let readiness = DetailedNodeState.withoutMajority(met: 1, needed: 2)
+    for await state in one.node.readinessUpdates where state != .starting {
+      #expect(state == .unready && one.node.readinessReason.contains("has met 1 of the 2 nodes"))
+      let readiness = DetailedReadiness.withoutMajority(met: 1, needed: 2)
       await #expect(throws: StoreError.notReady(readiness)) { try await one.node.set(1) }
       await #expect(throws: StoreError.notRead(readiness)) { try await one.node.read() }
       break

@@ -20,7 +20,7 @@ import Unum
     func run() async {
       switch source {
       case .updates: for await _ in node.updates { hasRead.withLockedValue { $0 = true } }
-      case .states: for await _ in node.states { hasRead.withLockedValue { $0 = true } }
+      case .states: for await _ in node.readinessUpdates { hasRead.withLockedValue { $0 = true } }
       case .memberEvents: for await _ in node.memberEvents { hasRead.withLockedValue { $0 = true } }
       }
       wasTold.withLockedValue { $0 = Task.isShuttingDownGracefully }
@@ -66,7 +66,7 @@ import Unum
     async let running: Void = group.run()
     try await node.waitUntilStarted()
     await group.triggerGracefulShutdown()
-    try await eventually("the node leaves", within: .seconds(20)) { node.state == .leaving }
+    try await eventually("the node leaves", within: .seconds(20)) { node.readiness == .leaving }
     try await running
   }
 }

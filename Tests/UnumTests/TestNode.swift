@@ -70,7 +70,7 @@ struct TestNode {
     let one = try await start("n1", change)
     let two = try await start("n2", joining: one, log: log, change)
     try await eventually("they know each other") {
-      [one, two].allSatisfy { $0.node.members.count == 2 && $0.node.state == .ready }
+      [one, two].allSatisfy { $0.node.members.count == 2 && $0.node.readiness == .ready }
     }
     return (one, two)
   }

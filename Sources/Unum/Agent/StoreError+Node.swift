@@ -79,12 +79,12 @@ extension StoreError {
     "Nothing was done: adding, conditional writes, linearizable reads and their timeouts need voters. Start the "
       + "cluster with some.")
 
-  static func notReady(_ state: DetailedNodeState) -> StoreError {
+  static func notReady(_ state: DetailedReadiness) -> StoreError {
     StoreError(
       .notReady, "Nothing was written, because this node is not ready: \(state.inWords). Write to another node.")
   }
 
-  static func notRead(_ state: DetailedNodeState) -> StoreError {
+  static func notRead(_ state: DetailedReadiness) -> StoreError {
     .notDone(.notReady, because: "this node is not ready: \(state.inWords)")
   }
 

@@ -5,8 +5,8 @@ public import UnumCore
 extension UnumNode: ValueStore {
   /// Returns ``current`` if the node is ready. Waits four seconds at most for a node that is starting.
   public func read() async throws(StoreError) -> Stamp {
-    if state == .starting { await waitBriefly { state != .starting } }
-    guard serving != nil else { throw .notRead(readiness) }
+    if readiness == .starting { await waitBriefly { readiness != .starting } }
+    guard serving != nil else { throw .notRead(detailedReadiness) }
     return current
   }
 
@@ -64,7 +64,7 @@ extension UnumNode {
     guard !write.needsVoters, write.timeout == nil || write.copies != nil else {
       return completion(.failure(.noVoters))
     }
-    guard let agent = writingAgent else { return completion(.failure(.notReady(readiness))) }
+    guard let agent = writingAgent else { return completion(.failure(.notReady(detailedReadiness))) }
     agent.write(write, by: writer, completion: completion)
   }
 
@@ -104,7 +104,7 @@ extension UnumNode {
     _ stamp: Stamp, _ lineage: Lineage, from notifier: String, via client: History.Client?,
     completion: @escaping WriteCompletion
   ) {
-    guard let agent else { return completion(.failure(.notReady(readiness))) }
+    guard let agent else { return completion(.failure(.notReady(detailedReadiness))) }
     agent.notify(stamp, lineage, by: notifier, via: client, completion: completion)
   }
 
@@ -117,13 +117,14 @@ extension UnumNode {
       return completion(.failure(.invalidTimeout(timeout)))
     }
     guard let agent = writingAgent else {
-      return completion(.failure(operation.change == .read ? .notRead(readiness) : .notReady(readiness)))
+      return completion(
+        .failure(operation.change == .read ? .notRead(detailedReadiness) : .notReady(detailedReadiness)))
     }
     agent.propose(operation, by: writer, within: timeout, completion: completion)
   }
 
   /// The agent, unless the disk has failed. The core would refuse too, but as if the failure had interrupted the write.
-  private var writingAgent: Agent? { readiness.hasDiskFailed ? nil : agent }
+  private var writingAgent: Agent? { detailedReadiness.hasDiskFailed ? nil : agent }
 }
 
 extension UnumNode {
@@ -136,7 +137,7 @@ extension UnumNode {
   package func waitBrieflyForStart() async { if agent == nil { await waitBriefly { agent != nil } } }
 
   /// Waits as a write does, if the node is starting and does not know the value yet.
-  package func waitBrieflyForValue() async { await waitBriefly { state != .starting || !lacksValue } }
+  package func waitBrieflyForValue() async { await waitBriefly { readiness != .starting || !lacksValue } }
 
   /// Waits for a condition, at most as long as a write waits for the cluster's value, plus 1 s for sockets and disk.
   private func waitBriefly(until condition: () -> Bool) async {

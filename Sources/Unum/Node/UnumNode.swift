@@ -142,18 +142,18 @@ extension UnumNode {
   /// services from last to first, so list those that read this after the node.
   public var updates: Updates<Stamp> { Updates(of: .value, in: published) { $0.stamp } }
 
-  /// The node's state, which says whether the value can be trusted now.
-  public var state: NodeState { NodeState(published.readiness) }
+  /// Whether the node's value can be trusted now.
+  public var readiness: Readiness { Readiness(published.readiness) }
 
-  /// Why the node is in its ``state``, as a clause for people: "it has met 1 of the 2 nodes that are a majority".
-  public var stateReason: String { published.readiness.inWords }
+  /// The reason for ``readiness``, for people: "it has met 1 of the 2 nodes that are a majority".
+  public var readinessReason: String { published.readiness.inWords }
 
   /// Whether ``current`` is only the initial value, while the cluster may hold another. This is true in a node with
   /// seeds, or a size above 1, until it has received the cluster's value or finished waiting for it.
   public var lacksValue: Bool { lacksValue(holding: current) }
 
-  /// The current state, and then the newest after each change. The sequence ends as ``updates`` does.
-  public var states: Updates<NodeState> { Updates(of: .readiness, in: published) { NodeState($0.readiness) } }
+  /// The current readiness, and then the newest after each change. The sequence ends as ``updates`` does.
+  public var readinessUpdates: Updates<Readiness> { Updates(of: .readiness, in: published) { Readiness($0.readiness) } }
 
   /// The members that this node knows, itself included, in the order of their addresses; none before its start. Dead
   /// and departed members stay listed for an hour.
@@ -222,7 +222,7 @@ extension UnumNode {
 extension UnumNode {
   package var hasBegun: Bool { agent != nil }
 
-  package var readiness: DetailedNodeState { published.readiness }
+  package var detailedReadiness: DetailedReadiness { published.readiness }
 
   /// The time left on this stamp's timer; nil unless the node holds that stamp. An untimed stamp takes no lock.
   package func timeLeft(of stamp: Stamp) -> Duration? { stamp.timer == nil ? nil : agent?.timeLeft(of: stamp) }
@@ -264,7 +264,8 @@ extension UnumNode {
       labels: [("unum_cluster", configuration.cluster)])
     let size = configuration.size.map { Metric.gauge("unum_cluster_size", "The stated size of the cluster.", $0) }
     let hidden = lacksValue(holding: status.stamp) ? ["unum_value", "unum_generation"] : []
-    return Metric.all(of: status, readiness).filter { !hidden.contains($0.name) } + [name, size].compactMap(\.self)
+    return Metric.all(of: status, detailedReadiness).filter { !hidden.contains($0.name) }
+      + [name, size].compactMap(\.self)
       + (agent?.metrics() ?? [])
   }
 

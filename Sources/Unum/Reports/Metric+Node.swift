@@ -3,7 +3,7 @@
 package import UnumCore
 
 extension Metric {
-  package static func all(of status: StatusSnapshot, _ readiness: DetailedNodeState) -> [Metric] {
+  package static func all(of status: StatusSnapshot, _ readiness: DetailedReadiness) -> [Metric] {
     let parts: [[Metric]] = [
       value(status), timer(status), members(status), versions(status), detection(status.counters),
       datagrams(status.counters, hasVoters: status.consensus != nil),
@@ -158,7 +158,7 @@ extension Metric {
     }
   }
 
-  private static func health(_ status: StatusSnapshot, _ readiness: DetailedNodeState) -> [Metric] {
+  private static func health(_ status: StatusSnapshot, _ readiness: DetailedReadiness) -> [Metric] {
     let isHeldBack = if case .heldBack = readiness { true } else { false }
     return [
       gauge("unum_local_health", "Lifeguard's local health score; 0 is healthy.", status.localHealth),

@@ -52,12 +52,12 @@ extension SystemdNotifier {
       if let watchdogInterval { tasks.addTask { await pingWatchdog(every: watchdogInterval, server, logger) } }
       tasks.addTask { await reportStatus(of: server, logger) }
       var hasStarted = false
-      for await state in server.node.states where state != .starting {
-        if state == .leaving { break }
+      for await readiness in server.node.readinessUpdates where readiness != .starting {
+        if readiness == .leaving { break }
         if !hasStarted { await send("READY=1\n" + SystemdNotifier.status(of: server), logger) }
         hasStarted = true
       }
-      // A graceful shutdown ends the stream of states, perhaps before the node says that it leaves.
+      // A graceful shutdown ends the updates, perhaps before the node says that it leaves.
       if !Task.isCancelled { await send(SystemdNotifier.stoppingMessage(serving: serving), logger) }
     }
   }
@@ -65,7 +65,7 @@ extension SystemdNotifier {
   /// The message with the text that `systemctl status` shows, which is empty for a node that is leaving.
   private static func status(of server: UnumServer) -> String {
     let (node, stamp) = (server.node, server.node.current)
-    guard node.state != .leaving else { return "STATUS=" }
+    guard node.readiness != .leaving else { return "STATUS=" }
     let members = node.members.map(\.status).filter { $0 != .left && $0 != .replaced }
     let value = node.lacksValue ? "No value yet" : "Value \(stamp.value), generation \(stamp.generation)"
     return "STATUS=\(value); \(members.count { $0 != .dead }) of \(members.count) members active"

@@ -22,12 +22,12 @@ extension ClusterClient {
   /// the request is wrong. `onCutOff` replaces the client's own callback.
   func best<Result>(
     onCutOff: (@Sendable (String) -> Void)? = nil,
-    _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, NodeState)
+    _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, Readiness)
   ) async throws(StoreError) -> Result {
     var failures: [NodeFailure] = []
     // A node that is cut off may have old tokens, so its refusal counts only if no other node answers.
     var refused: StoreError?
-    var fallback: (node: Endpoint, state: NodeState, result: Result)?
+    var fallback: (node: Endpoint, state: Readiness, result: Result)?
     var asked: [String] = []
     while let node = await nextNode(after: &asked) {
       do {
@@ -51,11 +51,11 @@ extension ClusterClient {
   /// Sends an unrepeatable request to the best node, after probing for it, and returns the result.
   /// - Parameter verdict: the error for a failure; nil if the next node may get the request.
   func bestAfterProbing<Result>(
-    _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, NodeState), verdict: (NodeFailure) -> StoreError?
+    _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, Readiness), verdict: (NodeFailure) -> StoreError?
   ) async throws(StoreError) -> Result {
     var failures: [NodeFailure] = []
     var asked: [String] = []
-    var lastResorts: [(node: Endpoint, state: NodeState)] = []
+    var lastResorts: [(node: Endpoint, state: Readiness)] = []
     while !Task.isCancelled {
       let node: Endpoint
       if let next = await nextNode(after: &asked) {
@@ -89,7 +89,7 @@ extension ClusterClient {
   }
 
   /// Asks for a node's state. The HTTP status does not matter: a draining node says 503, and serves as before.
-  private func probe(_ node: Endpoint) async throws(NodeFailure) -> NodeState {
+  private func probe(_ node: Endpoint) async throws(NodeFailure) -> Readiness {
     do {
       return try await ask(node, ClientRequest("readyz")).head.state
     } catch {
@@ -115,7 +115,7 @@ extension ClusterClient {
     note(head.state, of: node)
   }
 
-  func note(_ state: NodeState, of node: Endpoint) {
+  func note(_ state: Readiness, of node: Endpoint) {
     preferred.withLockedValue { preferred in
       if state == .ready {
         preferred = Preferred(name: node.name, since: .now)

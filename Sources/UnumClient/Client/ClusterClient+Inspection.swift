@@ -124,12 +124,12 @@ extension ClusterClient {
 
   /// The state of a stream's node, and whether a better node has been found.
   private struct StreamStatus {
-    var state: NodeState
+    var state: Readiness
     var lastProbe: ContinuousClock.Instant?
     var hasBetter = false
 
     /// Sets the state, and returns whether it has changed.
-    mutating func change(to new: NodeState) -> Bool {
+    mutating func change(to new: Readiness) -> Bool {
       guard new != state else { return false }
       self = StreamStatus(state: new)
       return true
@@ -203,7 +203,7 @@ public struct NodeEvent: Equatable, Sendable {
   public var logLine: LogLine? { name == "log" ? LogLine(json: data) : nil }
 
   /// The node's state, if this is a `state`.
-  var state: NodeState? { name == "state" ? [String: NodeState](json: data)?["state"] : nil }
+  var state: Readiness? { name == "state" ? [String: Readiness](json: data)?["state"] : nil }
 
   /// A line of a node's log.
   public struct LogLine: Decodable, Equatable, Sendable {

@@ -156,7 +156,7 @@ struct WatchStateMachine {
   /// The stamps of the nodes that are connected to their cluster; without any such node, of those that are cut off.
   private func stamps(of ours: [Source], at now: ContinuousClock.Instant) -> [Stamp] {
     let mayFindBetter = now - began < Self.warningDelay && sources.contains { $0.head == nil && $0.failure == nil }
-    let wanted: NodeState = mayFindBetter || ours.contains(where: isGood) ? .ready : .alone
+    let wanted: Readiness = mayFindBetter || ours.contains(where: isGood) ? .ready : .alone
     return ours.filter { $0.head?.state == wanted }.compactMap(\.stamp)
   }
 

@@ -136,14 +136,14 @@ struct ClientRequest: Sendable {
   }
 }
 
-extension NodeState {
+extension Readiness {
   /// The order in which a client prefers nodes; the lowest comes first.
   var rank: Int { self == .ready ? 0 : self == .alone ? 1 : 2 }
 }
 
 /// The response headers that only a node sends.
 struct NodeHeaders: Equatable, Sendable {
-  var state: NodeState
+  var state: Readiness
   var cluster: String?
   var tag: Stamp?
 
@@ -152,7 +152,7 @@ struct NodeHeaders: Equatable, Sendable {
 
 extension NodeHeaders {
   init?(_ fields: HTTPHeaders) {
-    guard let state = fields.first(name: "Unum-State").flatMap(NodeState.init(rawValue:)) else { return nil }
+    guard let state = fields.first(name: "Unum-State").flatMap(Readiness.init(rawValue:)) else { return nil }
     let cluster = fields.first(name: "Unum-Cluster").flatMap { name in
       name.utf8.contains(UInt8(ascii: "%")) ? URLComponents(string: "?name=" + name)?.queryItems?.first?.value : name
     }

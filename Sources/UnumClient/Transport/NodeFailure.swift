@@ -155,7 +155,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   /// The node's own error, if that is the cause.
   public var refusal: NodeProblem? { if case .refused(let refusal) = cause { refusal } else { nil } }
   /// The state that a node of our cluster reported with its refusal.
-  var state: NodeState? { isInOtherCluster ? nil : refusal?.head.state }
+  var state: Readiness? { isInOtherCluster ? nil : refusal?.head.state }
   var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
   /// Whether a node answered at this address, with an error or as not ready.
   public var isFromNode: Bool { refusal != nil || cause == .unready }

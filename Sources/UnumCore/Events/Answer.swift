@@ -20,7 +20,7 @@ package enum Answer: Equatable, Sendable {
   /// Too many writes or clients are already waiting.
   case overloaded
   /// This node does not know the value, or its writes would not reach the cluster.
-  case notReady(DetailedNodeState)
+  case notReady(DetailedReadiness)
   /// The voters have not applied the operation, and never will. A linearizable read that fails always ends like this.
   case notApplied(ConsensusProblem)
   /// The voters may have applied the write, or may still do so, once at most.

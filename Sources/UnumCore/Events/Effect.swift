@@ -38,7 +38,7 @@ package enum Effect: Equatable, Sendable {
   /// Look up the seed with this index in `Settings.seeds`, and pass in the result as `Event.resolved`.
   case resolve(seed: Int)
   /// Answer `/readyz` with this from now on.
-  case readiness(DetailedNodeState)
+  case readiness(DetailedReadiness)
   /// Write this to the log.
   case report(Report)
   /// Stop: the node has left, and `confirmed` members are known to have heard of it.

@@ -22,7 +22,7 @@ struct EventStream: Sendable {
   let isForFlags: Bool
   /// The greatest stamp that the client has, from here or from another node.
   var seen: Stamp?
-  var shownState: NodeState?
+  var shownState: Readiness?
   var shownMembers: [Member] = []
   var shownLine: UInt64 = 0
 
@@ -128,5 +128,5 @@ extension Stamp {
 
 extension UnumNode {
   /// The value of `Unum-State`.
-  var servingState: NodeState { serving.map { NodeState(.ready($0)) } ?? .unready }
+  var servingState: Readiness { serving.map { Readiness(.ready($0)) } ?? .unready }
 }

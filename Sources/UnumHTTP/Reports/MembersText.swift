@@ -54,7 +54,7 @@ enum MembersText {
   static func voters(_ status: StatusSnapshot) -> String { status.consensus.map { $0.summary + "\n" } ?? "" }
 
   /// Why this node's value may not be the cluster's, or its writes fail; nil if all is well.
-  static func warning(_ status: StatusSnapshot, _ readiness: DetailedNodeState, size: Int?) -> String? {
+  static func warning(_ status: StatusSnapshot, _ readiness: DetailedReadiness, size: Int?) -> String? {
     guard readiness.isReady else { return "Not ready: \(readiness.inWords)" }
     if let problem = status.consensus?.problem { return "Writes fail: \(problem.inWords)" }
     let risk = "so the value may be out of date"

@@ -21,7 +21,7 @@ final class PreparedResponses: Sendable {
 
   private struct Prepared {
     var stamp = Stamp.initial
-    var state = NodeState.starting
+    var state = Readiness.starting
     /// The cached responses. Clients ask for few kinds, so a search is quicker than hashing.
     var responses: [Entry] = []
   }
@@ -30,9 +30,9 @@ final class PreparedResponses: Sendable {
   private static let limit = 128
 
   private let prepared = NIOLockedValueBox(Prepared())
-  private let common = NIOLockedValueBox((second: UInt64.zero, state: NodeState.starting, fields: ResponseFields()))
+  private let common = NIOLockedValueBox((second: UInt64.zero, state: Readiness.starting, fields: ResponseFields()))
 
-  func response(_ kind: Kind, at stamp: Stamp, in state: NodeState, otherwise make: () -> RouteResponse)
+  func response(_ kind: Kind, at stamp: Stamp, in state: Readiness, otherwise make: () -> RouteResponse)
     -> RouteResponse
   {
     let found = prepared.withLockedValue {
@@ -52,7 +52,7 @@ final class PreparedResponses: Sendable {
   ///
   /// No cache may store a response. A stamp's ETag is the same for text and JSON, and while a timer runs down, so a
   /// `304` would let a cache reuse the wrong body.
-  func commonFields(in state: NodeState) -> ResponseFields {
+  func commonFields(in state: Readiness) -> ResponseFields {
     let now = Now.timeOfDay
     return common.withLockedValue { common in
       guard common.second != now / 1_000_000 || common.state != state else { return common.fields }

@@ -34,7 +34,8 @@ extension UnumRoutes {
     guard node.knowsValue else {
       return failure(
         .serviceUnavailable, "GENERAL",
-        node.configuration.message("This node is not ready: \(node.readiness.inWords).", about: node.readiness.settings)
+        node.configuration.message(
+          "This node is not ready: \(node.detailedReadiness.inWords).", about: node.detailedReadiness.settings)
       )
     }
     let stamp = node.current

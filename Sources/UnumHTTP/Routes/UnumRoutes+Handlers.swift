@@ -70,7 +70,8 @@ extension UnumRoutes {
 
   func warning(_ status: StatusSnapshot) -> String? {
     // Draining does not make the value less reliable, so use the state from before the drain.
-    let readiness = node.readiness == .leaving ? node.serving.map { .ready($0) } ?? .leaving : node.readiness
+    let readiness =
+      node.detailedReadiness == .leaving ? node.serving.map { .ready($0) } ?? .leaving : node.detailedReadiness
     let size = node.configuration.size
     let own = [
       MembersText.warning(status, readiness, size: size).map {
@@ -92,7 +93,7 @@ extension UnumRoutes {
 
   /// Answers `/readyz`. Anybody may ask, but only a reader learns the cluster's name, by which clients choose.
   private func readiness(_ request: RouteRequest) -> RouteResponse {
-    let (state, format) = (node.readiness, request.format)
+    let (state, format) = (node.detailedReadiness, request.format)
     let reason =
       node.configuration.message(state.inWords, about: state.settings) + (node.sendingProblem.map { "; \($0)" } ?? "")
     let problem = format == .text ? "not ready: \(reason)" : "Not ready: \(reason)."
@@ -208,7 +209,8 @@ extension UnumRoutes {
       await node.waitBrieflyForValue()
       let stamp = node.current
       guard node.lacksValue(holding: stamp) else { return try next(stamp) }
-      throw .notNow("not_ready", "This node does not know the value yet: \(node.readiness.inWords). Ask another node.")
+      throw .notNow(
+        "not_ready", "This node does not know the value yet: \(node.detailedReadiness.inWords). Ask another node.")
     }
   }
 

@@ -139,7 +139,7 @@ extension UnumRoutes {
   /// Makes an error's response, with the ETag of the stamp that caused it, or of a write that was applied anyway.
   private func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> ResponseOrWait {
     var problem = problem
-    if problem.reason == StoreError.Code.notReady.rawValue { problem.settings += node.readiness.settings }
+    if problem.reason == StoreError.Code.notReady.rawValue { problem.settings += node.detailedReadiness.settings }
     problem.detail = node.configuration.message(problem.detail, about: problem.settings)
     // These errors quote the request. Others name the cluster or its members, whose names may look like tokens.
     if problem.status.kind == .clientError, problem.status != .conflict {

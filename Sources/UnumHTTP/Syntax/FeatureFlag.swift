@@ -73,7 +73,7 @@ private struct AnyJSON: Decodable { init(from decoder: any Decoder) {} }
 /// unlike response headers.
 struct FeatureFlagMetadata: Encodable {
   /// The node's state, as in `Unum-State`.
-  let state: NodeState
+  let state: Readiness
   let generation: UInt64
 }
 

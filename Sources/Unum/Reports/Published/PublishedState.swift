@@ -4,7 +4,7 @@ import UnumCore
 struct PublishedState {
   var stamp: Stamp
   /// The readiness that the protocol has announced last. It goes on changing while the node drains.
-  private var announced = DetailedNodeState.starting
+  private var announced = DetailedReadiness.starting
   private var isDraining = false
   /// Whether the node serves clients, or did when its stop began.
   private(set) var knowsValue = false
@@ -15,7 +15,7 @@ struct PublishedState {
   init(stamp: Stamp) { self.stamp = stamp }
 
   /// The answer to `/readyz`.
-  var readiness: DetailedNodeState { isDraining ? .leaving : announced }
+  var readiness: DetailedReadiness { isDraining ? .leaving : announced }
   /// How the node became ready; nil if it does not serve clients. Draining does not change it.
   var serving: Connectivity? { announced.serving }
 
@@ -23,7 +23,7 @@ struct PublishedState {
   mutating func beginDraining() { isDraining = true }
 
   /// Publishes the protocol's readiness. Leaving is final.
-  mutating func show(_ readiness: DetailedNodeState) {
+  mutating func show(_ readiness: DetailedReadiness) {
     guard announced != .leaving else { return }
     announced = readiness
     if readiness != .leaving { knowsValue = readiness.serving != nil }

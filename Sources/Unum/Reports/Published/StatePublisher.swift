@@ -32,7 +32,7 @@ final class StatePublisher: Sendable {
   init(_ stamp: Stamp = .initial) { state = NIOLockedValueBox(State(published: PublishedState(stamp: stamp))) }
 
   var stamp: Stamp { state.withLockedValue { $0.published.stamp } }
-  var readiness: DetailedNodeState { state.withLockedValue { $0.published.readiness } }
+  var readiness: DetailedReadiness { state.withLockedValue { $0.published.readiness } }
   var serving: Connectivity? { state.withLockedValue { $0.published.serving } }
   var knowsValue: Bool { state.withLockedValue { $0.published.knowsValue } }
   var memberChanges: UInt64 { state.withLockedValue { $0.published.memberChanges } }

@@ -70,7 +70,7 @@ struct Consensus: Equatable, Sendable {
   // MARK: Events
 
   mutating func request(
-    _ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?, readiness: DetailedNodeState,
+    _ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?, readiness: DetailedReadiness,
     _ context: Context, into outbox: inout Outbox
   ) {
     switch readiness {

@@ -9,7 +9,7 @@ struct Lifecycle: Equatable, Sendable {
   private var leaving = GracefulLeave()
   private var mergeWarning = ClusterMergeDetector()
   /// The readiness that was announced last.
-  private(set) var readiness = DetailedNodeState.starting
+  private(set) var readiness = DetailedReadiness.starting
   private var hasBeenReady = false
 
   init(restored: Stamp, lastSeen: [RememberedMember], _ context: Context) {
@@ -41,7 +41,7 @@ struct Lifecycle: Equatable, Sendable {
     outbox.emit(.readiness(state))
   }
 
-  private func state(diskFailure: String?, awaitsSeat: Bool, _ context: Context) -> DetailedNodeState {
+  private func state(diskFailure: String?, awaitsSeat: Bool, _ context: Context) -> DetailedReadiness {
     if isLeaving { return .leaving }
     if let diskFailure { return .notStoring(diskFailure) }
     if let complaint = reachability.complaint { return .unreachable(complaint.why, by: complaint.by) }

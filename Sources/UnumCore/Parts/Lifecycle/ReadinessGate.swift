@@ -67,7 +67,7 @@ struct ReadinessGate: Equatable, Sendable {
   }
 
   /// Why the node is not ready; nil if it is.
-  func reasonNotReady(_ context: Context) -> DetailedNodeState? {
+  func reasonNotReady(_ context: Context) -> DetailedReadiness? {
     guard !isAuthoritative else { return nil }
     if condition != .none {
       if waitsForIncompatiblePeers(context), let last = sightings.last, context.time < last.until {

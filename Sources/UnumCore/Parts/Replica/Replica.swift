@@ -34,7 +34,7 @@ package struct Replica: Equatable, Sendable {
 
   /// Takes a client's write: at once if the node is authoritative, and otherwise when it becomes so.
   mutating func set(
-    _ change: Write, _ request: RequestID, readiness: DetailedNodeState, isAuthoritative: Bool,
+    _ change: Write, _ request: RequestID, readiness: DetailedReadiness, isAuthoritative: Bool,
     _ context: Context, into outbox: inout Outbox
   ) {
     if readiness.refusesWrites { return outbox.emit(.answer(request, .notReady(readiness))) }
@@ -52,7 +52,7 @@ package struct Replica: Equatable, Sendable {
   /// Applies the writes that waited for the cluster's stamp, or refuses them if the node will not be ready soon.
   @inline(__always)
   mutating func releaseWrites(
-    readiness: DetailedNodeState, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
+    readiness: DetailedReadiness, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
   ) {
     guard writes.awaitFirstStamp else { return }
     if readiness.refusesWrites { return refuseEarlyWrites(readiness, into: &outbox) }
@@ -60,7 +60,7 @@ package struct Replica: Equatable, Sendable {
     for (change, request) in writes.takeEarly() { write(change, request, context, into: &outbox) }
   }
 
-  private mutating func refuseEarlyWrites(_ readiness: DetailedNodeState, into outbox: inout Outbox) {
+  private mutating func refuseEarlyWrites(_ readiness: DetailedReadiness, into outbox: inout Outbox) {
     for (_, request) in writes.takeEarly() { outbox.emit(.answer(request, .notReady(readiness))) }
   }
 
@@ -303,7 +303,7 @@ package struct Replica: Equatable, Sendable {
 
   /// Times out the writes of a starting node and a hung disk, and serves the clients that wait for copies.
   mutating func advance(
-    readiness: DetailedNodeState, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+    readiness: DetailedReadiness, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
     if writes.diskDeadline <= context.time { storeHangs(into: &outbox) }

@@ -307,6 +307,6 @@ import Testing
   }
 }
 
-extension DetailedNodeState {
+extension DetailedReadiness {
   fileprivate var isReadyInAnyWay: Bool { if case .ready = self { true } else { false } }
 }

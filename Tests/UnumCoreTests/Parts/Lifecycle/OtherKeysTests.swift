@@ -56,7 +56,7 @@ import Testing
       fixture.pass(.seconds(1))
       _ = fixture.handle(.dropped(.encrypted, from: Self.seed.address))
     }
-    let heldBack = DetailedNodeState.heldBack(IncompatiblePeer(.otherKey, Self.seed.address))
+    let heldBack = DetailedReadiness.heldBack(IncompatiblePeer(.otherKey, Self.seed.address))
     #expect(fixture.node.readinessState == (isAuthoritative ? .ready(.synchronised) : heldBack))
   }
 

@@ -92,7 +92,7 @@ import Testing
     #expect(fixture.status.addressProblem == .unreachable)
     let effects = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
     #expect(effects.reports == [.advertisedAddressReached(by: Peer(1).address)])
-    let state = fixture.status.readiness.map { DetailedNodeState.ready($0) }
+    let state = fixture.status.readiness.map { DetailedReadiness.ready($0) }
     #expect(effects.contains { if case .readiness(let told) = $0 { told == state } else { false } })
     #expect(fixture.status.addressProblem == nil)
     #expect(fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).reports == [])

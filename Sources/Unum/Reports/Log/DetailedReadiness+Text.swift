@@ -2,7 +2,7 @@
 
 package import UnumCore
 
-extension DetailedNodeState {
+extension DetailedReadiness {
   /// Whether `/readyz` says yes.
   package var isReady: Bool { if case .ready = self { true } else { false } }
 

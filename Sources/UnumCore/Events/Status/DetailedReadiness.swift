@@ -10,8 +10,8 @@ package enum Connectivity: Equatable, Sendable {
   case alone
 }
 
-/// Whether a node may serve clients, and if not, why: the answer to `/readyz`. `NodeState` is its public summary.
-package enum DetailedNodeState: Equatable, Sendable {
+/// Whether a node may serve clients, and if not, why: the answer to `/readyz`. `Readiness` is its public summary.
+package enum DetailedReadiness: Equatable, Sendable {
   /// The node is waiting for the cluster's stamp. Can move to: any other.
   case starting
   /// The node may serve clients. Can move to: unreachable, notStoring, withoutSeat, leaving.
@@ -40,8 +40,8 @@ package enum DetailedNodeState: Equatable, Sendable {
   }
 }
 
-extension NodeState {
-  package init(_ readiness: DetailedNodeState) {
+extension Readiness {
+  package init(_ readiness: DetailedReadiness) {
     switch readiness {
     case .starting: self = .starting
     case .ready(let connectivity), .withoutSeat(let connectivity): self = connectivity == .alone ? .alone : .ready
