@@ -8,21 +8,21 @@
 #endif
 
 /// Why a name gave no address, in words.
-package struct LookupFailure: Error, Equatable {
+package struct LookupError: Error, Equatable {
   package let reason: String
   package init(_ reason: String) { self.reason = reason }
 }
 
 package enum NameLookup {
   /// Looks up all IP addresses of a host, in the system's order of preference. Blocks, possibly for a long time.
-  package static func addresses(of host: String) throws(LookupFailure) -> [String] {
+  package static func addresses(of host: String) throws(LookupError) -> [String] {
     // Without hints, glibc leaves out the families in which the machine has no address yet.
     var hints = unsafe addrinfo()
     var list: UnsafeMutablePointer<addrinfo>?
     let status = unsafe getaddrinfo(host, nil, &hints, &list)
     guard status == 0 else {
       let reason = unsafe gai_strerror(status).map { unsafe String(cString: $0) } ?? "error \(status)"
-      throw LookupFailure(reason)
+      throw LookupError(reason)
     }
     defer { unsafe freeaddrinfo(list) }
     var found: [String] = []

@@ -28,10 +28,12 @@ import UnumText
 
   @Test func `it takes no stamp of another cluster, and gives none whose cluster is unknown`() throws {
     try file.merge(older)
-    #expect(throws: SessionFile.Mismatch.self) { try file.merge(ClusterSession(stamp: newer.stamp, cluster: "two")) }
+    #expect(throws: SessionFile.MismatchError.self) {
+      try file.merge(ClusterSession(stamp: newer.stamp, cluster: "two"))
+    }
     #expect(try file.merge(nil) == older)
     try "2.5\n".write(toFile: file.path, atomically: false, encoding: .utf8)
-    #expect(throws: SessionFile.Mismatch.self) { try file.merge(nil) }
+    #expect(throws: SessionFile.MismatchError.self) { try file.merge(nil) }
   }
 
   @Test(arguments: ["notes\n", "1.0\nnotes\n"]) func `a file with something else in it stays as it is`(text: String)
@@ -41,7 +43,7 @@ import UnumText
     #expect(throws: ConfigurationError.self) { try file.merge(older) }
     #expect(try String(contentsOfFile: file.path, encoding: .utf8) == text)
     #expect(throws: ConfigurationError.self) { try SessionFile(path: "/dev/null").merge(nil) }
-    #expect(throws: OutputFailure.self) { try SessionFile(path: file.path + "/below").merge(nil) }
+    #expect(throws: OutputError.self) { try SessionFile(path: file.path + "/below").merge(nil) }
   }
 
   @Test func `while one command has the file, no other gets it`() throws {

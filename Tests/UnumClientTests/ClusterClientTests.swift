@@ -226,7 +226,7 @@ import UnumClient
     let head = FakeNode.Reply.head(state: "unready", "Transfer-Encoding: chunked\r\n")
     let node = try await FakeNode(.close(head + "4\r\na\nb\n\r\n"))
     var lines: [String] = []
-    await #expect(throws: NodeFailure.self) {
+    await #expect(throws: NodeError.self) {
       for try await line in try await client(node.address).trace(about: "n 1") { lines.append(line) }
     }
     #expect(lines == ["a", "b"] && node.requests.first?.hasPrefix("GET /trace?about=n%201&last=60000ms ") == true)

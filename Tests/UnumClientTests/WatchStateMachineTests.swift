@@ -16,7 +16,7 @@ import Testing
       _ = view.update(nodes, at: now)
     }
 
-    mutating func end(_ place: Int, with failure: NodeFailure?) -> Bool { view.end(nodes[place], with: failure) }
+    mutating func end(_ place: Int, with failure: NodeError?) -> Bool { view.end(nodes[place], with: failure) }
 
     mutating func open(_ place: Int, _ generation: UInt64, _ state: Readiness = .ready, cluster: String = "one") throws
     {
@@ -76,7 +76,7 @@ import Testing
   @Test func `what a node held before it was ready is never reported`() throws {
     var watcher = try Watcher()
     try watcher.open(0, 0, .unready)
-    #expect(throws: NodeFailure.self) { try watcher.send(0, "state", #"{"state":"ready"}"#) }
+    #expect(throws: NodeError.self) { try watcher.send(0, "state", #"{"state":"ready"}"#) }
     let isDue = watcher.end(0, with: nil)
     #expect(try isDue && watcher.events() == [])
   }
@@ -108,11 +108,11 @@ import Testing
     var watcher = try Watcher()
     try watcher.open(0, 1)
     #expect(try watcher.events() == [.value(stamp(1))])
-    let causes: [NodeFailure.Cause] = [
+    let causes: [NodeError.Cause] = [
       .silence(.seconds(5)), .silence(.seconds(7)), .broken("its certificate has expired"), .silence(.seconds(5)),
     ]
     let warnings = try causes.map { cause in
-      for place in 0...1 { _ = watcher.end(place, with: NodeFailure(watcher.nodes[place], cause)) }
+      for place in 0...1 { _ = watcher.end(place, with: NodeError(watcher.nodes[place], cause)) }
       return try watcher.events(for: 9).count
     }
     #expect(warnings == [1, 0, 1, 0])
@@ -130,11 +130,11 @@ import Testing
     var watcher = try Watcher()
     try watcher.open(0, 1)
     #expect(try watcher.events() == [.value(stamp(1))])
-    let refusal = NodeProblem(status: 401, body: "", head: NodeHeaders(state: .ready, cluster: "one"))
-    _ = watcher.end(0, with: NodeFailure(try Endpoint("a"), .refused(refusal)))
+    let refusal = NodeRefusal(status: 401, body: "", head: NodeHeaders(state: .ready, cluster: "one"))
+    _ = watcher.end(0, with: NodeError(try Endpoint("a"), .refused(refusal)))
     _ = watcher.end(1, with: nil)
     #expect(try watcher.events() == [], "the other node may come back, and take the token")
-    _ = watcher.end(1, with: NodeFailure(try Endpoint("b"), .refused(refusal)))
+    _ = watcher.end(1, with: NodeError(try Endpoint("b"), .refused(refusal)))
     #expect(try watcher.events(for: 150).count == 1, "it warns, and waits for a new token")
     #expect(throws: StoreError.self) { try watcher.events(for: 60) }
   }

@@ -24,7 +24,7 @@ import UnumText
     ("read " + String(repeating: "aF0", count: 10), "has 30 hexadecimal digits"),
   ])
   func `an error names the line, and never the token`(text: String, problem: String) {
-    let found = #expect(throws: SecretProblem.self) { try AccessTokens.tokens(in: Array(text.utf8)) }
+    let found = #expect(throws: SecretError.self) { try AccessTokens.tokens(in: Array(text.utf8)) }
     #expect(found?.problem.contains(problem) == true)
     #expect(found.map { "\($0)".contains(Self.good) } == false)
   }

@@ -111,7 +111,7 @@ import Unum
     #expect(ended.withLockedValue { $0 } == [])
     let newcomer = try watchers.enter(Client(address: nil))
     #expect(ended.withLockedValue { $0 } == [1])
-    #expect(throws: HTTPProblem.self) { try watchers.enter(Client(address: nil)) }
+    #expect(throws: RouteError.self) { try watchers.enter(Client(address: nil)) }
     withExtendedLifetime((slots, newcomer)) {}
   }
 
@@ -122,7 +122,7 @@ import Unum
     for (index, slot) in greedy.enumerated() {
       slot.cancellation.whenCancelled { dismissed.withLockedValue { $0.append(index) } }
     }
-    #expect(throws: HTTPProblem.self) { try watchers.enter(Client(address: Address(high: 1, low: 9, port: 1))) }
+    #expect(throws: RouteError.self) { try watchers.enter(Client(address: Address(high: 1, low: 9, port: 1))) }
     let other = try watchers.enter(Client(address: Address(high: 2, low: 1, port: 1)))
     withExtendedLifetime((greedy, other)) { #expect(dismissed.withLockedValue { $0 } == [0] && watchers.count == 3) }
   }

@@ -10,7 +10,7 @@ import UnumText
 @Suite(.ownThreads) struct KeyFileTests {
   private static let texts = (1...3).map { number in Base64.text((0..<32).map { $0 &* 7 &+ UInt8(number) }) }
 
-  private func ring(_ text: String, mode: EncryptionMode = .require) throws(SecretProblem) -> KeyRing<ClusterKey> {
+  private func ring(_ text: String, mode: EncryptionMode = .require) throws(SecretError) -> KeyRing<ClusterKey> {
     try ClusterKeys.ring(in: Array(text.utf8), mode: mode)
   }
 
@@ -33,7 +33,7 @@ import UnumText
       ("Accept\n" + key, "line 1 is not a key"), (key.replacing("=", with: "A"), "line 1 is not a key"),
     ]
     for (text, problem) in cases {
-      let found = #expect(throws: SecretProblem.self, "\(text)") { try ring(text) }
+      let found = #expect(throws: SecretError.self, "\(text)") { try ring(text) }
       #expect(found?.problem.hasPrefix(problem) == true, "\(text): \(String(describing: found))")
       #expect(!"\(String(describing: found))".contains(key.prefix(8)))
     }

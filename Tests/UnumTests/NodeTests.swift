@@ -178,7 +178,7 @@ import UnumCore
     try await running
     #expect(node.readiness == .leaving && log.all.last == "info Stopped")
     await #expect(throws: StoreError.notReady(.leaving)) { try await node.set(6) }
-    await #expect(throws: UnumNode.Stopped.self) { try await node.waitUntilReady() }
+    await #expect(throws: UnumNode.StoppedError.self) { try await node.waitUntilReady() }
     await #expect(throws: StartError.self) { try await node.run() }
     try await expectFree(address)
   }
@@ -351,7 +351,7 @@ import UnumCore
 
   private func lines(of node: UnumNode, about: String? = nil) throws -> [String] {
     let trace = try node.trace(last: .seconds(600), about: about)
-    #expect(throws: Trace.Unavailable.busy) { try node.trace(last: .seconds(1), about: nil) }
+    #expect(throws: Trace.UnavailableError.busy) { try node.trace(last: .seconds(1), about: nil) }
     let lines = sequence(state: trace) { $0.nextLines() }.joined().map { "\($0.mark) \($0.text)" }
     #expect(trace.finish().isExact)
     return lines

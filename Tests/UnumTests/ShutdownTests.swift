@@ -54,7 +54,7 @@ import Unum
 
   private struct Waiter: Service {
     let node: UnumNode
-    func run() async { await #expect(throws: UnumNode.Stopped.self) { try await node.waitUntilReady() } }
+    func run() async { await #expect(throws: UnumNode.StoppedError.self) { try await node.waitUntilReady() } }
   }
 
   @Test func `a service stops waiting for a node that never becomes ready`() async throws {

@@ -53,7 +53,7 @@ struct AgentState {
   var recorder: EventRecorder
   var waiting: [RequestID: Client] = [:]
   /// Why writes that are not answered yet could not be forced.
-  var unforced: [Stamp: ForcedWrite.Obstacle] = [:]
+  var unforced: [Stamp: ForcedWrite.ObstacleError] = [:]
 
   /// Copies the node and its recorded events for a replay; nil before the node exists, or if nothing is recorded.
   mutating func copy(at now: Instant) -> (node: Node, past: EventRecorder)? {

@@ -25,7 +25,7 @@ final class Tracer: Sendable {
   /// Starts a replay of the events within `last`, about the member with this name or address, or about all if nil.
   /// - Parameter copy: copies the node and its recorded events.
   func trace(last: Duration, about: String?, of copy: () -> (node: Node, past: EventRecorder)?) throws(Trace
-    .Unavailable)
+    .UnavailableError)
     -> Trace
   {
     let isFirst = state.withLockedValue { state in
@@ -54,7 +54,7 @@ final class Tracer: Sendable {
 /// A replay in progress. It advances as fast as its reader, so its text is never in memory as a whole. The next replay
 /// can start when this one is finished or dropped.
 package final class Trace: Sendable {
-  package enum Unavailable: Error {
+  package enum UnavailableError: Error {
     case busy
     /// The node records no events.
     case off

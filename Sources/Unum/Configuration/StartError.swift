@@ -113,7 +113,7 @@ extension StartError {
       remedy: "\(problem.remedy ?? "repair that"), and start the node again", with: [.dataDirectory])
   }
 
-  package static func damaged(_ path: String, _ damage: DiskFormat.Damage, hasVoters: Bool) -> StartError {
+  package static func damaged(_ path: String, _ damage: DiskFormat.ReadError, hasVoters: Bool) -> StartError {
     // A voter restored from an old file would break its Paxos promises.
     let restore =
       hasVoters

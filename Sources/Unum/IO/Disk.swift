@@ -141,7 +141,7 @@ package final class Disk: Sendable {
     let length = try mappingErrors(path, closing: file) { Int(try file.stat().size) }
     let bytes = DiskFormat.file(of: copies)
     let found: (store: DiskFormat, isDamaged: Bool)
-    do throws(DiskFormat.Damage) {
+    do throws(DiskFormat.ReadError) {
       guard length == DiskFormat.size else { throw .length(length) }
       found = try DiskFormat.reading(bytes, cluster: Hash.of(cluster))
     } catch {

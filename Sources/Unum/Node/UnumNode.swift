@@ -20,7 +20,7 @@ public final class UnumNode: Service {
   public static let version = Release.version
 
   /// The error of a wait that ended early, because the node stopped or the waiting service was told to stop.
-  public struct Stopped: Error {}
+  public struct StoppedError: Error {}
 
   private enum Phase {
     /// The node has not been run. Can move to: opening.
@@ -187,19 +187,19 @@ extension UnumNode {
 
 extension UnumNode {
   /// Returns once the node has its sockets, and so an ``address``.
-  /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
+  /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
   public func waitUntilStarted() async throws { try await wait { agent != nil } }
 
   /// Returns once the node is `ready` or `alone`. In a running cluster that takes milliseconds, and three seconds if no
   /// seed answers. A node with a size and without a value waits until it has met a majority.
-  /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
+  /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
   public func waitUntilReady() async throws { try await wait { agent != nil && published.readiness.serving != nil } }
 
   private func wait(until condition: () -> Bool) async throws {
     let changes = changes(of: .readiness)
     while await changes.nextUntilShutdown() { if condition() { return } }
     try Task.checkCancellation()
-    throw phase.withLockedValue { if case .failed(let error) = $0 { error } else { Stopped() } }
+    throw phase.withLockedValue { if case .failed(let error) = $0 { error } else { StoppedError() } }
   }
 
   /// Returns once the node's loop has run and taken the node's lock, for a watchdog. If either hangs, it never returns.
@@ -272,7 +272,7 @@ extension UnumNode {
   package func changes(of topics: ChangeKinds) -> ChangeSubscription { published.changes(of: topics) }
 
   /// Starts a replay of the events within `last`, about one member or all.
-  package func trace(last: Duration, about member: String?) throws(Trace.Unavailable) -> Trace {
+  package func trace(last: Duration, about member: String?) throws(Trace.UnavailableError) -> Trace {
     guard let agent else { throw .off }
     return try agent.tracer.trace(last: last, about: member) { agent.core.withLockedValue { $0.copy(at: .sinceBoot) } }
   }

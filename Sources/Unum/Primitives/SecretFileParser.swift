@@ -1,5 +1,5 @@
 /// What is wrong with a text of keys or tokens. The error never repeats a secret, because errors end up in logs.
-public struct SecretProblem: Error, Equatable, Sendable, CustomStringConvertible {
+public struct SecretError: Error, Equatable, Sendable, CustomStringConvertible {
   /// What is wrong, and in which line.
   public var problem: String
   /// How to correct the text.

@@ -37,7 +37,7 @@ struct SecretFile: Equatable, Sendable {
       do { return try ClusterKeys(text: text, mode: mode) } catch { throw blame(error) }
     }
 
-    private func blame(_ error: SecretProblem) -> ConfigurationError {
+    private func blame(_ error: SecretError) -> ConfigurationError {
       ConfigurationError(given: file.given, problem: error.problem, remedy: error.remedy)
     }
   }

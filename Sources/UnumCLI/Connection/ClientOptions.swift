@@ -40,7 +40,7 @@ struct ClientOptions: ParsableArguments {
     _ addresses: [String], toleratesFileErrors: Bool = false, _ command: (ClusterClient) async throws -> Void
   ) async throws {
     var session: ClusterSession?
-    do { session = try sessionFile?.merge(nil) } catch let error as OutputFailure {
+    do { session = try sessionFile?.merge(nil) } catch let error as OutputError {
       guard toleratesFileErrors else { throw error }
     }
     if let file = sessionFile, let session, session.cluster != trust.cluster ?? session.cluster {
@@ -105,13 +105,13 @@ extension ClusterClient {
     } catch let error as StoreError {
       error.report(asJSON: json, trust: trust, hasToken: hasToken)
       throw ExitCode(error.status)
-    } catch let error as NodeFailure {
+    } catch let error as NodeError {
       Terminal.printError(error.description)
       throw ExitCode(2)
-    } catch let error as OpenFileLimit.TooFew {
+    } catch let error as OpenFileLimit.TooLowError {
       Terminal.printError("no node answered (\(addresses.joined(separator: ", ")): \(error)); raise the limit")
       throw ExitCode(2)
-    } catch let error as SessionFile.Mismatch {
+    } catch let error as SessionFile.MismatchError {
       Terminal.printError(error.description)
       throw ExitCode(1)
     }

@@ -20,7 +20,7 @@ import UnumText
 
 struct SessionFile {
   /// The error for a file that cannot be used with this cluster.
-  struct Mismatch: Error, CustomStringConvertible {
+  struct MismatchError: Error, CustomStringConvertible {
     var description: String
   }
 
@@ -30,7 +30,7 @@ struct SessionFile {
   private static let longest = 4096
 
   /// Stores and returns the greater of this session and the file's, or with `isReset` this session even if it is older.
-  /// - Throws: `Mismatch`, `OutputFailure` if the file cannot be written, `ConfigurationError` if it holds other data.
+  /// - Throws: `MismatchError`, `OutputError` if the file cannot be written, `ConfigurationError` if it holds other data.
   @discardableResult
   func merge(_ session: ClusterSession?, isReset: Bool = false) throws -> ClusterSession? {
     try locked { file in
@@ -61,13 +61,13 @@ struct SessionFile {
       }
       return try use(file)
     } catch let error as Errno {
-      throw OutputFailure(
+      throw OutputError(
         output: "session file \(path)", reason: FilePath(path).explanation(of: error).description)
     }
   }
 
   func belongs(to cluster: String) -> any Error {
-    Mismatch(
+    MismatchError(
       description: "session file \(path): it belongs to the cluster \(UntrustedText.name(cluster)), and the node is in "
         + "another one; use one file for each cluster")
   }
@@ -77,7 +77,7 @@ struct SessionFile {
     guard bytes.count < SessionFile.longest else { throw notASession }
     guard let line = lines.first else { return nil }
     if lines.count == 1, Stamp(text: String(line)) != nil {
-      throw Mismatch(
+      throw MismatchError(
         description: "session file \(path): it holds a stamp without the name of its cluster, and could overwrite "
           + "another cluster's value; remove the file to begin a new session")
     }

@@ -6,7 +6,7 @@ import Unum
 import UnumText
 
 /// The error for an output that cannot be written.
-struct OutputFailure: Error, CustomStringConvertible {
+struct OutputError: Error, CustomStringConvertible {
   /// The file with the option that named it, or "standard output".
   var output: String
   var reason: String
@@ -20,14 +20,14 @@ enum Terminal {
 
   /// Writes a result to standard output. Returns false if the pipe is closed. Other errors, like a full disk, throw.
   @discardableResult
-  static func answer(_ text: String) throws(OutputFailure) -> Bool {
+  static func answer(_ text: String) throws(OutputError) -> Bool {
     do throws(Errno) {
       try FileDescriptor.standardOutput.put(text + "\n")
       return true
     } catch .brokenPipe {
       return false
     } catch {
-      throw OutputFailure(output: "standard output", reason: error.description)
+      throw OutputError(output: "standard output", reason: error.description)
     }
   }
 

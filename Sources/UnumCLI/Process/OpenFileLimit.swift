@@ -10,7 +10,7 @@ enum OpenFileLimit {
   private static let leastForClient = 12
 
   /// The error for a limit that is too low for a client.
-  struct TooFew: Error, CustomStringConvertible {
+  struct TooLowError: Error, CustomStringConvertible {
     let allowed: Int
     var description: String { "this process may open \(allowed) files, and needs \(leastForClient) to ask" }
   }
@@ -25,8 +25,8 @@ enum OpenFileLimit {
     return allowed
   }
 
-  static func raiseForClient() throws(TooFew) {
+  static func raiseForClient() throws(TooLowError) {
     let allowed = CurrentProcess.raiseOpenFiles()
-    guard allowed >= leastForClient else { throw TooFew(allowed: allowed) }
+    guard allowed >= leastForClient else { throw TooLowError(allowed: allowed) }
   }
 }

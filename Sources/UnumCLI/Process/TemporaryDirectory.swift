@@ -16,14 +16,14 @@ import UnumFiles
 struct TemporaryDirectory: Sendable {
   let path: FilePath
 
-  init() throws(OutputFailure) {
+  init() throws(OutputError) {
     let parent = CurrentProcess.variable("TMPDIR").flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
     // `mkdtemp` replaces these six letters.
     let template = "unum-" + String(repeating: "X", count: 6)
     var name = Array(FilePath(parent).appending(template).string.utf8CString)
     guard unsafe mkdtemp(&name) != nil else {
       let error = Errno(rawValue: errno)
-      throw OutputFailure(
+      throw OutputError(
         output: "temporary directory \(parent) (TMPDIR)",
         reason: FilePath(parent).appending(template).explanation(of: error).description)
     }

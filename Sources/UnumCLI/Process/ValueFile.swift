@@ -100,7 +100,7 @@ final class ValueFile: Sendable {
     return (try? file.closeAfter { try file.content(limit: Self.longest) }) != Array("\(value)\n".utf8)
   }
 
-  private func put(_ value: Int64, _ state: inout State, mayGiveUp: Bool = false) throws(OutputFailure) {
+  private func put(_ value: Int64, _ state: inout State, mayGiveUp: Bool = false) throws(OutputError) {
     // A file that we have made ourselves is the original from now on.
     defer { state.original = state.original ?? regularFile }
     let complaint: String?
@@ -113,7 +113,7 @@ final class ValueFile: Sendable {
     } catch {
       let error = error as? Errno ?? .ioError
       let mount = "it is a mount that this user may not write to; allow that, or mount its directory instead"
-      let failure = OutputFailure(
+      let failure = OutputError(
         output: "--file \(path)", reason: error == .resourceBusy ? mount : path.explanation(of: error).description)
       let isMistake = Self.obstacles[error] != nil || error == .notDirectory || error == .noSuchFileOrDirectory
       if mayGiveUp, isMistake { throw failure }

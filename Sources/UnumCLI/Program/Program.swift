@@ -24,7 +24,7 @@ enum Program {
       CurrentProcess.end(failure)
     }
     do {
-      try UsageError.refuseUnknownCommand(in: CurrentProcess.arguments.dropFirst())
+      try UsageAdvice.refuseUnknownCommand(in: CurrentProcess.arguments.dropFirst())
       var command = try parse(ownArguments)
       try RepeatedOption.refuseAny(in: CurrentProcess.arguments.dropFirst())
       if command is LockCommand || command is WatchCommand { try prepareForChildren() }
@@ -84,7 +84,7 @@ enum Program {
     case let error as StartError:
       Terminal.printError(error.description { Setting.of($0).fullName })
       return error.cause == .data ? data : failure
-    case is LocalPortInUse, is OutputFailure:
+    case is LocalPortInUseError, is OutputError:
       Terminal.printError(String(describing: error))
       return failure
     case let code as ExitCode:
@@ -104,7 +104,7 @@ enum Program {
     } else {
       let first = message.split(separator: "\n").first.map(String.init) ?? String(describing: error)
       let arguments = CurrentProcess.arguments.dropFirst()
-      Terminal.printError(code == .validationFailure ? UsageError.line(for: first, arguments: arguments) : first)
+      Terminal.printError(code == .validationFailure ? UsageAdvice.line(for: first, arguments: arguments) : first)
     }
     return code.rawValue
   }

@@ -22,9 +22,9 @@ extension ClusterClient {
   /// the request is wrong. `onCutOff` replaces the client's own callback.
   func best<Result>(
     onCutOff: (@Sendable (String) -> Void)? = nil,
-    _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, Readiness)
+    _ attempt: (Endpoint) async throws(NodeError) -> (Result, Readiness)
   ) async throws(StoreError) -> Result {
-    var failures: [NodeFailure] = []
+    var failures: [NodeError] = []
     // A node that is cut off may have old tokens, so its refusal counts only if no other node answers.
     var refused: StoreError?
     var fallback: (node: Endpoint, state: Readiness, result: Result)?
@@ -51,16 +51,16 @@ extension ClusterClient {
   /// Sends an unrepeatable request to the best node, after probing for it, and returns the result.
   /// - Parameter verdict: the error for a failure; nil if the next node may get the request.
   func bestAfterProbing<Result>(
-    _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, Readiness), verdict: (NodeFailure) -> StoreError?
+    _ attempt: (Endpoint) async throws(NodeError) -> (Result, Readiness), verdict: (NodeError) -> StoreError?
   ) async throws(StoreError) -> Result {
-    var failures: [NodeFailure] = []
+    var failures: [NodeError] = []
     var asked: [String] = []
     var lastResorts: [(node: Endpoint, state: Readiness)] = []
     while !Task.isCancelled {
       let node: Endpoint
       if let next = await nextNode(after: &asked) {
         node = next
-        do throws(NodeFailure) {
+        do throws(NodeError) {
           let state = finder.nodes.count == 1 || isFresh(node) ? .ready : try await probe(node)
           guard state == .ready else {
             // A node that is not ready may only have started, and still take a write.
@@ -76,7 +76,7 @@ extension ClusterClient {
         guard !lastResorts.isEmpty, !failures.contains(where: { $0.state == .ready }) else { break }
         node = lastResorts.removeFirst().node
       }
-      do throws(NodeFailure) {
+      do throws(NodeError) {
         let (result, state) = try await attempt(node)
         if state == .alone { onCutOff(node.name) }
         return result
@@ -89,7 +89,7 @@ extension ClusterClient {
   }
 
   /// Asks for a node's state. The HTTP status does not matter: a draining node says 503, and serves as before.
-  private func probe(_ node: Endpoint) async throws(NodeFailure) -> Readiness {
+  private func probe(_ node: Endpoint) async throws(NodeError) -> Readiness {
     do {
       return try await ask(node, ClientRequest("readyz")).head.state
     } catch {

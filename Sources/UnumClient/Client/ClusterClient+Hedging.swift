@@ -86,8 +86,8 @@ extension ClusterClient {
   }
 
   /// Probes all nodes at once. A node's result is nil if it takes too long, once another has answered.
-  private func survey(_ nodes: [Endpoint]) async -> [Result<NodeHeaders, NodeFailure>?] {
-    let answers = NIOLockedValueBox([Result<NodeHeaders, NodeFailure>?](repeating: nil, count: nodes.count))
+  private func survey(_ nodes: [Endpoint]) async -> [Result<NodeHeaders, NodeError>?] {
+    let answers = NIOLockedValueBox([Result<NodeHeaders, NodeError>?](repeating: nil, count: nodes.count))
     let (changes, changed) = AsyncStream.makeStream(of: Void.self)
     let cancels = nodes.enumerated().map { index, node in
       start(node, ClientRequest("readyz"), within: timeout) { part in

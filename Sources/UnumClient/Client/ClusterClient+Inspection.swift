@@ -20,7 +20,7 @@ extension ClusterClient {
   /// The best node's member list.
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func members() async throws(StoreError) -> MemberList {
-    try await best { node throws(NodeFailure) in
+    try await best { node throws(NodeError) in
       let answer = try await ask(node, ClientRequest("members"))
       return (try answer.decoded(), answer.head.state)
     }
@@ -49,7 +49,7 @@ extension ClusterClient {
   {
     var request = ClientRequest(path, query: query)
     request.accept = format.mediaType
-    return try await best { node throws(NodeFailure) in
+    return try await best { node throws(NodeError) in
       let answer = try await ask(node, request)
       return (answer.text, answer.head.state)
     }
@@ -62,7 +62,7 @@ extension ClusterClient {
   ///   - last: how far back, in whole milliseconds; ten minutes at most.
   ///   - member: the name or address of a member, to get only the lines about it.
   ///   - format: with JSON, all lines together are one object.
-  /// - Throws: as ``members()`` does. The sequence throws a ``NodeFailure`` if the answer is truncated.
+  /// - Throws: as ``members()`` does. The sequence throws a ``NodeError`` if the answer is truncated.
   public func trace(
     last: Duration = .seconds(60), about member: String? = nil, as format: Format = .text
   ) async throws(StoreError) -> some AsyncSequence<String, any Error> & Sendable {
@@ -72,7 +72,7 @@ extension ClusterClient {
     request.isStream = true
     request.limit = .max
     // A busy node may replay for a long time before its first line, so probe first to detect a hung node.
-    let parts = try await bestAfterProbing { node throws(NodeFailure) in
+    let parts = try await bestAfterProbing { node throws(NodeError) in
       let (head, parts) = try await open(node, request, within: .seconds(60))
       return (parts, head.state)
     } verdict: { failure in
@@ -89,7 +89,7 @@ extension ClusterClient {
   ///
   /// This is one node's view, ready or not. To follow the cluster's value, use ``watch()``.
   /// - Parameter includesLog: whether to add the lines of the node's log.
-  /// - Throws: as ``members()`` does. The sequence throws a ``NodeFailure`` if the node falls silent.
+  /// - Throws: as ``members()`` does. The sequence throws a ``NodeError`` if the node falls silent.
   public func events(
     includesLog: Bool = false
   ) async throws(StoreError) -> some AsyncSequence<NodeEvent, any Error> & Sendable {
@@ -104,7 +104,7 @@ extension ClusterClient {
     includesLog: Bool, onCutOff: @escaping @Sendable (String) -> Void
   ) async throws(StoreError) -> (node: ClusterClient, events: AsyncThrowingStream<NodeEvent, any Error>) {
     let request = ClientRequest.events(["members", "state"] + (includesLog ? ["log"] : []))
-    let (node, state, parts) = try await best(onCutOff: onCutOff) { node throws(NodeFailure) in
+    let (node, state, parts) = try await best(onCutOff: onCutOff) { node throws(NodeError) in
       let (head, parts) = try await open(node, request, within: ClientRequest.longestSilence)
       return ((node, head.state, parts), head.state)
     }

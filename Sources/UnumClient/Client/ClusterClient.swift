@@ -154,9 +154,9 @@ public final class ClusterClient: ValueStore {
 
   /// Reads the value as ``read()`` does, with the time that a timed write has left.
   public func readWithTimeLeft() async throws(StoreError) -> Reading {
-    let (reading, head): (Reading, NodeHeaders) = try await best { node throws(NodeFailure) in
+    let (reading, head): (Reading, NodeHeaders) = try await best { node throws(NodeError) in
       let answer = try await ask(node, ClientRequest("get", query: sessionQuery))
-      guard answer.head.state != .unready else { throw NodeFailure(node, .unready) }
+      guard answer.head.state != .unready else { throw NodeError(node, .unready) }
       return ((try answer.decoded(), answer.head), answer.head.state)
     }
     // Keep only the chosen stamp, or the session would carry that of a cut-off node to the next node.
@@ -176,7 +176,7 @@ public final class ClusterClient: ValueStore {
   public func readLinearizableWithTimeLeft(timeout: Duration? = nil) async throws(StoreError) -> Reading {
     var request = ClientRequest("get", query: ["linearizable": ""])
     request.query["timeout"] = timeout?.asParameter
-    return try await best { node throws(NodeFailure) in
+    return try await best { node throws(NodeError) in
       let answer = try await ask(node, request, within: self.timeout + (timeout ?? .zero))
       let reading: Reading = try answer.decoded()
       keep(answer.head.session(at: reading.stamp))
@@ -190,7 +190,7 @@ public final class ClusterClient: ValueStore {
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
     struct Warned: Decodable { var warning: String? }
     try write.validate()
-    return try await bestAfterProbing { node throws(NodeFailure) in
+    return try await bestAfterProbing { node throws(NodeError) in
       var request = ClientRequest(write.change, query: sessionQuery)
       request.condition = write.condition
       request.query["wait"] = write.copies?.text
@@ -238,12 +238,12 @@ public final class ClusterClient: ValueStore {
   // MARK: Requests
 
   /// Sends a request, and returns the node's whole answer.
-  func ask(_ node: Endpoint, _ request: ClientRequest, within time: Duration? = nil) async throws(NodeFailure)
+  func ask(_ node: Endpoint, _ request: ClientRequest, within time: Duration? = nil) async throws(NodeError)
     -> ClientResponse
   {
     let collected = NIOLockedValueBox<(head: NodeHeaders?, lines: [String])>((nil, []))
     // The caller's task wakes only once, when the answer is complete.
-    let (end, sink) = AsyncStream.makeStream(of: NodeFailure?.self)
+    let (end, sink) = AsyncStream.makeStream(of: NodeError?.self)
     let cancel = start(node, request, within: time ?? timeout) { part in
       switch part {
       case .head(let head): collected.withLockedValue { $0.head = head }
@@ -261,14 +261,14 @@ public final class ClusterClient: ValueStore {
       note(cluster: failure.refusal?.head.cluster, of: node)
       throw failure
     }
-    guard outcome != nil, let head else { throw NodeFailure(node, CancellationError()) }
+    guard outcome != nil, let head else { throw NodeError(node, CancellationError()) }
     return ClientResponse(node: node, head: head, text: lines.joined(separator: "\n"))
   }
 
   /// Sends a request, and returns the answer's head and a stream of its lines. Dropping that closes the connection.
   func open(
     _ node: Endpoint, _ request: ClientRequest, within time: Duration
-  ) async throws(NodeFailure) -> (NodeHeaders, AsyncThrowingStream<Exchange.Part, any Error>) {
+  ) async throws(NodeError) -> (NodeHeaders, AsyncThrowingStream<Exchange.Part, any Error>) {
     let (parts, sink) = AsyncThrowingStream.makeStream(of: Exchange.Part.self)
     let cancel = start(node, request, within: time, take: { sink.yield($0) }, end: { sink.finish(throwing: $0) })
     sink.onTermination = { if case .cancelled = $0 { cancel() } }
@@ -279,7 +279,7 @@ public final class ClusterClient: ValueStore {
       }
       throw CancellationError()
     } catch {
-      throw NodeFailure(node, error)
+      throw NodeError(node, error)
     }
   }
 
@@ -287,7 +287,7 @@ public final class ClusterClient: ValueStore {
   func start(
     _ node: Endpoint, _ request: ClientRequest, within time: Duration,
     take: @escaping @Sendable (Exchange.Part) throws -> Void,
-    end: @escaping @Sendable (NodeFailure?) -> Void
+    end: @escaping @Sendable (NodeError?) -> Void
   ) -> @Sendable () -> Void {
     if let failure = node.lookupFailure {
       end(failure)
@@ -326,9 +326,9 @@ struct ClientResponse {
   var head: NodeHeaders
   var text: String
 
-  func decoded<Value: Decodable>() throws(NodeFailure) -> Value {
+  func decoded<Value: Decodable>() throws(NodeError) -> Value {
     guard let value = Value(json: text) else {
-      throw NodeFailure(node, .broken("the answer is not the JSON of a node"))
+      throw NodeError(node, .broken("the answer is not the JSON of a node"))
     }
     return value
   }

@@ -44,9 +44,9 @@ public struct ValueWatch: AsyncSequence, Sendable {
   /// Why the last value may be stale, or an address is ignored.
   public enum Warning: Equatable, Sendable, CustomStringConvertible {
     /// No node of the cluster answers; with the failure at each address.
-    case noAnswer([NodeFailure])
+    case noAnswer([NodeError])
     /// No node serves the watch, and some refuse it, as for its token; with the failure at each address.
-    case refused([NodeFailure])
+    case refused([NodeError])
     /// All ready nodes are behind the last stamp, and this is the greatest that they hold.
     case behind(Stamp)
     /// Each node that answers is cut off from the other members, or is not ready.
@@ -202,7 +202,7 @@ private final class WatchConnections: Sendable {
     if !isOpen { cancel() }
   }
 
-  private func end(_ node: Endpoint, with failure: NodeFailure?) {
+  private func end(_ node: Endpoint, with failure: NodeError?) {
     let isDue = state.withLockedValue { state in
       state.cancels?[node.name] = nil
       return state.view.end(node, with: failure)

@@ -7,7 +7,7 @@ struct WatchStateMachine {
     var head: NodeHeaders?
     var stamp: Stamp?
     /// Why the last stream ended.
-    var failure: NodeFailure?
+    var failure: NodeError?
     var event = NodeEvent()
     /// Whether the next stream should open at once.
     var isDue = false
@@ -82,11 +82,11 @@ struct WatchStateMachine {
   private func place(of node: Endpoint) -> Int? { sources.firstIndex { $0.node.name == node.name } }
 
   /// Takes a part of a node's stream, and throws if the stream should end.
-  mutating func take(_ part: Exchange.Part, from node: Endpoint) throws(NodeFailure) {
+  mutating func take(_ part: Exchange.Part, from node: Endpoint) throws(NodeError) {
     guard let place = place(of: node), !isSpare(node) else {
       // End the stream here, so that it no longer makes another node look spare.
       _ = end(node, with: nil)
-      throw NodeFailure(node, .broken("it is not needed"))
+      throw NodeError(node, .broken("it is not needed"))
     }
     switch part {
     case .head(let head):
@@ -99,7 +99,7 @@ struct WatchStateMachine {
       // Our stamp is from before the node was ready, and no newer one may follow. A new stream sends the current one.
       if sources[place].head?.state == .unready, state != .unready {
         sources[place].isDue = true
-        throw NodeFailure(node, .unready)
+        throw NodeError(node, .unready)
       }
       sources[place].head?.state = state
     }
@@ -113,10 +113,10 @@ struct WatchStateMachine {
   }
 
   /// Notes that a stream has ended, and returns whether to open the next one at once.
-  mutating func end(_ node: Endpoint, with failure: NodeFailure?) -> Bool {
+  mutating func end(_ node: Endpoint, with failure: NodeError?) -> Bool {
     guard let place = place(of: node) else { return false }
     let isDue = sources[place].isDue
-    sources[place] = Source(node: node, failure: failure ?? NodeFailure(node, .broken("it ended the stream")))
+    sources[place] = Source(node: node, failure: failure ?? NodeError(node, .broken("it ended the stream")))
     return isDue
   }
 
@@ -179,7 +179,7 @@ struct WatchStateMachine {
     if ours.isEmpty {
       guard wasAnswered else { return nil }
       let failures = sources.compactMap {
-        $0.head == nil ? $0.failure : NodeFailure($0.node, .broken("it is in another cluster"))
+        $0.head == nil ? $0.failure : NodeError($0.node, .broken("it is in another cluster"))
       }
       return failures.contains { $0.state != nil } ? .refused(failures) : .noAnswer(failures)
     }

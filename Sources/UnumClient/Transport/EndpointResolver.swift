@@ -71,7 +71,7 @@ final class EndpointResolver: Sendable {
   }
 
   private func lookUp(_ host: String, at index: Int) {
-    let timeout = LookupFailure("no answer from the name servers within \(Self.firstLookupTimeout)")
+    let timeout = LookupError("no answer from the name servers within \(Self.firstLookupTimeout)")
     let timers = [
       loop.scheduleTask(in: TimeAmount(Self.spacing)) { self.notifyObservers() },
       loop.scheduleTask(in: TimeAmount(Self.precedence)) { self.notifyObservers() },
@@ -79,14 +79,14 @@ final class EndpointResolver: Sendable {
     ]
     // A private queue gets its own thread. The global queue shares its threads with Swift's tasks.
     DispatchQueue(label: "lookup").async { [self] in
-      let result = Result { () throws(LookupFailure) in try NameLookup.addresses(of: host) }
+      let result = Result { () throws(LookupError) in try NameLookup.addresses(of: host) }
       for timer in timers { timer.cancel() }
       take(result, of: host, at: index, isLast: true)
     }
   }
 
   /// Records a look-up's result. A failure changes nothing if the name has addresses.
-  private func take(_ result: Result<[String], LookupFailure>, of host: String, at index: Int, isLast: Bool = false) {
+  private func take(_ result: Result<[String], LookupError>, of host: String, at index: Int, isLast: Bool = false) {
     entries.withLockedValue { entries in
       let known = entries[index].nodes
       switch result {

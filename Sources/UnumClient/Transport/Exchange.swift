@@ -87,9 +87,9 @@ struct Endpoint: Sendable {
   }
 
   /// The failure of every request to this endpoint, if its name could not be looked up.
-  var lookupFailure: NodeFailure? {
+  var lookupFailure: NodeError? {
     guard case .failed(let reason) = lookup else { return nil }
-    var failure = NodeFailure(self, .unresolved(reason))
+    var failure = NodeError(self, .unresolved(reason))
     failure.wasSent = false
     return failure
   }
@@ -160,7 +160,7 @@ extension NodeHeaders {
   }
 }
 
-/// Passes on a node's answer with status 200. Everything else ends as a `NodeFailure`.
+/// Passes on a node's answer with status 200. Everything else ends as a `NodeError`.
 final class Exchange: HTTPClientResponseDelegate {
   enum Part: Sendable {
     case head(NodeHeaders)
@@ -186,14 +186,14 @@ final class Exchange: HTTPClientResponseDelegate {
   private let connectTime: Duration
   private let time: Duration
   private let take: @Sendable (Part) throws -> Void
-  private let end: @Sendable (NodeFailure?) -> Void
+  private let end: @Sendable (NodeError?) -> Void
   private let state = NIOLockedValueBox(State())
 
   /// `take` may throw to end the exchange. `end` is called once, with nil if the answer was complete.
   init(
     _ node: Endpoint, _ request: ClientRequest, connectTime: Duration, time: Duration,
     take: @escaping @Sendable (Part) throws -> Void,
-    end: @escaping @Sendable (NodeFailure?) -> Void
+    end: @escaping @Sendable (NodeError?) -> Void
   ) {
     self.node = node
     self.request = request
@@ -233,7 +233,7 @@ final class Exchange: HTTPClientResponseDelegate {
     guard !isOver else { return }
     let allowed = isSent ? time : min(time, connectTime)
     let deadline = since + TimeAmount(allowed)
-    guard deadline > .now() else { return abort(task, NodeFailure(node, .silence(allowed))) }
+    guard deadline > .now() else { return abort(task, NodeError(node, .silence(allowed))) }
     let timer = task.eventLoop.scheduleTask(deadline: deadline) { self.checkTime(of: task) }
     state.withLockedValue { $0.timer = timer }
   }
@@ -250,7 +250,7 @@ final class Exchange: HTTPClientResponseDelegate {
     }
     guard !wasOver else { return }
     state.withLockedValue { $0.timer.take() }?.cancel()
-    var failure = error.map { NodeFailure(node, $0) }
+    var failure = error.map { NodeError(node, $0) }
     failure?.wasSent = isSent
     if !isAnswered { failure?.addHint(about: node) }
     end(failure)
@@ -268,7 +268,7 @@ final class Exchange: HTTPClientResponseDelegate {
     }
     let status = Int(answer.status.code)
     guard let head = NodeHeaders(answer.headers), status == 200 || status >= 400 else {
-      return abort(task, NodeFailure(node, .notANode(status: status)))
+      return abort(task, NodeError(node, .notANode(status: status)))
     }
     guard status == 200 else { return state.withLockedValue { $0.refusal = (status, head) } }
     do { try take(.head(head)) } catch { abort(task, error) }
@@ -296,7 +296,7 @@ final class Exchange: HTTPClientResponseDelegate {
       state.rest.removeAll(keepingCapacity: true)
       if request.isStream { state.size = 0 }
     }
-    guard state.size <= request.limit else { throw NodeFailure(node, .broken("the answer is too long")) }
+    guard state.size <= request.limit else { throw NodeError(node, .broken("the answer is too long")) }
     if request.isStream, state.refusal == nil { state.since = .now() }
     return lines
   }
@@ -305,7 +305,7 @@ final class Exchange: HTTPClientResponseDelegate {
     let (rest, refusal) = state.withLockedValue { (String(decoding: $0.rest, as: UTF8.self), $0.refusal) }
     if let (status, head) = refusal {
       let body = rest.hasSuffix("\n") ? String(rest.dropLast()) : rest
-      throw NodeFailure(node, .refused(NodeProblem(status: status, body: body, head: head)))
+      throw NodeError(node, .refused(NodeRefusal(status: status, body: body, head: head)))
     }
     if !rest.isEmpty { try take(.line(rest)) }
     finish(nil)

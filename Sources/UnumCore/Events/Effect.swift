@@ -64,7 +64,7 @@ package enum Report: Equatable, Sendable {
   /// This many of this node's writes may be lost: nobody can tell whether this stamp was written on top of them.
   case writesUnknown(UInt64, since: Stamp)
   /// A write that was to be forced is only a plain one. This comes before its answer.
-  case notForced(Stamp, because: ForcedWrite.Obstacle)
+  case notForced(Stamp, because: ForcedWrite.ObstacleError)
   /// A member's status changed, or a member was seen for the first time (`from` is nil).
   case memberChanged(name: String, Address, from: MemberStatus?, to: MemberStatus, because: StatusChangeReason)
   /// A dead or left member was forgotten.

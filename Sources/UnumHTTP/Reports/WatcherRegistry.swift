@@ -72,7 +72,7 @@ final class WatcherRegistry: Sendable {
   var count: Int { state.withLockedValue { $0.entries.count } }
 
   /// Takes a slot, if need be from another machine, or throws `overloaded`.
-  func enter(_ client: Client, hasWritten: Bool = false) throws(HTTPProblem) -> Slot {
+  func enter(_ client: Client, hasWritten: Bool = false) throws(RouteError) -> Slot {
     let entry = Entry(
       client: client, machine: Client.machine(at: client.address), hasWritten: hasWritten,
       cancellation: RequestCancellation())

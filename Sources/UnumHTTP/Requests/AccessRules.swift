@@ -51,10 +51,10 @@ struct AccessRules: Equatable, Sendable {
   }
 
   /// The error for a client with these Authorization values that lacks a right.
-  func problem(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> HTTPProblem {
+  func problem(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> RouteError {
     let scope = (AccessScope.allCases.first { $0.rights.contains(needed) } ?? .admin).rawValue
     let example = fields.contains { Self.token(in: $0) != nil } ? "" : ", as in curl -H 'Authorization: Bearer <token>'"
-    var problem = HTTPProblem(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
+    var problem = RouteError(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
     if needed == .notify, hasKeys {
       problem.detail = "No member signed this with a key of this node; write with /set. " + problem.detail
       problem.settings = [.opensNotify]

@@ -43,8 +43,8 @@ public struct AccessTokens: Sendable {
   /// - Parameter text: on each line a scope (`read`, `write` or `admin`), a space, and a token of 22 to 256 characters.
   ///   A name of up to 21 characters may follow, which `/history` shows. Each scope includes those before it. Unless
   ///   some token is for reading, everybody may read.
-  /// - Throws: a `SecretProblem` if a line is something else, or there is no token.
-  public init(text: String) throws(SecretProblem) { all = try AccessTokens.tokens(in: Array(text.utf8)) }
+  /// - Throws: a `SecretError` if a line is something else, or there is no token.
+  public init(text: String) throws(SecretError) { all = try AccessTokens.tokens(in: Array(text.utf8)) }
 
   /// The token with the widest scope, for a client that shares the nodes' file.
   public var strongest: String {
@@ -54,41 +54,41 @@ public struct AccessTokens: Sendable {
 
   private static let remedy = "write a scope (read, write or admin), a token and perhaps a name on each line"
 
-  package static func tokens(in text: [UInt8]) throws(SecretProblem) -> [AccessToken] {
+  package static func tokens(in text: [UInt8]) throws(SecretError) -> [AccessToken] {
     var tokens: [AccessToken] = []
     for (number, words) in SecretFileParser.lines(in: text) {
       guard let scope = AccessScope(rawValue: String(decoding: words[0], as: UTF8.self)), (2...3).contains(words.count)
       else {
-        throw SecretProblem(problem: "line \(number) is not a scope and a token", remedy: remedy)
+        throw SecretError(problem: "line \(number) is not a scope and a token", remedy: remedy)
       }
       let token = Array(words[1])
       guard token.allSatisfy(isPossible) else {
-        throw SecretProblem(
+        throw SecretError(
           problem: "the token in line \(number) has a character that no request may carry",
           remedy: "use letters, digits and - . _ ~ + / =")
       }
       guard (AccessToken.shortest...AccessToken.longest).contains(token.count) else {
-        throw SecretProblem(
+        throw SecretError(
           problem: "the token in line \(number) has \(token.count) characters",
           remedy: "use \(AccessToken.shortest) to \(AccessToken.longest), as from head -c 24 /dev/urandom | base64")
       }
       guard
         token.count >= 2 * AccessToken.shortestSecret || !token.allSatisfy({ Character(Unicode.Scalar($0)).isHexDigit })
       else {
-        throw SecretProblem(
+        throw SecretError(
           problem: "the token in line \(number) has \(token.count) hexadecimal digits, of four bits each",
           remedy: "use \(2 * AccessToken.shortestSecret) or more, as from openssl rand -hex 16")
       }
       tokens.append(AccessToken(scope, token, name: words.count == 3 ? try name(words[2], in: number) : nil))
     }
-    guard !tokens.isEmpty else { throw SecretProblem(problem: "has no token", remedy: remedy) }
+    guard !tokens.isEmpty else { throw SecretError(problem: "has no token", remedy: remedy) }
     return tokens
   }
 
   /// Parses a token's name. It must be shorter than any token, so that a second token in its place is never shown.
-  private static func name(_ word: ArraySlice<UInt8>, in line: Int) throws(SecretProblem) -> String {
+  private static func name(_ word: ArraySlice<UInt8>, in line: Int) throws(SecretError) -> String {
     guard word.count < AccessToken.shortest, word.allSatisfy({ isPossible($0) || $0 == UInt8(ascii: "@") }) else {
-      throw SecretProblem(
+      throw SecretError(
         problem: "the word after the token in line \(line) is not a name",
         remedy: "use up to \(AccessToken.shortest - 1) letters, digits and - . _ @")
     }

@@ -85,14 +85,14 @@ struct BrowserRules: Sendable {
   }
 
   /// Refuses a browser's request for an unknown host name, and its cross-site writes.
-  func check(_ request: RouteRequest) throws(HTTPProblem) {
+  func check(_ request: RouteRequest) throws(RouteError) {
     let fields = BrowserFields(request.fields)
     // Monitors that ask whether a node is ready often pose as browsers.
     let isForMonitors = request.specification.isProbe && request.specification.rights.isEmpty
     guard isForMonitors ? fields.isCertain : fields.mayBeBrowser else { return }
     let host = request.fields["host"].flatMap(Authority.init)
     guard let host, isOurs(host) else {
-      throw HTTPProblem(
+      throw RouteError(
         .misdirectedRequest, "other_host",
         "This node does not answer browsers under the name \"\(UntrustedText.visible(host?.host ?? ""))\": "
           + "ask for its IP address or localhost, or allow the name.", about: [.allowedHosts])
@@ -100,7 +100,7 @@ struct BrowserRules: Sendable {
     let writes = request.specification.effect != .reads || request["seen"] != nil
     // A false User-Agent does not help another site's page: setting it needs CORS, which adds an Origin field.
     guard fields.isBrowser, writes, request.method != .OPTIONS, let reason = reason(fields, host) else { return }
-    throw HTTPProblem(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
+    throw RouteError(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
   }
 
   /// Whether browsers may use this host name. Otherwise anyone could point a name here, and share our origin.

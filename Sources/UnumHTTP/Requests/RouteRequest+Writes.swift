@@ -15,10 +15,10 @@ extension RouteRequest {
   /// The most bytes of a body with a value: room for 64 binary digits, and for the whitespace around them.
   private static let longestBody = 80
 
-  func write(hasVoters: Bool) throws(HTTPProblem) -> Write {
+  func write(hasVoters: Bool) throws(RouteError) -> Write {
     // A client that sends this header believes that retries are safe, and would add twice.
     guard !hasVoters || fields["idempotency-key"] == nil else {
-      throw HTTPProblem(
+      throw RouteError(
         .badRequest, "idempotency_key",
         "Nothing was written: a node remembers no Idempotency-Key, so leave it out. If-Match with the "
           + "ETag that you read makes a write safe to repeat.")
@@ -27,7 +27,7 @@ extension RouteRequest {
       throw .badRequest(
         "Nothing was written: there is always a value, so a write takes no If-None-Match; leave it out.")
     }
-    guard hasVoters || route == .set && fields["if-match"] == nil else { throw HTTPProblem(.noVoters) }
+    guard hasVoters || route == .set && fields["if-match"] == nil else { throw RouteError(.noVoters) }
     var write = Write(try change(), ifCurrent: try condition())
     write.timeout = try timeout(hasVoters: hasVoters)
     write.copies = try copies()
@@ -35,7 +35,7 @@ extension RouteRequest {
     return write
   }
 
-  private func change() throws(HTTPProblem) -> Write.Change {
+  private func change() throws(RouteError) -> Write.Change {
     guard route == .set else { return .add(try value()) }
     let (duration, then) = try timer()
     guard arguments.first?.hasPrefix("bit-") != true else {
@@ -50,7 +50,7 @@ extension RouteRequest {
   }
 
   /// The condition that `/check` tests.
-  func expectation() throws(HTTPProblem) -> @Sendable (Int64) -> Bool {
+  func expectation() throws(RouteError) -> @Sendable (Int64) -> Bool {
     if arguments.first?.hasPrefix("bit-") == true {
       let (bit, isOn) = try bitState()
       return { ($0 >> bit & 1 == 1) == isOn }
@@ -61,7 +61,7 @@ extension RouteRequest {
   }
 
   /// Parses `bit-3/on` or `bit-3/off`. Bits are named as their flags are.
-  private func bitState() throws(HTTPProblem) -> (bit: Int, isOn: Bool) {
+  private func bitState() throws(RouteError) -> (bit: Int, isOn: Bool) {
     guard arguments.count == 2, case .bit(let bit) = FeatureFlag.named(arguments[0]),
       ["on", "off"].contains(arguments[1])
     else {
@@ -73,7 +73,7 @@ extension RouteRequest {
   }
 
   /// Parses `for=` and `then=`. The second needs the first.
-  private func timer() throws(HTTPProblem) -> (duration: Duration?, then: Int64?) {
+  private func timer() throws(RouteError) -> (duration: Duration?, then: Int64?) {
     let duration = try parameter("for", is: "a time from 1s to 30d in whole ms, s, m, h and d, as in 1h30m") { text in
       let allowed = Stamp.Timer.durations
       return WaitTime.parse(text, longest: allowed.upperBound).flatMap { allowed.contains($0) ? $0 : nil }
@@ -86,7 +86,7 @@ extension RouteRequest {
   }
 
   /// The value to write or to add, from the path, or else from the body.
-  private func value() throws(HTTPProblem) -> Int64 {
+  private func value() throws(RouteError) -> Int64 {
     let text =
       arguments.count == 1 ? arguments[0] : arguments.isEmpty ? try bodyText() : arguments.joined(separator: "/")
     guard !text.isEmpty else { throw noValue }
@@ -97,14 +97,14 @@ extension RouteRequest {
     return value
   }
 
-  var noValue: HTTPProblem {
+  var noValue: RouteError {
     .badRequest(
       "Nothing was written, because there is no value: give one as in \(specification.path)/5, or as the body of POST "
         + "\(specification.path).")
   }
 
   /// The body without the whitespace that files and shells add. A value has 66 characters at most, in binary.
-  private func bodyText() throws(HTTPProblem) -> String {
+  private func bodyText() throws(RouteError) -> String {
     guard let body else { return "" }
     guard body.readableBytes <= RouteRequest.longestBody else {
       throw .badRequest("Nothing was written: a value is \(RouteRequest.integer), and the body is longer than that.")
@@ -113,7 +113,7 @@ extension RouteRequest {
   }
 
   /// The stamp that If-Match requires; nil if any will do.
-  private func condition() throws(HTTPProblem) -> Stamp? {
+  private func condition() throws(RouteError) -> Stamp? {
     guard let tag = fields["if-match"], tag != "*" else { return nil }
     guard !tag.utf8.contains(UInt8(ascii: ",")), let stamp = Stamp(text: tag) else {
       throw .badRequest(
@@ -123,14 +123,14 @@ extension RouteRequest {
   }
 
   /// How many members must hold a write before it is answered; nil for none.
-  private func copies() throws(HTTPProblem) -> CopyGoal? {
+  private func copies() throws(RouteError) -> CopyGoal? {
     try parameter("wait", is: "majority, all or a number of members") { text -> CopyGoal? in
       text == "majority"
         ? .majority : text == "all" ? .all : Int(text).flatMap { $0 > 0 && text.first != "+" ? .count($0) : nil }
     }
   }
 
-  func notify() throws(HTTPProblem) -> Notify {
+  func notify() throws(RouteError) -> Notify {
     guard arguments.count == 2 else {
       throw .badRequest("A notify is /notify/<value>/<generation>?notifier=<name>, with exactly these two numbers.")
     }
@@ -151,7 +151,7 @@ extension RouteRequest {
   }
 
   /// The timer of a notify. A notify names a whole stamp, so `then=` has no default.
-  private func notifiedTimer() throws(HTTPProblem) -> Stamp.Timer? {
+  private func notifiedTimer() throws(RouteError) -> Stamp.Timer? {
     let (duration, then) = try timer()
     guard let duration else { return nil }
     guard let then else { throw .badRequest("Nothing was merged: a notify with for= needs then= too.") }
@@ -159,7 +159,7 @@ extension RouteRequest {
   }
 
   /// How long the node may wait for the voters and then for copies; nil if the client does not say.
-  func timeout(hasVoters: Bool) throws(HTTPProblem) -> Duration? {
+  func timeout(hasVoters: Bool) throws(RouteError) -> Duration? {
     guard let time = try time("timeout", longest: hasVoters ? Settings.longestConsensusTimeout : WaitTime.longest)
     else { return nil }
     guard try isLinearizable() || isWrite else {
@@ -169,14 +169,14 @@ extension RouteRequest {
     guard !isWrite || hasVoters || self["wait"] != nil else {
       let detail =
         "Nothing was written: without voters, timeout= is only for copies; say how many too, as in wait=majority."
-      throw HTTPProblem(.badRequest, "bad_request", detail, about: [.voters])
+      throw RouteError(.badRequest, "bad_request", detail, about: [.voters])
     }
     return time
   }
 
-  func isLinearizable() throws(HTTPProblem) -> Bool { try isOn("linearizable") }
+  func isLinearizable() throws(RouteError) -> Bool { try isOn("linearizable") }
 
-  func isOn(_ name: String) throws(HTTPProblem) -> Bool {
+  func isOn(_ name: String) throws(RouteError) -> Bool {
     try parameter(name, is: "true, false or empty") { $0.isEmpty ? true : Bool($0) } ?? false
   }
 }

@@ -47,27 +47,27 @@ final class RouteRequest: Sendable {
 
   /// Refuses a request that is meant for another cluster. This comes before any check of tokens, because a notifier
   /// takes 401 as a sign that its member is alive. So anybody may get the error, which therefore omits our name.
-  func checkCluster(_ cluster: String) throws(HTTPProblem) {
+  func checkCluster(_ cluster: String) throws(RouteError) {
     // Compare bytes, as the cluster's hash in a datagram does.
     guard let other = parameters.first(where: { $0.name == "cluster" && !$0.value.utf8.elementsEqual(cluster.utf8) })
     else { return }
-    throw HTTPProblem(
+    throw RouteError(
       .conflict, "other_cluster",
       "Nothing was done: this node does not belong to the cluster \(quoted(other.value)); check the address.")
   }
 
   /// Refuses a token sent in cleartext, whether it is valid or not.
-  func checkEncryption() throws(HTTPProblem) {
+  func checkEncryption() throws(RouteError) {
     guard client.avoidsTLS else { return }
     guard fields.values("authorization").allSatisfy({ AccessRules.token(in: $0) == nil }) else { throw .tokenInClear }
   }
 
-  func checkMethod() throws(HTTPProblem) {
+  func checkMethod() throws(RouteError) {
     if specification.methods(hasArguments: !arguments.isEmpty).contains(method) || method == .OPTIONS { return }
     let detail =
       route == .set && method == .GET
       ? noValue.detail : "\(method.rawValue) is not a method of \(specification.path); it takes \(allowedMethods)."
-    var problem = HTTPProblem(.methodNotAllowed, "method_not_allowed", detail)
+    var problem = RouteError(.methodNotAllowed, "method_not_allowed", detail)
     problem.fields = ["Allow": allowedMethods]
     throw problem
   }
@@ -77,7 +77,7 @@ final class RouteRequest: Sendable {
   }
 
   /// Refuses unknown and repeated parameters, so that a typo cannot drop a guarantee that the client asked for.
-  func checkParameters() throws(HTTPProblem) {
+  func checkParameters() throws(RouteError) {
     try refuseParametersInBody()
     guard !parameters.isEmpty, let own = specification.parameters else { return }
     for (index, (name, _)) in parameters.enumerated() {
@@ -85,7 +85,7 @@ final class RouteRequest: Sendable {
         // A long name may be a token that somebody put in the wrong place.
         let shown = name.utf8.count < AccessToken.shortest ? "parameter \(quoted(name))" : "such parameter"
         let known = (own + ["format", "cluster"]).joined(separator: ", ")
-        throw HTTPProblem(
+        throw RouteError(
           .badRequest, "unknown_parameter",
           "Nothing was done: \(specification.path) has no \(shown); it takes \(known).")
       }
@@ -97,7 +97,7 @@ final class RouteRequest: Sendable {
   }
 
   /// Refuses a parameter in the body, or `curl -d for=30m` would write for ever. Other bodies, as of webhooks, pass.
-  private func refuseParametersInBody() throws(HTTPProblem) {
+  private func refuseParametersInBody() throws(RouteError) {
     guard let bytes = body?.readableBytesView, !bytes.isEmpty,
       let name = specification.parameters?.first(where: { bytes.starts(with: "\($0)=".utf8) })
     else { return }
@@ -106,7 +106,7 @@ final class RouteRequest: Sendable {
 
   /// Parses a parameter with `read`; nil if it is absent. `expected` describes a valid value, for the error.
   func parameter<Value>(_ name: String, is expected: @autoclosure () -> String, _ read: (String) -> Value?)
-    throws(HTTPProblem) -> Value?
+    throws(RouteError) -> Value?
   {
     guard let text = self[name] else { return nil }
     guard let value = read(text) else {
@@ -115,11 +115,11 @@ final class RouteRequest: Sendable {
     return value
   }
 
-  func stamp(_ name: String) throws(HTTPProblem) -> Stamp? {
+  func stamp(_ name: String) throws(RouteError) -> Stamp? {
     try parameter(name, is: "<generation>.<value>, as in the ETag of an answer") { Stamp(text: $0) }
   }
 
-  func time(_ name: String, longest: Duration = WaitTime.longest) throws(HTTPProblem) -> Duration? {
+  func time(_ name: String, longest: Duration = WaitTime.longest) throws(RouteError) -> Duration? {
     try parameter(name, is: "a whole number of s, ms or m, at most \(longest.inWords), as in 30s or 1500ms") {
       WaitTime.parse($0, longest: longest)
     }

@@ -5,8 +5,8 @@ import Unum
 
 enum ResponseOrWait: Sendable {
   /// The rest of a route's work, given the node's result.
-  typealias Step = @Sendable (Result<WriteResult, StoreError>) throws(HTTPProblem) -> ResponseOrWait
-  typealias Work = @concurrent @Sendable () async throws(HTTPProblem) -> ResponseOrWait
+  typealias Step = @Sendable (Result<WriteResult, StoreError>) throws(RouteError) -> ResponseOrWait
+  typealias Work = @concurrent @Sendable () async throws(RouteError) -> ResponseOrWait
 
   case ready(RouteResponse)
   /// An operation to start. The node calls back once, on any thread: at once, unless it needs a disk, voters or copies.

@@ -8,21 +8,21 @@ import Unum
 import UnumText
 
 extension UnumRoutes {
-  func answer(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
+  func answer(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     switch request.route {
     case .get: try get(request)
     case .check: try check(request)
     case .set, .add: try write(request)
     case .notify: try notify(request)
     case .watch: try watch(request)
-    case .trace: .task { [self] () async throws(HTTPProblem) in try trace(request) }
+    case .trace: .task { [self] () async throws(RouteError) in try trace(request) }
     // Decoding a large context takes up to a millisecond.
     case .flags where request.body?.readableBytes ?? 0 > HTTPLimits.body:
-      .task { [self] () async throws(HTTPProblem) in .ready(flags(request)) }
+      .task { [self] () async throws(RouteError) in .ready(flags(request)) }
     case .flags: .ready(flags(request))
     case .livez: .ready(RouteResponse(request.format, text: "alive\n", json: ["alive": true]))
     case .readyz: .ready(readiness(request))
-    case .history: .task { [self] () async throws(HTTPProblem) in .ready(await history(request.format)) }
+    case .history: .task { [self] () async throws(RouteError) in .ready(await history(request.format)) }
     case .members:
       report { [self, showsAll = try request.isOn("all")] in
         memberList(overview($0), request.format, showsAll: showsAll)
@@ -37,7 +37,7 @@ extension UnumRoutes {
 
   /// Makes a response from the node's status, in a task: that takes time for each member, and must not delay others.
   private func report(_ make: @escaping @Sendable (StatusSnapshot) -> RouteResponse) -> ResponseOrWait {
-    .task { [node] () async throws(HTTPProblem) in
+    .task { [node] () async throws(RouteError) in
       await node.waitBrieflyForStart()
       guard let status = node.status() else { throw .notNow("not_ready", "This node has not started.") }
       return .ready(make(status))
@@ -100,7 +100,7 @@ extension UnumRoutes {
     var response =
       state.isReady
       ? RouteResponse(format, text: "ready: \(reason)\n", json: JSON.Ready(reason: reason))
-      : RouteResponse(HTTPProblem(.serviceUnavailable, "not_ready", problem), format)
+      : RouteResponse(RouteError(.serviceUnavailable, "not_ready", problem), format)
     if allows(.read, in: request) { response.fields.add(clusterField) }
     return response
   }
@@ -114,7 +114,7 @@ extension UnumRoutes {
   {
     let work = ResponseOrWait.operation(start, then: next)
     guard !node.hasBegun else { return work }
-    return .task { [node] () async throws(HTTPProblem) in
+    return .task { [node] () async throws(RouteError) in
       await node.waitBrieflyForStart()
       return work
     }
@@ -125,27 +125,27 @@ extension UnumRoutes {
   /// need no such read, because consensus orders them after every stamp that was seen.
   /// - Parameter next: gets the stamp of the linearizable read, if there was one.
   private func catchUp(
-    for request: RouteRequest, then next: @escaping @Sendable (_ agreed: Stamp?) throws(HTTPProblem) -> ResponseOrWait
-  ) throws(HTTPProblem) -> ResponseOrWait {
+    for request: RouteRequest, then next: @escaping @Sendable (_ agreed: Stamp?) throws(RouteError) -> ResponseOrWait
+  ) throws(RouteError) -> ResponseOrWait {
     let newer = try request.stamp("seen").flatMap { $0 > node.current ? $0 : nil }
     let timeout = try request.timeout(hasVoters: node.hasVoters)
     if try request.isLinearizable() || node.hasVoters && newer != nil && !request.isWrite {
       return ask { [node] in
         node.submitRead(timeout: timeout, completion: $0)
-      } then: { result throws(HTTPProblem) in
-        try next(result.mapError(HTTPProblem.init).get().stamp)
+      } then: { result throws(RouteError) in
+        try next(result.mapError(RouteError.init).get().stamp)
       }
     }
     // A crawler that follows a link with HEAD must change nothing. Generation 0 is another node's initial value, which
     // this one will never hold.
     guard let newer, !node.hasVoters, !request.isHead, newer.generation > 0 else { return try next(nil) }
-    return try merge(seen: newer, for: request) { () throws(HTTPProblem) in try next(nil) }
+    return try merge(seen: newer, for: request) { () throws(RouteError) in try next(nil) }
   }
 
   /// Merges the client's last stamp, so that its reads are monotonic and its write comes after what it has seen.
   private func merge(
-    seen: Stamp, for request: RouteRequest, then next: @escaping @Sendable () throws(HTTPProblem) -> ResponseOrWait
-  ) throws(HTTPProblem)
+    seen: Stamp, for request: RouteRequest, then next: @escaping @Sendable () throws(RouteError) -> ResponseOrWait
+  ) throws(RouteError)
     -> ResponseOrWait
   {
     let lacks = "This node does not hold generation \(seen.generation) yet"
@@ -156,9 +156,9 @@ extension UnumRoutes {
     // The stamp's lineage is unknown until a datagram from its writer arrives.
     return ask { [self] in
       node.merge(seen, .unknown, from: "client", via: writer(of: request), completion: $0)
-    } then: { result throws(HTTPProblem) in
+    } then: { result throws(RouteError) in
       guard case .failure(let error) = result else { return try next() }
-      guard let ceiling = error.ceiling else { throw HTTPProblem(error) }
+      guard let ceiling = error.ceiling else { throw RouteError(error) }
       // If members hold the stamp, this node will have it in a moment.
       throw .notNow(
         "above_ceiling",
@@ -167,7 +167,7 @@ extension UnumRoutes {
   }
 
   /// Takes a watcher's slot, and authorizes again, because an earlier change of tokens would not have cancelled it.
-  private func slot(for request: RouteRequest) throws(HTTPProblem) -> WatcherRegistry.Slot {
+  private func slot(for request: RouteRequest) throws(RouteError) -> WatcherRegistry.Slot {
     let slot = try watchers.enter(request.client, hasWritten: request.isWrite)
     try authorize(request)
     return slot
@@ -178,7 +178,7 @@ extension UnumRoutes {
 
 extension UnumRoutes {
   /// Answers `/get`: at once, or when the value changes.
-  private func get(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
+  private func get(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     let after = try request.stamp("after")
     let wait = try request.time("wait")
     guard after != nil || wait == nil else {
@@ -188,8 +188,8 @@ extension UnumRoutes {
     if request.target.parameters.isEmpty, case let stamp = node.current, !node.lacksValue(holding: stamp) {
       return try read(stamp, for: request)
     }
-    return try catchUp(for: request) { [self] agreed throws(HTTPProblem) in
-      try withStamp(agreed) { [self] stamp throws(HTTPProblem) in
+    return try catchUp(for: request) { [self] agreed throws(RouteError) in
+      try withStamp(agreed) { [self] stamp throws(RouteError) in
         if let after { return try poll(request, after: after, for: wait ?? .zero) }
         return try read(stamp, for: request)
       }
@@ -199,13 +199,13 @@ extension UnumRoutes {
   /// Continues with the linearizable read's stamp, or else the node's. A node that does not know the value yet waits as
   /// it does for a write, and then refuses: pollers would take its initial value for the cluster's.
   private func withStamp(
-    _ agreed: Stamp? = nil, then next: @escaping @Sendable (Stamp) throws(HTTPProblem) -> ResponseOrWait
+    _ agreed: Stamp? = nil, then next: @escaping @Sendable (Stamp) throws(RouteError) -> ResponseOrWait
   )
-    throws(HTTPProblem) -> ResponseOrWait
+    throws(RouteError) -> ResponseOrWait
   {
     let stamp = agreed ?? node.current
     guard agreed == nil, node.lacksValue(holding: stamp) else { return try next(stamp) }
-    return .task { [node] () async throws(HTTPProblem) in
+    return .task { [node] () async throws(RouteError) in
       await node.waitBrieflyForValue()
       let stamp = node.current
       guard node.lacksValue(holding: stamp) else { return try next(stamp) }
@@ -214,7 +214,7 @@ extension UnumRoutes {
     }
   }
 
-  private func read(_ stamp: Stamp, for request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
+  private func read(_ stamp: Stamp, for request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     let tags = request.fields["if-none-match"]
     if let time = request.fields["prefer"].flatMap(WaitTime.preferred), let known = tags.flatMap({ Stamp(text: $0) }) {
       return try poll(request, after: known, for: time)
@@ -227,16 +227,16 @@ extension UnumRoutes {
   }
 
   /// Answers `/check`, for probes and proxies. The response omits the value, because a proxy may pass it on.
-  private func check(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
+  private func check(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     let isExpected = try request.expectation()
     let status = try request.parameter("else", is: "a status from 400 to 499, or 503") { text in
       UInt16(text).flatMap {
         (400..<500).contains($0) || $0 == 503 ? HTTPResponse.Status(code: Int($0), reasonPhrase: "Check Failed") : nil
       }
     }
-    return try withStamp { stamp throws(HTTPProblem) in
+    return try withStamp { stamp throws(RouteError) in
       guard isExpected(stamp.value) else {
-        throw HTTPProblem(
+        throw RouteError(
           status ?? .serviceUnavailable, "check_failed", "The value is not the one that was checked for.")
       }
       return .ready(RouteResponse(request.format, text: "ok\n", json: ["ok": true]))
@@ -257,7 +257,7 @@ extension UnumRoutes {
   }
 
   /// A long poll: answers once the value is news to the client. A node that is behind withholds its own.
-  private func poll(_ request: RouteRequest, after known: Stamp, for time: Duration) throws(HTTPProblem)
+  private func poll(_ request: RouteRequest, after known: Stamp, for time: Duration) throws(RouteError)
     -> ResponseOrWait
   {
     let answer: @Sendable () -> ResponseOrWait = { [self] in
@@ -268,7 +268,7 @@ extension UnumRoutes {
     }
     guard time > .zero, !request.isHead, !node.current.isNews(after: known) else { return answer() }
     let slot = try slot(for: request)
-    return .task { [node] () async throws(HTTPProblem) in
+    return .task { [node] () async throws(RouteError) in
       defer { slot.leave() }
       let changes = node.changes(of: .value)
       slot.cancellation.whenCancelled { [wakeup = changes.wakeup] in wakeup.finish() }
@@ -277,7 +277,7 @@ extension UnumRoutes {
     }
   }
 
-  private func watch(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
+  private func watch(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     var topics = ChangeKinds.value
     for (name, topic) in [("state", ChangeKinds.readiness), ("members", .members), ("log", .log)]
     where request[name] != nil {
@@ -290,7 +290,7 @@ extension UnumRoutes {
     let last = request["flags"] != nil ? nil : request.fields["last-event-id"].flatMap { Stamp(text: $0) }
     let stream = EventStream(
       node: node, members: members, topics: topics, isForFlags: request["flags"] != nil, seen: last ?? after)
-    return try catchUp(for: request) { [self] _ throws(HTTPProblem) in
+    return try catchUp(for: request) { [self] _ throws(RouteError) in
       var response = RouteResponse(type: EventStream.mediaType)
       response.fields.add(clusterField)
       // This keeps nginx from holding back the stream.
@@ -309,12 +309,12 @@ extension UnumRoutes {
 
   /// Answers `/trace`, by default only on the node's machine, because traces show all messages. A local proxy connects
   /// from loopback for everybody, but usually adds a header that says so.
-  private func trace(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
+  private func trace(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     let isForwarded = request.fields.all.contains { name, _ in
       ["forwarded", "via", "x-real-ip"].contains { name.matches($0) } || name.matches("x-forwarded-", asPrefix: true)
     }
     guard configuration.showsTraces || request.client.isLocal && !isForwarded else {
-      throw HTTPProblem(
+      throw RouteError(
         .forbidden, "forbidden",
         "Only this node's own machine may ask for traces, and not through a proxy, unless any machine is allowed to.",
         about: [.showsTraces])
@@ -330,7 +330,7 @@ extension UnumRoutes {
       case .busy:
         throw .notNow("busy", "This node is making another trace; try again in a second.", status: .tooManyRequests)
       case .off:
-        throw HTTPProblem(
+        throw RouteError(
           .serviceUnavailable, "off", "This node records nothing: it has no memory for traces.", about: [.traceMemory])
       }
     }
@@ -340,10 +340,10 @@ extension UnumRoutes {
 // MARK: Writing
 
 extension UnumRoutes {
-  private func write(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
+  private func write(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     let write = try request.write(hasVoters: node.hasVoters)
     // The node checks this too, but by then `seen=` would be merged.
-    guard write.copies != .majority || node.knowsMajority else { throw HTTPProblem(.noSize) }
+    guard write.copies != .majority || node.knowsMajority else { throw RouteError(.noSize) }
     let slot = write.copies == nil ? nil : try slot(for: request)
     guard request["seen"] != nil else { return submit(write, for: request, waitingIn: slot) }
     return try catchUp(for: request) { [self] _ in submit(write, for: request, waitingIn: slot) }
@@ -357,9 +357,9 @@ extension UnumRoutes {
       let writer = History.Source.client(writer(of: request))
       guard let slot else { return node.submit(write, by: writer, completion: completion) }
       node.submit(write, by: writer, until: slot.cancellation, completion: completion)
-    } then: { [self] result throws(HTTPProblem) in
+    } then: { [self] result throws(RouteError) in
       slot?.leave()
-      let written = try result.mapError(HTTPProblem.init).get()
+      let written = try result.mapError(RouteError.init).get()
       // The token may have been revoked while the write waited, and a sum or a bit's write shows the whole value.
       guard allows(.read, in: request) else { return .ready(RouteResponse()) }
       return .ready(
@@ -374,16 +374,16 @@ extension UnumRoutes {
   }
 
   /// Merges a notify. The response has no body: only then can the Go tutorial's clients reuse a connection.
-  private func notify(_ request: RouteRequest) throws(HTTPProblem) -> ResponseOrWait {
+  private func notify(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     let (stamp, lineage, notifier) = try request.notify()
     return ask { [self] in
       node.merge(stamp, lineage, from: notifier, via: writer(of: request), completion: $0)
-    } then: { [self] result throws(HTTPProblem) in
+    } then: { [self] result throws(RouteError) in
       guard case .failure(let error) = result else { return .ready(RouteResponse()) }
       // Hide this error from non-readers: whether a stamp is ahead of the voters' would let them guess the value.
       if error.current != nil, !allows(.read, in: request) { return .ready(RouteResponse()) }
-      guard let ceiling = error.ceiling else { throw HTTPProblem(error) }
-      throw HTTPProblem(
+      guard let ceiling = error.ceiling else { throw RouteError(error) }
+      throw RouteError(
         .badRequest, "above_ceiling",
         "Generation \(stamp.generation) is above \(ceiling), the highest that anybody may supply now: the clock in "
           + "microseconds since 1970, plus a day.")

@@ -116,7 +116,7 @@ extension UnumRoutes {
 
   /// Runs the next step of a request that has waited, and turns an error into its response. The tokens may have changed
   /// meanwhile, so a read is authorized again, after the step has read the value.
-  func resume(_ request: RouteRequest, with step: () throws(HTTPProblem) -> ResponseOrWait) -> ResponseOrWait {
+  func resume(_ request: RouteRequest, with step: () throws(RouteError) -> ResponseOrWait) -> ResponseOrWait {
     let result = Result(catching: step)
     do {
       if request.specification.effect == .reads { try authorize(request) }
@@ -132,12 +132,12 @@ extension UnumRoutes {
       let result = try await work()
       return resume(request) { result }
     } catch {
-      return resume(request) { () throws(HTTPProblem) in throw error }
+      return resume(request) { () throws(RouteError) in throw error }
     }
   }
 
   /// Makes an error's response, with the ETag of the stamp that caused it, or of a write that was applied anyway.
-  private func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> ResponseOrWait {
+  private func refuse(_ request: RouteRequest, _ problem: RouteError) -> ResponseOrWait {
     var problem = problem
     if problem.reason == StoreError.Code.notReady.rawValue { problem.settings += node.detailedReadiness.settings }
     problem.detail = node.configuration.message(problem.detail, about: problem.settings)
@@ -150,7 +150,7 @@ extension UnumRoutes {
     }
     guard allows(.read, in: request) else {
       let detail = "The details name the value, so they need a token for reading."
-      return .ready(RouteResponse(HTTPProblem(problem.status, problem.reason, detail), request.format))
+      return .ready(RouteResponse(RouteError(problem.status, problem.reason, detail), request.format))
     }
     return .ready(response(about: stamp) { RouteResponse(problem, request.format, timeLeft: $0) })
   }
@@ -169,7 +169,7 @@ extension UnumRoutes {
       case .ready(let response): return finished(response, to: request)
       case .operation(let start, let next):
         let outcome = await withCheckedContinuation { waiting in start { waiting.resume(returning: $0) } }
-        result = resume(request) { () throws(HTTPProblem) in try next(outcome) }
+        result = resume(request) { () throws(RouteError) in try next(outcome) }
       case .task(let work): result = await resume(request, after: work)
       }
     }
@@ -216,7 +216,7 @@ extension UnumRoutes {
   }
 
   /// Refuses a client that lacks the route's rights. A notify that a member has signed needs no token.
-  func authorize(_ request: RouteRequest) throws(HTTPProblem) {
+  func authorize(_ request: RouteRequest) throws(RouteError) {
     guard !allows(request.specification.rights, in: request) else { return }
     if request.route == .notify, let signature = request.fields["unum-signature"], let notify = try? request.notify(),
       node.signatures?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true

@@ -56,7 +56,7 @@ struct ConnectionStateMachine {
     /// The request is complete. `mayBeStale` says that it is a write, and may have waited while the node stalled.
     case requestDecoded(mayBeStale: Bool)
     /// The arriving request is malformed, or cannot be taken.
-    indirect case requestFailed(HTTPProblem)
+    indirect case requestFailed(RouteError)
     case holdEnded
     case responseReady(isStream: Bool)
     case streamEnded
@@ -64,7 +64,7 @@ struct ConnectionStateMachine {
     case serverEntered(ServerPhase)
     case swept
     /// The connection must close now. A client that waits for a response gets this problem, or 504 for a write.
-    indirect case aborted(HTTPProblem)
+    indirect case aborted(RouteError)
     case closed
   }
 
@@ -77,7 +77,7 @@ struct ConnectionStateMachine {
     /// Give the request to the routes, and pass in `responseReady`.
     case start
     case respond(ResponseFraming)
-    indirect case refuse(HTTPProblem, ResponseFraming)
+    indirect case refuse(RouteError, ResponseFraming)
     case endChunks
     /// End the client's stream or long poll. A write goes on.
     case endWatch
@@ -198,12 +198,12 @@ struct ConnectionStateMachine {
   }
 
   /// Ends the connection with an error, because we cannot tell where the next request would begin.
-  private mutating func refuse(_ problem: HTTPProblem, isHead: Bool, at sweep: Int) -> Action {
+  private mutating func refuse(_ problem: RouteError, isHead: Bool, at sweep: Int) -> Action {
     enter(.answered, at: sweep)
     return .refuse(problem, ResponseFraming(hasBody: !isHead, isLast: true))
   }
 
-  private mutating func abort(because problem: HTTPProblem, at sweep: Int) -> Action? {
+  private mutating func abort(because problem: RouteError, at sweep: Int) -> Action? {
     let refusal: Action?
     switch state {
     case .receiving(let framer): refusal = refuse(problem, isHead: framer.isHead, at: sweep)
@@ -259,7 +259,7 @@ struct ConnectionStateMachine {
     }
     guard framer.room > 0 else {
       return refuse(
-        framer.summary == nil ? HTTPProblem(.headerOverflow) : .bodyTooLong, isHead: framer.isHead, at: sweep)
+        framer.summary == nil ? RouteError(.headerOverflow) : .bodyTooLong, isHead: framer.isHead, at: sweep)
     }
     guard input != .closed else { return flush(at: sweep) }
     guard framer.summary?.awaitsContinue == true else { return read() }

@@ -87,7 +87,7 @@ final class HTTPConnection: ChannelInboundHandler {
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    do throws(HTTPProblem) {
+    do throws(RouteError) {
       switch unwrapInboundIn(data) {
       case .head(let head):
         let request = try IncomingRequest(head, isSecure: client.isSecure, knownHost: &knownHost)
@@ -101,7 +101,7 @@ final class HTTPConnection: ChannelInboundHandler {
     }
   }
 
-  private func add(_ bytes: ByteBuffer) throws(HTTPProblem) {
+  private func add(_ bytes: ByteBuffer) throws(RouteError) {
     try request?.add(bytes)
     guard let body = request?.body, body.readableBytes > HTTPLimits.body else { return }
     table.charge(self, forBody: body.capacity)
@@ -109,7 +109,7 @@ final class HTTPConnection: ChannelInboundHandler {
 
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
     if error is IOError { return context.close(promise: nil) }
-    if let error = error as? HTTPParserError, error != .invalidEOFState { handle(.requestFailed(HTTPProblem(error))) }
+    if let error = error as? HTTPParserError, error != .invalidEOFState { handle(.requestFailed(RouteError(error))) }
   }
 
   func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -171,7 +171,7 @@ final class HTTPConnection: ChannelInboundHandler {
     case .ready(let response): answer(table.routes.finished(response, to: request))
     case .operation(let start, let next):
       start { [bound, routes = table.routes] outcome in
-        bound.run { $0.proceed(request, with: routes.resume(request) { () throws(HTTPProblem) in try next(outcome) }) }
+        bound.run { $0.proceed(request, with: routes.resume(request) { () throws(RouteError) in try next(outcome) }) }
       }
     case .task(let work):
       table.jobs.yield { [bound, routes = table.routes] in

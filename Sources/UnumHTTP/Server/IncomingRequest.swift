@@ -16,7 +16,7 @@ final class IncomingRequest {
 
   /// Validates the head with the checks that the decoder leaves to a server.
   /// - Parameter knownHost: the last host that this connection named, which need not be checked again.
-  init(_ head: HTTPRequestHead, isSecure: Bool, knownHost: inout String) throws(HTTPProblem) {
+  init(_ head: HTTPRequestHead, isSecure: Bool, knownHost: inout String) throws(RouteError) {
     guard head.version.major == 1 else { throw .otherProtocol }
     guard head.uri.utf8.count <= HTTPLimits.target else { throw .targetTooLong }
     method = head.method
@@ -26,7 +26,7 @@ final class IncomingRequest {
     if fields.host != knownHost { knownHost = try IncomingRequest.host(in: fields, isHTTP10: isHTTP10) }
     let expect = fields["expect"]
     guard expect?.matches("100-continue") ?? true else {
-      throw HTTPProblem(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")
+      throw RouteError(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")
     }
     // The decoder reads no more requests after an Upgrade field.
     let isLast = fields["upgrade"] != nil || (isHTTP10 || fields["connection"] != nil) && !head.isKeepAlive
@@ -42,7 +42,7 @@ final class IncomingRequest {
     guard summary.bodyLength <= summary.bodyLimit else { throw .bodyTooLong }
   }
 
-  private static func host(in fields: RequestFields, isHTTP10: Bool) throws(HTTPProblem) -> String {
+  private static func host(in fields: RequestFields, isHTTP10: Bool) throws(RouteError) -> String {
     let hosts = fields.values("host")
     // With several hosts, or none in HTTP/1.1, the target is ambiguous (RFC 9112, section 3.2).
     guard hosts.count == 1 || hosts.isEmpty && isHTTP10 else {
@@ -54,7 +54,7 @@ final class IncomingRequest {
   }
 
   /// Validates a host. The error does not repeat it, because a token may precede it, as passwords do in a URL.
-  private static func checked(host: String) throws(HTTPProblem) -> String {
+  private static func checked(host: String) throws(RouteError) -> String {
     guard Authority(host) != nil else {
       throw .badRequest("A request names its host as in node1:8080 or [fd00::1]:8080, and this one does not.")
     }
@@ -64,7 +64,7 @@ final class IncomingRequest {
   /// Reduces the target to a path and a query, in ASCII. A server must take `http://host/get` too, whose host overrides
   /// the field (RFC 9112, section 3.2.2), and `OPTIONS *`.
   private static func pathAndQuery(of head: HTTPRequestHead, isSecure: Bool, _ fields: inout RequestFields)
-    throws(HTTPProblem)
+    throws(RouteError)
     -> String
   {
     var target = head.uri
@@ -84,7 +84,7 @@ final class IncomingRequest {
     return "/" + rest[authority.endIndex...]
   }
 
-  func add(_ more: ByteBuffer) throws(HTTPProblem) {
+  func add(_ more: ByteBuffer) throws(RouteError) {
     guard (body?.readableBytes ?? 0) + more.readableBytes <= summary.bodyLimit else { throw .bodyTooLong }
     body.setOrWriteImmutableBuffer(more)
   }

@@ -8,7 +8,7 @@ import UnumText
 /// It is checked when it is made, so that a mistake is one error, and not a failed handshake for every client.
 public struct ServerCertificate: Sendable {
   /// Why a chain and a key cannot be used.
-  public struct Problem: Error, Equatable, Sendable, CustomStringConvertible {
+  public struct LoadError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Whether the problem is with the key, and not the chain.
     public let isOfKey: Bool
     /// What is wrong. The text never quotes the key.
@@ -30,9 +30,9 @@ public struct ServerCertificate: Sendable {
   /// - Parameters:
   ///   - chain: in PEM format: the server's certificate, and then those of intermediate authorities.
   ///   - key: in PEM format, without a passphrase.
-  public init(chain: String, key: String) throws(Problem) {
+  public init(chain: String, key: String) throws(LoadError) {
     guard let chain = try? NIOSSLCertificate.fromPEMBytes(Array(chain.utf8)), let own = chain.first else {
-      throw Problem(isOfKey: false, problem: "no certificate can be read from it", remedy: "give one in PEM format")
+      throw LoadError(isOfKey: false, problem: "no certificate can be read from it", remedy: "give one in PEM format")
     }
     try Self.checkDates(of: own)
     expiry = Self.text(seconds: own.notValidAfter)
@@ -54,33 +54,33 @@ public struct ServerCertificate: Sendable {
     do {
       context = try NIOSSLContext(configuration: configuration)
     } catch NIOSSLError.failedToLoadPrivateKey {
-      throw Problem(
+      throw LoadError(
         isOfKey: true, problem: "the key does not belong to the certificate",
         remedy: "give the key that it was made for, and put the server's own certificate first in its file")
     } catch {
-      throw Problem(
+      throw LoadError(
         isOfKey: false, problem: "TLS cannot use this certificate", remedy: "give one for signing with RSA or ECDSA")
     }
   }
 
-  private static func privateKey(_ text: String) throws(Problem) -> NIOSSLPrivateKey {
+  private static func privateKey(_ text: String) throws(LoadError) -> NIOSSLPrivateKey {
     // Without a callback, the library may ask the terminal for a passphrase.
     let key = try? NIOSSLPrivateKey(bytes: Array(text.utf8), format: .pem) { (give: ([UInt8]) -> Void) in give([]) }
     guard let key else {
-      throw Problem(
+      throw LoadError(
         isOfKey: true, problem: "no private key can be read from it",
         remedy: "give one in PEM format, without a passphrase")
     }
     return key
   }
 
-  private static func checkDates(of certificate: NIOSSLCertificate) throws(Problem) {
+  private static func checkDates(of certificate: NIOSSLCertificate) throws(LoadError) {
     let now = Int(Now.timeOfDay / 1_000_000)
     let from = certificate.notValidBefore
     let until = certificate.notValidAfter
     guard now < from || now > until else { return }
     let fault = now < from ? "is not valid before \(text(seconds: from))" : "expired at \(text(seconds: until))"
-    throw Problem(
+    throw LoadError(
       isOfKey: false, problem: "the certificate \(fault)", remedy: "get another, or correct this machine's clock")
   }
 

@@ -56,7 +56,7 @@ package final class NameResolver: Sendable {
   /// progress, so that a resolver that hangs for half a minute cannot fill the thread pool with one name.
   package func resolve(seed: Int) {
     guard seeds.indices.contains(seed) else { return }
-    guard let host = seeds[seed] else { return deliver(seed, .failure(LookupFailure("not a host or host:port"))) }
+    guard let host = seeds[seed] else { return deliver(seed, .failure(LookupError("not a host or host:port"))) }
     if let numeric = Address(ip: host.host, port: host.port) { return deliver(seed, .success([numeric])) }
     let isFirst = state.withLockedValue { state in
       defer { state.inFlight[seed] = true }
@@ -65,12 +65,12 @@ package final class NameResolver: Sendable {
     guard isFirst else { return }
     NameResolver.lookUp(host, on: loop, threads: threads).whenComplete { [self] result in
       state.withLockedValue { $0.inFlight[seed] = false }
-      deliver(seed, result.mapError { $0 as? LookupFailure ?? LookupFailure("\($0)") })
+      deliver(seed, result.mapError { $0 as? LookupError ?? LookupError("\($0)") })
     }
   }
 
   /// Calls the receiver, always from the loop and never from within `resolve`, so that the caller is not re-entered.
-  private func deliver(_ seed: Int, _ result: Result<[Address], LookupFailure>) {
+  private func deliver(_ seed: Int, _ result: Result<[Address], LookupError>) {
     loop.execute { [self] in
       switch result.flatMap(usable) {
       case .success(let addresses):
@@ -89,14 +89,14 @@ package final class NameResolver: Sendable {
     }
   }
 
-  private func usable(_ addresses: [Address]) -> Result<[Address], LookupFailure> {
+  private func usable(_ addresses: [Address]) -> Result<[Address], LookupError> {
     let usable = addresses.filter { bound.canSend(to: $0) && $0.isReachable }
     if usable.isEmpty, let other = addresses.first(where: \.isReachable) {
       let reason = "only to \(other.isIPv4 ? "IPv4" : "IPv6"), such as \(other), but this node is bound to \(bound)"
-      return .failure(LookupFailure("\(reason): the bind address [::]:\(bound.port) takes both families"))
+      return .failure(LookupError("\(reason): the bind address [::]:\(bound.port) takes both families"))
     }
     if usable.isEmpty, !addresses.isEmpty {
-      return .failure(LookupFailure("no address that this socket can send to, only \(addresses[0])"))
+      return .failure(LookupError("no address that this socket can send to, only \(addresses[0])"))
     }
     return .success(Array(usable.prefix(NameResolver.maximumAddresses)))
   }

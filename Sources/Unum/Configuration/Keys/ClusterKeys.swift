@@ -10,8 +10,8 @@ public struct ClusterKeys: Sendable {
   ///   - text: a key on each line, as ``generate()`` makes it. Empty lines and those that begin with `#` are skipped.
   ///   - mode: how to treat plain datagrams, unless a line of the text names another mode. Such a line is how a running
   ///     cluster gets its first key without a restart.
-  /// - Throws: a ``SecretProblem`` if a line is not a key, or there is no key.
-  public init(text: String, mode: EncryptionMode = .require) throws(SecretProblem) {
+  /// - Throws: a ``SecretError`` if a line is not a key, or there is no key.
+  public init(text: String, mode: EncryptionMode = .require) throws(SecretError) {
     ring = try ClusterKeys.ring(in: Array(text.utf8), mode: mode)
   }
 
@@ -20,27 +20,27 @@ public struct ClusterKeys: Sendable {
 
   private static let remedy = "write one key per line, as unum keygen prints it"
 
-  package static func ring(in text: [UInt8], mode: EncryptionMode) throws(SecretProblem) -> KeyRing<ClusterKey> {
+  package static func ring(in text: [UInt8], mode: EncryptionMode) throws(SecretError) -> KeyRing<ClusterKey> {
     var keys: [ClusterKey] = []
     var mode = mode
     for (number, words) in SecretFileParser.lines(in: text) {
       guard words.count == 1 else {
-        throw SecretProblem(problem: "line \(number) is not a single word", remedy: remedy)
+        throw SecretError(problem: "line \(number) is not a single word", remedy: remedy)
       }
       if let named = EncryptionMode(rawValue: String(decoding: words[0], as: UTF8.self)) {
         mode = named
         continue
       }
       guard let key = Base64.bytes(words[0]).flatMap({ ClusterKey($0) }) else {
-        throw SecretProblem(
+        throw SecretError(
           problem: "line \(number) is not a key of \(ClusterKey.size) bytes in base64", remedy: remedy)
       }
       guard !keys.contains(key) else {
-        throw SecretProblem(problem: "line \(number) repeats a key", remedy: "leave it out")
+        throw SecretError(problem: "line \(number) repeats a key", remedy: "leave it out")
       }
       keys.append(key)
     }
-    guard let ring = KeyRing(keys, mode: mode) else { throw SecretProblem(problem: "has no key", remedy: remedy) }
+    guard let ring = KeyRing(keys, mode: mode) else { throw SecretError(problem: "has no key", remedy: remedy) }
     return ring
   }
 }

@@ -227,7 +227,7 @@ extension Notifier {
       case .failure(let error):
         connection.close()
         // After a timeout, we closed the connection ourselves.
-        if !isFresh, (error as? NotifyFailure) != .timedOut { reportEnd(key) }
+        if !isFresh, (error as? NotifyError) != .timedOut { reportEnd(key) }
         // A peer may close a kept connection just when we use it. That says nothing about the peer, and sending a
         // notify twice does no harm, so try a new connection.
         guard !isFresh, !state.value.isClosed, let destination = state.value.peers[key]?.destination else {

@@ -40,7 +40,7 @@ final class NotifyConnection: Sendable {
     _ addresses: [Address], on loop: any EventLoop, times: NotifyTimeouts
   ) -> EventLoopFuture<NotifyConnection> {
     let usable = addresses.filter(\.isReachable).prefix(maximumAddresses)
-    guard let first = usable.first else { return loop.makeFailedFuture(NotifyFailure.noAddress) }
+    guard let first = usable.first else { return loop.makeFailedFuture(NotifyError.noAddress) }
     return usable.dropFirst().reduce(open(first, on: loop, times: times)) { attempt, address in
       attempt.flatMapError { _ in open(address, on: loop, times: times) }
     }
@@ -96,7 +96,7 @@ final class NotifyConnection: Sendable {
     let handler = self.handler.value
     handler.expect(promise)
     let timeout = channel.eventLoop.assumeIsolated().scheduleTask(in: answerTime) {
-      handler.fail(NotifyFailure.timedOut)
+      handler.fail(NotifyError.timedOut)
     }
     promise.futureResult.whenComplete { _ in timeout.cancel() }
     channel.write(HTTPClientRequestPart.head(head), promise: nil)
@@ -106,7 +106,7 @@ final class NotifyConnection: Sendable {
 }
 
 /// Why a post got no answer.
-enum NotifyFailure: Error {
+enum NotifyError: Error {
   case noAddress, timedOut, tooLong, unsolicited, closed
 }
 
@@ -137,14 +137,14 @@ final class NotifyHandler: ChannelInboundHandler {
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    guard promise != nil else { return end(context, NotifyFailure.unsolicited) }
+    guard promise != nil else { return end(context, NotifyError.unsolicited) }
     switch unwrapInboundIn(data) {
     case .head(let head): self.head = head
     case .body(let bytes):
       bodySize += bytes.readableBytes
-      if bodySize > NotifyHandler.maximumBody { end(context, NotifyFailure.tooLong) }
+      if bodySize > NotifyHandler.maximumBody { end(context, NotifyError.tooLong) }
     case .end:
-      guard let head else { return end(context, NotifyFailure.unsolicited) }
+      guard let head else { return end(context, NotifyError.unsolicited) }
       // Take the promise before the connection closes, which would otherwise fail the request.
       let promise = self.promise
       self.promise = nil
@@ -158,7 +158,7 @@ final class NotifyHandler: ChannelInboundHandler {
 
   func errorCaught(context: ChannelHandlerContext, error: any Error) { end(context, error) }
 
-  func channelInactive(context: ChannelHandlerContext) { fail(NotifyFailure.closed) }
+  func channelInactive(context: ChannelHandlerContext) { fail(NotifyError.closed) }
 
   private func end(_ context: ChannelHandlerContext, _ error: any Error) {
     fail(error)

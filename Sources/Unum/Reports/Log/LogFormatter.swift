@@ -278,7 +278,7 @@ extension LogFormatter {
   }
 }
 
-extension ForcedWrite.Obstacle {
+extension ForcedWrite.ObstacleError {
   /// The warning for the log and for the client.
   func warning(about stamp: Stamp) -> String {
     let cause =

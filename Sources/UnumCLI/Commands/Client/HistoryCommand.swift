@@ -76,7 +76,7 @@ struct HistoryCommand: AsyncParsableCommand {
     return answers
   }
 
-  private struct Unreadable: Error, CustomStringConvertible {
+  private struct UnreadableHistoryError: Error, CustomStringConvertible {
     let description: String
   }
 
@@ -84,7 +84,7 @@ struct HistoryCommand: AsyncParsableCommand {
     do {
       let text = try await node.history(as: .json)
       return JSON.value(NodeHistory.self, from: text).map { .success($0) }
-        ?? .failure(Unreadable(description: "the answer of \(node.addresses[0]) is not a history"))
+        ?? .failure(UnreadableHistoryError(description: "the answer of \(node.addresses[0]) is not a history"))
     } catch {
       return .failure(error)
     }

@@ -33,7 +33,7 @@ struct KeygenCommand: ParsableCommand {
   }
 
   /// Writes the files of keys and tokens: both, or neither.
-  private static func fill(_ secrets: SecretsDirectory) throws(OutputFailure) {
+  private static func fill(_ secrets: SecretsDirectory) throws(OutputError) {
     let tokens = [("read", "reader"), ("write", "writer"), ("admin", "admin")].map { "\($0) \(token()) \($1)\n" }
     let files = [
       (secrets.path(of: .keys), ClusterKeys.generate() + "\n"), (secrets.path(of: .tokens), tokens.joined()),
@@ -60,7 +60,7 @@ struct KeygenCommand: ParsableCommand {
       for path in created { try? Directory.remove(path) }
       let exists = "it exists, and a cluster may be using it; name another directory"
       let problem = FilePath(current).explanation(of: error)
-      throw OutputFailure(output: current, reason: error as? Errno == .fileExists ? exists : problem.description)
+      throw OutputError(output: current, reason: error as? Errno == .fileExists ? exists : problem.description)
     }
   }
 

@@ -49,7 +49,7 @@ struct MembersCommand: AsyncParsableCommand {
         // The nodes may get new tokens before we do.
         if !isRefused { Terminal.printError("the node no longer takes the token; trying again") }
         isRefused = true
-      } catch let failure as NodeFailure {
+      } catch let failure as NodeError {
         Terminal.printError("\(failure); trying again")
       }
       try await Task.sleep(for: .seconds(1))

@@ -13,7 +13,7 @@ struct VoterHealthCheck {
   /// A client of the nodes that the user has named.
   let client: ClusterClient
 
-  private struct NotVoting: Error {
+  private struct NotVotingError: Error {
     let reason: String
   }
 
@@ -25,7 +25,7 @@ struct VoterHealthCheck {
     do {
       try await check(at: find())
       return nil
-    } catch let failure as NotVoting {
+    } catch let failure as NotVotingError {
       return failure.reason
     } catch let error as StoreError where error.code == .unavailable {
       return error.failures.map(\.description).joined(separator: "; ")
@@ -40,13 +40,13 @@ struct VoterHealthCheck {
     let list = try await client.members()
     _ = try state(in: list)
     guard let member = list.members.first(where: { $0.isActive && $0.name == name }) else {
-      throw NotVoting(reason: "\(shownName) is away")
+      throw NotVotingError(reason: "\(shownName) is away")
     }
     // A token that was meant for loopback must not travel without TLS.
     let ways = client.hasToken && list.httpsPort == nil ? [] : member.clients(like: client, securePort: list.httpsPort)
     for way in ways.dropLast() where (try? await way.members()) != nil { return way }
     guard let last = ways.last else {
-      throw NotVoting(reason: "unknown, because \(shownName) itself must be asked; add its address to the command")
+      throw NotVotingError(reason: "unknown, because \(shownName) itself must be asked; add its address to the command")
     }
     return last
   }
@@ -62,24 +62,24 @@ struct VoterHealthCheck {
   private func requireVoting(at voter: ClusterClient) async throws {
     let list = try await voter.members()
     guard isOwn(list) else {
-      throw NotVoting(reason: "another node than \(shownName) answers at \(voter.addresses.joined())")
+      throw NotVotingError(reason: "another node than \(shownName) answers at \(voter.addresses.joined())")
     }
     let state = try state(in: list)
     guard state == .voting else {
-      throw NotVoting(reason: "\(shownName) reports its own state as \(state.inWords)")
+      throw NotVotingError(reason: "\(shownName) reports its own state as \(state.inWords)")
     }
   }
 
   private func isOwn(_ list: MemberList) -> Bool { list.members.contains { $0.isSelf && $0.name == name } }
 
   private func state(in list: MemberList) throws -> VoterState {
-    guard let consensus = list.consensus else { throw NotVoting(reason: "the cluster has no voters (VOTERS)") }
+    guard let consensus = list.consensus else { throw NotVotingError(reason: "the cluster has no voters (VOTERS)") }
     guard let voter = consensus.voters.first(where: { $0.name == name }) else {
-      throw NotVoting(
+      throw NotVotingError(
         reason: "\(shownName) is not among the voters, which are \(UntrustedText.list(consensus.voters.map(\.name)))")
     }
     guard !consensus.duplicated.contains(name) else {
-      throw NotVoting(reason: "several live members are named \(shownName); stop all but one")
+      throw NotVotingError(reason: "several live members are named \(shownName); stop all but one")
     }
     return voter.state
   }

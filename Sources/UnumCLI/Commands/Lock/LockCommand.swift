@@ -28,7 +28,7 @@ struct LockCommand: AsyncParsableCommand {
   }
 
   /// Thrown when a signal ends the wait for the lock.
-  private struct Interruption: Error {
+  private struct InterruptionError: Error {
     let signal: UnixSignal
   }
 
@@ -172,7 +172,7 @@ struct LockCommand: AsyncParsableCommand {
     try await withThrowingTaskGroup(of: UInt64?.self) { tasks in
       tasks.addTask { try await waiter.acquire(within: limit) }
       tasks.addTask {
-        for await signal in signals { throw Interruption(signal: signal) }
+        for await signal in signals { throw InterruptionError(signal: signal) }
         return nil
       }
       defer { tasks.cancelAll() }
@@ -183,7 +183,7 @@ struct LockCommand: AsyncParsableCommand {
 
   private func outcome(afterWait error: any Error, of client: ClusterClient) -> LockHolder.Outcome {
     switch error {
-    case let interruption as Interruption: return .ended(.signaled(interruption.signal.rawValue))
+    case let interruption as InterruptionError: return .ended(.signaled(interruption.signal.rawValue))
     case let code as ExitCode: return .failed(status: code.rawValue)
     case let error as StoreError where error.code == .noVoters:
       Terminal.printError("a lock needs voters, and this cluster has none; start its nodes with --voters")

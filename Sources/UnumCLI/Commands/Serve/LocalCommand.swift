@@ -76,7 +76,7 @@ struct LocalCommand: AsyncParsableCommand {
 }
 
 /// The error for an HTTP port that is in use. It names this subcommand's option.
-struct LocalPortInUse: Error, CustomStringConvertible {
+struct LocalPortInUseError: Error, CustomStringConvertible {
   var problem: String
   var description: String { "\(problem); stop it or choose other ports with --http-port (0 picks free ones)" }
 }
@@ -101,8 +101,8 @@ private struct LocalCluster: Service {
         do {
           try await server.node.waitUntilStarted()
         } catch let error as StartError where error.cause == .portInUse {
-          throw LocalPortInUse(problem: error.problem)
-        } catch is UnumNode.Stopped {
+          throw LocalPortInUseError(problem: error.problem)
+        } catch is UnumNode.StoppedError {
           return try await tasks.waitForAll()
         }
         started.append(server)

@@ -20,7 +20,7 @@ final class SessionKeeper: Sendable {
         try file.merge(session, isReset: isReset)
         if last != nil { Terminal.printError("session file \(file.path): can be written again", level: .notice) }
         last = nil
-      } catch let failure as OutputFailure {
+      } catch let failure as OutputError {
         if failure.description != last?.text { Terminal.printError("\(failure); trying again") }
         last = (failure.description, isReset)
       }

@@ -6,7 +6,7 @@
 
 package enum ForcedWrite {
   /// Why a node makes a plain write instead.
-  package enum Obstacle: Error, Equatable, Sendable {
+  package enum ObstacleError: Error, Equatable, Sendable {
     /// The node's clock is before the day of the release.
     case beforeRelease
     /// The node's own stamp is ahead of its clock by this many milliseconds, so other sides may be ahead too.
@@ -16,7 +16,7 @@ package enum ForcedWrite {
   /// How many milliseconds a stamp may be ahead: what a burst of writes adds, or a good clock is off by.
   private static let tolerance: UInt64 = 1000
 
-  static func generation(onTopOf latest: Stamp, _ context: Context) -> Result<UInt64, Obstacle> {
+  static func generation(onTopOf latest: Stamp, _ context: Context) -> Result<UInt64, ObstacleError> {
     guard context.now.wall >= context.settings.released else { return .failure(.beforeRelease) }
     let (held, clock) = (latest.lastGeneration, context.clockMilliseconds)
     return held <= clock + tolerance

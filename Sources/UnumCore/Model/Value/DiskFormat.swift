@@ -40,7 +40,7 @@ package struct DiskFormat: Sendable {
   }
 
   /// Why a file is refused. A node that guessed might bring back a replaced value, or lose an acknowledged one.
-  package enum Damage: Error, Equatable {
+  package enum ReadError: Error, Equatable {
     case length(Int)
     /// No record is intact.
     case unreadable
@@ -79,7 +79,7 @@ package struct DiskFormat: Sendable {
   /// Continues after a file's newest record. `isDamaged` reports a record torn by a crash, which loses nothing.
   package static func reading(
     _ bytes: [UInt8], cluster: UInt64
-  ) throws(Damage) -> (store: DiskFormat, isDamaged: Bool) {
+  ) throws(ReadError) -> (store: DiskFormat, isDamaged: Bool) {
     guard bytes.count == size else { throw .length(bytes.count) }
     let offsets = copyOffsets.flatMap { stride(from: $0, to: $0 + copySize, by: blockSize) }
     let records = offsets.compactMap { record(in: bytes[$0..<$0 + recordSize]) }

@@ -2,14 +2,14 @@
 
 extension Write.Change {
   /// Why a change cannot be made to a stamp.
-  enum Refusal: Error {
+  enum ApplyError: Error {
     case overflow
     /// An addition or a single bit would also have to change the value that follows the timer.
     case timerRunning
   }
 
   /// The value and the timer after this change, which must be valid.
-  func applied(to stamp: Stamp) throws(Refusal) -> (value: Int64, timer: Stamp.Timer?) {
+  func applied(to stamp: Stamp) throws(ApplyError) -> (value: Int64, timer: Stamp.Timer?) {
     switch self {
     case .set(let value): return (value, nil)
     case .setTimed(let value, let duration, let then):

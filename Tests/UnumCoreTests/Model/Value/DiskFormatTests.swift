@@ -45,8 +45,8 @@ import Testing
     }
   }
 
-  private func read(_ file: [UInt8]) -> Result<DiskFormat.Entry, DiskFormat.Damage> {
-    do throws(DiskFormat.Damage) {
+  private func read(_ file: [UInt8]) -> Result<DiskFormat.Entry, DiskFormat.ReadError> {
+    do throws(DiskFormat.ReadError) {
       return .success(try DiskFormat.reading(file, cluster: DiskFormatTests.cluster).store.last)
     } catch {
       return .failure(error)

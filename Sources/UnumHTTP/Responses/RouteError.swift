@@ -7,7 +7,7 @@ import HTTPTypes
 import Unum
 import UnumText
 
-struct HTTPProblem: Error, Sendable {
+struct RouteError: Error, Sendable {
   var status: HTTPResponse.Status
   /// A word in snake_case, by which programs tell errors of one status apart. Unlike `detail`, it never changes.
   var reason: String
@@ -28,25 +28,25 @@ struct HTTPProblem: Error, Sendable {
     self.settings = settings
   }
 
-  static func badRequest(_ detail: String) -> HTTPProblem { HTTPProblem(.badRequest, "bad_request", detail) }
+  static func badRequest(_ detail: String) -> RouteError { RouteError(.badRequest, "bad_request", detail) }
 
   /// A transient error, with `Retry-After`.
   static func notNow(_ reason: String, _ detail: String, status: HTTPResponse.Status = .serviceUnavailable)
-    -> HTTPProblem
+    -> RouteError
   {
-    var problem = HTTPProblem(status, reason, detail)
+    var problem = RouteError(status, reason, detail)
     problem.fields = ["Retry-After": "1"]
     return problem
   }
 
   /// The error for an unknown path. It does not repeat the target, which might contain a token.
-  static let noSuchPath = HTTPProblem(
+  static let noSuchPath = RouteError(
     .notFound, "not_found",
     "There is no such path here; the paths are "
       + Route.allCases.map(\.specification).map { $0.path + ($0.arguments ?? "") }.joined(separator: ", ") + ".")
 
   /// The error for a token in cleartext. The token is already exposed, but the refusal gets the client fixed.
-  static let tokenInClear = HTTPProblem(
+  static let tokenInClear = RouteError(
     .forbidden, "tls_needed",
     "Nothing was done: from other machines, this node takes tokens only over https://. This one was not encrypted, so "
       + "replace it if anyone could listen.")
@@ -63,7 +63,7 @@ struct HTTPProblem: Error, Sendable {
       default: error.description
       }
     let reason = error.code.rawValue
-    self = error.code.isRetryable ? .notNow(reason, detail) : HTTPProblem(error.code.status, reason, detail)
+    self = error.code.isRetryable ? .notNow(reason, detail) : RouteError(error.code.status, reason, detail)
     settings = error.code == .noSize ? [.size] : error.code == .noVoters ? [.voters] : []
     receipt = error.receipt
     current = error.current
@@ -81,7 +81,7 @@ extension StoreError.Code {
   }
 }
 
-extension HTTPProblem: Encodable {
+extension RouteError: Encodable {
   private enum CodingKeys: CodingKey { case type, title, status, detail, reason }
 
   /// Encodes problem details. The type `about:blank` adds nothing to the status (RFC 9457, section 4.2.1).
@@ -98,7 +98,7 @@ extension HTTPProblem: Encodable {
 }
 
 extension RouteResponse {
-  init(_ problem: HTTPProblem, _ format: ResponseFormat, timeLeft: Duration? = nil) {
+  init(_ problem: RouteError, _ format: ResponseFormat, timeLeft: Duration? = nil) {
     switch format {
     case .text: self.init(problem.detail + "\n", type: RouteResponse.plainText)
     case .json: self.init(JSON.text(JSON.WithTimeLeft(problem, timeLeft)) + "\n", type: "application/problem+json")

@@ -6,7 +6,7 @@
 import ArgumentParser
 import Unum
 
-enum UsageError {
+enum UsageAdvice {
   private static var commands: [String] {
     RootCommand.configuration.subcommands.compactMap { $0.configuration.commandName }
   }

@@ -3,29 +3,29 @@
 import HTTPTypes
 import NIOHTTP1
 
-extension HTTPProblem {
-  static let targetTooLong = HTTPProblem(
+extension RouteError {
+  static let targetTooLong = RouteError(
     .uriTooLong, "too_large", "A request's target has at most \(HTTPLimits.target) bytes.")
-  static let bodyTooLong = HTTPProblem(
+  static let bodyTooLong = RouteError(
     .contentTooLarge, "too_large",
     "A body has at most \(HTTPLimits.body) bytes, or \(HTTPLimits.context) for flags; "
       + "POST /set needs only the value, and flags only the targetingKey.")
   static let tooManyBodies = notNow(
     "overloaded", "This node is receiving as many large bodies as it may; send yours again, or a smaller one.")
-  static let tooSlow = HTTPProblem(
+  static let tooSlow = RouteError(
     .requestTimeout, "too_slow", "The request did not arrive in full within \(HTTPLimits.requestSeconds) seconds.")
   static let evicted = notNow(
     "overloaded", "This node has as many connections open as it may; those that waited longest were closed.")
   static let stopped = notNow("not_ready", "This node is stopping; ask another node.")
   static let stalled = notNow(
     "stalled", "This node stalled while your write waited, and did not apply it; send it again.")
-  static let otherProtocol = HTTPProblem(
+  static let otherProtocol = RouteError(
     .httpVersionNotSupported, "bad_request",
     "This server speaks only HTTP/1.1 and HTTP/1.0, in lines that end in CR and LF.")
 
   /// The error for a write that has begun, and whose connection must close before its result is known.
-  static func interrupted(by cause: HTTPProblem) -> HTTPProblem {
-    HTTPProblem(
+  static func interrupted(by cause: RouteError) -> RouteError {
+    RouteError(
       .gatewayTimeout, "unknown",
       "\(cause.detail) Your write had begun, and may have taken effect, or may still do so. Sending it again is safe "
         + "only if it has a condition, and keeps the same one.")

@@ -8,21 +8,21 @@ import SystemPackage
 
 extension StoreError {
   /// The failure at each address, if the error comes from a ``ClusterClient``.
-  public var failures: [NodeFailure] { causes.compactMap { $0 as? NodeFailure } }
+  public var failures: [NodeError] { causes.compactMap { $0 as? NodeError } }
   /// The last error that a node sent to a ``ClusterClient``.
-  public var refusal: NodeProblem? { failures.compactMap(\.refusal).last }
+  public var refusal: NodeRefusal? { failures.compactMap(\.refusal).last }
 
   static let cancelled = StoreError(.cancelled, "the request was cancelled")
 
   static func invalid(_ problem: String) -> StoreError { StoreError(.invalid, problem) }
 
-  static func unavailable(_ failures: [NodeFailure]) -> StoreError {
+  static func unavailable(_ failures: [NodeError]) -> StoreError {
     let lack = failures.contains(where: \.isFromNode) ? "can do that now" : "answered"
     return StoreError(.unavailable, "no node \(lack) (\(failures.inWords))", causes: failures)
   }
 
   /// A node's own error, with its code and its message.
-  static func refused(_ failure: NodeFailure) -> StoreError {
+  static func refused(_ failure: NodeError) -> StoreError {
     guard let refusal = failure.refusal else { return .unavailable([failure]) }
     let code = refusal.reason.flatMap(Code.init(rawValue:)) ?? .refused
     let receipt = Receipt(json: refusal.body)
@@ -31,7 +31,7 @@ extension StoreError {
   }
 
   /// The error that ends a write; nil if the write certainly was not taken, and the next node may get it.
-  init?(endingWrite failure: NodeFailure) {
+  init?(endingWrite failure: NodeError) {
     guard failure.wasSent, failure.refusal?.isRetryableElsewhere != true else { return nil }
     self = .refused(failure)
     let isClear =
@@ -44,14 +44,14 @@ extension StoreError {
   }
 
   /// The error after every address has failed: a refusal if all belong to another cluster, since no retry would help.
-  init(afterAll failures: [NodeFailure]) {
+  init(afterAll failures: [NodeError]) {
     let foreign = failures.allSatisfy(\.isInOtherCluster) ? failures.first : nil
     self = foreign.map { .refused($0) } ?? .unavailable(failures)
   }
 }
 
 /// A node's own error: its problem details (RFC 9457).
-public struct NodeProblem: Equatable, Sendable {
+public struct NodeRefusal: Equatable, Sendable {
   /// The HTTP status.
   public let status: Int
   /// A fixed word for programs, such as `token_needed`; nil if the request asked for text.
@@ -84,7 +84,7 @@ public struct NodeProblem: Equatable, Sendable {
 }
 
 /// Why a request to one address failed.
-public struct NodeFailure: Error, Equatable, CustomStringConvertible {
+public struct NodeError: Error, Equatable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Cause: Equatable, Sendable {
     /// The name could not be looked up, for this reason.
@@ -98,7 +98,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     /// The node does not know yet what the cluster holds.
     case unready
     /// The node answered with an error.
-    case refused(NodeProblem)
+    case refused(NodeRefusal)
     /// Any other failure, in words, such as a truncated answer or an untrusted certificate.
     case broken(String)
   }
@@ -121,7 +121,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
 
   init(_ node: Endpoint, _ error: any Error) {
     switch error {
-    case let error as NodeFailure: self = error
+    case let error as NodeError: self = error
     case let error as NIOConnectionError:
       self = error.connectionErrors.first.map { Self(node, $0.error) } ?? Self(node, .unresolved("\(error)"))
     case let error as IOError:
@@ -153,7 +153,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   ]
 
   /// The node's own error, if that is the cause.
-  public var refusal: NodeProblem? { if case .refused(let refusal) = cause { refusal } else { nil } }
+  public var refusal: NodeRefusal? { if case .refused(let refusal) = cause { refusal } else { nil } }
   /// The state that a node of our cluster reported with its refusal.
   var state: Readiness? { isInOtherCluster ? nil : refusal?.head.state }
   var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
@@ -176,6 +176,6 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   }
 }
 
-extension [NodeFailure] {
+extension [NodeError] {
   var inWords: String { map(\.description).joined(separator: "; ") }
 }
