@@ -46,7 +46,7 @@ struct FleetCommand: ParsableCommand {
           Output.show(bar.update(to: (Double(number) + agreed) / Double(situations.count), at: .now))
         }
       } catch {
-        throw Failure(description: "\(situation.label): \(error)")
+        throw ProgramError(description: "\(situation.label): \(error)")
       }
     }
   }

@@ -9,7 +9,7 @@ import SystemPackage
 #endif
 
 /// An error that ends the program with its description and status 1.
-struct OutputError: Error, CustomStringConvertible {
+struct ProgramError: Error, CustomStringConvertible {
   let description: String
 }
 
@@ -23,7 +23,7 @@ enum Output {
     do {
       try FileDescriptor.standardOutput.writeAll(text.utf8)
     } catch {
-      throw OutputError(description: "standard output: cannot be written: \(error)")
+      throw ProgramError(description: "standard output: cannot be written: \(error)")
     }
   }
 }

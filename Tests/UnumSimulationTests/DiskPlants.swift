@@ -82,7 +82,7 @@ enum DiskPlants {
   /// A bug that shows only when a machine ends at the wrong moment. All hosts have a disk and the bug, so that a few
   /// seeds are enough. A disk that has failed often leaves half of a write.
   private static func onAllDisks(
-    _ name: String, _ rule: Violation.Rule = .writesAreStored, under kind: FaultKind,
+    _ name: String, _ rule: ViolationError.Rule = .writesAreStored, under kind: FaultKind,
     for duration: Duration = .seconds(40),
     _ plant: @escaping @Sendable (inout Mutation) -> Void
   ) -> Plant {

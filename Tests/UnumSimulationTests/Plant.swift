@@ -12,7 +12,7 @@ struct Plant: Sendable {
   /// The mistake in the code.
   var name: String
   /// The rule that finds it.
-  var rule: Violation.Rule
+  var rule: ViolationError.Rule
   /// The faults and the load that expose it.
   var kinds: [FaultKind]
   /// How long the faults last.
@@ -33,7 +33,7 @@ struct Plant: Sendable {
   var make: @Sendable () -> Mutation
 
   init(
-    _ name: String, _ rule: Violation.Rule, under kinds: [FaultKind] = [.writes, .notifies],
+    _ name: String, _ rule: ViolationError.Rule, under kinds: [FaultKind] = [.writes, .notifies],
     for faults: Duration = .seconds(8), forgets: Bool = false, onDisk: Bool = false, isEncrypted: Bool = false,
     hasSize: Bool = false, onlyIt: Bool = false,
     _ plant: @escaping @Sendable (inout Mutation) -> Void

@@ -78,7 +78,7 @@ private struct Finding: Sendable {
   @Test func `there are thirty bugs and more, and for each rule one that no other rule finds`() {
     #expect(Plant.all.count >= 30)
     #expect(Set(Plant.all.map(\.name)).count == Plant.all.count)
-    for rule in Violation.Rule.allCases {
+    for rule in ViolationError.Rule.allCases {
       #expect(Plant.all.contains { $0.rule == rule && $0.isFoundByNoOther }, "\(rule)")
     }
   }

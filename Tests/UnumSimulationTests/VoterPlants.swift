@@ -156,7 +156,7 @@ enum VoterPlants {
   }()
 
   private static func plant(
-    _ name: String, _ rule: Violation.Rule, under kinds: [FaultKind] = [.operations], onlyIt: Bool = true,
+    _ name: String, _ rule: ViolationError.Rule, under kinds: [FaultKind] = [.operations], onlyIt: Bool = true,
     _ plant: @escaping @Sendable (inout Mutation) -> Void
   ) -> Plant {
     var bug = Plant(name, rule, under: kinds, onlyIt: onlyIt, plant)

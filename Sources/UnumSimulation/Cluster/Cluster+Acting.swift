@@ -8,7 +8,7 @@ extension Cluster {
   /// Builds a cluster and starts all its hosts at once.
   package init(
     _ configuration: ClusterConfiguration, tracing: Trace.Options? = nil, mutation: Mutation? = nil,
-    ignoring ignored: Set<Violation.Rule> = []
+    ignoring ignored: Set<ViolationError.Rule> = []
   ) {
     self.init(seed: configuration.seed, conditions: configuration.conditions, tracing: tracing)
     self.mutation = mutation

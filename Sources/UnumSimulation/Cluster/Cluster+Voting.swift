@@ -62,7 +62,7 @@ extension Cluster {
   /// history so far and disables the rules that need Paxos.
   mutating func restore(_ host: Int) {
     violation = violation ?? invariants.checkHistory(at: time)
-    invariants.ignored.formUnion(Violation.Rule.needingDurableVotes)
+    invariants.ignored.formUnion(ViolationError.Rule.needingDurableVotes)
     replaceDisk(of: host, with: hosts[host].backup)
   }
 

@@ -12,7 +12,7 @@ package struct Cluster {
   package private(set) var time = Instant(microseconds: 1)
   package internal(set) var hosts: [Host] = []
   /// The first rule that was broken; the run stops there.
-  package internal(set) var violation: Violation?
+  package internal(set) var violation: ViolationError?
   package internal(set) var trace: Trace
   package internal(set) var membershipLog = MembershipLog()
   /// A planted bug.
@@ -294,7 +294,7 @@ package struct Cluster {
   // MARK: Rules
 
   /// Records a broken rule, unless the rule is ignored.
-  mutating func breaks(_ rule: Violation.Rule, _ host: Int, _ detail: String) {
+  mutating func breaks(_ rule: ViolationError.Rule, _ host: Int, _ detail: String) {
     violation = violation ?? invariants.violation(rule, host, detail, at: time)
   }
 
@@ -304,9 +304,7 @@ package struct Cluster {
   }
 
   /// Throws the rule that was broken, if one was: figures of such a run mean nothing.
-  package func check() throws(Violation) {
+  package func check() throws(ViolationError) {
     if let violation { throw violation }
   }
 }
-
-extension Violation: Error {}

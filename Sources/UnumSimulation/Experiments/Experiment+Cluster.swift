@@ -4,7 +4,7 @@ internal import UnumCore
 
 extension Experiment {
   /// The time from a write on one node until all nodes hold it, measured this many times.
-  package func writes(_ times: Int) throws(Violation) -> Distribution {
+  package func writes(_ times: Int) throws(ViolationError) -> Distribution {
     try repeated(times, every: 1000..<2000) { cluster, host, number in
       let start = cluster.time
       cluster.perform(.set(host, Int64(number)))
@@ -17,14 +17,14 @@ extension Experiment {
   }
 
   /// Writes this many times, at this rate per second.
-  package func stream(_ writes: Int, perSecond rate: Double) throws(Violation) -> WriteStreamResult {
+  package func stream(_ writes: Int, perSecond rate: Double) throws(ViolationError) -> WriteStreamResult {
     var generator = self.generator
     return try measure { WriteStreamResult.run(on: &$0, writes: writes, perSecond: rate, using: &generator) }
   }
 
   /// Writes on one node after the other, each on top of the one before, with this gap, and counts how many were
   /// reported as lost. None really is.
-  package func falseLosses(of writes: Int, apart gap: Duration) throws(Violation) -> Int {
+  package func falseLosses(of writes: Int, apart gap: Duration) throws(ViolationError) -> Int {
     try measure { cluster in
       let time = cluster.time
       for number in 0..<writes {
@@ -37,7 +37,7 @@ extension Experiment {
   }
 
   /// The traffic of one node per second in an idle cluster.
-  package func idleTraffic(for duration: Duration) throws(Violation) -> Traffic.Rate {
+  package func idleTraffic(for duration: Duration) throws(ViolationError) -> Traffic.Rate {
     try measure { cluster in
       let before = cluster.sent
       cluster.run(for: duration)
@@ -46,7 +46,7 @@ extension Experiment {
   }
 
   /// How long a cluster takes to converge after it was split in halves for this time.
-  package func heal(after duration: Duration) throws(Violation) -> Duration {
+  package func heal(after duration: Duration) throws(ViolationError) -> Duration {
     try measure { cluster in
       let half = Array(0..<hosts / 2)
       let other = Array(hosts / 2..<hosts)

@@ -12,7 +12,7 @@ extension Experiment {
   }
 
   /// The time from the end of a process or a machine until all nodes list it as dead, measured this many times.
-  package func ends(of end: End, _ times: Int) throws(Violation) -> Distribution {
+  package func ends(of end: End, _ times: Int) throws(ViolationError) -> Distribution {
     try repeated(times, every: 5000..<7000) { cluster, host, _ in
       let found = detection(of: host, end, in: &cluster, within: Experiment.timeLimit)
       cluster.run(for: .seconds(1))
@@ -24,7 +24,7 @@ extension Experiment {
   }
 
   /// Pauses a process, and later lets its machine vanish. Returns how long all others take to mark it dead.
-  package func crashAfter(stopOf stop: Duration, quietFor quiet: Duration) throws(Violation) -> Duration? {
+  package func crashAfter(stopOf stop: Duration, quietFor quiet: Duration) throws(ViolationError) -> Duration? {
     try measure { cluster in
       cluster.perform(.pause(1))
       cluster.run(for: stop)
@@ -47,7 +47,7 @@ extension Experiment {
   }
 
   /// Counts how often running members are marked suspect and dead while the cluster idles for this long.
-  package func falseAlarms(for duration: Duration) throws(Violation) -> FalseAlarms {
+  package func falseAlarms(for duration: Duration) throws(ViolationError) -> FalseAlarms {
     try measure { cluster in
       let before = cluster.membershipLog.falseAlarms
       cluster.run(for: duration)
@@ -56,7 +56,7 @@ extension Experiment {
   }
 
   /// How long a node that was cut off from all others takes to mark them all dead.
-  package func isolation() throws(Violation) -> Duration? {
+  package func isolation() throws(ViolationError) -> Duration? {
     try measure { cluster in
       cluster.perform(.impair(FaultID(1), Impairment.partition([[0], Array(1..<hosts)])))
       let start = cluster.time
@@ -79,7 +79,7 @@ extension Experiment {
   }
 
   /// Pauses one process for this long.
-  package func stop(for duration: Duration) throws(Violation) -> StopOutcome {
+  package func stop(for duration: Duration) throws(ViolationError) -> StopOutcome {
     try measure { cluster in
       let address = cluster.hosts[1].address
       let first = cluster.membershipLog.changes.count

@@ -33,14 +33,14 @@ package struct Experiment: Sendable {
   }
 
   /// Measures a settled cluster once.
-  package func measure<Result>(_ body: (inout Cluster) -> Result) throws(Violation) -> Result {
+  package func measure<Result>(_ body: (inout Cluster) -> Result) throws(ViolationError) -> Result {
     try measure(settled(), body)
   }
 
   /// Measures a cluster once.
   package func measure<Result>(
     _ cluster: consuming Cluster, _ body: (inout Cluster) -> Result
-  ) throws(Violation) -> Result {
+  ) throws(ViolationError) -> Result {
     let result = body(&cluster)
     try cluster.check()
     return result
@@ -50,7 +50,7 @@ package struct Experiment: Sendable {
   /// `body` returns nil if the measured event did not happen.
   func repeated(
     _ times: Int, every gap: Range<Int>, _ body: (inout Cluster, _ host: Int, _ number: Int) -> Duration?
-  ) throws(Violation) -> Distribution {
+  ) throws(ViolationError) -> Distribution {
     var generator = self.generator
     return try measure { cluster in
       var found = Distribution()

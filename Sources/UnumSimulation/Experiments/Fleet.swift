@@ -61,7 +61,7 @@ package struct Fleet: Sendable {
   /// Plays a situation on a cluster of its own.
   /// - Parameter progress: gets the share of the nodes that agree, now and then.
   /// - Throws: the rule that was broken, also if the nodes do not agree in the end.
-  package func play(_ situation: Situation, progress: (Double) -> Void = { _ in }) throws(Violation) -> Result {
+  package func play(_ situation: Situation, progress: (Double) -> Void = { _ in }) throws(ViolationError) -> Result {
     var cluster = Cluster(seed: seed, conditions: conditions)
     cluster.checkOnlyStampsAndLoad()
     prepare(&cluster, for: situation)

@@ -52,7 +52,7 @@ package struct Trial: Sendable {
 
   package struct Summary: Sendable {
     /// The rule that was broken; nil when all held.
-    package var violation: Violation?
+    package var violation: ViolationError?
     /// How long the cluster took to converge after the faults.
     package var settling: Duration?
     package var trace: Trace
@@ -66,7 +66,7 @@ package struct Trial: Sendable {
 
   /// Runs the trial, perhaps with a planted bug, and without the `ignored` rules.
   package func run(
-    tracing: Trace.Options? = nil, mutation: Mutation? = nil, ignoring ignored: Set<Violation.Rule> = []
+    tracing: Trace.Options? = nil, mutation: Mutation? = nil, ignoring ignored: Set<ViolationError.Rule> = []
   ) -> Summary {
     var cluster = Cluster(configuration, tracing: tracing, mutation: mutation, ignoring: ignored)
     let start = cluster.time + grace

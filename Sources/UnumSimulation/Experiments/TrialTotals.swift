@@ -10,7 +10,7 @@ package struct TrialTotals: Sendable {
   /// A trial that broke a rule.
   package struct Broken: Equatable, Sendable {
     package var seed: UInt64
-    package var violation: Violation
+    package var violation: ViolationError
   }
 
   package private(set) var trials = 0

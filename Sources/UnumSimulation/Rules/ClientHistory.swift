@@ -63,7 +63,7 @@ package struct ClientHistory: Sendable {
 
   /// Why no order explains the answers; nil if the history is linearizable.
   package var flaw: String? {
-    do throws(HistoryFlaw) {
+    do throws(HistoryError) {
       if entries.contains(where: \.needsMatching) {
         var matching = HistoryMatching(self)
         try matching.run()
@@ -88,7 +88,7 @@ package struct ClientHistory: Sendable {
 }
 
 /// Why no order explains a history.
-struct HistoryFlaw: Error { var words: String }
+struct HistoryError: Error { var words: String }
 
 /// One pass through a history, in the order of time.
 private struct LinearizabilitySweep {
@@ -112,7 +112,7 @@ private struct LinearizabilitySweep {
     floor = initial.generation
   }
 
-  mutating func run(_ entries: [ClientHistory.Entry]) throws(HistoryFlaw) {
+  mutating func run(_ entries: [ClientHistory.Entry]) throws(HistoryError) {
     var events: [(time: Int, entry: Int, isEnd: Bool)] = []
     for (index, entry) in entries.enumerated() {
       events.append((entry.start, index, false))
@@ -120,7 +120,7 @@ private struct LinearizabilitySweep {
       events.append((entry.end, index, true))
       try learn(stamp)
       if entry.hasWritten, !written.insert(stamp.generation).inserted {
-        throw HistoryFlaw(words: "two writes made \(stamp)")
+        throw HistoryError(words: "two writes made \(stamp)")
       }
     }
     var floors = [UInt64](repeating: 0, count: entries.count)
@@ -135,21 +135,21 @@ private struct LinearizabilitySweep {
   }
 
   /// Notes a stamp, and those before it back to the last set.
-  private mutating func learn(_ seen: Stamp) throws(HistoryFlaw) {
+  private mutating func learn(_ seen: Stamp) throws(HistoryError) {
     guard seen.generation >= initial.generation, seen.value > 0 else {
-      throw HistoryFlaw(words: "nobody wrote \(seen)")
+      throw HistoryError(words: "nobody wrote \(seen)")
     }
     var stamp = seen
     while values[stamp.generation] == nil {
       values[stamp.generation] = stamp.value
       if stamp.value.isMultiple(of: Schedule.valueSpacing) {
-        guard seenSets.insert(stamp.value).inserted else { throw HistoryFlaw(words: "\(stamp.value) was set twice") }
+        guard seenSets.insert(stamp.value).inserted else { throw HistoryError(words: "\(stamp.value) was set twice") }
         return
       }
       stamp = Stamp(generation: stamp.generation - 1, value: stamp.value - 1)
     }
     guard values[stamp.generation] != stamp.value else { return }
-    throw HistoryFlaw(words: "\(seen) cannot follow \(known(stamp.generation))")
+    throw HistoryError(words: "\(seen) cannot follow \(known(stamp.generation))")
   }
 
   /// The stamp of a generation, with a value that fits nothing if nobody saw it.
@@ -164,21 +164,22 @@ private struct LinearizabilitySweep {
     }
   }
 
-  private mutating func finish(_ entry: ClientHistory.Entry, notBefore least: UInt64) throws(HistoryFlaw) {
+  private mutating func finish(_ entry: ClientHistory.Entry, notBefore least: UInt64) throws(HistoryError) {
     guard let stamp = entry.stamp else { return }
     let step: UInt64 = entry.hasWritten ? 1 : 0
     guard stamp.generation >= least + step else {
-      throw HistoryFlaw(words: "\(entry.operation.inWords) began after \(known(least)), and was answered with \(stamp)")
+      throw HistoryError(
+        words: "\(entry.operation.inWords) began after \(known(least)), and was answered with \(stamp)")
     }
     var before = known(stamp.generation - step)
     guard entry.operation.apply(to: &before) == entry.outcome else {
-      throw HistoryFlaw(words: "\(entry.operation.inWords) cannot have the answer that it got, with \(stamp)")
+      throw HistoryError(words: "\(entry.operation.inWords) cannot have the answer that it got, with \(stamp)")
     }
     // Somebody has written each generation up to this one by now.
     while floor < stamp.generation {
       floor += 1
       guard written.contains(floor) || explain(floor) else {
-        throw HistoryFlaw(words: "no operation can have written generation \(floor), which led to \(stamp)")
+        throw HistoryError(words: "no operation can have written generation \(floor), which led to \(stamp)")
       }
     }
   }

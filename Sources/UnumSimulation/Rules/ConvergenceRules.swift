@@ -19,7 +19,7 @@ enum ConvergenceRules {
   /// The first rule that does not hold yet, and on which host. Root causes come first: an isolated node differs in
   /// everything else too. The time grows with the square of the hosts, so do not call this at each step.
   static func difference(
-    of views: [NodeView], ignoring ignored: Set<Violation.Rule>
+    of views: [NodeView], ignoring ignored: Set<ViolationError.Rule>
   ) -> (host: Int, finding: ViolationCollector.Finding)? {
     func first(_ check: (NodeView, inout ViolationCollector) -> Void) -> (
       host: Int, finding: ViolationCollector.Finding

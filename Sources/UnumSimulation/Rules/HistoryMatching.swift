@@ -25,14 +25,14 @@ struct HistoryMatching {
     open = entries.filter { $0.isOpen && $0.operation.change != .read }
   }
 
-  mutating func run() throws(HistoryFlaw) {
+  mutating func run() throws(HistoryError) {
     let answered = entries.filter { $0.stamp != nil }.sorted { $0.end < $1.end }
     var written: Set<UInt64> = []
     for entry in answered {
       guard let stamp = entry.stamp else { continue }
       try learn(stamp)
       guard entry.hasWritten else { continue }
-      guard written.insert(stamp.generation).inserted else { throw HistoryFlaw(words: "two writes made \(stamp)") }
+      guard written.insert(stamp.generation).inserted else { throw HistoryError(words: "two writes made \(stamp)") }
       if let base = entry.impliedBase { try learn(base) }
     }
     try checkOrder(of: answered)
@@ -43,20 +43,20 @@ struct HistoryMatching {
       while let stamp = entry.stamp, floor < stamp.generation {
         floor += 1
         guard written.contains(floor) || explain(floor, before: entry.end) else {
-          throw HistoryFlaw(words: "no operation can have written generation \(floor), which led to \(stamp)")
+          throw HistoryError(words: "no operation can have written generation \(floor), which led to \(stamp)")
         }
       }
     }
   }
 
-  private mutating func learn(_ stamp: Stamp) throws(HistoryFlaw) {
-    guard stamp.generation >= initial.generation else { throw HistoryFlaw(words: "nobody wrote \(stamp)") }
+  private mutating func learn(_ stamp: Stamp) throws(HistoryError) {
+    guard stamp.generation >= initial.generation else { throw HistoryError(words: "nobody wrote \(stamp)") }
     guard let other = stamps.updateValue(stamp, forKey: stamp.generation), other != stamp else { return }
-    throw HistoryFlaw(words: "\(stamp) and \(other) have one generation")
+    throw HistoryError(words: "\(stamp) and \(other) have one generation")
   }
 
   /// Checks that no answer is below one that came before its operation began. `answered` is in the order of ends.
-  private func checkOrder(of answered: [ClientHistory.Entry]) throws(HistoryFlaw) {
+  private func checkOrder(of answered: [ClientHistory.Entry]) throws(HistoryError) {
     var earlier = answered[...]
     var floor = initial
     for entry in answered.sorted(by: { $0.start < $1.start }) {
@@ -64,16 +64,16 @@ struct HistoryMatching {
         floor = max(floor, earlier.removeFirst().stamp ?? floor)
       }
       guard let stamp = entry.stamp, stamp.generation < floor.generation + (entry.hasWritten ? 1 : 0) else { continue }
-      throw HistoryFlaw(words: "\(entry.operation.inWords) began after \(floor), and was answered with \(stamp)")
+      throw HistoryError(words: "\(entry.operation.inWords) began after \(floor), and was answered with \(stamp)")
     }
   }
 
-  private func checkAnswer(of entry: ClientHistory.Entry) throws(HistoryFlaw) {
+  private func checkAnswer(of entry: ClientHistory.Entry) throws(HistoryError) {
     guard var stamp = entry.stamp else { return }
     if entry.hasWritten ? fits(entry.operation, stamp.generation) : entry.operation.apply(to: &stamp) == entry.outcome {
       return
     }
-    throw HistoryFlaw(words: "\(entry.operation.inWords) cannot have the answer that it got, with \(stamp)")
+    throw HistoryError(words: "\(entry.operation.inWords) cannot have the answer that it got, with \(stamp)")
   }
 
   /// Whether this operation can have made this generation.

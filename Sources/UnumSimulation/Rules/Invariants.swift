@@ -33,7 +33,7 @@ struct Invariants {
   }
 
   /// Rules that are left out, to see whether another one finds the same bug.
-  var ignored: Set<Violation.Rule> = []
+  var ignored: Set<ViolationError.Rule> = []
   /// Whether to check the rules that keep something for each pair of a node and a member.
   var followsPairs = true
   /// The rules about voters; nil without voters.
@@ -89,7 +89,7 @@ struct Invariants {
   }
 
   /// Checks the votes that a host's disk has now.
-  mutating func check(synced votes: VoterRecord, on host: Int, at time: Instant) -> Violation? {
+  mutating func check(synced votes: VoterRecord, on host: Int, at time: Instant) -> ViolationError? {
     var findings = ViolationCollector(ignoring: ignored)
     if voting?.note(synced: votes, &findings) == true {
       ends.began(votes.state.stamp, at: time)
@@ -102,7 +102,7 @@ struct Invariants {
   }
 
   /// Checks the stamp that a host's new process begins with.
-  mutating func checkStart(of host: Int, with stamp: Stamp, at time: Instant) -> Violation? {
+  mutating func checkStart(of host: Int, with stamp: Stamp, at time: Instant) -> ViolationError? {
     var findings = ViolationCollector(ignoring: ignored)
     disks[host].checkStart(stamp, &findings)
     voting?.started(host, with: stamp, at: time, &findings)
@@ -151,7 +151,7 @@ struct Invariants {
   // MARK: Checks
 
   /// The first rule that this step breaks.
-  mutating func check(_ step: Step, _ node: Node, slots: Int, _ now: HostsSnapshot) -> Violation? {
+  mutating func check(_ step: Step, _ node: Node, slots: Int, _ now: HostsSnapshot) -> ViolationError? {
     let host = step.host
     let members = now.hosts.count
     var findings = ViolationCollector(ignoring: ignored)
@@ -183,26 +183,26 @@ struct Invariants {
   }
 
   /// Checks the history of the voters' clients. No single host is to blame for a violation.
-  func checkHistory(at time: Instant) -> Violation? {
+  func checkHistory(at time: Instant) -> ViolationError? {
     var findings = ViolationCollector(ignoring: ignored)
     voting?.checkHistory(&findings)
     return violation(findings, 0, at: time)
   }
 
   /// Checks a node's status.
-  func check(_ view: StatusSnapshot, of host: Int, at time: Instant) -> Violation? {
+  func check(_ view: StatusSnapshot, of host: Int, at time: Instant) -> ViolationError? {
     var findings = ViolationCollector(ignoring: ignored)
     processes[host].copies.check(view, &findings)
     return violation(findings, host, at: time)
   }
 
   /// The report of a broken rule; nil if the rule is left out.
-  func violation(_ rule: Violation.Rule, _ host: Int, _ detail: String, at time: Instant) -> Violation? {
-    ignored.contains(rule) ? nil : Violation(rule: rule, host: host, time: time, detail: detail)
+  func violation(_ rule: ViolationError.Rule, _ host: Int, _ detail: String, at time: Instant) -> ViolationError? {
+    ignored.contains(rule) ? nil : ViolationError(rule: rule, host: host, time: time, detail: detail)
   }
 
-  private func violation(_ findings: ViolationCollector, _ host: Int, at time: Instant) -> Violation? {
-    findings.first.map { Violation(rule: $0.rule, host: host, time: time, detail: $0.detail) }
+  private func violation(_ findings: ViolationCollector, _ host: Int, at time: Instant) -> ViolationError? {
+    findings.first.map { ViolationError(rule: $0.rule, host: host, time: time, detail: $0.detail) }
   }
 
   /// Notes the incarnation that a node has chosen, unless it advertises another's address.

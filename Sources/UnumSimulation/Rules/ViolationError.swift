@@ -6,7 +6,7 @@
 package import UnumCore
 
 /// A rule that was broken, when and by whom.
-package struct Violation: Equatable, Sendable, CustomStringConvertible {
+package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The rules for each step, for the end of the faults, and for the quiet after that.
   package enum Rule: String, CaseIterable, Sendable {
     // After each step, whatever the network does.
