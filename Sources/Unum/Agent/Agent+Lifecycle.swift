@@ -79,7 +79,7 @@ extension Agent {
 
   /// Creates the node, which begins to join. `isOpen` says whether the `http` port takes writes without a token.
   func begin(http: Address?, isOpen: Bool) {
-    let (advertised, signatures) = bindings.withLockedValue { ($0.found, $0.signatures) }
+    let (advertised, signatures) = startup.withLockedValue { ($0.found, $0.signatures) }
     let identity = Identity(
       address: advertised.address, name: configuration.name, httpPort: advertised.httpPort(of: http),
       version: SoftwareVersion(text: Release.version))
@@ -93,10 +93,10 @@ extension Agent {
     ) { [weak self] seed, addresses, failure in
       self?.handle(.resolved(seed: seed, addresses, failure: failure))
     }
-    bindings.withLockedValue { bindings in
-      bindings.identity = identity
-      bindings.http = http
-      bindings.workers = Workers(notifier: notifier, resolver: resolver)
+    startup.withLockedValue { startup in
+      startup.identity = identity
+      startup.http = http
+      startup.workers = Workers(notifier: notifier, resolver: resolver)
     }
     var settings = configuration.settings
     settings.reach = datagramAddress.reach
@@ -139,9 +139,9 @@ extension Agent {
   /// Switches datagram encryption and notify signatures to these keys.
   func change(_ keys: KeyRing<ClusterKey>) {
     let signatures = NotifySignatures(keys, cluster: configuration.cluster)
-    let (old, workers) = bindings.withLockedValue { bindings in
-      defer { bindings.signatures = signatures }
-      return (bindings.signatures, bindings.workers)
+    let (old, workers) = startup.withLockedValue { startup in
+      defer { startup.signatures = signatures }
+      return (startup.signatures, startup.workers)
     }
     encryption.change(keys)
     workers?.notifier.sign(with: signatures)
@@ -153,7 +153,7 @@ extension Agent {
   func beginDraining(for time: Duration) async {
     guard !isLeaving else { return }
     published.change(.readiness) { $0.beginDraining() }
-    guard bindings.withLockedValue({ $0.workers != nil }) else { return }
+    guard startup.withLockedValue({ $0.workers != nil }) else { return }
     if time > .zero {
       log.logger.info(
         "Leaving: not ready any more, but serving for another \(time.inWords)", metadata: ["event": "draining"])
@@ -165,7 +165,7 @@ extension Agent {
   /// Announces the leave, and closes everything. Ignores cancellation, and may be called only once.
   func stop() async {
     await beginDraining(for: .zero)
-    let workers = bindings.withLockedValue { $0.workers }
+    let workers = startup.withLockedValue { $0.workers }
     if workers != nil, configuration.votes { await drain() }
     if workers != nil { await announceLeaving() }
     let waiting = core.withLockedValue { core in
@@ -227,7 +227,7 @@ extension Agent {
       .counter(
         "unum_timed_sets_total", "Timed writes that this node accepted from clients.",
         timedWrites.withLockedValue { $0 }))
-    if let workers = bindings.withLockedValue({ $0.workers }) {
+    if let workers = startup.withLockedValue({ $0.workers }) {
       metrics += workers.notifier.metrics()
       metrics.append(
         Metric(

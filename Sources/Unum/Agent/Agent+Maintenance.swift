@@ -118,8 +118,8 @@ extension Agent {
   private func move(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) {
     guard !isLeaving else { return }
     let identity = Identity(
-      address: new.address, name: configuration.name, httpPort: new.httpPort(of: bindings.withLockedValue { $0.http }))
-    bindings.withLockedValue { $0.identity = identity }
+      address: new.address, name: configuration.name, httpPort: new.httpPort(of: startup.withLockedValue { $0.http }))
+    startup.withLockedValue { $0.identity = identity }
     log.use(new)
     log.write(LogFormatter.moved(from: old, to: new, because: reason))
     handle(.moved(to: identity))

@@ -30,7 +30,7 @@ final class Agent: Sendable {
   let history = NIOLockedValueBox(History())
   /// How many timed writes this node accepted. Each counts twice among lost writes: the write and its end.
   let timedWrites = NIOLockedValueBox<UInt64>(0)
-  let bindings: NIOLockedValueBox<StartupState>
+  let startup: NIOLockedValueBox<StartupState>
   let left = Latch()
   let stopped = Latch()
   let timer: NIOLoopBoundBox<NIOScheduledCallback?>
@@ -57,11 +57,11 @@ final class Agent: Sendable {
       address: advertised.address, name: configuration.name, httpPort: 0,
       version: SoftwareVersion(text: Release.version))
     let signatures = keys.map { NotifySignatures($0, cluster: configuration.cluster) }
-    bindings = NIOLockedValueBox(StartupState(identity: identity, found: advertised, signatures: signatures))
+    startup = NIOLockedValueBox(StartupState(identity: identity, found: advertised, signatures: signatures))
     timer = .makeEmptyBox(eventLoop: datagrams.loop)
   }
 
-  var identity: Identity { bindings.withLockedValue { $0.identity } }
+  var identity: Identity { startup.withLockedValue { $0.identity } }
 
   var isLeaving: Bool { published.readiness == .leaving }
 
@@ -222,7 +222,7 @@ extension Agent {
     }
   }
 
-  private var workers: Workers? { bindings.withLockedValue { $0.workers } }
+  private var workers: Workers? { startup.withLockedValue { $0.workers } }
 
   private func dispatch(_ outgoing: [(bytes: [UInt8], to: Address)], mustArm: Bool) {
     guard !outgoing.isEmpty || mustArm else { return }

@@ -248,7 +248,7 @@ extension UnumNode {
 
   /// The verifier of members' notifies; nil for a node without keys.
   package var signatures: NotifySignatures? {
-    if let agent = openAgent { return agent.bindings.withLockedValue { $0.signatures } }
+    if let agent = openAgent { return agent.startup.withLockedValue { $0.signatures } }
     return configuration.keys.map { NotifySignatures($0.ring, cluster: configuration.cluster) }
   }
 

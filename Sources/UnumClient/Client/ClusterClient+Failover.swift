@@ -61,7 +61,7 @@ extension ClusterClient {
       if let next = await nextNode(after: &asked) {
         node = next
         do throws(NodeError) {
-          let state = finder.nodes.count == 1 || isFresh(node) ? .ready : try await probe(node)
+          let state = resolver.nodes.count == 1 || isFresh(node) ? .ready : try await probe(node)
           guard state == .ready else {
             // A node that is not ready may only have started, and still take a write.
             lastResorts.insert((node, state), at: lastResorts.count { $0.state.rank <= state.rank })
@@ -139,14 +139,14 @@ extension ClusterClient {
   /// The next node that a call has not asked yet; nil if there is none, or if the task is cancelled. An unresolved name
   /// keeps its place in the order for a moment; after that, a call waits for it only if no other node is left.
   private func nextNode(after asked: inout [String]) async -> Endpoint? {
-    finder.refresh(afterTrouble: !asked.isEmpty)
+    resolver.refresh(afterTrouble: !asked.isEmpty)
     let untried = { [asked] (nodes: [Endpoint]) in self.inTurn(nodes).filter { !asked.contains($0.name) } }
-    await finder.wait { nodes in
+    await resolver.wait { nodes in
       let untried = untried(nodes)
-      guard let first = untried.first else { return !self.finder.expectsNews }
-      return first.lookup != .pending || !self.finder.keepsOrder && untried.contains { $0.lookup != .pending }
+      guard let first = untried.first else { return !self.resolver.expectsNews }
+      return first.lookup != .pending || !self.resolver.keepsOrder && untried.contains { $0.lookup != .pending }
     }
-    guard !Task.isCancelled, let node = untried(finder.nodes).first(where: { $0.lookup != .pending }) else {
+    guard !Task.isCancelled, let node = untried(resolver.nodes).first(where: { $0.lookup != .pending }) else {
       return nil
     }
     asked.append(node.name)

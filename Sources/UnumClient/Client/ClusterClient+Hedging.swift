@@ -29,14 +29,14 @@ extension ClusterClient {
     every interval: Duration, _ attempt: @escaping @Sendable (any ValueStore) async throws(StoreError) -> Value,
     onFailure: (_ error: StoreError, _ isFromAll: Bool) throws -> Void
   ) async throws -> Value {
-    await finder.waitForFirstNode()
+    await resolver.waitForFirstNode()
     return try await withThrowingTaskGroup(of: HedgeEvent<Value>.self) { tasks in
       defer { tasks.cancelAll() }
       var schedule = HedgeSchedule(interval: interval)
       var event = HedgeEvent<Value>.tick
       while true {
         try Task.checkCancellation()
-        let nodes = inTurn(finder.nodes)
+        let nodes = inTurn(resolver.nodes)
         switch event {
         case .succeeded(let node, let value):
           note(.ready, of: node)
@@ -50,7 +50,7 @@ extension ClusterClient {
             try await Task.sleep(for: pause); return .tick
           }
         }
-        if schedule.hasBegun { finder.refresh(afterTrouble: true) }
+        if schedule.hasBegun { resolver.refresh(afterTrouble: true) }
         if let node = schedule.next(among: nodes, at: .now) {
           let client = ClusterClient(of: node, like: self)
           tasks.addTask {
@@ -71,8 +71,8 @@ extension ClusterClient {
   /// which would keep to the cluster of the quickest node.
   /// - Throws: `unavailable` if no node answers, and `cancelled`.
   public func chooseCluster() async throws(StoreError) {
-    guard cluster == nil else { return await finder.waitForFirstNode() }
-    let nodes = await finder.settledNodes()
+    guard cluster == nil else { return await resolver.waitForFirstNode() }
+    let nodes = await resolver.settledNodes()
     let answers = await survey(nodes)
     guard !Task.isCancelled else { throw .cancelled }
     for (node, answer) in zip(nodes, answers) {
@@ -82,7 +82,7 @@ extension ClusterClient {
       note(.ready, of: node)
     }
     let failures = answers.compactMap { answer in if case .failure(let failure) = answer { failure } else { nil } }
-    if failures.count == finder.nodes.count { throw .unavailable(failures) }
+    if failures.count == resolver.nodes.count { throw .unavailable(failures) }
   }
 
   /// Probes all nodes at once. A node's result is nil if it takes too long, once another has answered.

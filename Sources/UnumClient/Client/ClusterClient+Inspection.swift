@@ -147,8 +147,8 @@ extension ClusterClient {
       return true
     }
     if isDue {
-      finder.refresh(afterTrouble: true)
-      for node in finder.nodes where node.lookup == nil {
+      resolver.refresh(afterTrouble: true)
+      for node in resolver.nodes where node.lookup == nil {
         probe(node) { status.withLockedValue { $0.hasBetter = true } }
       }
     }

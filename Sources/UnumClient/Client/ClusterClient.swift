@@ -22,9 +22,9 @@ import NIOSSL
 /// client for as long as you need one: it holds connections open until it is released.
 public final class ClusterClient: ValueStore {
   /// The nodes' addresses, as errors name them. A call asks them in this order, beginning with the last good one.
-  public var addresses: [String] { finder.given.map(\.name) }
+  public var addresses: [String] { resolver.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
-  public var cleartextAddresses: [String] { finder.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
+  public var cleartextAddresses: [String] { resolver.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
   /// The greatest stamp that this client has seen; nil before its first value. Reads and writes send it to the node.
   public var session: ClusterSession? { seen.withLockedValue { $0 } }
 
@@ -33,7 +33,7 @@ public final class ClusterClient: ValueStore {
   /// An address at which a node of another cluster has answered, if there was one.
   public var addressInOtherCluster: String? { names.withLockedValue { $0.addressOfOther } }
 
-  let finder: EndpointResolver
+  let resolver: EndpointResolver
   let timeout: Duration
   let onCutOff: @Sendable (String) -> Void
   let preferred = NIOLockedValueBox<Preferred?>(nil)
@@ -78,7 +78,7 @@ public final class ClusterClient: ValueStore {
     self.onCutOff = onCutOff
     loop = eventLoopGroup.any()
     connections = ConnectionPool(httpConfiguration, connectTime: Self.connectTime(within: timeout), on: eventLoopGroup)
-    finder = EndpointResolver(given, connections: connections, on: loop)
+    resolver = EndpointResolver(given, connections: connections, on: loop)
     credentials = NIOLockedValueBox((nil, nil))
     seen = NIOLockedValueBox(session)
     try replaceToken(with: token)
@@ -92,7 +92,7 @@ public final class ClusterClient: ValueStore {
     onCutOff = { _ in }
     loop = other.loop
     connections = other.connections
-    finder = EndpointResolver([node], connections: connections, on: loop)
+    resolver = EndpointResolver([node], connections: connections, on: loop)
     credentials = other.credentials
     seen = NIOLockedValueBox(nil)
   }
@@ -112,7 +112,7 @@ public final class ClusterClient: ValueStore {
 
   /// A client for each node behind the addresses, to ask them one by one.
   public func clientsOfEachNode() async -> [ClusterClient] {
-    await finder.settledNodes().map { ClusterClient(of: $0, like: self) }
+    await resolver.settledNodes().map { ClusterClient(of: $0, like: self) }
   }
 
   /// Whether the client sends a token.

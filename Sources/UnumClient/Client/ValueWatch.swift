@@ -133,8 +133,8 @@ private final class WatchConnections: Sendable {
       client.loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in self.seekBetterNodes() },
     ]
     state.withLockedValue { $0.timers = timers }
-    client.finder.addObserver(self) { self.followNewNodes() }
-    client.finder.refresh(afterTrouble: false)
+    client.resolver.addObserver(self) { self.followNewNodes() }
+    client.resolver.refresh(afterTrouble: false)
     followNewNodes()
   }
 
@@ -146,7 +146,7 @@ private final class WatchConnections: Sendable {
       }
       return (state.timers, state.cancels ?? [:])
     }
-    client.finder.removeObserver(self)
+    client.resolver.removeObserver(self)
     for timer in timers { timer.cancel() }
     for cancel in cancels.values { cancel() }
   }
@@ -166,7 +166,7 @@ private final class WatchConnections: Sendable {
   private func followNewNodes() {
     client.loop.execute { [self] in
       guard isOpen else { return }
-      for node in state.withLockedValue({ $0.view.update(client.finder.nodes, at: .now) }) { follow(node) }
+      for node in state.withLockedValue({ $0.view.update(client.resolver.nodes, at: .now) }) { follow(node) }
       wake.yield()
     }
   }
@@ -174,7 +174,7 @@ private final class WatchConnections: Sendable {
   /// Looks for better nodes: a name may have new addresses, and a load balancer may have other nodes behind it.
   private func seekBetterNodes() {
     let (lacksNodes, lastResorts) = state.withLockedValue { ($0.view.lacksNodes, $0.view.lastResorts) }
-    if lacksNodes { client.finder.refresh(afterTrouble: true) }
+    if lacksNodes { client.resolver.refresh(afterTrouble: true) }
     for node in lastResorts {
       client.probe(node) {
         let cancel = self.state.withLockedValue { $0.view.foundBetter(at: node) ? $0.cancels?[node.name] : nil }

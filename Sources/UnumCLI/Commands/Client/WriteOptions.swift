@@ -1,104 +1,8 @@
-// `unum set` and `unum add`: writes that may have a condition, and may wait for copies.
+// What `unum set` and `unum add` share: writes that may have a condition, and may wait for copies.
 
 import ArgumentParser
 import UnumClient
 import UnumHTTP
-
-struct SetCommand: AsyncParsableCommand {
-  static let configuration = CommandConfiguration(
-    commandName: "set", abstract: "Write a value to a running node.",
-    discussion: """
-      A value is a 64-bit integer, such as 42, -1, 0x2a or 0b101010.
-
-      \(ClientOptions.statuses)
-
-      It is 3 if nobody can tell whether the value was written, or still will be: only a write with --if is safe to \
-      repeat, with the same stamp. With --wait it is also 1 if a concurrent write has replaced the value, or if \
-      too few members confirm in time; then the value is written anyway. With --if that is \
-      3 instead, and 4 means that the condition does not hold, or that --bit has met a timer.
-      """)
-
-  // ArgumentParser would take a negative number for an option, so collect all unrecognised words.
-  @Argument(
-    parsing: .allUnrecognized, help: ArgumentHelp("The value, and nodes to ask.", valueName: "value address"),
-    completion: .nothing)
-  var words: [String]
-  @OptionGroup var options: SetOptions
-
-  func run() async throws {
-    try options.refuseOptions(among: words)
-    try await options.write.run(words, isForced: options.force, change: options.change)
-  }
-}
-
-/// The options of `unum set`.
-struct SetOptions: ParsableArguments {
-  @Option(
-    name: .customLong("for"),
-    help: ArgumentHelp("End the write after this time, from 1s to 30d, such as 30m.", valueName: "time"))
-  var duration: String?
-  @Option(
-    parsing: .unconditional,
-    help: ArgumentHelp("The value that follows after --for; the one before if unset.", valueName: "value"))
-  var then: String?
-  @Flag(help: "Win over all earlier writes, also beyond a partition, if the clocks are right.") var force = false
-  @OptionGroup var write: WriteOptions
-  @Option(help: ArgumentHelp("Change only this bit, from 0 to 63; the value is then on or off.", valueName: "number"))
-  var bit: String?
-
-  /// The change that the options and the first word ask for.
-  func change(_ word: String) throws(ConfigurationError) -> Write.Change {
-    if let then, duration == nil {
-      throw ConfigurationError(given: "--then \(then)", problem: "the write does not end", remedy: "add --for")
-    }
-    if let bit { return try change(ofBit: bit, to: word) }
-    let value = try WriteOptions.value(word, asIn: "unum set 5")
-    guard let duration else { return .set(value) }
-    let time = try DurationText.timeOfTimer("--for", duration)
-    guard let then else { return .setTimed(value, for: time, then: nil) }
-    guard let next = Int64(valueText: then) else {
-      throw ConfigurationError(given: "--then \(then)", problem: "not a value", remedy: "give a 64-bit integer")
-    }
-    return .setTimed(value, for: time, then: next)
-  }
-
-  private func change(ofBit bit: String, to word: String) throws(ConfigurationError) -> Write.Change {
-    if let duration {
-      throw ConfigurationError(
-        given: "--for \(duration)", problem: "only a whole value can be timed", remedy: "give --for or --bit")
-    }
-    let number = try BitNotation.number(ofBit: bit)
-    guard let isOn = ["on": true, "off": false][word] else {
-      throw ConfigurationError(
-        given: word, problem: "not the state of a bit", remedy: "give on or off first, as in unum set --bit 3 on")
-    }
-    return .setBit(number, to: isOn)
-  }
-}
-
-struct AddCommand: AsyncParsableCommand {
-  static let configuration = CommandConfiguration(
-    commandName: "add", abstract: "Add to the value and print the sum; needs voters.",
-    discussion: """
-      \(ClientOptions.statuses)
-
-      It is 3 if the amount may have been added, or was added and too few members confirm it for --wait; a second \
-      try could count twice, unless both have the same --if. \
-      It is 4 if the condition does not hold, a timer runs, or the sum does not fit into 64 bits.
-      """)
-
-  @Argument(
-    parsing: .allUnrecognized,
-    help: ArgumentHelp("The amount, which may be negative, and nodes to ask.", valueName: "amount address"),
-    completion: .nothing)
-  var words: [String]
-  @OptionGroup var options: WriteOptions
-
-  func run() async throws {
-    try options.refuseOptions(among: words)
-    try await options.run(words) { .add(try WriteOptions.value($0, asIn: "unum add 5")) }
-  }
-}
 
 /// The options and the logic that `unum set` and `unum add` share.
 struct WriteOptions: ParsableArguments {
@@ -206,7 +110,7 @@ struct WriteOptions: ParsableArguments {
 
 extension ParsableArguments {
   /// Refuses an option among the words that ArgumentParser has passed on unchecked, as it must for negative numbers.
-  fileprivate func refuseOptions(among words: [String]) throws {
+  func refuseOptions(among words: [String]) throws {
     let isOption = { (word: String) in word.hasPrefix("-") && word.drop { $0 == "-" }.first?.isLetter == true }
     guard let index = words.firstIndex(where: isOption) else { return }
     let option = String(words[index].prefix { $0 != "=" })

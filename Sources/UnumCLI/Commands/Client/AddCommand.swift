@@ -1,0 +1,28 @@
+// `unum add`: adds to the value through the voters.
+
+import ArgumentParser
+import UnumClient
+
+struct AddCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "add", abstract: "Add to the value and print the sum; needs voters.",
+    discussion: """
+      \(ClientOptions.statuses)
+
+      It is 3 if the amount may have been added, or was added and too few members confirm it for --wait; a second \
+      try could count twice, unless both have the same --if. \
+      It is 4 if the condition does not hold, a timer runs, or the sum does not fit into 64 bits.
+      """)
+
+  @Argument(
+    parsing: .allUnrecognized,
+    help: ArgumentHelp("The amount, which may be negative, and nodes to ask.", valueName: "amount address"),
+    completion: .nothing)
+  var words: [String]
+  @OptionGroup var options: WriteOptions
+
+  func run() async throws {
+    try options.refuseOptions(among: words)
+    try await options.run(words) { .add(try WriteOptions.value($0, asIn: "unum add 5")) }
+  }
+}

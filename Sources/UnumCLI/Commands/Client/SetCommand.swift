@@ -1,0 +1,76 @@
+// `unum set`: replaces the value or one bit of it, for good or for a time.
+
+import ArgumentParser
+import UnumClient
+
+struct SetCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "set", abstract: "Write a value to a running node.",
+    discussion: """
+      A value is a 64-bit integer, such as 42, -1, 0x2a or 0b101010.
+
+      \(ClientOptions.statuses)
+
+      It is 3 if nobody can tell whether the value was written, or still will be: only a write with --if is safe to \
+      repeat, with the same stamp. With --wait it is also 1 if a concurrent write has replaced the value, or if \
+      too few members confirm in time; then the value is written anyway. With --if that is \
+      3 instead, and 4 means that the condition does not hold, or that --bit has met a timer.
+      """)
+
+  // ArgumentParser would take a negative number for an option, so collect all unrecognised words.
+  @Argument(
+    parsing: .allUnrecognized, help: ArgumentHelp("The value, and nodes to ask.", valueName: "value address"),
+    completion: .nothing)
+  var words: [String]
+  @OptionGroup var options: SetOptions
+
+  func run() async throws {
+    try options.refuseOptions(among: words)
+    try await options.write.run(words, isForced: options.force, change: options.change)
+  }
+}
+
+/// The options of `unum set`.
+struct SetOptions: ParsableArguments {
+  @Option(
+    name: .customLong("for"),
+    help: ArgumentHelp("End the write after this time, from 1s to 30d, such as 30m.", valueName: "time"))
+  var duration: String?
+  @Option(
+    parsing: .unconditional,
+    help: ArgumentHelp("The value that follows after --for; the one before if unset.", valueName: "value"))
+  var then: String?
+  @Flag(help: "Win over all earlier writes, also beyond a partition, if the clocks are right.") var force = false
+  @OptionGroup var write: WriteOptions
+  @Option(help: ArgumentHelp("Change only this bit, from 0 to 63; the value is then on or off.", valueName: "number"))
+  var bit: String?
+
+  /// The change that the options and the first word ask for.
+  func change(_ word: String) throws(ConfigurationError) -> Write.Change {
+    if let then, duration == nil {
+      throw ConfigurationError(given: "--then \(then)", problem: "the write does not end", remedy: "add --for")
+    }
+    if let bit { return try change(ofBit: bit, to: word) }
+    let value = try WriteOptions.value(word, asIn: "unum set 5")
+    guard let duration else { return .set(value) }
+    let time = try DurationText.timeOfTimer("--for", duration)
+    guard let then else { return .setTimed(value, for: time, then: nil) }
+    guard let next = Int64(valueText: then) else {
+      throw ConfigurationError(given: "--then \(then)", problem: "not a value", remedy: "give a 64-bit integer")
+    }
+    return .setTimed(value, for: time, then: next)
+  }
+
+  private func change(ofBit bit: String, to word: String) throws(ConfigurationError) -> Write.Change {
+    if let duration {
+      throw ConfigurationError(
+        given: "--for \(duration)", problem: "only a whole value can be timed", remedy: "give --for or --bit")
+    }
+    let number = try BitNotation.number(ofBit: bit)
+    guard let isOn = ["on": true, "off": false][word] else {
+      throw ConfigurationError(
+        given: word, problem: "not the state of a bit", remedy: "give on or off first, as in unum set --bit 3 on")
+    }
+    return .setBit(number, to: isOn)
+  }
+}
