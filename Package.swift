@@ -115,8 +115,6 @@ let package = Package(
         "Unum", "UnumClient", "UnumFiles", "UnumHTTP", "UnumText", arguments, httpClient, lifecycle, locks,
         logging, nio, nioPosix, signals, system,
       ],
-      // The program sees what any application sees, so the public API has to be complete.
-      packageAccess: false,
       swiftSettings: strict),
     .executableTarget(
       name: "UnumSimulationCLI", dependencies: ["UnumCore", "UnumSimulation", "UnumText", arguments, system],

@@ -1,4 +1,4 @@
-public import SystemPackage
+package import SystemPackage
 
 #if canImport(Glibc)
   import Glibc
@@ -8,10 +8,10 @@ public import SystemPackage
 
 extension Errno {
   /// The error of the last failed call on this thread.
-  public static var last: Errno { Errno(rawValue: errno) }
+  package static var last: Errno { Errno(rawValue: errno) }
 
   /// The error's name for metrics, such as `EAGAIN`; the bare number for one that no socket call is known to give.
-  public var symbol: String { symbols[rawValue] ?? String(rawValue) }
+  package var symbol: String { symbols[rawValue] ?? String(rawValue) }
 }
 
 private let symbols = [

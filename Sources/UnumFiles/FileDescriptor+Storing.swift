@@ -1,6 +1,6 @@
 // Syncs, locks and directories for durable files, which swift-system lacks. Nothing retries a failed write or sync.
 
-public import SystemPackage
+package import SystemPackage
 
 #if canImport(Glibc)
   import Glibc
@@ -12,27 +12,27 @@ extension FileDescriptor {
   /// Opens a file that only this user may see, for reading and writing. It never follows a symbolic link, which another
   /// user may have put there.
   /// - Parameter creates: whether to create the file if there is none.
-  public static func own(_ path: String, creates: Bool = false) throws -> FileDescriptor {
+  package static func own(_ path: String, creates: Bool = false) throws -> FileDescriptor {
     let options: OpenOptions = [.closeOnExec, .noFollow, creates ? .create : []]
     return try open(FilePath(path), .readWrite, options: options, permissions: .ownerReadWrite)
   }
 
   /// Creates an empty file that only this user may see, in place of any file or link that has its name.
-  public static func ownNew(_ path: String) throws -> FileDescriptor {
+  package static func ownNew(_ path: String) throws -> FileDescriptor {
     try? Directory.remove(path)
     let options: OpenOptions = [.closeOnExec, .create, .exclusiveCreate]
     return try open(FilePath(path), .readWrite, options: options, permissions: .ownerReadWrite)
   }
 
   /// Opens a file read-only. It never blocks, not even on a pipe without a writer.
-  public static func reading(_ path: String) throws -> FileDescriptor {
+  package static func reading(_ path: String) throws -> FileDescriptor {
     try open(FilePath(path), .readOnly, options: [.closeOnExec, .nonBlocking])
   }
 
   /// Reads up to `limit` bytes, from the offset `start`.
   /// - Parameter substitute: gets the number of bytes so far if the disk cannot read the next one, and returns at least
   ///   one byte to use instead.
-  public func content(
+  package func content(
     limit: Int, from start: Int = 0, substitute: (Int) throws -> ArraySlice<UInt8> = { _ in throw Errno.ioError }
   ) throws -> [UInt8] {
     // A limit may be a thousand times the file's size, and the allocator would keep a buffer of that size for good.
@@ -53,13 +53,13 @@ extension FileDescriptor {
   }
 
   /// Writes all bytes at this offset. A partial write throws `noSpace`.
-  public func overwrite(_ bytes: [UInt8], at offset: Int) throws {
+  package func overwrite(_ bytes: [UInt8], at offset: Int) throws {
     let written = try unsafe bytes.withUnsafeBytes { try unsafe write(toAbsoluteOffset: Int64(offset), $0) }
     guard written == bytes.count else { throw Errno.noSpace }
   }
 
-  /// Returns when everything written is on the disk.
-  public func sync() throws(Errno) {
+  /// Fsyncs the file, so that everything written to it survives a power cut.
+  package func sync() throws(Errno) {
     #if canImport(Darwin)
       // On Darwin, `fsync` leaves the data in the disk's cache.
       guard fcntl(rawValue, F_FULLFSYNC) >= 0 else { throw .last }
@@ -69,20 +69,22 @@ extension FileDescriptor {
   }
 
   /// Locks the file exclusively until this descriptor is closed; throws `wouldBlock` if it is locked already.
-  public func lock() throws(Errno) {
+  package func lock() throws(Errno) {
     guard flock(rawValue, LOCK_EX | LOCK_NB) == 0 else { throw .last }
   }
 }
 
 extension [UInt8] {
   /// Compares with `memcmp`, because `==` compares bytes one by one, and is slow for whole pages.
-  public func hasSameBytes(as other: [UInt8]) -> Bool { unsafe count == other.count && memcmp(self, other, count) == 0 }
+  package func hasSameBytes(as other: [UInt8]) -> Bool {
+    unsafe count == other.count && memcmp(self, other, count) == 0
+  }
 }
 
 /// Operations on directories and the names in them.
-public enum Directory {
-  /// Creates the directories that lead to this path, like `mkdir -p`. Their names are on the disk afterwards.
-  public static func createParents(of path: FilePath) throws {
+package enum Directory {
+  /// Creates the directories that lead to this path, like `mkdir -p`, and fsyncs their parents.
+  package static func createParents(of path: FilePath) throws {
     let parent = path.removingLastComponent()
     guard parent.lastComponent != nil, (try? parent.stat(followTargetSymlink: false)) == nil else { return }
     try createParents(of: parent)
@@ -91,24 +93,24 @@ public enum Directory {
   }
 
   /// Creates a directory if there is none, and returns whether it did.
-  public static func create(_ path: String, mode: CModeT = 0o700) throws(Errno) -> Bool {
+  package static func create(_ path: String, mode: CModeT = 0o700) throws(Errno) -> Bool {
     guard unsafe mkdir(path, mode) != 0 else { return true }
     guard Errno.last == .fileExists else { throw .last }
     return false
   }
 
   /// Renames a file, replacing any file that has the new name.
-  public static func move(_ path: String, to other: String) throws(Errno) {
+  package static func move(_ path: String, to other: String) throws(Errno) {
     guard unsafe rename(path, other) == 0 else { throw .last }
   }
 
   /// Removes a file.
-  public static func remove(_ path: String) throws(Errno) {
+  package static func remove(_ path: String) throws(Errno) {
     guard unsafe unlink(path) == 0 else { throw .last }
   }
 
-  /// Returns when the names in a directory are on the disk.
-  public static func sync(_ path: String) throws {
+  /// Fsyncs a directory, so that its entries survive a power cut.
+  package static func sync(_ path: String) throws {
     let directory = try FileDescriptor.reading(path)
     try directory.closeAfter { guard fsync(directory.rawValue) == 0 else { throw Errno.last } }
   }

@@ -1,7 +1,7 @@
 // Says what is wrong with a file, and what mends it. "No such file or directory" or "Permission denied" may be about
 // any component of the path, so we look for the one that is at fault.
 
-public import SystemPackage
+package import SystemPackage
 
 #if canImport(Glibc)
   import Glibc
@@ -10,19 +10,19 @@ public import SystemPackage
 #endif
 
 /// Why a file could not be used.
-public struct FileProblem: Sendable, CustomStringConvertible {
+package struct FileProblem: Sendable, CustomStringConvertible {
   /// The component of the path that is at fault, or else the error's description.
-  public var cause: String
+  package var cause: String
   /// What mends it; nil if the cause says all that we know.
-  public var remedy: String?
+  package var remedy: String?
 
   /// The cause and the remedy in one line.
-  public var description: String { cause + (remedy.map { "; \($0)" } ?? "") }
+  package var description: String { cause + (remedy.map { "; \($0)" } ?? "") }
 }
 
 extension FilePath {
   /// Why this path could not be used.
-  public func explanation(of error: any Error) -> FileProblem {
+  package func explanation(of error: any Error) -> FileProblem {
     guard let error = error as? Errno else { return FileProblem(cause: "\(error)") }
     if error == .noSpace || error == .diskQuotaExceeded {
       return FileProblem(cause: "\(error)", remedy: "make room on its disk")

@@ -5,13 +5,13 @@
 #endif
 
 /// Base64 with padding (RFC 4648, section 4), for keys and signatures. Decoding is stricter than Foundation's.
-public enum Base64 {
+package enum Base64 {
   /// Encodes bytes.
-  public static func text(_ bytes: some Collection<UInt8>) -> String { Data(bytes).base64EncodedString() }
+  package static func text(_ bytes: some Collection<UInt8>) -> String { Data(bytes).base64EncodedString() }
 
   /// Decodes a text; nil for anything that `text` would not have written. So each key has exactly one text, and a text
   /// that lost its last character is rejected.
-  public static func bytes(_ text: some Collection<UInt8>) -> [UInt8]? {
+  package static func bytes(_ text: some Collection<UInt8>) -> [UInt8]? {
     guard let data = Data(base64Encoded: Data(text)), Base64.text(data).utf8.elementsEqual(text) else { return nil }
     return Array(data)
   }

@@ -5,10 +5,10 @@
 #endif
 
 /// Encodes and decodes all of Unum's JSON (RFC 8259).
-public enum JSON {
+package enum JSON {
   /// Encodes a value as one line, with sorted keys in snake_case, so that the same answer is always the same bytes.
   /// - Parameter keepsNames: whether to leave the keys as they are, for other people's protocols.
-  public static func text(_ value: some Encodable, keepsNames: Bool = false) -> String {
+  package static func text(_ value: some Encodable, keepsNames: Bool = false) -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
     encoder.keyEncodingStrategy = keepsNames ? .useDefaultKeys : .convertToSnakeCase
@@ -17,7 +17,7 @@ public enum JSON {
   }
 
   /// Decodes a value, with keys in snake_case unless `keepsNames` is set; nil if the text is not JSON of this shape.
-  public static func value<Value: Decodable>(_ type: Value.Type, from text: String, keepsNames: Bool = false) -> Value?
+  package static func value<Value: Decodable>(_ type: Value.Type, from text: String, keepsNames: Bool = false) -> Value?
   {
     let decoder = JSONDecoder()
     decoder.keyDecodingStrategy = keepsNames ? .useDefaultKeys : .convertFromSnakeCase

@@ -1,7 +1,7 @@
 /// Lays out rows of cells, for people at a terminal.
-public enum Table {
+package enum Table {
   /// Formats rows in columns that are as wide as their widest cell, and two spaces apart.
-  public static func aligned(_ rows: [[String]]) -> String {
+  package static func aligned(_ rows: [[String]]) -> String {
     let widths = widths(rows)
     return rows.map { row in
       zip(row, widths).enumerated().map { column, cell in
@@ -12,7 +12,7 @@ public enum Table {
   }
 
   /// The width of each column's widest cell, in characters.
-  public static func widths(_ rows: [[String]]) -> [Int] {
+  package static func widths(_ rows: [[String]]) -> [Int] {
     (rows.first ?? []).indices.map { column in rows.reduce(0) { max($0, $1[column].count) } }
   }
 }

@@ -5,16 +5,16 @@
 #endif
 
 /// Formats microseconds since 1970 as times in UTC, for the log and for HTTP.
-public enum Timestamp {
+package enum Timestamp {
   /// The time in RFC 3339 with milliseconds, which sorts as text: `2026-11-21T04:37:52.123Z`.
-  public static func text(microseconds: UInt64) -> String {
+  package static func text(microseconds: UInt64) -> String {
     // Add a quarter of a millisecond, because a double may fall just short of the millisecond's beginning.
     let date = Date(timeIntervalSince1970: (Double(microseconds / 1000) + 0.25) / 1000)
     return Date.ISO8601FormatStyle(includingFractionalSeconds: true, timeZone: .gmt).format(date)
   }
 
   /// The time as HTTP writes it (RFC 9110, section 5.6.7): `Sat, 21 Nov 2026 04:37:52 GMT`.
-  public static func http(microseconds: UInt64) -> String {
+  package static func http(microseconds: UInt64) -> String {
     // FoundationEssentials has no such format, so take the numbers from RFC 3339.
     let iso = Array(text(microseconds: microseconds))
     let year = String(iso[0..<4])

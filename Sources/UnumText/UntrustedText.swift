@@ -3,15 +3,15 @@
 // each place escapes such text for its destination. Nothing is rejected for its spelling, so people can trace it.
 
 /// Escapes untrusted text, so that it is safe to show.
-public enum UntrustedText {
+package enum UntrustedText {
   /// The most bytes of an untrusted text that a message quotes: enough to identify the mistake.
-  public static let shown = 64
+  package static let shown = 64
 
   /// The most bytes of a host name (RFC 1035, section 2.3.4), which is shown whole.
   private static let hostName = 253
 
   /// What the tokens of `unum keygen` begin with, so that messages and scanners of secrets need not guess.
-  public static let tokenPrefix = "unum_"
+  package static let tokenPrefix = "unum_"
 
   /// The length of the shortest token: 128 bits in base64.
   private static let shortestSecret = 22
@@ -20,7 +20,7 @@ public enum UntrustedText {
 
   /// Escapes a text for a plain line. Letters of any script stay, everything invisible becomes `\u{…}`, and a text of
   /// more than `limit` bytes ends in `…`.
-  public static func visible(_ text: String, limit: Int = shown) -> String {
+  package static func visible(_ text: String, limit: Int = shown) -> String {
     let cut = prefix(text, bytes: limit)
     var result = ""
     for scalar in cut.unicodeScalars {
@@ -36,19 +36,19 @@ public enum UntrustedText {
   }
 
   /// Escapes a text that may be as long as a host name: a seed, a member's name, a resolver's error.
-  public static func host(_ text: String) -> String { visible(text, limit: hostName) }
+  package static func host(_ text: String) -> String { visible(text, limit: hostName) }
 
   /// Escapes a name among other words, and quotes it unless it is plain, so that it cannot read like two list entries.
-  public static func name(_ name: String) -> String {
+  package static func name(_ name: String) -> String {
     let isPlain = !name.isEmpty && name.unicodeScalars.allSatisfy { isWord($0) }
     return isPlain ? host(name) : quoted(name)
   }
 
   /// Escapes names, and joins them with commas.
-  public static func list(_ names: [String]) -> String { names.map(name).joined(separator: ", ") }
+  package static func list(_ names: [String]) -> String { names.map(name).joined(separator: ", ") }
 
   /// Escapes a name and puts it in quotes, with any quotes inside it escaped.
-  public static func quoted(_ name: String) -> String {
+  package static func quoted(_ name: String) -> String {
     var result = "\""
     // Iterate over scalars: a quote followed by an invisible mark is one character, which does not equal a quote.
     for scalar in host(name).unicodeScalars {
@@ -59,13 +59,13 @@ public enum UntrustedText {
   }
 
   /// Whether all of a text is visible: nothing in it ends a line or controls a terminal.
-  public static func isVisible(_ text: String) -> Bool { text.unicodeScalars.allSatisfy { isVisible($0) } }
+  package static func isVisible(_ text: String) -> Bool { text.unicodeScalars.allSatisfy { isVisible($0) } }
 
   /// Cuts the words that look like a token or a key to their first four characters. People put secrets in the wrong
   /// place, and an error that quotes one would carry it into a log.
   /// - Parameter mayBeSecret: rules out the words that are known to be something else, such as the name of a file. A
   ///   token with ``tokenPrefix`` is cut in any case.
-  public static func withoutSecrets(_ text: String, mayBeSecret: (String) -> Bool = { _ in true }) -> String {
+  package static func withoutSecrets(_ text: String, mayBeSecret: (String) -> Bool = { _ in true }) -> String {
     var bytes = Array(text.utf8)
     for prefix in bytes.ranges(of: Array(tokenPrefix.utf8)).reversed() {
       let token = bytes[prefix.upperBound...].prefix(while: \.isAlphanumeric)
@@ -103,7 +103,7 @@ public enum UntrustedText {
   }
 
   /// Escapes a text as the value of a label in Prometheus' text format, without its quotes.
-  public static func label(_ text: String) -> String {
+  package static func label(_ text: String) -> String {
     var result = ""
     for scalar in text.unicodeScalars {
       switch scalar {
@@ -117,7 +117,7 @@ public enum UntrustedText {
   }
 
   /// The longest prefix of the text that has at most this many bytes of UTF-8 and ends between two scalars.
-  public static func prefix(_ text: String, bytes limit: Int) -> String {
+  package static func prefix(_ text: String, bytes limit: Int) -> String {
     guard text.utf8.count > limit else { return text }
     var result = ""
     var size = 0

@@ -52,7 +52,7 @@ public struct NodeConfiguration: Sendable {
   public var nameOfSetting: @Sendable (ConfigurationKey) -> String = { "the setting \($0.rawValue)" }
 
   /// The numbers of ``voters`` that a cluster can have.
-  public static var voterCounts: [Int] { Array(VoterSet.sizes) }
+  package static var voterCounts: [Int] { Array(VoterSet.sizes) }
 
   /// The protocol's constants, which only tests change.
   package var tuning = Settings()

@@ -28,7 +28,7 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
   public let settings: [ConfigurationKey]
 
   /// Makes an error, for a program that checks more before it starts a node.
-  public init(_ cause: Cause, _ problem: String, remedy: String, with settings: [ConfigurationKey] = []) {
+  package init(_ cause: Cause, _ problem: String, remedy: String, with settings: [ConfigurationKey] = []) {
     self.cause = cause
     self.problem = problem
     self.remedy = remedy

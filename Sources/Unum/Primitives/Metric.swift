@@ -41,7 +41,7 @@ public struct Metric: Sendable {
   ///   - labels: pairs of label and value.
   ///   - isCounter: whether the value only rises; otherwise the series is a gauge.
   ///   - value: the current value.
-  public init(name: String, help: String, labels: [(String, String)] = [], isCounter: Bool = true, value: Double) {
+  package init(name: String, help: String, labels: [(String, String)] = [], isCounter: Bool = true, value: Double) {
     self.init(name, help, isCounter ? .counter : .gauge, [Sample(name: name, labels: labels, text: Metric.text(value))])
   }
 

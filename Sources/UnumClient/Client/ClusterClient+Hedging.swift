@@ -25,7 +25,7 @@ extension ClusterClient {
   ///   - attempt: asks one node. It is cancelled once another attempt has succeeded.
   ///   - onFailure: gets the nodes' last errors as one, and whether every node has failed. It throws to give up.
   /// - Returns: the result of the first attempt that succeeds.
-  public func hedge<Value: Sendable>(
+  package func hedge<Value: Sendable>(
     every interval: Duration, _ attempt: @escaping @Sendable (any ValueStore) async throws(StoreError) -> Value,
     onFailure: (_ error: StoreError, _ isFromAll: Bool) throws -> Void
   ) async throws -> Value {
@@ -70,7 +70,7 @@ extension ClusterClient {
   /// ``addressInOtherCluster`` then tells whether the addresses agree. Call it before ``hedge(every:_:onFailure:)``,
   /// which would keep to the cluster of the quickest node.
   /// - Throws: `unavailable` if no node answers, and `cancelled`.
-  public func chooseCluster() async throws(StoreError) {
+  package func chooseCluster() async throws(StoreError) {
     guard cluster == nil else { return await resolver.waitForFirstNode() }
     let nodes = await resolver.settledNodes()
     let answers = await survey(nodes)

@@ -8,7 +8,7 @@ import ServiceLifecycle
 
 extension ClusterClient {
   /// The formats in which a node writes an answer.
-  public enum Format: Sendable {
+  package enum Format: Sendable {
     /// Plain text, for people.
     case text
     /// JSON, for programs.
@@ -30,20 +30,20 @@ extension ClusterClient {
   /// - Parameters:
   ///   - format: a table, or JSON.
   ///   - showsAll: whether even a long table lists the members that are gone. JSON always does.
-  public func members(as format: Format, showsAll: Bool = false) async throws(StoreError) -> String {
+  package func members(as format: Format, showsAll: Bool = false) async throws(StoreError) -> String {
     try await page("members", query: showsAll ? ["all": ""] : [:], as: format)
   }
 
   /// The last values that the best node has held, and who wrote them. It needs the scope `admin` where
   /// there are tokens, and throws as ``members()`` does.
-  public func history(as format: Format) async throws(StoreError) -> String { try await page("history", as: format) }
+  package func history(as format: Format) async throws(StoreError) -> String { try await page("history", as: format) }
 
   /// The metrics of the best node, in Prometheus' text format. It throws as ``members()`` does.
-  public func metrics() async throws(StoreError) -> String { try await page("metrics", as: .text) }
+  package func metrics() async throws(StoreError) -> String { try await page("metrics", as: .text) }
 
   /// The best ready node's reason for being ready, in one line.
   /// - Throws: `unavailable` if none is ready, with each node's reason.
-  public func readiness() async throws(StoreError) -> String { try await page("readyz", as: .text) }
+  package func readiness() async throws(StoreError) -> String { try await page("readyz", as: .text) }
 
   private func page(_ path: String, query: [String: String] = [:], as format: Format) async throws(StoreError) -> String
   {
@@ -63,7 +63,7 @@ extension ClusterClient {
   ///   - member: the name or address of a member, to get only the lines about it.
   ///   - format: with JSON, all lines together are one object.
   /// - Throws: as ``members()`` does. The sequence throws a ``NodeError`` if the answer is truncated.
-  public func trace(
+  package func trace(
     last: Duration = .seconds(60), about member: String? = nil, as format: Format = .text
   ) async throws(StoreError) -> some AsyncSequence<String, any Error> & Sendable {
     var request = ClientRequest("trace", query: ["last": last.asParameter])
@@ -90,7 +90,7 @@ extension ClusterClient {
   /// This is one node's view, ready or not. To follow the cluster's value, use ``watch()``.
   /// - Parameter includesLog: whether to add the lines of the node's log.
   /// - Throws: as ``members()`` does. The sequence throws a ``NodeError`` if the node falls silent.
-  public func events(
+  package func events(
     includesLog: Bool = false
   ) async throws(StoreError) -> some AsyncSequence<NodeEvent, any Error> & Sendable {
     try await eventsOfBestNode(includesLog: includesLog, onCutOff: onCutOff).events
@@ -100,7 +100,7 @@ extension ClusterClient {
   /// - Parameters:
   ///   - includesLog: whether the lines of its log are events too.
   ///   - onCutOff: gets the address of the node if it is cut off from the others.
-  public func eventsOfBestNode(
+  package func eventsOfBestNode(
     includesLog: Bool, onCutOff: @escaping @Sendable (String) -> Void
   ) async throws(StoreError) -> (node: ClusterClient, events: AsyncThrowingStream<NodeEvent, any Error>) {
     let request = ClientRequest.events(["members", "state"] + (includesLog ? ["log"] : []))
@@ -183,34 +183,34 @@ extension ClientRequest {
 }
 
 /// A server-sent event of `/watch`.
-public struct NodeEvent: Equatable, Sendable {
+package struct NodeEvent: Equatable, Sendable {
   /// The event's kind: `value`, `member` or `log`.
-  public private(set) var name = ""
+  package private(set) var name = ""
   /// The event's JSON, as the node sent it.
-  public private(set) var data = ""
+  package private(set) var data = ""
 
   /// The node's stamp, if this is a `value`.
-  public var stamp: Stamp? { reading?.stamp }
+  package var stamp: Stamp? { reading?.stamp }
   /// The node's stamp with the time that its timer has left, if this is a `value`.
-  public var reading: Reading? { name == "value" ? Reading(json: data) : nil }
+  package var reading: Reading? { name == "value" ? Reading(json: data) : nil }
   /// The change of the members, if this is a `member`.
-  public var member: MemberEvent? {
+  package var member: MemberEvent? {
     guard name == "member" else { return nil }
     if let member = Member(json: data) { return .changed(member) }
     return [String: String](json: data)?["address"].flatMap(Address.init(text:)).map { .forgotten($0) }
   }
   /// The line, if this is a `log`.
-  public var logLine: LogLine? { name == "log" ? LogLine(json: data) : nil }
+  package var logLine: LogLine? { name == "log" ? LogLine(json: data) : nil }
 
   /// The node's state, if this is a `state`.
   var state: Readiness? { name == "state" ? [String: Readiness](json: data)?["state"] : nil }
 
   /// A line of a node's log.
-  public struct LogLine: Decodable, Equatable, Sendable {
+  package struct LogLine: Decodable, Equatable, Sendable {
     /// When the line was logged, in UTC, as in RFC 3339.
-    public let time: String
+    package let time: String
     /// What happened.
-    public let message: String
+    package let message: String
   }
 
   /// Adds a line of the stream (WHATWG HTML, section 9.2.6). An empty one returns the event and begins the next.
@@ -234,21 +234,21 @@ public struct MemberList: Decodable, Equatable, Sendable {
   /// What is wrong with the node, for people; nil if all is well.
   public let warning: String?
   /// The node's HTTPS port; nil without TLS.
-  public let httpsPort: UInt16?
+  package let httpsPort: UInt16?
   /// Every member that the node lists, itself included.
   public let members: [Member]
   /// The node's own stamp, with the time that its timer has left; nil while the node does not know the value.
   public let reading: Reading?
   /// The node's own stamp.
-  public var stamp: Stamp? { reading?.stamp }
+  package var stamp: Stamp? { reading?.stamp }
   /// How many writes the node has accepted since its start.
-  public let sets: UInt64
+  package let sets: UInt64
   /// How many of the node's writes were overwritten by a concurrent write.
-  public let overwrittenWrites: UInt64
+  package let overwrittenWrites: UInt64
   /// How many more of the node's writes may have been overwritten; the node cannot tell.
-  public let unknownWrites: UInt64
+  package let unknownWrites: UInt64
   /// Lifeguard's local health score; 0 is healthy.
-  public let localHealth: Int
+  package let localHealth: Int
   /// What the node knows about the voters; nil if the cluster has none.
   public let consensus: Consensus?
 

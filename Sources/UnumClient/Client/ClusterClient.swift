@@ -24,21 +24,21 @@ public final class ClusterClient: ValueStore {
   /// The nodes' addresses, as errors name them. A call asks them in this order, beginning with the last good one.
   public var addresses: [String] { resolver.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
-  public var cleartextAddresses: [String] { resolver.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
+  package var cleartextAddresses: [String] { resolver.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
   /// The greatest stamp that this client has seen; nil before its first value. Reads and writes send it to the node.
   public var session: ClusterSession? { seen.withLockedValue { $0 } }
 
   /// The name of the client's cluster: the one that it was given, or else the first that a node has reported.
   public var cluster: String? { names.withLockedValue { $0.ours } }
   /// An address at which a node of another cluster has answered, if there was one.
-  public var addressInOtherCluster: String? { names.withLockedValue { $0.addressOfOther } }
+  package var addressInOtherCluster: String? { names.withLockedValue { $0.addressOfOther } }
 
   let resolver: EndpointResolver
   let timeout: Duration
   let onCutOff: @Sendable (String) -> Void
   let preferred = NIOLockedValueBox<Preferred?>(nil)
   /// The event loop of the connections and their timers.
-  public let loop: any EventLoop
+  package let loop: any EventLoop
   private let connections: ConnectionPool
   private let credentials: NIOLockedValueBox<(token: String?, tls: TLSConfiguration?)>
   private let names: NIOLockedValueBox<(ours: String?, addressOfOther: String?)>
@@ -102,7 +102,7 @@ public final class ClusterClient: ValueStore {
   ///   - address: the node's, in any form of ``addresses``.
   ///   - ip: the IP address of the node's host, in place of a look-up.
   ///   - other: the client to share with.
-  public convenience init(of address: String, at ip: String? = nil, like other: ClusterClient) throws(StoreError) {
+  package convenience init(of address: String, at ip: String? = nil, like other: ClusterClient) throws(StoreError) {
     let node = try Endpoint(address)
     let pinned = ip.flatMap { ip in
       node.hostToResolve.map { node.pinned(to: ip, with: other.connections.pinning($0, to: ip)) }
@@ -111,14 +111,14 @@ public final class ClusterClient: ValueStore {
   }
 
   /// A client for each node behind the addresses, to ask them one by one.
-  public func clientsOfEachNode() async -> [ClusterClient] {
+  package func clientsOfEachNode() async -> [ClusterClient] {
     await resolver.settledNodes().map { ClusterClient(of: $0, like: self) }
   }
 
   /// Whether the client sends a token.
-  public var hasToken: Bool { credentials.withLockedValue { $0.token != nil } }
+  package var hasToken: Bool { credentials.withLockedValue { $0.token != nil } }
   /// Whether the client trusts certificates of its own, in place of the system's.
-  public var hasAuthorities: Bool { credentials.withLockedValue { $0.tls != nil } }
+  package var hasAuthorities: Bool { credentials.withLockedValue { $0.tls != nil } }
 
   /// Sends this token from now on, also when a watch reconnects.
   /// - Throws: `invalid`; the old one then stays.

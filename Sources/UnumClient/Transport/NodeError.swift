@@ -59,7 +59,7 @@ public struct NodeRefusal: Equatable, Sendable {
   /// A sentence for people.
   public let detail: String
   /// The answer as the node sent it.
-  public let body: String
+  package let body: String
   /// The stamp in the ETag: that of a write that the node took despite the error, or the one that caused the error.
   var tagged: ClusterSession? { head.tag.flatMap(head.session) }
   let head: NodeHeaders
@@ -158,7 +158,7 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   var state: Readiness? { isInOtherCluster ? nil : refusal?.head.state }
   var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
   /// Whether a node answered at this address, with an error or as not ready.
-  public var isFromNode: Bool { refusal != nil || cause == .unready }
+  package var isFromNode: Bool { refusal != nil || cause == .unready }
 
   /// The address and the cause, for people.
   public var description: String { words + (hint.map { "; \($0)" } ?? "") }

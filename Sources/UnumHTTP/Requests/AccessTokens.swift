@@ -37,7 +37,7 @@ public struct AccessTokens: Sendable {
   package let all: [AccessToken]
 
   /// The length of the shortest token. A shorter text cannot be a token, so an error may quote it.
-  public static let minimumLength = AccessToken.shortest
+  package static let minimumLength = AccessToken.shortest
 
   /// Reads the text of a token file.
   /// - Parameter text: on each line a scope (`read`, `write` or `admin`), a space, and a token of 22 to 256 characters.
@@ -47,7 +47,7 @@ public struct AccessTokens: Sendable {
   public init(text: String) throws(SecretError) { all = try AccessTokens.tokens(in: Array(text.utf8)) }
 
   /// The token with the widest scope, for a client that shares the nodes' file.
-  public var strongest: String {
+  package var strongest: String {
     let best = AccessScope.allCases.reversed().lazy.compactMap { scope in all.first { $0.scope == scope } }.first
     return String(decoding: best?.bytes ?? [], as: UTF8.self)
   }

@@ -30,20 +30,20 @@ public final class UnumRoutes: Sendable {
     /// counts as one machine.
     public var connectionsPerClient: Int?
     /// More series for `/metrics`.
-    public var extraMetrics: @Sendable () -> [Metric] = { [] }
-    /// More sentences for ``UnumRoutes/warning``, without full stops. Any reader sees them.
-    public var extraWarnings: @Sendable () -> [String] = { [] }
+    package var extraMetrics: @Sendable () -> [Metric] = { [] }
+    /// More sentences for `warning`, without full stops. Any reader sees them.
+    package var extraWarnings: @Sendable () -> [String] = { [] }
 
     /// Makes a configuration that needs these tokens, if any.
     public init(tokens: AccessTokens? = nil) { self.tokens = tokens }
 
     /// Whether an entry of ``allowedHosts`` can match any request: it is a host name, without a port.
-    public static func isValid(host: String) -> Bool {
+    package static func isValid(host: String) -> Bool {
       !host.contains(":") && HostPort.isPlausible(host, defaultPort: DefaultPort.http)
     }
 
     /// Whether an entry of ``allowedOrigins`` can match any request: it has a scheme, a host and perhaps a port.
-    public static func isValid(origin: String) -> Bool { Origin(origin) != nil }
+    package static func isValid(origin: String) -> Bool { Origin(origin) != nil }
   }
 
   let node: UnumNode
@@ -90,7 +90,7 @@ public final class UnumRoutes: Sendable {
   }
 
   /// What is wrong with the node, as `/members` and the page show it; nil if nothing is. It scans all members.
-  public var warning: String? { node.status().flatMap(warning) }
+  package var warning: String? { node.status().flatMap(warning) }
 }
 
 // MARK: From a request to its response

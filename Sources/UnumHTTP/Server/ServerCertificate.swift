@@ -10,7 +10,7 @@ public struct ServerCertificate: Sendable {
   /// Why a chain and a key cannot be used.
   public struct LoadError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Whether the problem is with the key, and not the chain.
-    public let isOfKey: Bool
+    package let isOfKey: Bool
     /// What is wrong. The text never quotes the key.
     public let problem: String
     /// What to do about it.

@@ -44,12 +44,12 @@ public final class UnumServer: Service {
 
     /// The address that the server will bind.
     /// - Throws: a `StartError` if ``address`` is not one.
-    public func bindAddress() throws(StartError) -> Address {
+    package func bindAddress() throws(StartError) -> Address {
       try Address(listening: address, defaultPort: DefaultPort.http, for: .http)
     }
 
     /// The address that the server will bind for ``secureAddress``, by default with port 8443; nil if there is none.
-    public func secureBindAddress() throws(StartError) -> Address? {
+    package func secureBindAddress() throws(StartError) -> Address? {
       guard let secureAddress else { return nil }
       return try Address(listening: secureAddress, defaultPort: 8443, for: .https)
     }

@@ -1,13 +1,13 @@
 import UnumCore
 
 /// The times that the routes take in `?wait=`, `?timeout=`, `?last=` and `Prefer: wait=`.
-public enum WaitTime {
+package enum WaitTime {
   /// The longest wait: more than proxies allow by default (a minute), but short enough that abandoned waits end.
-  public static let longest: Duration = .seconds(300)
+  package static let longest: Duration = .seconds(300)
   /// The longest `?timeout=` in a cluster with voters.
-  public static let longestForVoters = Settings.longestConsensusTimeout
+  package static let longestForVoters = Settings.longestConsensusTimeout
   /// How far back a trace may reach: a node remembers ten minutes.
-  public static let longestTrace: Duration = .seconds(600)
+  package static let longestTrace: Duration = .seconds(600)
 
   private static let units: [(name: String, milliseconds: Int64)] = [
     ("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000),

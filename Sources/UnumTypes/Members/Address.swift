@@ -19,15 +19,15 @@ public struct Address: Comparable, Hashable, Sendable {
   }
 
   /// An IPv4 address, most significant byte first in `ipv4`.
-  @inlinable public init(ipv4: UInt32, port: UInt16) {
+  @inlinable package init(ipv4: UInt32, port: UInt16) {
     self.init(high: 0, low: Address.mapped | UInt64(ipv4), port: port)
   }
 
   /// Whether the address is IPv4, or an IPv4-mapped IPv6 address (RFC 4291, section 2.5.5.2).
-  @inlinable public var isIPv4: Bool { high == 0 && low & ~0xFFFF_FFFF == Address.mapped }
+  @inlinable package var isIPv4: Bool { high == 0 && low & ~0xFFFF_FFFF == Address.mapped }
 
   /// Whether the address stands for all addresses of the machine: `0.0.0.0` or `::`.
-  public var isUnspecified: Bool { self == Address(ipv4: 0, port: port) || isDualStack }
+  package var isUnspecified: Bool { self == Address(ipv4: 0, port: port) || isDualStack }
 
   /// Whether a socket bound to it takes both families: `::`.
   package var isDualStack: Bool { high == 0 && low == 0 }
@@ -48,7 +48,7 @@ public struct Address: Comparable, Hashable, Sendable {
   }
 
   /// Whether only this machine can reach the address (127.0.0.0/8 or ::1).
-  @inlinable public var isLoopback: Bool {
+  @inlinable package var isLoopback: Bool {
     isIPv4 ? UInt32(truncatingIfNeeded: low) >> 24 == 127 : high == 0 && low == 1
   }
 

@@ -39,7 +39,7 @@ public struct Receipt: Equatable, Sendable {
   package var isSuperseded: Bool?
 
   /// What became of a write.
-  public enum Outcome: Equatable, Sendable {
+  package enum Outcome: Equatable, Sendable {
     /// Enough members hold the write.
     case copied
     /// Too few members held the write in time.
@@ -51,7 +51,7 @@ public struct Receipt: Equatable, Sendable {
   }
 
   /// What became of the write.
-  public var outcome: Outcome {
+  package var outcome: Outcome {
     guard let isSuperseded else { return .unknown }
     return isSuperseded ? .overwritten : copies >= needed ? .copied : .tooFewCopies
   }

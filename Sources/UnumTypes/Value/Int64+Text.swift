@@ -4,7 +4,7 @@ extension Int64 {
   /// Reads a decimal integer, or a pattern of up to 64 bits as `0x…` or `0b…`; nil for anything else.
   ///
   /// A pattern has no sign: `0xffffffffffffffff` is -1.
-  public init?(valueText text: String) {
+  package init?(valueText text: String) {
     let prefix = text.utf8.dropFirst().first.map { $0 | 0x20 }
     guard text.utf8.first == UInt8(ascii: "0"), prefix == UInt8(ascii: "x") || prefix == UInt8(ascii: "b") else {
       self.init(text)

@@ -33,7 +33,7 @@ extension Stamp {
   }
 
   /// The stamp that replaces this one when its time is up; nil without a timer. All nodes make the same one.
-  public var end: Stamp? { timer.map { Stamp(generation: generation &+ 1, value: $0.then) } }
+  package var end: Stamp? { timer.map { Stamp(generation: generation &+ 1, value: $0.then) } }
 
   /// The highest generation that this write takes, including the end of its timer.
   @inlinable package var lastGeneration: UInt64 { timer == nil ? generation : generation &+ 1 }

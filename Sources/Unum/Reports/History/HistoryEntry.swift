@@ -95,7 +95,7 @@ public struct HistoryEntry: Codable, Sendable {
 
   /// Merges the entries of several nodes: every write, and for each other stamp the first node that held it. The result
   /// is in the order of the stamps, which decides which write wins, and not in that of the clocks, which may differ.
-  public static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
+  package static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
     let order = { (entry: HistoryEntry) in (entry.stamp, entry.isWrite ? 0 : 1, entry.time, entry.node) }
     return entries.sorted { order($0) < order($1) }.reduce(into: []) { list, entry in
       guard let last = list.last, entry.continues(last) else { return list.append(entry) }
@@ -111,7 +111,7 @@ public struct HistoryEntry: Codable, Sendable {
   }
 
   /// Formats entries as a table for people, as `/history` shows it. Names are escaped, because they are untrusted.
-  public static func table(_ entries: [HistoryEntry]) -> String {
+  package static func table(_ entries: [HistoryEntry]) -> String {
     let rows = entries.map { entry in
       [
         UntrustedText.visible(entry.time), String(entry.stamp.generation), entry.stamp.valueInWords,
@@ -146,13 +146,13 @@ public struct HistoryEntry: Codable, Sendable {
 }
 
 /// The answer to `/history`.
-public struct NodeHistory: Codable, Sendable {
+package struct NodeHistory: Codable, Sendable {
   /// The node's gossip address, which is unique, unlike its name.
-  public let address: String
+  package let address: String
   /// The node's HTTPS port; nil if it has none.
-  public let httpsPort: UInt16?
+  package let httpsPort: UInt16?
   /// The node's values, in the order of their stamps.
-  public let entries: [HistoryEntry]
+  package let entries: [HistoryEntry]
 
   package init(address: String, httpsPort: UInt16?, entries: [HistoryEntry]) {
     self.address = address

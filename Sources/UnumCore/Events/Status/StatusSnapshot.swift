@@ -16,19 +16,19 @@ public struct StatusSnapshot: Equatable, Sendable {
   public var members: [Member]
   package var convergence: ConvergenceCount
   /// How many writes this node has accepted.
-  public var sets: UInt64
+  package var sets: UInt64
   /// How many of those writes were replaced by a stamp that was not written on top of them.
-  public var overwrittenWrites: UInt64
+  package var overwrittenWrites: UInt64
   /// How many of those writes were replaced by a stamp whose lineage does not show whether it was written on them.
-  public var unknownWrites: UInt64
+  package var unknownWrites: UInt64
   /// How many of those writes were replaced by a later forced write.
-  public var replacedWrites: UInt64 = 0
+  package var replacedWrites: UInt64 = 0
   /// How many active members have an incarnation too far above our clock: one of the two clocks is wrong by days.
-  public var clocksAhead: Int
+  package var clocksAhead: Int
   /// How many stamps we retracted because they were above the ceiling.
   package var retractions: UInt64
   /// The local health score: 0 is healthy, and each point slows our own accusations (Lifeguard, section IV.A).
-  public var localHealth: Int
+  package var localHealth: Int
   package var counters: Counters
   /// The status of the voters; nil if the cluster has none.
   public var consensus: ConsensusStatus?
