@@ -107,12 +107,14 @@ let package = Package(
       swiftSettings: strict),
     .target(
       name: "UnumClient",
-      dependencies: ["UnumFiles", "UnumTypes", httpClient, lifecycle, locks, nio, nioHTTP, nioPosix, nioSSL, system],
+      dependencies: [
+        "UnumFiles", "UnumTypes", httpClient, lifecycle, locks, logging, nio, nioHTTP, nioPosix, nioSSL, system,
+      ],
       swiftSettings: strict),
     .executableTarget(
       name: "UnumCLI",
       dependencies: [
-        "Unum", "UnumClient", "UnumFiles", "UnumHTTP", "UnumText", arguments, httpClient, lifecycle, locks,
+        "Unum", "UnumClient", "UnumFiles", "UnumHTTP", "UnumText", arguments, lifecycle, locks,
         logging, nio, nioPosix, signals, system,
       ],
       swiftSettings: strict),
@@ -149,7 +151,7 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(
       name: "UnumClientTests",
-      dependencies: ["UnumClient", httpClient, lifecycle, locks, logging, nio, nioPosix],
+      dependencies: ["TestHelpers", "UnumClient", httpClient, lifecycle, locks, logging, nio, nioPosix],
       swiftSettings: strict),
     .testTarget(
       name: "UnumCLITests",

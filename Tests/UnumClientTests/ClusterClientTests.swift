@@ -3,6 +3,7 @@
 import AsyncHTTPClient
 import NIOConcurrencyHelpers
 import NIOCore
+import TestHelpers
 import Testing
 import UnumClient
 
@@ -75,19 +76,32 @@ import UnumClient
   @Test func `a node that is cut off is used only if there is no other, and then with a warning`() async throws {
     let alone = try await FakeNode { _ in .value(9, generation: 9, state: "alone") }
     let good = try await FakeNode(.value(5))
-    let warnings = NIOLockedValueBox([String]())
-    let warn: @Sendable (String) -> Void = { address in warnings.withLockedValue { $0.append(address) } }
-    let reader = try client(alone.address, good.address, onCutOff: warn)
+    let log = Log()
+    let reader = try client(alone.address, good.address, log: log)
     #expect(try await reader.read().value == 5 && reader.session?.stamp.value == 5)
-    #expect(try await client(alone.address, good.address, onCutOff: warn).set(5).stamp.value == 5)
-    #expect(try await client(alone.address, good.address, onCutOff: warn).metrics().contains("5"))
-    #expect(alone.writes == 0 && warnings.withLockedValue { $0.isEmpty })
+    #expect(try await client(alone.address, good.address, log: log).set(5).stamp.value == 5)
+    #expect(try await client(alone.address, good.address, log: log).metrics().contains("5"))
+    #expect(alone.writes == 0)
+    #expect(log.all == [])
 
     let unready = try await FakeNode { _ in .value(42, state: "unready") }
-    let last = try client(unready.address, alone.address, FakeNode.nobody, onCutOff: warn)
+    let last = try client(unready.address, alone.address, FakeNode.nobody, log: log)
     #expect(try await last.read().value == 9)
     #expect(try await last.set(9).stamp.value == 9 && unready.writes == 0)
-    #expect(warnings.withLockedValue { $0 } == [alone.address, alone.address])
+    #expect(log.all.map { $0.hasPrefix("warning \(alone.address) is cut off") } == [true])
+  }
+
+  @Test func `each outage is logged once, whether a read or a write meets it`() async throws {
+    let (state, log) = (NIOLockedValueBox("alone"), Log())
+    let node = try await FakeNode { _ in .value(9, state: state.withLockedValue { $0 }) }
+    let client = try client(node.address, log: log)
+    for _ in 1...3 { _ = try await client.read() }
+    #expect(log.all.count == 1)
+    state.withLockedValue { $0 = "ready" }
+    _ = try await client.read()
+    state.withLockedValue { $0 = "alone" }
+    try await client.set(9)
+    #expect(log.all.count == 2)
   }
 
   @Test func `a node that is cut off gets no write that a good one has refused for now`() async throws {
@@ -121,7 +135,7 @@ import UnumClient
 
   @Test func `the first call after an outage succeeds, however many have failed`() async throws {
     let port = try await FakeNode(.value(4)).stop()
-    let client = try ClusterClient(addresses: ["127.0.0.1:\(port)"], timeout: .seconds(90))
+    let client = try client("127.0.0.1:\(port)")
     for _ in 1...30 {
       let error = await #expect(throws: StoreError.self) { try await client.read() }
       // With retries, it would be silence.
@@ -185,7 +199,7 @@ import UnumClient
 
   @Test func `a request has the prefix, the token, and the session with its cluster`() async throws {
     let node = try await FakeNode(.value(5))
-    let client = try ClusterClient(addresses: ["http://\(node.address)/unum/"], token: "secret", timeout: .seconds(90))
+    let client = try client("http://\(node.address)/unum/", token: "secret")
     _ = try await client.read()
     #expect(client.session == ClusterSession(stamp: Stamp(generation: 1, value: 5), cluster: FakeNode.cluster))
     try await client.set(-6)
@@ -211,7 +225,7 @@ import UnumClient
     for text in ["", "a b", "a:0", "a:70000", "a:b", "ftp://a", "http://me:secret@a", "http://a?b", "--flag"] {
       #expect(throws: StoreError.self, "\(text)") { try client(text) }
     }
-    #expect(throws: StoreError.self) { try ClusterClient(addresses: ["a"], token: "a\r\nb") }
+    #expect(throws: StoreError.self) { try client("a", token: "a\r\nb") }
   }
 
   @Test func `a hung node is not asked for a trace if there is another address`() async throws {

@@ -4,6 +4,7 @@ import AsyncHTTPClient
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import TestHelpers
 import UnumClient
 
 final class FakeNode: Sendable {
@@ -104,11 +105,12 @@ final class FakeNode: Sendable {
   }
 }
 
-func client(
-  _ addresses: String..., timeout: Duration = .seconds(90), onCutOff: @escaping @Sendable (String) -> Void = { _ in }
-) throws -> ClusterClient {
+func client(_ addresses: String..., token: String? = nil, timeout: Duration = .seconds(90), log: Log = Log()) throws
+  -> ClusterClient
+{
+  var configuration = ClusterClient.Configuration(addresses: addresses, token: token)
+  configuration.timeout = timeout
   // This configuration would follow redirects.
-  try ClusterClient(
-    addresses: addresses, timeout: timeout, httpConfiguration: .singletonConfiguration, eventLoopGroup: FakeNode.loop,
-    onCutOff: onCutOff)
+  configuration.http = .singletonConfiguration
+  return try ClusterClient(configuration: configuration, eventLoopGroup: FakeNode.loop, logger: log.logger)
 }

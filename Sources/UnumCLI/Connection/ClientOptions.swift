@@ -3,7 +3,7 @@
 // There is no default session file, or a new cluster at the same address would inherit the old cluster's value.
 
 import ArgumentParser
-import AsyncHTTPClient
+import Logging
 import NIOPosix
 import Unum
 import UnumClient
@@ -87,10 +87,9 @@ extension ClusterClient {
     }
     var hasToken = false
     do {
-      let client = try ClusterClient(
-        addresses: addresses, cluster: trust.cluster, session: session,
-        eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get(),
-        onCutOff: warnOfCutOff)
+      var configuration = Configuration(addresses: addresses, cluster: trust.cluster)
+      configuration.session = session
+      let client = try ClusterClient(configuration)
       let files = try trust.load(into: client, defaultsOf: node)
       hasToken = client.hasToken
       try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -117,10 +116,11 @@ extension ClusterClient {
     }
   }
 
-  private static func warnOfCutOff(_ address: String) {
-    Terminal.printError(
-      "warning: \(address) is cut off from the other members, and no better node answers; its value may be stale, and "
-        + "a write there may be undone")
+  /// Makes a client for a command, which prints its warnings as it prints errors.
+  convenience init(_ configuration: Configuration) throws {
+    try self.init(
+      configuration: configuration, eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get(),
+      logger: Logger(label: "unum") { _ in TerminalLogHandler() })
   }
 }
 

@@ -41,6 +41,19 @@ enum Terminal {
   }
 }
 
+/// Prints each message of a logger with `Terminal.printError`, for commands that have no log.
+struct TerminalLogHandler: LogHandler {
+  var logLevel = Logger.Level.warning
+  var metadata = Logger.Metadata()
+
+  subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+    get { metadata[key] }
+    set { metadata[key] = newValue }
+  }
+
+  func log(event: LogEvent) { Terminal.printError("\(event.level): \(event.message)") }
+}
+
 /// Flushes the log, without hanging on a stuck reader. If the pipe is full, 200 ms is ample for a live reader and
 /// hardly delays the exit. Otherwise only a busy machine can delay the lines, so we allow 2 s.
 func flushLog() {

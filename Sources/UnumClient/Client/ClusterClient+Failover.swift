@@ -5,6 +5,7 @@
 // request that must not be repeated probes `/readyz` first, unless there is only one node or it has just answered. That
 // also detects a hung node, or a proxy in front of a dead one, which would leave a write's outcome unknown.
 
+import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 
@@ -19,9 +20,9 @@ extension ClusterClient {
   private static let freshness: Duration = .seconds(1)
 
   /// Sends a repeatable request to each node in turn, and returns the best node's result. It stops if a node says that
-  /// the request is wrong. `onCutOff` replaces the client's own callback.
+  /// the request is wrong.
   func best<Result>(
-    onCutOff: (@Sendable (String) -> Void)? = nil,
+    warnsOfCutOff: Bool = true,
     _ attempt: (Endpoint) async throws(NodeError) -> (Result, Readiness)
   ) async throws(StoreError) -> Result {
     var failures: [NodeError] = []
@@ -44,7 +45,7 @@ extension ClusterClient {
     }
     guard !Task.isCancelled else { throw .cancelled }
     guard let fallback else { throw refused ?? StoreError(afterAll: failures) }
-    if fallback.state == .alone { (onCutOff ?? self.onCutOff)(fallback.node.name) }
+    if fallback.state == .alone, warnsOfCutOff { warn(ofCutOff: fallback.node.name) }
     return fallback.result
   }
 
@@ -78,7 +79,7 @@ extension ClusterClient {
       }
       do throws(NodeError) {
         let (result, state) = try await attempt(node)
-        if state == .alone { onCutOff(node.name) }
+        if state == .alone { warn(ofCutOff: node.name) }
         return result
       } catch {
         if let verdict = verdict(error) { throw verdict }
@@ -116,6 +117,7 @@ extension ClusterClient {
   }
 
   func note(_ state: Readiness, of node: Endpoint) {
+    if state == .ready { hasWarned.withLockedValue { $0 = false } }
     preferred.withLockedValue { preferred in
       if state == .ready {
         preferred = Preferred(name: node.name, since: .now)
@@ -123,6 +125,17 @@ extension ClusterClient {
         preferred = nil
       }
     }
+  }
+
+  /// Warns that a call has used a cut-off node. It warns once for each outage, because callers may poll at any rate.
+  func warn(ofCutOff address: String) {
+    let isFirst = hasWarned.withLockedValue { hasWarned in
+      defer { hasWarned = true }
+      return !hasWarned
+    }
+    guard isFirst else { return }
+    let risks = "its value may be stale, and a write there may be undone"
+    logger?.warning("\(address) is cut off from the other members, and no better node answers; \(risks)")
   }
 
   private func isFresh(_ node: Endpoint) -> Bool {

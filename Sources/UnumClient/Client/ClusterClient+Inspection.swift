@@ -88,23 +88,16 @@ extension ClusterClient {
   /// appears.
   ///
   /// This is one node's view, ready or not. To follow the cluster's value, use ``watch()``.
-  /// - Parameter includesLog: whether to add the lines of the node's log.
-  /// - Throws: as ``members()`` does. The sequence throws a ``NodeError`` if the node falls silent.
-  package func events(
-    includesLog: Bool = false
-  ) async throws(StoreError) -> some AsyncSequence<NodeEvent, any Error> & Sendable {
-    try await eventsOfBestNode(includesLog: includesLog, onCutOff: onCutOff).events
-  }
-
-  /// The best node's events, with a client of that node alone.
   /// - Parameters:
-  ///   - includesLog: whether the lines of its log are events too.
-  ///   - onCutOff: gets the address of the node if it is cut off from the others.
+  ///   - includesLog: whether to add the lines of the node's log.
+  ///   - warnsOfCutOff: whether to log a warning if the node is cut off from the others.
+  /// - Returns: the events, and a client of that node alone.
+  /// - Throws: as ``members()`` does. The sequence throws a ``NodeError`` if the node falls silent.
   package func eventsOfBestNode(
-    includesLog: Bool, onCutOff: @escaping @Sendable (String) -> Void
+    includesLog: Bool = false, warnsOfCutOff: Bool = true
   ) async throws(StoreError) -> (node: ClusterClient, events: AsyncThrowingStream<NodeEvent, any Error>) {
     let request = ClientRequest.events(["members", "state"] + (includesLog ? ["log"] : []))
-    let (node, state, parts) = try await best(onCutOff: onCutOff) { node throws(NodeError) in
+    let (node, state, parts) = try await best(warnsOfCutOff: warnsOfCutOff) { node throws(NodeError) in
       let (head, parts) = try await open(node, request, within: ClientRequest.longestSilence)
       return ((node, head.state, parts), head.state)
     }
@@ -115,7 +108,9 @@ extension ClusterClient {
         guard !self.hasBetterNode(status) else { break }
         guard let complete = event.add(line) else { continue }
         guard let state = complete.state else { return complete }
-        if status.withLockedValue({ $0.change(to: state) }), state == .alone { onCutOff(node.name) }
+        guard status.withLockedValue({ $0.change(to: state) }) else { continue }
+        self.note(state, of: node)
+        if state == .alone, warnsOfCutOff { self.warn(ofCutOff: node.name) }
       }
       return nil
     }

@@ -6,6 +6,7 @@
 // then undo whatever others wrote in between, or add twice.
 
 public import AsyncHTTPClient
+public import Logging
 import NIOConcurrencyHelpers
 public import NIOCore
 import NIOSSL
@@ -13,7 +14,7 @@ import NIOSSL
 /// Reads, writes and watches the value of a cluster over HTTP.
 ///
 /// ```swift
-/// let client = try ClusterClient(addresses: ["10.0.0.1", "https://example.com/unum"])
+/// let client = try ClusterClient(configuration: .init(addresses: ["10.0.0.1", "10.0.0.2"]), logger: logger)
 /// try await client.set(5)
 /// for try await stamp in client.watch() { print(stamp.value) }
 /// ```
@@ -21,6 +22,35 @@ import NIOSSL
 /// Each call uses a node that is connected to its cluster, and one that is cut off only if no other answers. Keep a
 /// client for as long as you need one: it holds connections open until it is released.
 public final class ClusterClient: ValueStore {
+  /// The settings of a client.
+  public struct Configuration: Sendable {
+    /// The nodes to ask: `host` (port 8080), `host:port`, `:port` (this machine), or an `http` or `https` URL with the
+    /// path of the routes. A name stands for all of its IP addresses, and is looked up again in the background.
+    public var addresses: [String]
+    /// The bearer token that is sent with each request, for nodes that require one.
+    public var token: String?
+    /// CA certificates in PEM format, which are trusted for `https` in place of the system's. In either case, a node's
+    /// certificate must be valid for the host in its address.
+    public var authorities: String?
+    /// The cluster's name, so that nodes of other clusters refuse the client. If nil, the first answer decides.
+    public var cluster: String?
+    /// The ``ClusterClient/session`` of an earlier client, so that this client never reads an older value.
+    public var session: ClusterSession?
+    /// How long one node may take to answer, in addition to a call's own timeout. Connecting may take two fifths of
+    /// this time, or 2 s if that is more. A node that has just started holds back writes for up to 4 s.
+    public var timeout = Duration.seconds(5)
+    /// The settings of async-http-client, such as a proxy or a client certificate. The client replaces the connect and
+    /// read timeouts, never retries a failed connection, and never follows a redirect.
+    public var http = HTTPClient.Configuration()
+
+    /// Makes a configuration. Each parameter sets the property of the same name.
+    public init(addresses: [String], token: String? = nil, cluster: String? = nil) {
+      self.addresses = addresses
+      self.token = token
+      self.cluster = cluster
+    }
+  }
+
   /// The nodes' addresses, as errors name them. A call asks them in this order, beginning with the last good one.
   public var addresses: [String] { resolver.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
@@ -35,7 +65,10 @@ public final class ClusterClient: ValueStore {
 
   let resolver: EndpointResolver
   let timeout: Duration
-  let onCutOff: @Sendable (String) -> Void
+  /// Nil in a client of one node, whose caller has chosen that node and needs no warning about it.
+  let logger: Logger?
+  /// Whether the client has warned of a cut-off node since a connected node last answered.
+  let hasWarned = NIOLockedValueBox(false)
   let preferred = NIOLockedValueBox<Preferred?>(nil)
   /// The event loop of the connections and their timers.
   package let loop: any EventLoop
@@ -44,52 +77,38 @@ public final class ClusterClient: ValueStore {
   private let names: NIOLockedValueBox<(ours: String?, addressOfOther: String?)>
   private let seen: NIOLockedValueBox<ClusterSession?>
 
-  /// Makes a client. It opens no connection yet.
+  /// Makes a client, without any I/O.
   /// - Parameters:
-  ///   - addresses: `host` (port 8080), `host:port`, `:port` (this machine), or an `http` or `https` URL with the path
-  ///     of the routes. A name stands for all of its IP addresses, and is looked up again in the background.
-  ///   - token: sent with each request, for nodes that want one.
-  ///   - authorities: certificates in PEM format, such as that of a private CA. For `https` they are trusted in place
-  ///     of the system's. A node's certificate must have the host of its address in any case.
-  ///   - cluster: the cluster's name; nodes of other clusters then refuse. Without it, the first answer decides.
-  ///   - session: what an earlier client has seen.
-  ///   - timeout: how long one node may take to answer, plus a call's own timeout. Connecting may take two fifths of
-  ///     it, or 2 s if that is more. A node holds back a write for up to 4 s after its start.
-  ///   - httpConfiguration: for a proxy or a client certificate, say. Its timeouts for connecting and reading are
-  ///     replaced, no failed connection is retried, and no redirect is followed.
+  ///   - configuration: the client's settings.
   ///   - eventLoopGroup: runs the connections, and must outlive the client.
-  ///   - onCutOff: gets the address whenever a call has had to use a node that is cut off from all other members. What
-  ///     it read may be stale, and what it wrote may be undone. A watch reports ``ValueWatch/Warning/cutOff`` instead.
-  /// - Throws: `invalid`.
+  ///   - logger: gets a warning when calls begin to use a node that is cut off from all other members. A watch reports
+  ///     ``ValueWatch/Warning/cutOff`` instead.
+  /// - Throws: `invalid` if a setting cannot be used.
   public init(
-    addresses: [String], token: String? = nil, authorities: String? = nil, cluster: String? = nil,
-    session: ClusterSession? = nil, timeout: Duration = .seconds(5),
-    httpConfiguration: HTTPClient.Configuration = HTTPClient.Configuration(),
-    eventLoopGroup: any EventLoopGroup = HTTPClient.defaultEventLoopGroup,
-    onCutOff: @escaping @Sendable (_ address: String) -> Void = { _ in }
+    configuration: Configuration, eventLoopGroup: any EventLoopGroup = HTTPClient.defaultEventLoopGroup, logger: Logger
   ) throws(StoreError) {
-    guard !addresses.isEmpty else { throw .invalid("a client needs at least one address") }
-    if let cluster, let session, session.cluster != cluster {
+    guard !configuration.addresses.isEmpty else { throw .invalid("a client needs at least one address") }
+    if let cluster = configuration.cluster, let session = configuration.session, session.cluster != cluster {
       throw .invalid("the session is from the cluster '\(session.cluster)', not from '\(cluster)'")
     }
-    let given = try addresses.map(Endpoint.init)
-    names = NIOLockedValueBox((cluster ?? session?.cluster, nil))
-    self.timeout = timeout
-    self.onCutOff = onCutOff
+    let given = try configuration.addresses.map(Endpoint.init)
+    names = NIOLockedValueBox((configuration.cluster ?? configuration.session?.cluster, nil))
+    timeout = configuration.timeout
+    self.logger = logger
     loop = eventLoopGroup.any()
-    connections = ConnectionPool(httpConfiguration, connectTime: Self.connectTime(within: timeout), on: eventLoopGroup)
+    connections = ConnectionPool(configuration.http, connectTime: Self.connectTime(within: timeout), on: eventLoopGroup)
     resolver = EndpointResolver(given, connections: connections, on: loop)
     credentials = NIOLockedValueBox((nil, nil))
-    seen = NIOLockedValueBox(session)
-    try replaceToken(with: token)
-    try replaceAuthorities(with: authorities)
+    seen = NIOLockedValueBox(configuration.session)
+    try replaceToken(with: configuration.token)
+    try replaceAuthorities(with: configuration.authorities)
   }
 
   /// A client of one node. It shares another's cluster, credentials and connections, but not its session or warnings.
   init(of node: Endpoint, like other: ClusterClient) {
     names = other.names
     timeout = other.timeout
-    onCutOff = { _ in }
+    logger = nil
     loop = other.loop
     connections = other.connections
     resolver = EndpointResolver([node], connections: connections, on: loop)
@@ -206,7 +225,7 @@ public final class ClusterClient: ValueStore {
     } verdict: { failure in
       keep(failure.refusal?.tagged)
       let verdict = StoreError(endingWrite: failure)
-      if verdict?.code.wasWritten == true, failure.state == .alone { onCutOff(failure.address) }
+      if verdict?.code.wasWritten == true, failure.state == .alone { warn(ofCutOff: failure.address) }
       return verdict
     }
   }

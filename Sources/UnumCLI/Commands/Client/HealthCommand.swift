@@ -4,8 +4,6 @@
 // HTTP also catches a hung server. A marker file would outlast a hang, and the image is read-only.
 
 import ArgumentParser
-import AsyncHTTPClient
-import NIOPosix
 import Unum
 import UnumClient
 import UnumHTTP
@@ -59,10 +57,9 @@ struct HealthCommand: AsyncParsableCommand {
   private func checkReadiness() async throws {
     let target = try target()
     do {
-      let client = try ClusterClient(
-        addresses: ["\(target)"], cluster: trust.cluster, timeout: HealthCommand.timeLimit,
-        eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get()
-      )
+      var configuration = ClusterClient.Configuration(addresses: ["\(target)"], cluster: trust.cluster)
+      configuration.timeout = HealthCommand.timeLimit
+      let client = try ClusterClient(configuration)
       try trust.loadIfTyped(into: client)
       return HealthCommand.say(try await client.readiness())
     } catch let error as StoreError where error.code == .unavailable {

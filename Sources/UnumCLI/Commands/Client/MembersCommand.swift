@@ -36,7 +36,7 @@ struct MembersCommand: AsyncParsableCommand {
     var isRefused = false
     while true {
       do {
-        let events = try await client.events()
+        let events = try await client.eventsOfBestNode().events
         wasAnswered = true
         isRefused = false
         for try await event in events {

@@ -72,7 +72,7 @@ struct TopCommand: AsyncParsableCommand {
 
   private static func followOnce(_ client: ClusterClient, _ shown: ShownNode, _ picture: Shared) async throws {
     // A cut-off warning would land in the middle of the picture, which shows that state anyway.
-    let (node, events) = try await client.eventsOfBestNode(includesLog: true, onCutOff: { _ in })
+    let (node, events) = try await client.eventsOfBestNode(includesLog: true, warnsOfCutOff: false)
     // Replace the picture only now that a node answers: an old picture is better than none.
     picture.withLockedValue { $0 = TopView(of: node.addresses[0], at: .now) }
     shown.withLockedValue { $0 = node }
