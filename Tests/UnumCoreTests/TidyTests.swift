@@ -216,6 +216,31 @@ import Testing
     }
   }
 
+  /// Otherwise a new case would break the switches in applications.
+  @Test func `every public enum says whether it may grow`() {
+    let isSilent = { (code: String) in
+      code.contains("enum ") && code.contains(/public (indirect )?enum\b/) && !code.contains(/@nonexhaustive|@frozen/)
+    }
+    #expect(isSilent("  public enum Kind: Sendable {"))
+    #expect(!isSilent("@nonexhaustive public enum Kind {"))
+    Self.expectNone("Sources", "neither @nonexhaustive nor @frozen", where: isSilent)
+  }
+
+  @Test func `a type's name ends in Error if it is an error, and only then`() {
+    let isMisnamed = { (code: String) in
+      guard code.contains("Error"),
+        let match = code.firstMatch(of: /(struct|class|enum|actor|extension) ([\w.]+)(?:<.*?>)?(?:: ([\w., ]+))? \{/)
+      else { return false }
+      let isError = match.3?.split(separator: ", ").contains { $0.hasSuffix("Error") } ?? false
+      return match.2.hasSuffix("Error") ? !isError && match.1 != "extension" : isError
+    }
+    #expect(
+      ["struct Failure: Sendable, Error {", "extension Flaw: Error {}", "enum ReadError {"].allSatisfy(isMisnamed))
+    #expect(
+      !["package enum ReadError: Error, Equatable {", "extension ReadError: Hashable {"].contains(where: isMisnamed))
+    Self.expectNone("Sources", "misnamed", where: isMisnamed)
+  }
+
   @Test func `every file of the core says at its top what it is`() {
     for file in Self.files(in: "Sources/UnumCore") {
       #expect(file.lines.first?.hasPrefix("// ") == true, "\(file.path) opens with \(file.lines.first ?? "")")

@@ -1,6 +1,6 @@
 /// A setting of ``NodeConfiguration``, or of the server and the routes in `UnumHTTP`. Errors and log lines carry these
 /// keys rather than names, so that a program can show its own options in their place.
-public enum ConfigurationKey: String, Sendable {
+@nonexhaustive public enum ConfigurationKey: String, Sendable {
   /// The node's UDP address, the address that members are told, and the other nodes that it contacts.
   case bind, advertise, seeds, notifyPeers
   /// The node's name, and what all nodes of a cluster share. `initial` is the initial value with its generation.

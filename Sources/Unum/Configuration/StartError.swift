@@ -7,7 +7,7 @@ import UnumText
 /// Why a node or its server does not start: what failed, and what to change.
 public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The kind of failure.
-  public enum Cause: Sendable {
+  @nonexhaustive public enum Cause: Sendable {
     /// A setting is wrong on any machine. Starting again will not help.
     case configuration
     /// Another process has the port.

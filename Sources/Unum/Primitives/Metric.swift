@@ -16,7 +16,7 @@ public struct Metric: Sendable {
   }
 
   /// The type of a series in Prometheus' data model.
-  public enum Kind: String, Sendable {
+  @nonexhaustive public enum Kind: String, Sendable {
     /// A number that only rises.
     case counter
     /// A number that rises and falls.

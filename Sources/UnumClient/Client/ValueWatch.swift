@@ -32,7 +32,7 @@ extension ClusterClient {
 /// The sequence of ``ClusterClient/watchWithWarnings(followsReset:)``. It ends at a graceful shutdown or cancellation.
 public struct ValueWatch: AsyncSequence, Sendable {
   /// What a watch reports.
-  public enum Event: Equatable, Sendable {
+  @nonexhaustive public enum Event: Equatable, Sendable {
     /// The first stamp, or a greater one than the last.
     case value(Stamp)
     /// An older stamp, which replaces the last one and the client's session. Only with `followsReset`.
@@ -42,7 +42,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
   }
 
   /// Why the last value may be stale, or an address is ignored.
-  public enum Warning: Equatable, Sendable, CustomStringConvertible {
+  @nonexhaustive public enum Warning: Equatable, Sendable, CustomStringConvertible {
     /// No node of the cluster answers; with the failure at each address.
     case noAnswer([NodeError])
     /// No node serves the watch, and some refuse it, as for its token; with the failure at each address.

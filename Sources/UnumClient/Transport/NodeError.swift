@@ -86,7 +86,7 @@ public struct NodeRefusal: Equatable, Sendable {
 /// Why a request to one address failed.
 public struct NodeError: Error, Equatable, CustomStringConvertible {
   /// The kinds of failure.
-  public enum Cause: Equatable, Sendable {
+  @nonexhaustive public enum Cause: Equatable, Sendable {
     /// The name could not be looked up, for this reason.
     case unresolved(String)
     /// The connection was refused.

@@ -1,7 +1,7 @@
 import NIOHTTP1
 
 /// A route of the HTTP interface. Metrics count requests by route.
-public enum UnumRoute: CaseIterable, Sendable {
+@nonexhaustive public enum UnumRoute: CaseIterable, Sendable {
   /// `/get`: the value, at once or when it changes.
   case get
   /// `/check/<n>`, and `/check/bit-<n>/on` or `off`: a status that says whether the value matches.

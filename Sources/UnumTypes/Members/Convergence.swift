@@ -1,7 +1,7 @@
 // Whether members hold our stamp. Each datagram carries its sender's stamp, so a node can tell without asking.
 
 /// How a member's copy compares with ours, as far as we know from its own datagrams in the incarnation that we list.
-public enum Convergence: String, Equatable, Sendable, CaseIterable {
+@nonexhaustive public enum Convergence: String, Equatable, Sendable, CaseIterable {
   /// The member held our stamp or a greater one when we last heard from it, and keeps at least that while it runs.
   case current = "current"
   /// The member held an older stamp when we heard from it after we got ours; it may have ours by now. Or nobody has

@@ -3,7 +3,7 @@
 /// One member, as a node sees it.
 public struct Member: Equatable, Sendable {
   /// What a member does in a cluster with voters.
-  public enum Role: String, Codable, Sendable {
+  @nonexhaustive public enum Role: String, Codable, Sendable {
     /// A voter that puts the writes in order (other systems' leader).
     case proposer
     /// A voter that does not propose at the moment.
@@ -66,7 +66,7 @@ public struct Member: Equatable, Sendable {
 }
 
 /// A member's status as shown to users.
-public enum MemberStatus: String, Codable, Sendable, CaseIterable {
+@nonexhaustive public enum MemberStatus: String, Codable, Sendable, CaseIterable {
   /// The member answers.
   case alive = "alive"
   /// The member has missed a probe, and has a moment to refute the suspicion (SWIM, section 4.2).
@@ -80,7 +80,7 @@ public enum MemberStatus: String, Codable, Sendable, CaseIterable {
 }
 
 /// A change in the list of members.
-public enum MemberEvent: Equatable, Sendable {
+@nonexhaustive public enum MemberEvent: Equatable, Sendable {
   /// A member is new, has another status, or has restarted.
   case changed(Member)
   /// A dead or departed member is no longer listed.

@@ -2,7 +2,7 @@
 
 /// Whether a node's value can be trusted. The HTTP header `Unum-State` says only `ready`, `alone` or `unready`, and a
 /// node that drains keeps its last state there.
-public enum Readiness: String, Codable, Sendable {
+@nonexhaustive public enum Readiness: String, Codable, Sendable {
   /// The node is waiting to hear the cluster's value, usually for milliseconds.
   case starting
   /// The node has the cluster's value, or is the first node. A voter with a new disk may still wait for its seat.

@@ -1,7 +1,7 @@
 // One voter as nodes report it. A state's byte on the wire is the position of its case, so add cases only at the end.
 
 /// Whether a voter can vote now, and if not, why. The raw value is its name in JSON and in metrics.
-public enum VoterState: String, Codable, CaseIterable, Sendable {
+@nonexhaustive public enum VoterState: String, Codable, CaseIterable, Sendable {
   /// The voter has recently answered the others, and its disk works and holds its seat.
   case voting
   /// No active member has the voter's name.

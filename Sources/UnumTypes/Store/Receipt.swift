@@ -1,7 +1,7 @@
 // What a client may ask about the copies of its write, and what it learns.
 
 /// How many members must hold a write, including the node that accepted it.
-public enum CopyGoal: Equatable, Sendable {
+@nonexhaustive public enum CopyGoal: Equatable, Sendable {
   /// More than half of the cluster's stated size, or of the active members if they are more. The size must be stated.
   case majority
   /// The cluster's stated size, or all active members if they are more or no size is stated.

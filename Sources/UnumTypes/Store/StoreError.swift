@@ -4,7 +4,7 @@
 /// Why a read, a write or a watch failed, or could not be confirmed.
 public struct StoreError: Error, CustomStringConvertible {
   /// The kinds of failure. Nothing was written unless a case says so; see ``wasWritten``.
-  public enum Code: String, Sendable, CaseIterable {
+  @nonexhaustive public enum Code: String, Sendable, CaseIterable {
     /// An argument cannot be used, such as an address or a timeout.
     case invalid = "bad_request"
     /// The write waits for a majority, but the cluster has neither a stated size nor voters.

@@ -3,7 +3,7 @@
 /// A change of the value, and what it depends on and waits for.
 public struct Write: Equatable, Sendable {
   /// What to do with the value.
-  public enum Change: Equatable, Sendable {
+  @nonexhaustive public enum Change: Equatable, Sendable {
     /// Replaces the value.
     case set(Int64)
     /// Replaces the value for a time within `Stamp.Timer.durations`, after which `then` follows. If that is nil, the

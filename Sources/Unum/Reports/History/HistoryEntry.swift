@@ -3,7 +3,7 @@ import UnumText
 /// A value that a node held, as `/history` lists it. Tools rely on the field names, so none ever changes.
 public struct HistoryEntry: Codable, Sendable {
   /// Where a node got a value from.
-  public enum Origin: String, Codable, Sendable {
+  @nonexhaustive public enum Origin: String, Codable, Sendable {
     /// A client's write over HTTP.
     case client
     /// A write by the application that runs the node.
@@ -21,7 +21,7 @@ public struct HistoryEntry: Codable, Sendable {
   }
 
   /// What became of a write that no longer leads to the value, as far as its node can tell.
-  public enum WriteStatus: String, Codable, Sendable {
+  @nonexhaustive public enum WriteStatus: String, Codable, Sendable {
     /// A concurrent write overwrote the write.
     case overwritten
     /// The node cannot tell whether the current value was written on top of the write.

@@ -39,7 +39,7 @@ package struct BootID: Comparable, Sendable {
 }
 
 /// Whether datagrams are encrypted. A cluster gets its first key by going from `accept` to `prefer` to `require`.
-public enum EncryptionMode: String, CaseIterable, Sendable {
+@nonexhaustive public enum EncryptionMode: String, CaseIterable, Sendable {
   /// All datagrams are encrypted, and plain ones are dropped.
   case require = "require"
   /// This node encrypts what it sends, and accepts both kinds.
