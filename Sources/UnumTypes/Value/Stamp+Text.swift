@@ -35,8 +35,10 @@ extension Stamp {
   }
 }
 
-extension Stamp {
-  /// The stamp for people: `5 of generation 7 (for 30m, then 0)`.
+extension Stamp: CustomStringConvertible {
+  /// The stamp for people: `5 of generation 7 (for 30m, then 0)`. Programs should use ``text``.
+  public var description: String { inWords }
+
   package var inWords: String { "\(value) of generation \(generation)\(timerInWords)" }
 
   /// The value for people, with its timer if it has one.

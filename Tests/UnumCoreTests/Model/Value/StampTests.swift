@@ -45,4 +45,10 @@ import Testing
   @Test(arguments: ["7", "7.5.1", "7.", ".5"]) func `a stamp in words has exactly two numbers`(text: String) {
     #expect(Stamp(text: text) == nil && Stamp(text: "7.5") == Stamp(generation: 7, value: 5))
   }
+
+  @Test func `a stamp describes itself in words`() {
+    #expect("\(Stamp(generation: 7, value: 5))" == "5 of generation 7")
+    let timer = Stamp.Timer(duration: .seconds(1800), then: 0)
+    #expect("\(Stamp(generation: 7, value: 5, timer: timer))" == "5 of generation 7 (for 30m, then 0)")
+  }
 }
