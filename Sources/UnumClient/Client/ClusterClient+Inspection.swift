@@ -17,7 +17,7 @@ extension ClusterClient {
     var mediaType: String { self == .json ? "application/json" : "text/plain" }
   }
 
-  /// The best node's member list.
+  /// Fetches the member list of one node, preferably one that is connected to its cluster.
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func members() async throws(StoreError) -> MemberList {
     try await best { node throws(NodeError) in
@@ -260,11 +260,11 @@ public struct MemberList: Decodable, Equatable, Sendable {
   public struct Consensus: Decodable, Equatable, Sendable {
     /// Each voter, in the order of their names.
     public let voters: [VoterStatus]
-    /// The names that several active members have.
+    /// The voters' names that more than one active member has.
     public let duplicated: [String]
-    /// The proposer's name; nil without a quorum, and from a proposer's end until the next write.
+    /// The proposer's name; nil without a quorum, and after a proposer has stopped until the next write.
     public let proposer: String?
-    /// Why the node's writes would fail now, as the `reason` of their 503; nil if it sees no reason.
+    /// Why writes at this node would fail now, as the raw value of a `StoreError.Code`; nil if they should succeed.
     public let problem: String?
   }
 }

@@ -51,7 +51,8 @@ public final class ClusterClient: ValueStore {
     }
   }
 
-  /// The nodes' addresses, as errors name them. A call asks them in this order, beginning with the last good one.
+  /// The nodes' addresses, in the form that errors use. A call tries them in this order, beginning with the node that
+  /// last answered as ready.
   public var addresses: [String] { resolver.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
   package var cleartextAddresses: [String] { resolver.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
@@ -139,8 +140,8 @@ public final class ClusterClient: ValueStore {
   /// Whether the client trusts certificates of its own, in place of the system's.
   package var hasAuthorities: Bool { credentials.withLockedValue { $0.tls != nil } }
 
-  /// Sends this token from now on, also when a watch reconnects.
-  /// - Throws: `invalid`; the old one then stays.
+  /// Replaces the token for all later requests, including those of a watch that reconnects.
+  /// - Throws: `invalid` if the token is not printable ASCII without spaces. The client then keeps its old token.
   public func replaceToken(with token: String?) throws(StoreError) {
     guard token?.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) ?? true else {
       throw .invalid("the token has a space or a character outside ASCII")
@@ -148,8 +149,8 @@ public final class ClusterClient: ValueStore {
     credentials.withLockedValue { $0.token = token }
   }
 
-  /// Trusts these certificates, in PEM format, for requests from now on; nil for the system's. Open streams go on.
-  /// - Throws: `invalid`; the old ones then stay.
+  /// Replaces the trusted CA certificates for all later requests; nil trusts the system's. Open streams continue.
+  /// - Throws: `invalid` if the text is not in PEM format. The client then keeps its old certificates.
   public func replaceAuthorities(with authorities: String?) throws(StoreError) {
     let tls = try authorities.map(trusting)
     credentials.withLockedValue { $0.tls = tls }
@@ -167,7 +168,7 @@ public final class ClusterClient: ValueStore {
   /// The connect timeout. 2 s cover one lost SYN, which is resent after 1 s; a longer timeout suggests a slow network.
   private static func connectTime(within timeout: Duration) -> Duration { max(.seconds(2), timeout * 0.4) }
 
-  /// Reads the value from the best node that is ready.
+  /// Reads the value from a node that is ready, preferably one that is connected to its cluster.
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func read() async throws(StoreError) -> Stamp { try await readWithTimeLeft().stamp }
 
@@ -184,14 +185,15 @@ public final class ClusterClient: ValueStore {
   }
 
   /// Reads the value through the voters, so that it includes every write that was answered before this call.
-  /// - Parameter timeout: how long each node that is asked waits for the voters, in whole milliseconds; two minutes at
-  ///   most. Nil for two seconds.
+  /// - Parameter timeout: how long a node waits for the voters, two minutes at most; nil for two seconds. It is
+  ///   rounded down to milliseconds, and starts again for each node that the client tries.
   /// - Throws: as ``read()`` does, and `noVoters`.
   public func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp {
     try await readLinearizableWithTimeLeft(timeout: timeout).stamp
   }
 
-  /// Reads as ``readLinearizable(timeout:)`` does, with the time that a timed write has left by that node's count.
+  /// Reads as ``readLinearizable(timeout:)`` does, and adds the time that a timed write has left, according to the
+  /// node that answers.
   public func readLinearizableWithTimeLeft(timeout: Duration? = nil) async throws(StoreError) -> Reading {
     var request = ClientRequest("get", query: ["linearizable": ""])
     request.query["timeout"] = timeout?.asParameter
@@ -204,8 +206,10 @@ public final class ClusterClient: ValueStore {
     }
   }
 
-  /// Writes to the best node. The write reaches a second node only if the first certainly has not applied it. The
-  /// write's timeout counts for each node that is asked, in whole milliseconds.
+  /// Sends a write to one node, preferably one that is connected to its cluster.
+  ///
+  /// The client tries the next node only if the first has certainly not applied the write. The write's timeout is
+  /// rounded down to milliseconds, and starts again for each node.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
     struct Warned: Decodable { var warning: String? }
     try write.validate()

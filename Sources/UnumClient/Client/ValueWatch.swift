@@ -19,11 +19,14 @@ extension ClusterClient {
   /// The present value, each newer one, and warnings while the value may be stale. A slow reader skips to the newest.
   ///
   /// Each loop over the watch opens one connection to each address, or two for a name with several nodes, and
-  /// reconnects until the loop ends. A cut-off node counts only while there is no better one. The watch throws
-  /// `unavailable` or `refused` if no node accepts it at the start. It also throws `refused` if all nodes want a token
-  /// and the client has none, or if they refuse its token for three minutes; see ``replaceToken(with:)``.
+  /// reconnects until the loop ends. The watch uses a cut-off node only while no connected node answers.
+  ///
+  /// The watch throws `unavailable` or `refused` if no node accepts it at the start. It also throws `refused` if all
+  /// nodes require a token and the client has none, or if they refuse the client's token for three minutes; see
+  /// ``replaceToken(with:)``.
   /// - Parameter followsReset: whether to go back to an older stamp when all ready nodes have been behind for five
-  ///   seconds. The cluster may have started over; but a restarted node in a partition looks the same.
+  ///   seconds. That happens when the cluster has lost its value and started over, but also when the client reaches
+  ///   only a restarted node in a partition.
   public func watchWithWarnings(followsReset: Bool = false) -> ValueWatch {
     ValueWatch(client: self, followsReset: followsReset)
   }
@@ -35,19 +38,19 @@ public struct ValueWatch: AsyncSequence, Sendable {
   @nonexhaustive public enum Event: Equatable, Sendable {
     /// The first stamp, or a greater one than the last.
     case value(Stamp)
-    /// An older stamp, which replaces the last one and the client's session. Only with `followsReset`.
+    /// An older stamp, which replaces the last one and the client's session. It occurs only with `followsReset`.
     case reset(Stamp)
-    /// A problem that has lasted two seconds. It is reported once for each cause, until it ends and begins again.
+    /// A problem that has lasted two seconds. The watch reports it again only if it ends and then recurs.
     case warning(Warning)
   }
 
   /// Why the last value may be stale, or an address is ignored.
   @nonexhaustive public enum Warning: Equatable, Sendable, CustomStringConvertible {
-    /// No node of the cluster answers; with the failure at each address.
+    /// No node of the cluster answers. The array has an error for each address.
     case noAnswer([NodeError])
-    /// No node serves the watch, and some refuse it, as for its token; with the failure at each address.
+    /// No node serves the watch, and some refuse it, perhaps for its token. The array has an error for each address.
     case refused([NodeError])
-    /// All ready nodes are behind the last stamp, and this is the greatest that they hold.
+    /// All ready nodes are behind the stamp that the watch last reported. This is the greatest stamp that they hold.
     case behind(Stamp)
     /// Each node that answers is cut off from the other members, or is not ready.
     case cutOff

@@ -9,7 +9,7 @@ import SystemPackage
 extension StoreError {
   /// The failure at each address, if the error comes from a ``ClusterClient``.
   public var failures: [NodeError] { causes.compactMap { $0 as? NodeError } }
-  /// The last error that a node sent to a ``ClusterClient``.
+  /// The last error response that a node sent to a ``ClusterClient``.
   public var refusal: NodeRefusal? { failures.compactMap(\.refusal).last }
 
   static let cancelled = StoreError(.cancelled, "the request was cancelled")
@@ -50,11 +50,11 @@ extension StoreError {
   }
 }
 
-/// A node's own error: its problem details (RFC 9457).
+/// An error response from a node, with its problem details (RFC 9457).
 public struct NodeRefusal: Equatable, Sendable {
   /// The HTTP status.
   public let status: Int
-  /// A fixed word for programs, such as `token_needed`; nil if the request asked for text.
+  /// A stable code for programs, such as `token_needed`; nil if the response was not JSON.
   public let reason: String?
   /// A sentence for people.
   public let detail: String
@@ -91,11 +91,11 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     case unresolved(String)
     /// The connection was refused.
     case nobodyListens
-    /// Nothing came for this long.
+    /// The node sent nothing for this long.
     case silence(Duration)
     /// The answer has no `Unum-State`, so it comes from a proxy or some other server.
     case notANode(status: Int)
-    /// The node does not know yet what the cluster holds.
+    /// The node is not ready, and may not have the cluster's value.
     case unready
     /// The node answered with an error.
     case refused(NodeRefusal)
@@ -152,7 +152,7 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     "WRONG_VERSION_NUMBER": "it does not speak TLS, so use its HTTPS port, or http://",
   ]
 
-  /// The node's own error, if that is the cause.
+  /// The node's error response, if that is the cause.
   public var refusal: NodeRefusal? { if case .refused(let refusal) = cause { refusal } else { nil } }
   /// The state that a node of our cluster reported with its refusal.
   var state: Readiness? { isInOtherCluster ? nil : refusal?.head.state }

@@ -1,9 +1,10 @@
-/// A node's stamp, with the time that its timer has left. That time differs with each answer, so no stamp has it.
+/// A node's stamp, with the time that its timer has left. That time is not part of the stamp, because it differs with
+/// each answer.
 public struct Reading: Equatable, Sendable {
   /// The node's stamp. Its `timer` has the whole duration, and the value that follows.
   public var stamp: Stamp
-  /// How long the timer had left when the node answered; nil without a timer. It is zero while voters have yet to agree
-  /// on the end.
+  /// How long the timer had left when the node answered; nil without a timer. It is zero if the timer has expired,
+  /// and the voters have not yet agreed on the value that follows.
   public var timeLeft: Duration?
 
   /// Makes a reading from its parts.
@@ -16,13 +17,13 @@ public struct Reading: Equatable, Sendable {
 extension Reading: Codable {
   private enum CodingKeys: String, CodingKey { case timeLeft = "left_ms" }
 
-  /// Reads the fields of a stamp, and `left_ms` beside them.
+  /// Decodes the fields of a stamp, and the optional `left_ms`.
   public init(from decoder: any Swift.Decoder) throws {
     let left = try decoder.container(keyedBy: CodingKeys.self).decodeIfPresent(UInt32.self, forKey: .timeLeft)
     self.init(stamp: try Stamp(from: decoder), timeLeft: left.map { .milliseconds($0) })
   }
 
-  /// Writes the JSON that `/get` answers with.
+  /// Encodes the reading as `/get` does.
   public func encode(to encoder: any Swift.Encoder) throws {
     try stamp.encode(to: encoder)
     var fields = encoder.container(keyedBy: CodingKeys.self)

@@ -9,7 +9,7 @@ public struct Address: Comparable, Hashable, Sendable {
   @usableFromInline package var high: UInt64
   /// The last 64 bits.
   @usableFromInline package var low: UInt64
-  /// The port: UDP or TCP, depending on where it is used.
+  /// The port. It is a UDP port in a member's address, and a TCP port in a server's.
   public var port: UInt16
 
   @inlinable package init(high: UInt64, low: UInt64, port: UInt16) {
@@ -57,7 +57,7 @@ public struct Address: Comparable, Hashable, Sendable {
     left.low == right.low && left.port == right.port && left.high == right.high
   }
 
-  /// Orders by the number of the host, then by port.
+  /// Orders by IP address, then by port.
   @inlinable public static func < (left: Address, right: Address) -> Bool {
     (left.high, left.low, left.port) < (right.high, right.low, right.port)
   }
@@ -70,7 +70,7 @@ extension Address: CustomStringConvertible {
   /// The address as `10.0.0.1:7946` or `[fd00::1]:7946`.
   public var description: String { isIPv4 ? "\(host):\(port)" : "[\(host)]:\(port)" }
 
-  /// Reads exactly what `description` writes; nil for anything else.
+  /// Parses an address in exactly the form of ``description``; nil for any other text.
   public init?(text: String) {
     guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[colon...].dropFirst()) else { return nil }
     let host = text[..<colon]

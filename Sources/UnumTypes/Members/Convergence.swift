@@ -1,12 +1,12 @@
 // Whether members hold our stamp. Each datagram carries its sender's stamp, so a node can tell without asking.
 
-/// How a member's copy compares with ours, as far as we know from its own datagrams in the incarnation that we list.
+/// How a member's stamp compares with this node's, according to the datagrams of the member's current incarnation.
 @nonexhaustive public enum Convergence: String, Equatable, Sendable, CaseIterable {
-  /// The member held our stamp or a greater one when we last heard from it, and keeps at least that while it runs.
+  /// The member has reported this node's stamp, or a greater one.
   case current = "current"
-  /// The member held an older stamp when we heard from it after we got ours; it may have ours by now. Or nobody has
-  /// written yet, and it has another initial value.
+  /// The member has reported an older stamp since this node got its own, and may have caught up by now. Before the
+  /// first write, this means that the member has another initial value.
   case behind = "behind"
-  /// We have not heard from the member since we got our stamp, so we do not know what it holds.
+  /// The member has sent nothing since this node got its stamp, so the member's stamp is unknown.
   case unheard = "unheard"
 }

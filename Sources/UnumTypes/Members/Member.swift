@@ -4,9 +4,9 @@
 public struct Member: Equatable, Sendable {
   /// What a member does in a cluster with voters.
   @nonexhaustive public enum Role: String, Codable, Sendable {
-    /// A voter that puts the writes in order (other systems' leader).
+    /// The voter that orders the writes. Other systems call it the leader.
     case proposer
-    /// A voter that does not propose at the moment.
+    /// A voter that is not the proposer at the moment.
     case voter
     /// A member that forwards writes to a voter, and learns the value by gossip.
     case follower
@@ -16,9 +16,9 @@ public struct Member: Equatable, Sendable {
   public var name: String
   /// The member's UDP address, which identifies it.
   public var address: Address
-  /// The member's HTTP port; 0 if it has none that others can reach.
+  /// The member's HTTP port; 0 if the member does not serve HTTP to other machines.
   public var httpPort: UInt16
-  /// Whether the member runs, as far as this node knows.
+  /// The member's status, according to this node's failure detector.
   public var status: MemberStatus
   /// The release of Unum that the member runs, such as `0.1.0`; nil if nobody has told this node.
   public var version: String?
@@ -35,12 +35,12 @@ public struct Member: Equatable, Sendable {
   public var convergence: Convergence?
   /// Whether the member is this node.
   public var isSelf: Bool
-  /// The key of the member's last encrypted datagram; nil if none came.
+  /// The key that encrypted the member's last encrypted datagram; nil if the member has sent none.
   public var encryptionKey: KeyID?
   /// The member's role in consensus; nil if the cluster has no voters, and in the events of `/watch`.
   public var role: Role?
 
-  /// Makes a member, as a test may need one. The properties of the same names say what the parameters mean.
+  /// Makes a member, for tests. Each parameter sets the property of the same name.
   public init(
     name: String, address: Address, httpPort: UInt16 = 0, status: MemberStatus = .alive, incarnation: UInt64 = 1,
     stamp: Stamp? = nil, lastHeard: Duration? = nil, roundTrip: Duration? = nil, convergence: Convergence? = nil,
@@ -75,7 +75,7 @@ public struct Member: Equatable, Sendable {
   case dead = "dead"
   /// The member has left gracefully.
   case left = "left"
-  /// The member is dead, and its name is active at another address.
+  /// The member is dead, and an active member at another address has the same name.
   case replaced = "replaced"
 }
 
@@ -96,7 +96,7 @@ extension Member: Codable {
     case isSelf = "self"
   }
 
-  /// Reads a member of `/members`.
+  /// Decodes a member from the JSON of `/members`.
   public init(from decoder: any Swift.Decoder) throws {
     let fields = try decoder.container(keyedBy: CodingKeys.self)
     guard let address = Address(text: try fields.decode(String.self, forKey: .address)) else {
@@ -118,7 +118,7 @@ extension Member: Codable {
     role = try fields.decodeIfPresent(Role.self, forKey: .role)
   }
 
-  /// Writes a member of `/members`. What is unknown is `null`; only the key and the role may be left out.
+  /// Encodes the member as `/members` does. Unknown fields are `null`, except for `key` and `role`, which are omitted.
   public func encode(to encoder: any Swift.Encoder) throws {
     var fields = encoder.container(keyedBy: CodingKeys.self)
     try fields.encode(name, forKey: .name)

@@ -1,7 +1,9 @@
 // A node's readiness as applications and clients see it.
 
-/// Whether a node's value can be trusted. The HTTP header `Unum-State` says only `ready`, `alone` or `unready`, and a
-/// node that drains keeps its last state there.
+/// Whether a node's value can be trusted.
+///
+/// The HTTP header `Unum-State` has only the values `ready`, `alone` and `unready`. While a node drains its
+/// connections, the header keeps the value that it had before.
 @nonexhaustive public enum Readiness: String, Codable, Sendable {
   /// The node is waiting to hear the cluster's value, usually for milliseconds.
   case starting

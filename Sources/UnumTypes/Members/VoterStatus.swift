@@ -10,7 +10,7 @@
   case cutOff = "cut_off"
   /// The voter's disk has reported an error.
   case diskFailed = "disk_failed"
-  /// A sync of the voter's disk has been under way for seconds.
+  /// An fsync on the voter's disk has not returned for several seconds.
   case diskHung = "disk_hung"
   /// The voter's disk does not hold its seat: the disk is new, or the voters have not bootstrapped yet.
   case noSeat = "no_seat"
@@ -22,7 +22,7 @@
 public struct VoterStatus: Codable, Equatable, Sendable {
   /// The name of the voter.
   public var name: String
-  /// Whether the voter can vote now. At any other node, the state may be a few seconds old.
+  /// Whether the voter can vote now. If another node reports the state, it may be a few seconds old.
   public var state: VoterState
 
   package init(name: String, state: VoterState) {

@@ -4,7 +4,7 @@
 @nonexhaustive public enum CopyGoal: Equatable, Sendable {
   /// More than half of the cluster's stated size, or of the active members if they are more. The size must be stated.
   case majority
-  /// The cluster's stated size, or all active members if they are more or no size is stated.
+  /// As many members as the cluster's stated size. If more are active, or no size is stated, all active members.
   case all
   /// This many members. For 1 or less, the node itself is enough.
   case count(Int)
@@ -19,17 +19,19 @@
   }
 }
 
-/// What a client learns about the copies of its write.
+/// How far a write had been replicated when the wait for its copies ended.
 public struct Receipt: Equatable, Sendable {
   /// The stamp of the write.
   public var stamp: Stamp
-  /// How many members are known to hold the write, or one on top of it; on their disk, if they have one.
+  /// How many members are known to hold the write, or a later write that was made on top of it. A member with a disk
+  /// counts only once it has stored the write.
   public var copies: Int
   /// How many of those copies are on a disk.
   public var onDisk: Int
   /// How many copies were wanted.
   public var needed: Int
-  /// The names of some members that are not known to hold the write: active ones, and if those are too few, gone ones.
+  /// The names of some members that have not confirmed the write. Dead and departed members are named only if the
+  /// active ones cannot meet the goal.
   public var behind: [String]
   /// How long the node waited for the copies.
   public var waited: Duration
@@ -57,7 +59,7 @@ public struct Receipt: Equatable, Sendable {
   }
 
   /// Makes a receipt from its parts.
-  /// - Parameter isSuperseded: whether a concurrent write took its place; nil if nobody can tell.
+  /// - Parameter isSuperseded: whether a concurrent write has replaced this one; nil if that is unknown.
   public init(
     stamp: Stamp, copies: Int, onDisk: Int, needed: Int, members: Int, behind: [String], waited: Duration,
     isSuperseded: Bool? = false
@@ -82,7 +84,7 @@ extension Receipt: Codable {
     case waited = "waited_ms"
   }
 
-  /// Reads the answer to `/set/<n>?wait=…`.
+  /// Decodes the response to `/set/<n>?wait=…`.
   public init(from decoder: any Swift.Decoder) throws {
     let fields = try decoder.container(keyedBy: CodingKeys.self)
     self.init(
@@ -93,7 +95,7 @@ extension Receipt: Codable {
       isSuperseded: try fields.decodeIfPresent(Bool.self, forKey: .superseded))
   }
 
-  /// Writes that answer: the stamp's fields, and beside them the receipt's own.
+  /// Encodes the fields of the stamp and of the receipt as one object.
   public func encode(to encoder: any Swift.Encoder) throws {
     try stamp.encode(to: encoder)
     var fields = encoder.container(keyedBy: CodingKeys.self)

@@ -3,28 +3,29 @@
 
 /// Why a read, a write or a watch failed, or could not be confirmed.
 public struct StoreError: Error, CustomStringConvertible {
-  /// The kinds of failure. Nothing was written unless a case says so; see ``wasWritten``.
+  /// The kinds of failure. Nothing was written unless the case says otherwise; see ``wasWritten``.
   @nonexhaustive public enum Code: String, Sendable, CaseIterable {
     /// An argument cannot be used, such as an address or a timeout.
     case invalid = "bad_request"
     /// The write waits for a majority, but the cluster has neither a stated size nor voters.
     case noSize = "no_size"
-    /// The cluster has no voters, which adding, conditions, linearizable reads and their timeouts need.
+    /// The request needs voters, and the cluster has none. Voters are needed for additions, conditional writes and
+    /// linearizable reads, and for a timeout on a write that waits for no copies.
     case noVoters = "no_voters"
-    /// The present stamp, ``StoreError/current``, is not the one that the write depends on.
+    /// The write's condition does not match the current stamp, which is in ``StoreError/current``.
     case conditionFailed = "condition_failed"
-    /// The sum with the value of ``StoreError/current`` does not fit into 64 bits.
+    /// Adding to the value in ``StoreError/current`` would overflow 64 bits.
     case overflow
-    /// While the timer of ``StoreError/current`` runs, only a whole value can be written: no sum, and no single bit.
+    /// The stamp in ``StoreError/current`` has a timer. Until it expires, additions and writes of one bit are refused.
     case timerRunning = "timer_running"
-    /// A notified stamp is ahead of ``StoreError/current``, and a cluster with voters does not merge it.
+    /// The stamp to merge is ahead of ``StoreError/current``, and a cluster with voters takes only agreed stamps.
     case notAgreed = "not_agreed"
     /// A node refused the client's request for another reason, such as its token.
     case refused
     /// The client's task was cancelled.
     case cancelled
 
-    /// The node is starting or stopping, or cannot know the value, or its disk has failed.
+    /// The node is not ready: it is starting or stopping, does not know the value, or has a failed disk.
     case notReady = "not_ready"
     /// Too many writes are waiting already.
     case overloaded
@@ -32,7 +33,7 @@ public struct StoreError: Error, CustomStringConvertible {
     case aboveCeiling = "above_ceiling"
     /// No quorum of the voters has answered recently with a working disk.
     case noMajority = "no_majority"
-    /// The voters have not bootstrapped yet, which needs all of them at once.
+    /// The voters have not bootstrapped yet, which requires all of them to be up at the same time.
     case notBootstrapped = "not_bootstrapped"
     /// The voter has a new disk, and the others have not admitted it yet.
     case noSeat = "no_seat"
@@ -40,17 +41,17 @@ public struct StoreError: Error, CustomStringConvertible {
     case disksLost = "disks_lost"
     /// The voters did not answer in time.
     case timeout
-    /// The voters that answer hold an older stamp than nodes have shown.
+    /// The voters that answer hold an older stamp than one that was already served, as after a restore from a backup.
     case belowKnown = "below_known"
     /// None of the client's addresses could serve the request.
     case unavailable
 
-    /// The value is written, and goes on spreading, but too few members were known to hold it in time.
+    /// The value was written and is still being replicated, but too few members confirmed it in time.
     case tooFewCopies = "too_few_copies"
     /// The value was written, and a concurrent write has replaced it.
     case overwritten
-    /// The value may have been written, or may still be, even after a read has not shown it. Only a write with a
-    /// condition is safe to repeat, with the same condition: any other could undo somebody else's, or count twice.
+    /// The outcome of the write is unknown. It may take effect later, even if a read does not show it now. Retry only
+    /// a conditional write, with the same condition. Any other retry could undo another client's write, or add twice.
     case unknown
 
     /// Whether the value was written in spite of the error; nil if nobody can tell.
@@ -78,7 +79,7 @@ public struct StoreError: Error, CustomStringConvertible {
   public var current: Stamp?
   /// What is known about the copies of a write that waited for them.
   public var receipt: Receipt?
-  /// The errors that led to this one, such as what each of a client's addresses did.
+  /// The underlying errors, such as a client's error for each of its addresses.
   public var causes: [any Error]
   /// The highest generation that was allowed, with `aboveCeiling` from a node.
   package var ceiling: UInt64?

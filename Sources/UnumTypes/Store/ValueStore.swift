@@ -34,8 +34,8 @@ extension ValueStore {
     try await write(Write(.set(value), ifCurrent: condition, waitFor: copies, timeout: timeout))
   }
 
-  /// Replaces the value for a time, from one second to thirty days. It never ends early, and any later write cancels
-  /// it. See ``Write/Change/setTimed(_:for:then:)`` for what follows, and ``Write`` for the other parameters.
+  /// Replaces the value for a time, from one second to thirty days. The timer never expires early, and any later write
+  /// cancels it. See ``Write/Change/setTimed(_:for:then:)`` for `then`, and ``Write`` for the other parameters.
   @discardableResult
   public func set(
     _ value: Int64, for duration: Duration, then: Int64? = nil, ifCurrent condition: Stamp? = nil,
@@ -67,7 +67,8 @@ extension ValueStore {
 public struct StampSequence: AsyncSequence, Sendable {
   private let begin: @Sendable () -> Iterator
 
-  /// Wraps any sequence of stamps. If that throws another error than a `StoreError`, the code is `unavailable`.
+  /// Wraps any sequence of stamps. A `CancellationError` from it becomes a ``StoreError`` with the code `cancelled`,
+  /// and any other foreign error gets the code `unavailable`.
   public init<Base: AsyncSequence & Sendable>(_ base: Base)
   where Base.Element == Stamp, Base.AsyncIterator: SendableMetatype {
     begin = { Iterator(base: base.makeAsyncIterator()) }

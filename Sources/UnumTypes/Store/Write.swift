@@ -1,16 +1,17 @@
 // What a client asks to write, and what it gets back. Nodes, the HTTP interface and the client all use these types.
 
-/// A change of the value, and what it depends on and waits for.
+/// A request to change the value, with an optional condition and an optional wait for copies.
 public struct Write: Equatable, Sendable {
   /// What to do with the value.
   @nonexhaustive public enum Change: Equatable, Sendable {
     /// Replaces the value.
     case set(Int64)
-    /// Replaces the value for a time within `Stamp.Timer.durations`, after which `then` follows. If that is nil, the
-    /// previous value follows, or what was to follow a running timer. Any later write cancels the timer.
+    /// Replaces the value for a time within ``Stamp/Timer/durations``, and writes `then` when that time is up. If
+    /// `then` is nil, the previous value is restored; if a timer is running already, its `then` is kept. Any later
+    /// write cancels the timer.
     case setTimed(Int64, for: Duration, then: Int64?)
-    /// Turns one bit on or off, from 0 (the lowest) to 63. With voters that is atomic. Without, it is a write on the
-    /// node's present value, and two at once can collide like any others.
+    /// Turns one bit on or off, from 0 (the lowest) to 63. With voters that is atomic. Without voters, the node
+    /// writes the whole value, so a concurrent write to another bit can overwrite this one.
     case setBit(Int, to: Bool)
     /// Adds this amount, which may be negative, atomically. It needs voters.
     case add(Int64)
@@ -18,13 +19,13 @@ public struct Write: Equatable, Sendable {
 
   /// What to do with the value.
   public var change: Change
-  /// The stamp that must be the present one (compare-and-swap); nil if any will do. It needs voters.
+  /// The expected current stamp, for a compare-and-swap; nil for an unconditional write. A condition needs voters.
   public var condition: Stamp?
   /// How many members must hold the write before it returns; nil to wait for none. A member with a disk counts once the
   /// write is on that disk. Without voters this is not consensus: a concurrent write may still replace it.
   public var copies: CopyGoal?
-  /// How long a node waits for the voters and the copies together, if there are either; nil for two seconds. The most
-  /// is two minutes with voters, and without them an hour, or five minutes over HTTP.
+  /// How long a node waits in total for the voters and for ``copies``; nil for two seconds. With voters, the maximum is
+  /// two minutes. Without voters, it is an hour for a node in your process, and five minutes over HTTP.
   public var timeout: Duration?
   /// Whether the write takes the node's clock, in milliseconds since 1970, as its generation. It then wins over all
   /// earlier writes on every side of a partition, provided that no stamp there is ahead of that clock. With voters
@@ -46,8 +47,8 @@ public struct Write: Equatable, Sendable {
   /// Whether the write depends on the present value, which only a cluster with voters can know.
   public var needsVoters: Bool { if case .add = change { true } else { condition != nil } }
 
-  /// Checks the duration or the bit. Nodes and clients do this before anything else.
-  /// - Throws: `invalid` if it is out of range.
+  /// Checks a timer's duration and a bit's number. Nodes and clients do this before they write.
+  /// - Throws: `invalid` if either is out of range.
   public func validate() throws(StoreError) {
     switch change {
     case .setTimed(_, let duration, _) where !Stamp.Timer.durations.contains(duration):
@@ -69,9 +70,9 @@ public struct Write: Equatable, Sendable {
 public struct WriteResult: Equatable, Sendable {
   /// The new stamp. With voters, no other write gets the same one.
   public var stamp: Stamp
-  /// Who holds the write, and how long that took; nil unless it waited for copies.
+  /// How far the write was replicated; nil unless the write waited for copies.
   public var receipt: Receipt?
-  /// Why a write that was to be forced is only a plain one, as a sentence; otherwise nil.
+  /// A sentence that says why a forced write was made as a plain write instead; otherwise nil.
   public var warning: String?
 
   /// Makes a result from its parts.
@@ -85,7 +86,7 @@ public struct WriteResult: Equatable, Sendable {
 extension WriteResult: Encodable {
   private enum CodingKeys: CodingKey { case warning }
 
-  /// Writes the answer to `/set`: the receipt if there is one, and else the stamp; and any warning.
+  /// Encodes the response to `/set`: the receipt or, without one, the stamp. A warning is added as `warning`.
   public func encode(to encoder: any Swift.Encoder) throws {
     try receipt?.encode(to: encoder) ?? stamp.encode(to: encoder)
     var fields = encoder.container(keyedBy: CodingKeys.self)

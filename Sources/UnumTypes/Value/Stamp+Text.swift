@@ -8,7 +8,7 @@ extension Stamp {
     return timer.map { "\(untimed).\($0.milliseconds).\($0.then)" } ?? untimed
   }
 
-  /// Reads ``text``, or an ETag that names it; nil for anything else.
+  /// Parses a stamp in the form of ``text``, or an ETag that contains one; nil for anything else.
   ///
   /// Proxies that compress an answer change its ETag: nginx makes `W/"7.5"` of it, and Apache `"7.5-gzip"`.
   public init?(text: String) {
@@ -51,7 +51,7 @@ extension Stamp: CustomStringConvertible {
 extension Stamp: Codable {
   private enum CodingKeys: CodingKey { case generation, value, text, timer }
 
-  /// Reads `generation`, `value`, and `timer` if it is there.
+  /// Decodes the fields `generation` and `value`, and the optional `timer`.
   public init(from decoder: any Swift.Decoder) throws {
     let fields = try decoder.container(keyedBy: CodingKeys.self)
     self.init(
@@ -60,8 +60,8 @@ extension Stamp: Codable {
       timer: try fields.decodeIfPresent(Timer.self, forKey: .timer))
   }
 
-  /// Writes `{"generation":7,"text":"5","value":5}`, and `timer` if there is one. The text is for readers whose
-  /// numbers are doubles, as in a browser.
+  /// Encodes the stamp as `{"generation":7,"text":"5","value":5}`, with `timer` if there is one. The string is for JSON
+  /// parsers that round integers above 2^53, as JavaScript's does.
   public func encode(to encoder: any Swift.Encoder) throws {
     var fields = encoder.container(keyedBy: CodingKeys.self)
     try fields.encode(generation, forKey: .generation)

@@ -2,9 +2,9 @@
 // others. The time that is left is not part of it: each node counts that down by itself.
 
 extension Stamp {
-  /// How long a value holds, and which value follows. Timers are ordered by duration, then by what follows.
+  /// How long a value holds, and which value follows.
   public struct Timer: Comparable, Hashable, Sendable {
-    /// The value that follows.
+    /// The value that is written when the timer expires.
     public let then: Int64
     /// The duration in milliseconds: never 0, and thirty days fit.
     @usableFromInline package let milliseconds: UInt32
@@ -48,7 +48,7 @@ extension Stamp.Timer: Codable {
     case forMs
   }
 
-  /// Reads `for_ms` and `then`.
+  /// Decodes the fields `for_ms` and `then`.
   public init(from decoder: any Swift.Decoder) throws {
     let fields = try decoder.container(keyedBy: CodingKeys.self)
     let key: CodingKeys = fields.contains(.forMs) ? .forMs : .milliseconds
@@ -60,7 +60,8 @@ extension Stamp.Timer: Codable {
     self = timer
   }
 
-  /// Writes `{"for_ms":1800000,"then":0,"then_text":"0"}`. The text is for readers whose numbers are doubles.
+  /// Encodes the timer as `{"for_ms":1800000,"then":0,"then_text":"0"}`. The string is for JSON parsers that round
+  /// integers above 2^53, as JavaScript's does.
   public func encode(to encoder: any Swift.Encoder) throws {
     var fields = encoder.container(keyedBy: CodingKeys.self)
     try fields.encode(milliseconds, forKey: .milliseconds)

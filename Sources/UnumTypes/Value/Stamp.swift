@@ -7,11 +7,12 @@
 
 /// A generation, the value written in it, and its timer if the write was timed.
 public struct Stamp: Comparable, Hashable, Sendable {
-  /// How many writes came before this one on the path that led to it. It stays below 2^53.
+  /// The version of the value. Each write takes a greater generation than the stamp that it replaces, usually the next
+  /// one. Generations stay below 2^53.
   public var generation: UInt64
-  /// What was written.
+  /// The value that was written.
   public var value: Int64
-  /// How long the value holds, and what follows; nil if it holds until the next write.
+  /// The timer of a timed write; nil if the value holds until the next write.
   public var timer: Timer?
 
   /// Makes a stamp from its parts.
@@ -21,7 +22,7 @@ public struct Stamp: Comparable, Hashable, Sendable {
     self.timer = timer
   }
 
-  /// What a node holds before anyone has written, unless it is given another initial value.
+  /// The stamp of a node before the first write, unless the node is configured with another initial value.
   public static let initial = Stamp(generation: 0, value: 42)
 
   /// The stamp below all others, so that merging it changes nothing.
@@ -30,12 +31,12 @@ public struct Stamp: Comparable, Hashable, Sendable {
   /// The highest generation of any stamp: a double holds integers exactly up to here. The ceiling is below it.
   @inlinable package static var maximumGeneration: UInt64 { 1 << 53 }
 
-  /// Compares all three parts.
+  /// Compares the generation, the value and the timer.
   @inlinable public static func == (left: Stamp, right: Stamp) -> Bool {
     left.generation == right.generation && left.value == right.value && left.timer == right.timer
   }
 
-  /// Orders by generation, then by value, then by timer, with no timer as the least.
+  /// Orders by generation, then by value, then by timer. A stamp without a timer comes first.
   @inlinable public static func < (left: Stamp, right: Stamp) -> Bool {
     guard left.generation == right.generation else { return left.generation < right.generation }
     guard left.value == right.value else { return left.value < right.value }
