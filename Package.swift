@@ -151,7 +151,10 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(
       name: "UnumClientTests",
-      dependencies: ["TestHelpers", "UnumClient", httpClient, lifecycle, locks, logging, nio, nioPosix],
+      dependencies: [
+        "TestHelpers", "Unum", "UnumClient", "UnumCore", "UnumHTTP", httpClient, lifecycle, locks, logging, nio,
+        nioPosix,
+      ],
       swiftSettings: strict),
     .testTarget(
       name: "UnumCLITests",

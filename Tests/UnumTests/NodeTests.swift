@@ -97,18 +97,13 @@ import UnumCore
     try await one.stop()
   }
 
-  @Test func `a concurrent write, or a cancellation, ends the wait for copies`() async throws {
+  @Test func `a concurrent write ends the wait for copies`() async throws {
     let one = try await TestNode.start()
     let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .seconds(3600)) }
     try await eventually("it is written") { one.node.current.value == 5 }
     try await one.node.merge(Stamp(generation: 1, value: 9))
     let replacedError = await #expect(throws: StoreError.self) { try await replaced.value }
     #expect(replacedError?.code == .overwritten)
-    let cancelled = Task { try await one.node.set(7, waitFor: .count(2), timeout: .seconds(3600)) }
-    try await eventually("it is written") { one.node.current.value == 7 }
-    cancelled.cancel()
-    let cancelledError = await #expect(throws: StoreError.self) { try await cancelled.value }
-    #expect(cancelledError?.code == .tooFewCopies)
     try await one.stop()
   }
 

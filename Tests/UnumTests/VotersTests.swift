@@ -97,7 +97,7 @@ import UnumCore
     await #expect(throws: StoreError.noVoters) { try await one.node.add(1) }
     await #expect(throws: StoreError.noVoters) { try await one.node.set(1, ifCurrent: .initial) }
     await #expect(throws: StoreError.noVoters) { try await one.node.readLinearizable() }
-    await #expect(throws: StoreError.noVoters) { try await one.node.set(1, timeout: .seconds(1)) }
+    await #expect(throws: StoreError.needlessTimeout) { try await one.node.set(1, timeout: .seconds(1)) }
     #expect(one.node.current == .initial)
     try await one.stop()
   }

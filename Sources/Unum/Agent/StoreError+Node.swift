@@ -76,8 +76,12 @@ extension StoreError {
 
   package static let noVoters = StoreError(
     .noVoters,
-    "Nothing was done: adding, conditional writes, linearizable reads and their timeouts need voters. Start the "
-      + "cluster with some.")
+    "Nothing was done: adding, conditional writes and linearizable reads need voters. Start the cluster with some.")
+
+  static let needlessTimeout = StoreError(
+    .invalid, "Nothing was written: without voters, a timeout is only for copies. Say how many to wait for, too.")
+
+  static let abandoned = StoreError.undecided(because: "the request was cancelled")
 
   static func notReady(_ state: DetailedReadiness) -> StoreError {
     StoreError(

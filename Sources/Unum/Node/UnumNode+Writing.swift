@@ -1,30 +1,27 @@
 // The node as a `ValueStore`, and the same requests with callbacks, which the HTTP interface makes without a task.
 
+import NIOConcurrencyHelpers
 public import UnumCore
 
 extension UnumNode: ValueStore {
   /// Returns ``current`` if the node is ready. Waits four seconds at most for a node that is starting.
   public func read() async throws(StoreError) -> Stamp {
     if readiness == .starting { await waitBriefly { readiness != .starting } }
+    guard !Task.isCancelled else { throw .cancelled }
     guard serving != nil else { throw .notRead(detailedReadiness) }
     return current
   }
 
   /// Asks the voters for the stamp. While nobody writes, that takes one round trip between them, and no disk.
   public func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp {
-    try await result { submitRead(timeout: timeout, completion: $0) }.get().stamp
+    try await result(ifCancelled: .cancelled) { submitRead(timeout: timeout, completion: $1) }.stamp
   }
 
   /// Writes, and sends the new stamp to the members. ``current`` shows that stamp from then on, or a greater one.
   ///
-  /// Waits four seconds at most for a node that is starting. Cancellation ends a wait for copies early.
+  /// Waits four seconds at most for a node that is starting.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
-    let cancellation = RequestCancellation()
-    return try await withTaskCancellationHandler {
-      await result { submit(write, by: .application, until: cancellation, completion: $0) }
-    } onCancel: {
-      cancellation.cancel()
-    }.get()
+    try await result(ifCancelled: .abandoned) { submit(write, by: .application, until: $0, completion: $1) }
   }
 
   /// Returns the stamps of ``updates`` as a sequence that never throws.
@@ -33,7 +30,8 @@ extension UnumNode: ValueStore {
   /// Merges a stamp that a client has seen on another node, so that ``current`` is never older than that, and the next
   /// write comes after it. With voters, a node that is behind asks them instead.
   /// - Throws: `aboveCeiling` for a generation that no node can have made, or `notReady`. With voters, what
-  ///   ``readLinearizable(timeout:)`` throws, or `notAgreed` for a stamp that is ahead of theirs.
+  ///   ``readLinearizable(timeout:)`` throws, or `notAgreed` for a stamp that is ahead of theirs. Cancellation has the
+  ///   same effect as on a write.
   public func merge(_ stamp: Stamp) async throws(StoreError) {
     guard stamp > current else { return }
     // The stamp's lineage is unknown until a datagram from its writer arrives.
@@ -43,7 +41,7 @@ extension UnumNode: ValueStore {
   }
 
   func merge(_ stamp: Stamp, _ lineage: Lineage, from notifier: String) async throws(StoreError) {
-    _ = try await result { merge(stamp, lineage, from: notifier, via: nil, completion: $0) }.get()
+    _ = try await result(ifCancelled: .abandoned) { merge(stamp, lineage, from: notifier, via: nil, completion: $1) }
   }
 }
 
@@ -61,9 +59,8 @@ extension UnumNode {
     guard !hasVoters else {
       return propose(ConsensusOperation(write), by: writer, within: write.timeLimit, completion: completion)
     }
-    guard !write.needsVoters, write.timeout == nil || write.copies != nil else {
-      return completion(.failure(.noVoters))
-    }
+    guard !write.needsVoters else { return completion(.failure(.noVoters)) }
+    guard write.timeout == nil || write.copies != nil else { return completion(.failure(.needlessTimeout)) }
     guard let agent = writingAgent else { return completion(.failure(.notReady(detailedReadiness))) }
     agent.write(write, by: writer, completion: completion)
   }
@@ -128,9 +125,24 @@ extension UnumNode {
 }
 
 extension UnumNode {
-  private func result(of request: (@escaping WriteCompletion) -> Void) async -> Result<WriteResult, StoreError> {
+  /// Makes a request unless the task is cancelled, and waits for its result. A later cancellation ends the wait with
+  /// this error, unless the request has registered an action of its own. The core still finishes the request.
+  private func result(
+    ifCancelled error: StoreError, of request: (RequestCancellation, @escaping WriteCompletion) -> Void
+  ) async throws(StoreError) -> WriteResult {
     await waitBrieflyForStart()
-    return await withCheckedContinuation { waiting in request { waiting.resume(returning: $0) } }
+    guard !Task.isCancelled else { throw .cancelled }
+    let cancellation = RequestCancellation()
+    return try await withTaskCancellationHandler {
+      await withCheckedContinuation { (continuation: CheckedContinuation<Result<WriteResult, StoreError>, Never>) in
+        let waiting = NIOLockedValueBox(Optional(continuation))
+        let finish: WriteCompletion = { result in waiting.withLockedValue { $0.take() }?.resume(returning: result) }
+        cancellation.whenCancelled { finish(.failure(error)) }
+        request(cancellation, finish)
+      }
+    } onCancel: {
+      cancellation.cancel()
+    }.get()
   }
 
   /// Waits for the node to begin. An application's services start together, so a write may come a moment before `run`.

@@ -12,8 +12,6 @@ extension StoreError {
   /// The last error response that a node sent to a ``ClusterClient``.
   public var refusal: NodeRefusal? { failures.compactMap(\.refusal).last }
 
-  static let cancelled = StoreError(.cancelled, "the request was cancelled")
-
   static func invalid(_ problem: String) -> StoreError { StoreError(.invalid, problem) }
 
   static func unavailable(_ failures: [NodeError]) -> StoreError {
@@ -131,6 +129,7 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
       self.init(node, Self.cut)
     case _ where error as? HTTPClientError == .connectTimeout || error as? HTTPClientError == .tlsHandshakeTimeout:
       self.init(node, .broken("it did not take the connection in time"))
+    case is CancellationError: self.init(node, .broken(StoreError.cancelled.description))
     case is HTTPParserError: self.init(node, .broken("the answer is not HTTP"))
     default: self.init(node, .broken(Self.tlsFaults.first { "\(error)".contains($0.key) }?.value ?? "\(error)"))
     }

@@ -9,8 +9,7 @@ public struct StoreError: Error, CustomStringConvertible {
     case invalid = "bad_request"
     /// The write waits for a majority, but the cluster has neither a stated size nor voters.
     case noSize = "no_size"
-    /// The request needs voters, and the cluster has none. Voters are needed for additions, conditional writes and
-    /// linearizable reads, and for a timeout on a write that waits for no copies.
+    /// The cluster has no voters. Additions, conditional writes and linearizable reads need them.
     case noVoters = "no_voters"
     /// The write's condition does not match the current stamp, which is in ``StoreError/current``.
     case conditionFailed = "condition_failed"
@@ -22,7 +21,7 @@ public struct StoreError: Error, CustomStringConvertible {
     case notAgreed = "not_agreed"
     /// A node refused the client's request for another reason, such as its token.
     case refused
-    /// The client's task was cancelled.
+    /// The task was cancelled during a read, or before a write began.
     case cancelled
 
     /// The node is not ready: it is starting or stopping, does not know the value, or has a failed disk.
@@ -83,6 +82,8 @@ public struct StoreError: Error, CustomStringConvertible {
   public var causes: [any Error]
   /// The highest generation that was allowed, with `aboveCeiling` from a node.
   package var ceiling: UInt64?
+
+  package static let cancelled = StoreError(.cancelled, "the request was cancelled")
 
   /// Makes an error from its parts.
   public init(

@@ -1,6 +1,16 @@
 // What a node and a client have in common, so that an application can use either, or a fake in its tests.
 
 /// Reads, writes and watches a cluster's value. `UnumNode` and `ClusterClient` conform.
+///
+/// Every store keeps this contract:
+///
+/// - A read returns the stamp of each write that the same store has confirmed, or a greater one.
+/// - The code of a write's error says whether the value was written; see ``StoreError/Code/wasWritten``.
+/// - A read or a write in a task that is already cancelled does nothing, and throws `cancelled`.
+/// - A read that is waiting when its task is cancelled ends promptly, and throws `cancelled`.
+/// - A write that is under way when its task is cancelled ends promptly, but is not undone. It throws `unknown`, or
+///   `tooFewCopies` if the store knows that the value is written and only copies are missing.
+/// - A watch ends without an error when its task is cancelled.
 public protocol ValueStore: Sendable {
   /// Reads the copy of one node that is ready. It is eventually consistent: it may be behind a write elsewhere.
   func read() async throws(StoreError) -> Stamp
@@ -9,7 +19,7 @@ public protocol ValueStore: Sendable {
   /// - Parameter timeout: how long a node waits for the voters, two minutes at most; nil for two seconds.
   func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp
 
-  /// Writes, with the next generation. Cancellation does not take a write back.
+  /// Writes the value with the next generation.
   ///
   /// Without voters it returns as soon as one node holds the value, on its disk if it has one. A concurrent write may
   /// still win: the greatest generation does, and within a generation the greater value. With voters it returns once a

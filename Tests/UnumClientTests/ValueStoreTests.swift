@@ -1,0 +1,217 @@
+// The contract of `ValueStore`. The same tests run against a node, and against a client of that node.
+
+import Dispatch
+import Foundation
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOPosix
+import TestHelpers
+import Testing
+import UnumClient
+import UnumCore
+import UnumHTTP
+
+@testable import Unum
+
+/// The stand-in that `Embedding.md` shows.
+private actor StandIn: ValueStore {
+  private var stamp = Stamp.initial
+  private var watchers: [AsyncStream<Stamp>.Continuation] = []
+
+  func read() -> Stamp { stamp }
+  func readLinearizable(timeout: Duration?) -> Stamp { stamp }
+
+  func write(_ write: Write) throws(StoreError) -> WriteResult {
+    guard case .set(let value) = write.change, !write.needsVoters else { throw StoreError(.noVoters, "No voters.") }
+    stamp = Stamp(generation: stamp.generation + 1, value: value)
+    for watcher in watchers { watcher.yield(stamp) }
+    return WriteResult(stamp: stamp)
+  }
+
+  nonisolated func watch() -> StampSequence {
+    StampSequence(AsyncStream { watcher in Task { await self.register(watcher) } })
+  }
+
+  private func register(_ watcher: AsyncStream<Stamp>.Continuation) {
+    watcher.yield(stamp)
+    watchers.append(watcher)
+  }
+}
+
+@Suite(.ownThreads, .timeLimit(.minutes(20))) final class ValueStoreTests: Sendable {
+  enum Kind: CaseIterable { case node, client }
+
+  private let directory = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)")
+    .path
+
+  deinit { try? FileManager.default.removeItem(atPath: directory) }
+
+  /// Runs a test with a store, and with the node behind that store. Only a node named `voter` can vote.
+  private func withStore(
+    _ kind: Kind, name: String = "voter", hasVoters: Bool = false, joining seed: UnumNode? = nil,
+    on loops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
+    _ test: (any ValueStore, UnumNode) async throws -> Void
+  ) async throws {
+    var settings = UnumNode.Configuration(seeds: seed?.address.map { ["\($0)"] } ?? [], name: name, bind: "127.0.0.1:0")
+    settings.voters = hasVoters ? ["voter"] : []
+    settings.dataDirectory = settings.voters.contains(name) ? directory : nil
+    settings.tuning.firstStampTimeout = .milliseconds(100)
+    settings.tuning.consensusTimeout = .seconds(60)
+    let node = UnumNode(configuration: settings, eventLoopGroup: loops, logger: Log().logger)
+    let server = UnumServer(node: node, configuration: .init(address: "127.0.0.1:0"))
+    let running = Task { try await server.run() }
+    defer { running.cancel() }
+    try await node.waitUntilReady()
+    if hasVoters { try await eventually("the voter answers") { (try? await node.readLinearizable()) != nil } }
+    try await test(kind == .node ? node : client("\(try #require(server.address))"), node)
+    running.cancel()
+    try await running.value
+  }
+
+  /// Runs a test with the store of a follower whose loop is blocked, so that no request reaches the voter or times out.
+  private func withStuckStore(_ kind: Kind, _ test: (any ValueStore, UnumNode) async throws -> Void) async throws {
+    let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    try await withStore(.node, hasVoters: true) { _, voter in
+      try await withStore(kind, name: "follower", hasVoters: true, joining: voter, on: loops) { store, follower in
+        let end = DispatchSemaphore(value: 0)
+        loops.next().execute { end.wait() }
+        defer { end.signal() }
+        try await test(store, follower)
+      }
+    }
+    try await loops.shutdownGracefully()
+  }
+
+  /// Cancels a call once the node has its request, and returns the call's error.
+  private func error(whenCancelledAt node: UnumNode, _ call: @escaping @Sendable () async throws -> Void) async throws
+    -> StoreError?
+  {
+    let ends = Collected<Result<Void, any Error>>()
+    let task = Task { try await call() }
+    Task { ends.add(await task.result) }
+    try await eventually("the request waits") { node.agent?.core.withLockedValue { $0.waiting.isEmpty } == false }
+    task.cancel()
+    let end = try await waitFor("the call ends", within: .seconds(20)) { ends.all.first }
+    return #expect(throws: StoreError.self) { try end.get() }
+  }
+
+  private func code(of call: () async throws -> some Any) async -> StoreError.Code? {
+    await #expect(throws: StoreError.self) { _ = try await call() }?.code
+  }
+
+  // MARK: Reading and writing
+
+  private func exercise(_ store: some ValueStore) async throws {
+    #expect(try await store.read() == .initial)
+    #expect(try await store.watch().first { _ in true } == .initial)
+    let written = try await store.set(5)
+    #expect(written == WriteResult(stamp: Stamp(generation: 1, value: 5)))
+    #expect(try await store.read() == written.stamp)
+    var stamps = store.watch().makeAsyncIterator()
+    #expect(try await stamps.next() == written.stamp)
+    let next = try await store.set(6).stamp
+    #expect(try await stamps.next() == next)
+    #expect(await code { try await store.add(1) } == .noVoters)
+    #expect(await code { try await store.set(7, ifCurrent: .initial) } == .noVoters)
+  }
+
+  @Test(arguments: Kind.allCases)
+  func `a store reads, writes and watches`(kind: Kind) async throws {
+    try await withStore(kind) { store, _ in try await exercise(store) }
+  }
+
+  @Test func `a stand-in does the same without a network`() async throws { try await exercise(StandIn()) }
+
+  @Test(arguments: Kind.allCases)
+  func `an error says whether the value was written`(kind: Kind) async throws {
+    try await withStore(kind) { store, node in
+      #expect(await code { try await store.setBit(64, to: true) } == .invalid)
+      #expect(await code { try await store.set(5, waitFor: .majority) } == .noSize)
+      #expect(await code { try await store.set(5, timeout: .seconds(1)) } == .invalid)
+      #expect(await code { try await store.readLinearizable() } == .noVoters)
+      #expect(node.current == .initial)
+      #expect(await code { try await store.set(5, waitFor: .count(2), timeout: .milliseconds(1)) } == .tooFewCopies)
+      let stamp = try await store.read()
+      #expect(stamp.value == 5)
+    }
+  }
+
+  @Test(arguments: Kind.allCases)
+  func `with voters a store adds, compares and reads linearizably`(kind: Kind) async throws {
+    try await withStore(kind, hasVoters: true) { store, _ in
+      let sum = try await store.add(1, ifCurrent: .initial).stamp
+      #expect(sum == Stamp(generation: 1, value: 43))
+      let stale = await #expect(throws: StoreError.self) { try await store.set(5, ifCurrent: .initial) }
+      #expect(stale?.code == .conditionFailed)
+      #expect(stale?.current == sum)
+      #expect(await code { try await store.add(.max) } == .overflow)
+      #expect(try await store.readLinearizable() == sum)
+    }
+  }
+
+  // MARK: Cancellation
+
+  @Test(arguments: Kind.allCases, [false, true])
+  func `a task that is cancelled already reads and writes nothing`(kind: Kind, hasVoters: Bool) async throws {
+    try await withStore(kind, hasVoters: hasVoters) { store, _ in
+      await Task {
+        unsafe withUnsafeCurrentTask { unsafe $0?.cancel() }
+        #expect(await code { try await store.set(5) } == .cancelled)
+        #expect(await code { try await store.read() } == .cancelled)
+        #expect(await code { try await store.readLinearizable() } == .cancelled)
+      }.value
+      let first = try await store.set(6)
+      #expect(first.stamp == Stamp(generation: 1, value: 6))
+    }
+  }
+
+  @Test(arguments: Kind.allCases)
+  func `cancellation ends a linearizable read`(kind: Kind) async throws {
+    try await withStuckStore(kind) { store, node in
+      let error = try await error(whenCancelledAt: node) { _ = try await store.readLinearizable() }
+      #expect(error?.code == .cancelled)
+    }
+  }
+
+  @Test(arguments: Kind.allCases)
+  func `cancellation ends an agreed write, whose outcome is unknown`(kind: Kind) async throws {
+    try await withStuckStore(kind) { store, node in
+      let error = try await error(whenCancelledAt: node) { try await store.add(1) }
+      #expect(error?.code == .unknown)
+      #expect(error?.description.contains("was cancelled") == true)
+    }
+  }
+
+  @Test(arguments: Kind.allCases)
+  func `cancellation ends a wait for copies, and does not undo the write`(kind: Kind) async throws {
+    try await withStore(kind) { store, node in
+      // After a first write the node holds back no other, so the request that waits is the one for copies.
+      try await store.set(4)
+      let error = try await error(whenCancelledAt: node) {
+        try await store.set(5, waitFor: .count(2), timeout: .seconds(300))
+      }
+      #expect([.tooFewCopies, .unknown].contains(error?.code))
+      #expect(try await store.read().value == 5)
+    }
+  }
+
+  @Test(arguments: Kind.allCases)
+  func `cancellation ends a watch without an error`(kind: Kind) async throws {
+    try await withStore(kind) { store, _ in
+      let stamps = Collected<Stamp>()
+      let watching = Task { for try await stamp in store.watch() { stamps.add(stamp) } }
+      try await eventually("the watch has begun") { stamps.all == [.initial] }
+      watching.cancel()
+      try await watching.value
+    }
+  }
+
+  @Test func `a watch passes on the error of its sequence`() async {
+    let failure = StoreError(.refused, "No token.")
+    let stamps = StampSequence(AsyncThrowingStream<Stamp, any Error> { throw failure })
+    await #expect(throws: failure) { for try await _ in stamps {} }
+    let cancelled = StampSequence(AsyncThrowingStream<Stamp, any Error> { throw CancellationError() })
+    let error = await #expect(throws: StoreError.self) { for try await _ in cancelled {} }
+    #expect(error?.code == .cancelled)
+  }
+}
