@@ -1,5 +1,5 @@
-// Says what is wrong with a file, and what mends it. "No such file or directory" or "Permission denied" may be about
-// any component of the path, so we look for the one that is at fault.
+// Explains a file error, and how to fix it. "No such file or directory" or "Permission denied" may be about any
+// component of the path, so we look for the one that is at fault.
 
 package import SystemPackage
 
@@ -13,7 +13,7 @@ package import SystemPackage
 package struct FileProblem: Sendable, CustomStringConvertible {
   /// The component of the path that is at fault, or else the error's description.
   package var cause: String
-  /// What mends it; nil if the cause says all that we know.
+  /// How to fix it; nil if we have no advice.
   package var remedy: String?
 
   /// The cause and the remedy in one line.

@@ -8,7 +8,7 @@
 package enum Timestamp {
   /// The time in RFC 3339 with milliseconds, which sorts as text: `2026-11-21T04:37:52.123Z`.
   package static func text(microseconds: UInt64) -> String {
-    // Add a quarter of a millisecond, because a double may fall just short of the millisecond's beginning.
+    // Add a quarter of a millisecond, or floating-point error could round down to the previous millisecond.
     let date = Date(timeIntervalSince1970: (Double(microseconds / 1000) + 0.25) / 1000)
     return Date.ISO8601FormatStyle(includingFractionalSeconds: true, timeZone: .gmt).format(date)
   }

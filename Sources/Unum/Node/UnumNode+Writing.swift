@@ -120,7 +120,7 @@ extension UnumNode {
     agent.propose(operation, by: writer, within: timeout, completion: completion)
   }
 
-  /// The agent, unless the disk has failed. The core would refuse too, but as if the failure had interrupted the write.
+  /// The agent, unless the disk has failed. The core would refuse the write too, but would report an unknown outcome.
   private var writingAgent: Agent? { detailedReadiness.hasDiskFailed ? nil : agent }
 }
 

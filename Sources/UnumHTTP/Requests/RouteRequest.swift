@@ -96,7 +96,8 @@ final class RouteRequest: Sendable {
     _ = try parameter("format", is: "json or text", ResponseFormat.init(rawValue:))
   }
 
-  /// Refuses a parameter in the body, or `curl -d for=30m` would write for ever. Other bodies, as of webhooks, pass.
+  /// Refuses a parameter in the body, where it would be ignored: `curl -d for=30m` would make a write that never ends.
+  /// Other bodies, such as those of webhooks, are allowed.
   private func refuseParametersInBody() throws(RouteError) {
     guard let bytes = body?.readableBytesView, !bytes.isEmpty,
       let name = specification.parameters?.first(where: { bytes.starts(with: "\($0)=".utf8) })

@@ -35,7 +35,7 @@ extension UnumRoutes {
     }
   }
 
-  /// Makes a response from the node's status, in a task: that takes time for each member, and must not delay others.
+  /// Makes a response from the node's status. That is slow in a large cluster, so it runs in a task, off the loop.
   private func report(_ make: @escaping @Sendable (StatusSnapshot) -> RouteResponse) -> ResponseOrWait {
     .task { [node] () async throws(RouteError) in
       await node.waitBrieflyForStart()
@@ -166,7 +166,7 @@ extension UnumRoutes {
     }
   }
 
-  /// Takes a watcher's slot, and authorizes again, because an earlier change of tokens would not have cancelled it.
+  /// Takes a watcher's slot, and authorizes again: a token revoked before we had the slot would go unnoticed.
   private func slot(for request: RouteRequest) throws(RouteError) -> WatcherRegistry.Slot {
     let slot = try watchers.enter(request.client, hasWritten: request.isWrite)
     try authorize(request)
@@ -256,7 +256,7 @@ extension UnumRoutes {
     response(about: stamp) { _ in RouteResponse(status: status) }
   }
 
-  /// A long poll: answers once the value is news to the client. A node that is behind withholds its own.
+  /// A long poll: answers once the stamp is newer than the client's. A node that is behind keeps waiting.
   private func poll(_ request: RouteRequest, after known: Stamp, for time: Duration) throws(RouteError)
     -> ResponseOrWait
   {
@@ -360,7 +360,7 @@ extension UnumRoutes {
     } then: { [self] result throws(RouteError) in
       slot?.leave()
       let written = try result.mapError(RouteError.init).get()
-      // The token may have been revoked while the write waited, and a sum or a bit's write shows the whole value.
+      // The token may have been revoked while the write waited, and an add or a bit change reveals the whole value.
       guard allows(.read, in: request) else { return .ready(RouteResponse()) }
       return .ready(
         response(about: written.stamp) {

@@ -19,7 +19,7 @@ package final class Client: Sendable {
   /// Whether the client is on another machine and does not use the server's TLS. Its tokens are then refused.
   let avoidsTLS: Bool
 
-  /// Makes a client of the address `server`. A local client connects from that same address.
+  /// Makes a client that has connected to `server`. It counts as local if it connects from that same address.
   package init(address: Address?, of server: Address? = nil, isSecure: Bool = false, isOfferedTLS: Bool = false) {
     isLocal = address.map { $0.isLoopback || $0 == server?.with(port: $0.port) } ?? false
     self.address = address

@@ -39,7 +39,7 @@ package struct DiskFormat: Sendable {
     package var votes: VoterRecord
   }
 
-  /// Why a file is refused. A node that guessed might bring back a replaced value, or lose an acknowledged one.
+  /// Why a file is refused. Starting anyway could bring back a replaced value, or lose an acknowledged one.
   package enum ReadError: Error, Equatable {
     case length(Int)
     /// No record is intact.
