@@ -40,7 +40,9 @@ extension Cluster {
     guard let roles, roles.voters.dropFirst().contains(voter) else { return false }
     guard roles.sparesMajority else { return true }
     guard let state = invariants.voting?.ledger.last else { return false }
-    let safe = roles.voters.filter { other in other != voter && !hosts.contains { $0.namesake == other } }
+    let safe = roles.voters.filter { other in
+      other != voter && hosts[other].unmounted == nil && !hosts.contains { $0.namesake == other }
+    }
     // A disk that has not voted yet loses its identity, and so its seat, at its next start.
     let disks = safe.compactMap(votes(on:)).filter { $0 != VoterRecord(identity: $0.identity) }
     return CommitLedger.isQuorum(disks.map(\.identity), of: state)
