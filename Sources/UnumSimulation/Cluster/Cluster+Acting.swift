@@ -206,7 +206,7 @@ extension Cluster {
     case .rekey(let host, let keys): hosts[host].keys.map { $0 != keys } ?? false
     case .wipe(let host): hosts[host].activity == .down && mayUnseat(host)
     case .mount(let host, let isMounted):
-      hosts[host].activity == .down && (hosts[host].unmounted != nil) == isMounted && (isMounted || mayUnmount(host))
+      hosts[host].activity == .down && (hosts[host].unmounted != nil) == isMounted && (isMounted || mayUnseat(host))
     case .restore(let host): hosts[host].activity == .down && hosts[host].backup != nil
     case .rename(let host, let namesake):
       hosts[host].activity == .down

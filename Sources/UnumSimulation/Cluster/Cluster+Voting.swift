@@ -48,12 +48,6 @@ extension Cluster {
     return CommitLedger.isQuorum(disks.map(\.identity), of: state)
   }
 
-  /// Whether this voter may start once without its disk. The bootstrap needs all of its seats, so it would never end if
-  /// it gave one to the directory that goes away again.
-  func mayUnmount(_ voter: Int) -> Bool {
-    voter != roles?.voters.first && (roles?.sparesMajority == false || invariants.voting?.ledger.last != nil)
-  }
-
   mutating func mount(_ host: Int, _ isMounted: Bool) {
     let own = isMounted ? hosts[host].unmounted : hosts[host].disk
     replaceDisk(of: host, with: isMounted ? own : SimulatedDisk())
