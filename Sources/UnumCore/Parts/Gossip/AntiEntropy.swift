@@ -48,11 +48,14 @@ struct AntiEntropy: Equatable, Sendable {
   /// `Context.window` and `Context.slowdown`, when the list last changed.
   private var window = Duration.zero
   private var slowdown = 1.0
+  /// Limits the pulls of others that take more than one page.
+  private var longPulls: TokenBucket
 
   init(at now: Instant, _ settings: Settings) {
     notBefore = now
     joinsUntil = now + AntiEntropy.joining
     joinsAtMostUntil = now + AntiEntropy.longestJoining
+    longPulls = TokenBucket(perSecond: AntiEntropy.longPullRate, burst: AntiEntropy.longPullRate, at: now)
     wait = AntiEntropy.quickInterval
     pathSize = PathMTU(at: now)
   }
@@ -173,38 +176,43 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// The records of the buckets whose digests differ from these, in address order, as many as fit into `room` bytes.
   ///
-  /// Of a long list, a node that lacks most of our buckets altogether gets one page of active members, from a random position, and
-  /// pulls the rest from other members. Such a node knows too few members to spread its pulls, so a seed would send the
-  /// whole list to each newcomer, and all would contact the same few members first.
+  /// In a large cluster, only a few pulls a second may go on beyond their first page. The others get one page of active
+  /// members, from a random position, and pull the rest from those members. Otherwise a seed would send its whole list
+  /// to each newcomer, and to many when a partition heals, and all of them would contact the same few members first.
   /// - Parameters:
   ///   - after: where the previous page ended.
-  ///   - sampledAbove: the number of active members above which a list is long.
-  ///   - nonce: the pull's nonce, which makes the position random.
   ///   - prepare: turns a record into the form that we send.
-  static func makePage(
-    for recipient: Address, after: Address?, _ theirs: [UInt64], room: Int, of members: Membership,
-    sampledAbove: Int, nonce: UInt64, prepare: (Record) -> Record
+  mutating func makePage(
+    answering pull: Message, after: Address?, _ theirs: [UInt64], room: Int, prepare: (Record) -> Record,
+    _ context: Context
+  ) -> (records: [Record], more: Bool) {
+    let (members, asker) = (context.members, pull.sender.address)
+    let page = AntiEntropy.records(of: members, from: after, differingFrom: theirs, room: room, prepare: prepare) {
+      $0.address != after && $0.address != asker
+    }
+    guard page.more, after == nil, context.isLarge, !longPulls.take(at: context.time) else { return page }
+    // Leave enough members after that position to fill a page.
+    let positions = UInt64(members.activeCount - context.settings.smallCluster / 2)
+    let first = members.active(Int((Membership.hash(of: asker) ^ pull.nonce) % positions))
+    let sample = AntiEntropy.records(of: members, from: first, differingFrom: theirs, room: room, prepare: prepare) {
+      $0.isActive && $0.address != asker
+    }
+    return (sample.records, false)
+  }
+
+  private static func records(
+    of members: Membership, from first: Address?, differingFrom theirs: [UInt64], room: Int,
+    prepare: (Record) -> Record, where isWanted: (MemberEntry) -> Bool
   ) -> (records: [Record], more: Bool) {
     let ours = members.buckets(foldedTo: theirs.count)
     var records: [Record] = []
     var room = room
-    let knowsFew = 2 * theirs.count { $0 != 0 } < ours.count { $0 != 0 }
-    let isSample = after == nil && members.activeCount > sampledAbove && knowsFew
-    var index = after.map { members.insertionIndex(of: $0) } ?? 0
-    if isSample {
-      let number = (Membership.hash(of: recipient) ^ nonce) % UInt64(members.activeCount - sampledAbove / 2)
-      index = members.insertionIndex(of: members.active(Int(number)))
-    }
-    while index < members.count {
-      let member = members[index]
-      index += 1
-      let bucket = Membership.bucket(of: member.address) % theirs.count
-      guard ours[bucket] != theirs[bucket], member.address != after, member.address != recipient,
-        member.isActive || !isSample
-      else { continue }
-      let record = prepare(member.record)
+    for index in (first.map { members.insertionIndex(of: $0) } ?? 0)..<members.count {
+      let bucket = Membership.bucket(of: members[index].address) % theirs.count
+      guard ours[bucket] != theirs[bucket], isWanted(members[index]) else { continue }
+      let record = prepare(members[index].record)
       room -= Wire.size(of: record)
-      guard room >= 0 else { return (records, !isSample) }
+      guard room >= 0 else { return (records, true) }
       records.append(record)
     }
     return (records, false)
@@ -277,6 +285,8 @@ struct AntiEntropy: Equatable, Sendable {
   private static let longestJoining: Duration = .seconds(60)
   /// What a new node waits in place of a longer window: about the time that it takes to pull thousands of records.
   private static let newWindow: Duration = .milliseconds(300)
+  /// How many long pulls we serve in a second: about as many as a new node makes. Among 5,000 members that is 330 pages.
+  private static let longPullRate = 2
   /// How long we wait for the answer to a comparing ping: several round trips.
   private static let comparisonTimeout: Duration = .milliseconds(500)
   /// How many peers we ask for one page before we give up the pull.

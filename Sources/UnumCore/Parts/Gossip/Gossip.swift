@@ -145,7 +145,7 @@ struct Gossip: Equatable, Sendable {
 
   /// The page that answers a pull; nil if the message is no pull, or our list is out of date.
   /// - Parameter prepare: gives a record the form in which it is sent.
-  func page(
+  mutating func page(
     answering message: Message, at destination: Address, limit: Int, prepare: (Record) -> Record, _ context: Context
   ) -> Outgoing? {
     guard case .pull(let after, let buckets) = message.body, !antiEntropy.isRestarting else { return nil }
@@ -153,9 +153,8 @@ struct Gossip: Equatable, Sendable {
     let limit = min(limit, Wire.maximumPlainSize)
     // Leave room for the longest header, and for an accusation of the requester, which goes first.
     let accusation = context.accusation(of: recipient).map { Wire.size(of: prepare($0)) } ?? 0
-    let page = AntiEntropy.makePage(
-      for: recipient, after: after, buckets, room: limit - AntiEntropy.pageOverhead - accusation, of: context.members,
-      sampledAbove: context.settings.smallCluster, nonce: message.nonce, prepare: prepare)
+    let room = limit - AntiEntropy.pageOverhead - accusation
+    let page = antiEntropy.makePage(answering: message, after: after, buckets, room: room, prepare: prepare, context)
     return Outgoing(
       body: .page(more: page.more), destination: destination, nonce: message.nonce, recipient: recipient,
       first: page.records, limit: limit, isBrief: true)

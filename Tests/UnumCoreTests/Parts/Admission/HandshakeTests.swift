@@ -67,32 +67,46 @@ import Testing
     #expect(effects.sent(.ack).isEmpty && effects.sent(.ping).map(\.size) == [Wire.introductionSize])
   }
 
-  @Test func `of a long list each newcomer gets one page, from a place of its own`() throws {
-    var fixture = NodeFixture.crowded(200)
+  /// The pages that so many newcomers get, which pull at the same moment.
+  private static func pages(_ count: Int, from fixture: inout NodeFixture, nonce: UInt64 = 1) -> [Message] {
     let empty = Message.Body.pull(after: nil, buckets: Array(repeating: 0, count: Wire.buckets))
-    let pages = (900..<920).flatMap { fixture.receive(empty, from: Peer($0), nonce: 1, padded: 1184).sent(.page) }
-    #expect(
-      pages.count == 20 && pages.allSatisfy { $0.message.body == .page(more: false) && $0.message.rumours.count > 30 })
-    #expect(Set(pages.flatMap(\.message.rumours).map(\.address)).count > 170)
+    let effects = (900..<900 + count).flatMap { fixture.receive(empty, from: Peer($0), nonce: nonce, padded: 1184) }
+    return effects.sent(.page).map(\.message)
   }
 
-  @Test(arguments: [(30, false), (100, true)])
-  func `a node gets the whole of a long list only once it knows enough members to spread its pulls`(
-    known: Int, isWhole: Bool
-  ) {
+  @Test func `two pulls a second get the whole of a long list, and the others one page from a place of their own`() {
     var fixture = NodeFixture.crowded(200)
-    let pull = Message.Body.pull(after: nil, buckets: NodeFixture.crowded(known).node.context.members.buckets)
-    let pages = (1...10).flatMap { fixture.receive(pull, from: Peer(1), nonce: 77 * $0, padded: 1184).sent(.page) }
-    #expect(pages.allSatisfy { $0.message.body == .page(more: isWhole) })
-    #expect((Set(pages.map(\.message.rumours.first?.address)).count == 1) == isWhole)
+    let pages = Self.pages(22, from: &fixture)
+    #expect(pages.map(\.body) == (0..<22).map { .page(more: $0 < 2) })
+    #expect(pages.allSatisfy { $0.rumours.count > 30 })
+    #expect(Set(pages.flatMap(\.rumours).map(\.address)).count > 170)
+    let again = Self.pages(1, from: &fixture, nonce: 77)
+    #expect(again.first?.rumours != Self.pages(1, from: &fixture).first?.rumours)
+    fixture.pass(.milliseconds(500))
+    #expect(Self.pages(2, from: &fixture).map(\.body) == [.page(more: true), .page(more: false)])
+  }
+
+  @Test func `that limit spares short lists, the later pages of a pull, and differences that fit into one page`() throws
+  {
+    var small = NodeFixture.crowded(60)
+    #expect(Self.pages(5, from: &small).allSatisfy { $0.body == .page(more: true) })
+    var fixture = NodeFixture.crowded(200)
+    _ = Self.pages(5, from: &fixture)
+    let later = Message.Body.pull(after: Peer(5).address, buckets: Array(repeating: 0, count: Wire.buckets))
+    #expect(
+      fixture.receive(later, from: Peer(1), nonce: 1, padded: 1184).sent(.page).first?.message.body == .page(more: true)
+    )
+    var buckets = fixture.node.context.members.buckets
+    buckets[Membership.bucket(of: Peer(2).address)] = 1
+    let effects = fixture.receive(.pull(after: nil, buckets: buckets), from: Peer(1), nonce: 1, padded: 1184)
+    #expect(effects.told(of: Peer(2).address).count == 1)
   }
 
   @Test func `a single page has no tombstones, however many the list has`() {
     var fixture = NodeFixture.crowded(400)
     for number in 101...400 { fixture.receive(from: Peer(1), rumours: [Peer(number - 99).record(.left)]) }
-    let empty = Message.Body.pull(after: nil, buckets: Array(repeating: 0, count: Wire.buckets))
-    let pages = (900..<910).flatMap { fixture.receive(empty, from: Peer($0), nonce: 1, padded: 1184).sent(.page) }
-    #expect(pages.map { $0.message.rumours.count { $0.state == .alive } > 30 } == Array(repeating: true, count: 10))
+    let pages = Self.pages(12, from: &fixture).dropFirst(2)
+    #expect(pages.map { $0.rumours.count { $0.state == .alive } > 30 } == Array(repeating: true, count: 10))
   }
 
   @Test(arguments: [(60, 1), (200, 3)])
