@@ -71,9 +71,14 @@ struct AgentState {
     let now = Now.system
     if recorder.isDue(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
     recorder.note(event, at: now, moreFollow: moreFollow)
+    let wasWaiting = node?.hasFinishedWaiting == false
     guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
     var outcome = PendingWork(effects: effects)
     for effect in effects { publish(effect, waking: &outcome.wakeups) }
+    // From now on streams may show the value, even if the node stays unready for another reason.
+    if wasWaiting, node?.hasFinishedWaiting == true {
+      outcome.wakeups += published.wakeupsAfterChanging(.readiness) { _ in }
+    }
     if !moreFollow, let deadline = node?.nextDeadline, deadline < armed || deadline - armed > AgentState.slack {
       armed = deadline
       outcome.mustArm = true
