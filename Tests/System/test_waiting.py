@@ -115,7 +115,8 @@ def test_a_quiet_stream_shows_a_sign_of_life_every_four_seconds_and_no_block_lac
     # Clients such as httpx give up after five seconds.
     connection.socket.settimeout(4.9)
     chunks, text = connection.chunks(), b""
-    while text.count(b"\n:\n") == 0:
+    # The node's start may cause one heartbeat, so the second is the server's.
+    while text.split(b"\n").count(b":") < 2:
         text += next(chunks)
     notify(node, "1.5")
     while not (b"id: 1.5" in text and text.endswith(b"\n\n")):
@@ -129,8 +130,12 @@ def test_an_http_1_0_client_gets_a_stream_without_chunks_that_ends_with_the_conn
     connection = node.connect().send("GET /watch", "Connection: keep-alive", version="1.0")
     assert not {"transfer-encoding", "content-length"} & connection.head().fields.keys()
     assert connection.input.readline() == b"retry: 1000\n"
+    lines = []
+    while lines.count(b":\n") < 2:
+        lines.append(connection.input.readline())
+        assert lines[-1].endswith(b"\n")
     node.process.terminate()
-    assert b"\r" not in connection.rest()
+    assert b"\r" not in b"".join(lines) + connection.rest()
 
 
 def test_a_client_that_reads_slowly_skips_values_and_gets_the_newest(start):

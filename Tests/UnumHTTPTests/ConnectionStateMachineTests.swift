@@ -132,7 +132,7 @@ extension ConnectionStateMachine.Event {
     "streaming": [
       "": "streaming", "readCompleted": "read, streaming", "inputClosed": "endWatch, streaming",
       "streamEnded": "endChunks, idle", "stopping": "endWatch, streaming", "finishing": "endWatch, streaming",
-      "aborted": "close, closed",
+      "swept": "sendHeartbeat, streaming", "aborted": "close, closed",
     ],
     "answered": [
       "": "flush, flushing", "readCompleted": "flush, read, flushing", "inputClosed": "endWatch, flush, flushing",
@@ -183,6 +183,19 @@ extension ConnectionStateMachine.Event {
     connection.machine = ConnectionStateMachine(at: 0)
     #expect(connection.handle(.swept) == [])
     #expect(connection.handle(.activated) == ["read"])
+  }
+
+  @Test(arguments: [(true, [4, 7, 10]), (false, [])])
+  func `a stream gets a heartbeat at every third sweep since its start, if its client reads`(reads: Bool, due: [Int]) {
+    var connection = Connection.answering()
+    connection.sweep = 1
+    connection.handle(.responseReady(isStream: true))
+    if !reads { connection.handle(.writabilityChanged(false)) }
+    let sweeps = (2...10).filter { sweep in
+      connection.sweep = sweep
+      return connection.handle(.swept) == ["sendHeartbeat"]
+    }
+    #expect(sweeps == due)
   }
 
   @Test func `a client that stops reading is closed after a minute, even if it waits for us`() {

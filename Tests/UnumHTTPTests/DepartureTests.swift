@@ -82,6 +82,14 @@ import UnumHummingbird
     }
   }
 
+  @Test func `a quiet stream has heartbeats, which reveal a client that has vanished`() async throws {
+    try await connected { channel, recorder, _ in
+      try await channel.writeAndFlush(request("GET /watch"))
+      // The node's start may cause one.
+      try await eventually("two heartbeats") { recorder.text.ranges(of: "\r\n:\n\r\n").count >= 2 }
+    }
+  }
+
   @Test func `a writer that has closed its sending side does not hold up the application's stop`() async throws {
     let start = ContinuousClock.now
     try await connected { channel, _, routes in

@@ -14,6 +14,8 @@ import UnumText
 
 struct EventStream: Sendable {
   static let mediaType = "text/event-stream"
+  /// A comment, which clients ignore.
+  static let heartbeat = ":\n"
 
   let node: UnumNode
   let members: MemberListCache
@@ -22,13 +24,11 @@ struct EventStream: Sendable {
   let isForFlags: Bool
   /// The greatest stamp that the client has, from here or from another node.
   var seen: Stamp?
+  /// Whether the stream needs a timer of its own for heartbeats, because its server does not send them.
+  let needsTimer: Bool
   var shownState: Readiness?
   var shownMembers: [Member] = []
   var shownLine: UInt64 = 0
-
-  /// The time between heartbeats, which keep proxies from closing the connection and reveal a dead one. httpx gives up
-  /// after five seconds, and we promise four.
-  private static let heartbeatInterval: Duration = .seconds(3)
 
   /// Writes events until the wait is cancelled, the client disconnects or the node stops.
   /// - Parameter isAllowed: whether the client may still read. A client that lags may have lost its token long ago.
@@ -40,8 +40,10 @@ struct EventStream: Sendable {
     let changes = node.changes(of: topics.union(.readiness))
     cancellation.whenCancelled { [wakeup = changes.wakeup] in wakeup.finish() }
     try await withThrowingTaskGroup(of: Void.self) { tasks in
-      tasks.addTask { [wakeup = changes.wakeup] in
-        while (try? await Task.sleep(for: EventStream.heartbeatInterval)) != nil { wakeup.yield() }
+      if needsTimer {
+        tasks.addTask { [wakeup = changes.wakeup] in
+          while (try? await Task.sleep(for: .seconds(HTTPLimits.heartbeatSeconds))) != nil { wakeup.yield() }
+        }
       }
       defer { tasks.cancelAll() }
       var stream = self
@@ -50,7 +52,7 @@ struct EventStream: Sendable {
       while await changes.next() {
         let events = stream.pendingEvents()
         guard isAllowed() else { return }
-        try await write(events.isEmpty ? ":\n" : events)
+        try await write(events.isEmpty ? EventStream.heartbeat : events)
       }
     }
   }

@@ -289,7 +289,8 @@ extension UnumRoutes {
     // shows whatever this node holds, so it must hear of each change even if the cluster has started over.
     let last = request["flags"] != nil ? nil : request.fields["last-event-id"].flatMap { Stamp(text: $0) }
     let stream = EventStream(
-      node: node, members: members, topics: topics, isForFlags: request["flags"] != nil, seen: last ?? after)
+      node: node, members: members, topics: topics, isForFlags: request["flags"] != nil, seen: last ?? after,
+      needsTimer: !request.client.getsHeartbeats)
     return try catchUp(for: request) { [self] _ throws(RouteError) in
       var response = RouteResponse(type: EventStream.mediaType)
       response.fields.add(clusterField)
@@ -299,6 +300,7 @@ extension UnumRoutes {
       response.stream = { _ in }
       guard !request.isHead else { return .ready(response) }
       let slot = try slot(for: request)
+      response.heartbeat = EventStream.heartbeat
       response.stream = { [self] write in
         defer { slot.leave() }
         try await stream.write(with: write, until: slot.cancellation) { allows(.read, in: request) }

@@ -5,7 +5,8 @@
 // NIO's pipelining handler, which cannot take a response as bytes and does not notice that a watcher has gone; and an
 // idle timeout, which a client resets with each byte that it drips.
 //
-// Time is counted in sweeps, one a second, so serving a request sets no timer.
+// Time is counted in sweeps, one a second, so serving a request sets no timer. The sweeps also send the heartbeats of
+// streams: a timer and a task for each stream cost several times as much as sending the bytes.
 
 import NIOCore
 import NIOHTTP1
@@ -78,6 +79,8 @@ struct ConnectionStateMachine {
     case start
     case respond(ResponseFraming)
     indirect case refuse(RouteError, ResponseFraming)
+    /// Send the stream's heartbeat, if it has one.
+    case sendHeartbeat
     case endChunks
     /// End the client's stream or long poll. A write goes on.
     case endWatch
@@ -294,6 +297,8 @@ struct ConnectionStateMachine {
 
   private mutating func enforceTimeouts(at sweep: Int) -> Action? {
     switch (activity(at: sweep), state) {
+    // Events do not restart this count, or one write would make the heartbeats of all streams fall into one sweep.
+    case (.busy, .streaming): if (sweep - since).isMultiple(of: HTTPLimits.heartbeatSeconds) { return .sendHeartbeat }
     case (_, .closed), (.busy, _): break
     case (.unfinished, _):
       if sweep - since >= HTTPLimits.requestSeconds { return handle(.requestFailed(.tooSlow), at: sweep) }

@@ -82,12 +82,12 @@ final class ConnectionTable {
     }
   }
 
-  /// Closes connections that have timed out. Called once a second.
+  /// Closes connections that have timed out, and sends the heartbeats that are due. Called once a second.
   func sweep() {
     tick += 1
     if .sinceBoot - swept > ConnectionTable.stall { caughtUp = .sinceBoot + ConnectionTable.stall }
     swept = .sinceBoot
-    for connection in Array(connections.values) { connection.guard.handle(.swept) }
+    for connection in connections.values { connection.guard.handle(.swept) }
     if tick.isMultiple(of: ConnectionTable.releaseInterval) { Machine.releaseFreeMemory() }
   }
 

@@ -24,6 +24,8 @@ final class HTTPConnection: ChannelInboundHandler {
   private var output = ByteBuffer()
   /// The promise that a stream waits for while the connection is not writable.
   private var room: EventLoopPromise<Void>?
+  /// The heartbeat of the present stream, framed as its pieces are.
+  private var heartbeat: ByteBuffer?
   private var isFlushDue = false
   /// Whether `handle` is asking the machine what is due. Actions cause events, and the decoder must not be re-entered.
   private var isAdvancing = false
@@ -141,6 +143,7 @@ final class HTTPConnection: ChannelInboundHandler {
     case .refuse(let problem, let framing):
       let format = request.map { ResponseFormat(of: $0.target, $0.fields) } ?? .text
       send(table.routes.finished(RouteResponse(problem, format), of: request?.route, after: nil), framing)
+    case .sendHeartbeat: if let heartbeat { send(heartbeat) }
     case .endChunks: send(ByteBuffer(string: "0\r\n\r\n"))
     case .endWatch: client.watchCancellation.cancel()
     case .flush:
@@ -205,7 +208,9 @@ final class HTTPConnection: ChannelInboundHandler {
       // Cap the charge, because one response with a large cluster's members may exceed the whole limit.
       if !machine.isWritable { table.charge(self, forBody: min(bytes.capacity, HTTPLimits.largeBodies / 4)) }
     }
-    if framing.hasBody, let stream = response.stream { begin(stream, isChunked: framing.isChunked) }
+    guard framing.hasBody, let stream = response.stream else { return }
+    heartbeat = response.heartbeat.map { ByteBuffer(piece: $0, isChunked: framing.isChunked) }
+    begin(stream, isChunked: framing.isChunked)
   }
 
   private func begin(_ stream: @escaping RouteResponse.Stream, isChunked: Bool) {
@@ -226,9 +231,7 @@ final class HTTPConnection: ChannelInboundHandler {
   /// Sends a piece of a stream. The future succeeds once the connection has room for more.
   private func send(piece text: String, isChunked: Bool) -> EventLoopFuture<Void> {
     // An empty chunk would end the stream (RFC 9112, section 7.1).
-    if !text.isEmpty {
-      send(ByteBuffer(string: isChunked ? "\(String(text.utf8.count, radix: 16))\r\n\(text)\r\n" : text))
-    }
+    if !text.isEmpty { send(ByteBuffer(piece: text, isChunked: isChunked)) }
     guard context != nil else { return table.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
     if !machine.isWritable { room = table.loop.makePromise() }
     return room?.futureResult ?? table.loop.makeSucceededVoidFuture()
@@ -264,6 +267,13 @@ private final class RawInputHandler: ChannelInboundHandler {
 
   func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
     if event as? ChannelEvent == .inputClosed { connection.handle(.inputClosed) }
+  }
+}
+
+extension ByteBuffer {
+  /// A piece of a stream, as it goes onto the connection.
+  fileprivate init(piece text: String, isChunked: Bool) {
+    self.init(string: isChunked ? "\(String(text.utf8.count, radix: 16))\r\n\(text)\r\n" : text)
   }
 }
 

@@ -189,7 +189,7 @@ public final class UnumServer: Service {
     let tls = certificate.withLockedValue { $0?.context }
     let client = Client(
       address: channel.remoteAddress.flatMap { Address($0) }, of: channel.localAddress.flatMap { Address($0) },
-      isSecure: isSecure, isOfferedTLS: tls != nil)
+      isSecure: isSecure, isOfferedTLS: tls != nil, getsHeartbeats: true)
     if isSecure, let tls { try channel.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: tls)) }
     try channel.pipeline.syncOperations.addHandlers(HTTPConnection(client: client, table: table).handlers)
   }

@@ -34,6 +34,9 @@ package struct HTTPLimits: Sendable {
   /// Seconds after which a silent connection is closed. Notifies come every two seconds, and monitors every 15 to 60. A
   /// shorter time makes them reconnect; a longer one keeps the connections of clients that are gone.
   static let idleSeconds = 60
+  /// Seconds between a stream's heartbeats, which keep proxies from closing the connection and reveal a dead one. httpx
+  /// gives up after five seconds, and we promise four.
+  static let heartbeatSeconds = 3
   /// Seconds that a client has to read our last response and close. If we closed with input unread, the kernel would
   /// reset the connection, and the response might be lost on the way (RFC 9112, section 9.6).
   static let lingerSeconds = 2
