@@ -181,6 +181,18 @@ import UnumFiles
     await again.close()
   }
 
+  @Test func `a descriptor is not lent from the moment that its channel closes`() async throws {
+    let channel = try await DatagramBootstrap(group: Loopback.group).bind(to: SocketAddress(Loopback.address)).get()
+    let (open, closed) = try await channel.eventLoop.submit {
+      let socket = ChannelSocket(channel)
+      let open = socket.withDescriptor { $0 == channel.withSocket { $0 } }
+      channel.close(promise: nil)
+      return (open, socket.withDescriptor { $0 })
+    }.get()
+    #expect(open == true)
+    #expect(closed == nil)
+  }
+
   @Test func twoSocketsCannotShareAPort() async throws {
     let (datagrams, _) = try await open()
     await #expect(throws: IOError.self) {

@@ -82,7 +82,7 @@ final class EphemeralJoinSockets: Sendable {
         end.cancel()
         state.value.open.removeAll { $0 === channel }
       }
-      usual.transmit(batch, on: channel)
+      usual.transmit(batch, on: ChannelSocket(channel))
     }
   }
 

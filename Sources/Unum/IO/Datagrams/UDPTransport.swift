@@ -21,7 +21,7 @@ package final class UDPTransport: Sendable {
   private let counts = NIOLockedValueBox(Counts())
 
   private struct State {
-    var channel: (any Channel)?
+    var socket: ChannelSocket?
     var receiver: Receiver?
     var dropped: (@Sendable (Address) -> Void)?
     var isClosed = false
@@ -58,20 +58,21 @@ package final class UDPTransport: Sendable {
   /// would declare this node dead.
   static let rebindDelays: (first: TimeAmount, last: TimeAmount) = (.milliseconds(50), .seconds(5))
 
-  private init(channel: any Channel, localAddress: Address) {
-    loop = channel.eventLoop
+  private init(socket: ChannelSocket, localAddress: Address) {
+    loop = socket.channel.eventLoop
     self.localAddress = localAddress
-    state = .makeBoxSendingValue(State(channel: channel), eventLoop: loop)
+    state = .makeBoxSendingValue(State(socket: socket), eventLoop: loop)
   }
 
   /// Binds the socket. Nothing is read before `open`.
   package static func bind(to address: Address, loop: any EventLoop) async throws -> UDPTransport {
-    let channel = try await bootstrap(for: address, loop: loop).bind(to: SocketAddress(address)).get()
-    guard let local = channel.localAddress.flatMap({ Address($0) }) else {
-      try await channel.close()
+    let binding = try bootstrap(for: address, loop: loop).bind(to: SocketAddress(address))
+    let socket = try await binding.map { ChannelSocket($0) }.get()
+    guard let local = socket.channel.localAddress.flatMap({ Address($0) }) else {
+      try await socket.channel.close()
       throw ChannelError.unknownLocalAddress
     }
-    return UDPTransport(channel: channel, localAddress: local)
+    return UDPTransport(socket: socket, localAddress: local)
   }
 
   /// Sends a test datagram to this socket itself, which the receiver never sees; returns the error, if any. Without
@@ -81,7 +82,7 @@ package final class UDPTransport: Sendable {
     // A wildcard socket also listens on loopback; an IPv6 socket takes that address in its mapped form.
     let target = localAddress.isUnspecified ? Address(ipv4: 0x7F00_0001, port: localAddress.port) : localAddress
     let sending = loop.submit { [self] () -> Errno? in
-      let failure = state.value.channel?.withSocket {
+      let failure = state.value.socket?.withDescriptor {
         SocketCalls.transmit(selfTest, to: target, on: $0, isV6: !localAddress.isIPv4)
       }
       if case .some(.none) = failure { state.value.selfTest = selfTest }
@@ -103,7 +104,7 @@ package final class UDPTransport: Sendable {
     onLoop { [self] in
       state.value.receiver = receiver
       state.value.dropped = dropped
-      if let channel = state.value.channel { adopt(channel) }
+      if let socket = state.value.socket { adopt(socket) }
     }
   }
 
@@ -112,7 +113,7 @@ package final class UDPTransport: Sendable {
       state.value.isClosed = true
       state.value.receiver = nil
       state.value.dropped = nil
-      return state.value.channel?.close() ?? loop.makeSucceededVoidFuture()
+      return state.value.socket?.channel.close() ?? loop.makeSucceededVoidFuture()
     }
     // Closing fails only if the channel is closed already.
     _ = try? await closing.get()
@@ -122,16 +123,16 @@ package final class UDPTransport: Sendable {
   package func send(_ datagrams: [(bytes: [UInt8], to: Address)]) {
     onLoop { [self] in
       guard !state.value.isClosed else { return }
-      transmit(datagrams, on: state.value.channel)
+      transmit(datagrams, on: state.value.socket)
     }
   }
 
-  /// Sends datagrams on any channel of our address family, and counts the failures. Runs on the loop.
-  func transmit(_ datagrams: [(bytes: [UInt8], to: Address)], on channel: (any Channel)?) {
+  /// Sends datagrams on any socket of our address family, and counts the failures. Runs on the loop.
+  func transmit(_ datagrams: [(bytes: [UInt8], to: Address)], on socket: ChannelSocket?) {
     let isV6 = !localAddress.isIPv4
-    let sent: Void? = channel?.withSocket { socket in
+    let sent: Void? = socket?.withDescriptor { descriptor in
       for (bytes, target) in datagrams {
-        guard let failure = SocketCalls.transmit(bytes, to: target, on: socket, isV6: isV6) else { continue }
+        guard let failure = SocketCalls.transmit(bytes, to: target, on: descriptor, isV6: isV6) else { continue }
         count(failure, times: 1)
         guard failure != .wouldBlock, failure != .noBufferSpace else { continue }
         counts.withLockedValue { $0.lastRefusal = Refusal(error: failure, target: target) }
@@ -144,7 +145,7 @@ package final class UDPTransport: Sendable {
 
   /// The channel while there is one, for tests that close it.
   package func currentChannel() async throws -> (any Channel)? {
-    try await loop.submit { [self] in state.value.channel }.get()
+    try await loop.submit { [self] in state.value.socket?.channel }.get()
   }
 
   private func onLoop(_ work: @escaping @Sendable () -> Void) {
@@ -174,11 +175,11 @@ extension UDPTransport {
     return bootstrap.channelOption(ChannelOptions.Types.SocketOption(level: .ipv6, name: .ipv6_v6only), value: 0)
   }
 
-  /// Starts using a bound channel. Runs on the loop.
-  private func adopt(_ channel: any Channel) {
-    state.value.channel = channel
+  /// Starts using a bound socket. Runs on the loop.
+  private func adopt(_ socket: ChannelSocket) {
+    state.value.socket = socket
     guard state.value.receiver != nil else { return }
-    readDatagrams(from: channel) { [weak self] in self?.closed() }
+    readDatagrams(from: socket.channel) { [weak self] in self?.closed() }
   }
 
   /// Hands every datagram that arrives on a channel to the receiver. Runs on the loop.
@@ -199,7 +200,7 @@ extension UDPTransport {
 
   /// Binds again after the channel has closed, unless `close` closed it. Runs on the loop.
   private func closed() {
-    state.value.channel = nil
+    state.value.socket = nil
     guard !state.value.isClosed else { return }
     rebind(after: UDPTransport.rebindDelays.first)
   }
@@ -214,7 +215,7 @@ extension UDPTransport {
           channel.close(promise: nil)
         case .success(let channel):
           self.counts.withLockedValue { $0.rebinds += 1 }
-          self.adopt(channel)
+          self.adopt(ChannelSocket(channel))
         case .failure:
           self.rebind(after: min(delay * 2, UDPTransport.rebindDelays.last))
         }
