@@ -6,10 +6,45 @@
 
 package struct EventRecorder: Sendable {
   package struct Entry: Sendable {
-    package var event: Event
-    package var now: Now
+    package let now: Now
+    fileprivate let stored: StoredEvent
     /// Whether the node knew that another event was waiting.
-    package var moreFollow = false
+    package let moreFollow: Bool
+
+    package var event: Event {
+      switch stored {
+      case .timePassed: .timePassed
+      case .received(let bytes, let sender): .received(bytes, from: sender)
+      case .other(let event): event
+      }
+    }
+  }
+
+  /// An event in a quarter of the room. An `Event` is as large as its largest case, but nearly all are of two small ones.
+  fileprivate enum StoredEvent: Sendable {
+    case timePassed
+    case received([UInt8], from: Address)
+    indirect case other(Event)
+
+    /// The bytes that an allocation takes besides its content: Swift's header, and the allocator's.
+    private static let overhead = 48
+
+    init(_ event: Event) {
+      self =
+        switch event {
+        case .timePassed: .timePassed
+        case .received(let bytes, let sender): .received(bytes, from: sender)
+        default: .other(event)
+        }
+    }
+
+    var heapSize: Int {
+      switch self {
+      case .timePassed: 0
+      case .received(let bytes, _): bytes.count + StoredEvent.overhead
+      case .other: MemoryLayout<Event>.stride + StoredEvent.overhead
+      }
+    }
   }
 
   /// The node at the start of a segment. A class, because a node is large and segments move around in their array.
@@ -23,8 +58,11 @@ package struct EventRecorder: Sendable {
   private struct Segment: Sendable {
     let start: Start
     let began: Instant
+    let startSize: Int
     var entries: [Entry] = []
-    var size: Int
+    var entriesSize = 0
+
+    var size: Int { startSize + entriesSize }
   }
 
   private var segments: [Segment] = []
@@ -51,15 +89,18 @@ package struct EventRecorder: Sendable {
   package mutating func note(_ event: Event, at now: Now, moreFollow: Bool = false) {
     guard !segments.isEmpty else { return }
     let last = segments.count - 1
-    segments[last].entries.append(Entry(event: event, now: now, moreFollow: moreFollow))
-    segments[last].size += MemoryLayout<Entry>.stride
-    if case .received(let bytes, _) = event { segments[last].size += bytes.count + 32 }
+    let stored = StoredEvent(event)
+    segments[last].entriesSize += MemoryLayout<Entry>.stride + stored.heapSize
+    segments[last].entries.append(Entry(now: now, stored: stored, moreFollow: moreFollow))
   }
 
   /// Begins a new segment with the node as it is now, and drops segments that are too old or take too much room. Later
   /// events go into the new segment, so they do not copy entries that an earlier copy of this recorder still shares.
   package mutating func begin(_ node: Node, at now: Instant) {
-    segments.append(Segment(start: Start(node), began: now, size: node.memberCount * MemoryLayout<MemberEntry>.stride))
+    // An array that has grown has up to twice the room that it needs, and a copy by `map` has none to spare.
+    if let last = segments.indices.last { segments[last].entries = segments[last].entries.map { $0 } }
+    let startSize = MemoryLayout<Node>.stride + node.memberCount * MemoryLayout<MemberEntry>.stride
+    segments.append(Segment(start: Start(node), began: now, startSize: startSize))
     var size = segments.reduce(0) { $0 + $1.size }
     while segments.count > 1, size > limit || now - segments[1].began > EventRecorder.longest {
       size -= segments.removeFirst().size

@@ -71,6 +71,21 @@ import Testing
     #expect(none.replay(since: fixture.now.monotonic - .seconds(5)) { _, _ in } == nil)
   }
 
+  /// A quiet node has some ten events a second, and half of them are datagrams.
+  @Test func `one megabyte holds 6,000 events of a quiet node`() {
+    var (fixture, recorder) = (NodeFixture.settled(4), EventRecorder(limit: 1 << 20))
+    let start = fixture.now.monotonic
+    let datagram = Event.received(Array(repeating: 0, count: 100), from: Peer(9).address)
+    for step in 0..<6000 {
+      if recorder.isDue(at: fixture.now.monotonic) { recorder.begin(fixture.node, at: fixture.now.monotonic) }
+      recorder.note(step.isMultiple(of: 2) ? .timePassed : datagram, at: fixture.now)
+      fixture.time += 100_000
+    }
+    var events = 0
+    _ = recorder.replay(since: start) { _, _ in events += 1 }
+    #expect(events == 6000)
+  }
+
   @Test func `a recorder without memory is off`() {
     #expect(!EventRecorder(limit: 0).isOn && EventRecorder(limit: 1).isOn)
   }
