@@ -82,7 +82,8 @@ package struct EventRecorder: Sendable {
   package func isDue(at now: Instant) -> Bool {
     guard limit > 0 else { return false }
     guard let last = segments.last else { return true }
-    return now - last.began >= EventRecorder.segmentTime || last.size >= limit / 8
+    // Only events count here, or a long member list would be copied at each event.
+    return now - last.began >= EventRecorder.segmentTime || last.entriesSize >= limit / 8
   }
 
   /// Records what the node is about to handle.

@@ -86,6 +86,14 @@ import Testing
     #expect(events == 6000)
   }
 
+  @Test func `a member list that is large for the limit is not copied at each event`() {
+    var (fixture, recorder) = (NodeFixture.settled(4), EventRecorder(limit: 2000))
+    recorder.begin(fixture.node, at: fixture.now.monotonic)
+    fixture.time += 1
+    recorder.note(.timePassed, at: fixture.now)
+    #expect(!recorder.isDue(at: fixture.now.monotonic))
+  }
+
   @Test func `a recorder without memory is off`() {
     #expect(!EventRecorder(limit: 0).isOn && EventRecorder(limit: 1).isOn)
   }
