@@ -12,8 +12,8 @@ struct ServeConfiguration: Sendable {
 
   init() {
     node.reportInterval = .seconds(5)
-    // This holds ten minutes of a quiet node's trace, or one second under full load. With less, the minute before a
+    // This holds nine minutes of a quiet node's trace, or 5,000 writes. With less, the minute before a
     // partition would be gone by the time somebody asks.
-    node.traceMemory = 2 << 20
+    node.traceMemory = 1 << 20
   }
 }

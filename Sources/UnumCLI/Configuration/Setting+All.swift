@@ -161,7 +161,7 @@ extension Setting {
       help: "Who may ask for /trace: loopback (this machine) or any."
     ) { $0.server.routes.showsTraces = try $1.choice(of: TraceAccess.self) == .any },
     Setting(
-      "trace-memory", .text("MB"), variable: "TRACE_MEMORY", default: "2",
+      "trace-memory", .text("MB"), variable: "TRACE_MEMORY", default: "1",
       help: "MB of memory for recent events, shown by /trace; 0 turns it off."
     ) { $0.node.traceMemory = try $1.megabytes() },
   ]
