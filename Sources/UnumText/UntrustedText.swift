@@ -67,8 +67,9 @@ package enum UntrustedText {
   ///   token with ``tokenPrefix`` is cut in any case.
   package static func withoutSecrets(_ text: String, mayBeSecret: (String) -> Bool = { _ in true }) -> String {
     var bytes = Array(text.utf8)
-    for prefix in bytes.ranges(of: Array(tokenPrefix.utf8)).reversed() {
-      let token = bytes[prefix.upperBound...].prefix(while: \.isAlphanumeric)
+    // Each line of the log comes here, and `ranges(of:)` would take twice as long as all the rest of logging it.
+    for start in bytes.indices.reversed() where bytes[start...].starts(with: tokenPrefix.utf8) {
+      let token = bytes[(start + tokenPrefix.utf8.count)...].prefix(while: \.isAlphanumeric)
       if token.count >= shortestSecret { bytes.replaceSubrange(token.indices, with: "…".utf8) }
     }
     let words = bytes.split { !$0.isAlphanumeric && !"+/-_~.".utf8.contains($0) }
