@@ -117,6 +117,7 @@ final class LogWriter: Sendable {
   /// from blocking the program's exit.
   @discardableResult
   func flush(within limit: Duration) -> Bool {
+    guard state.withLockedValue({ $0.isWriting }) else { return true }
     // The thread runs its jobs in order, so this one comes after everything in the queue.
     let isOut = ConditionLock(value: false)
     thread.submit { _ in
