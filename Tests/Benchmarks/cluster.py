@@ -62,9 +62,10 @@ class Host(namespaces.Host):
             self.process.send_signal(signal.SIGKILL)
             self.process.wait()
 
-    def resident_bytes(self):
+    def memory_bytes(self, kind):
+        """`VmRSS` is all resident memory, and `RssAnon` the process's own: the part that no file backs."""
         with open(f"/proc/{self.process.pid}/status") as status:
-            return int(re.search(r"VmRSS:\s+(\d+) kB", status.read()).group(1)) * 1024
+            return int(re.search(rf"{kind}:\s+(\d+) kB", status.read()).group(1)) * 1024
 
     def udp_bytes(self):
         """Ethernet bytes that it sent as datagrams; only our own nodes report them."""

@@ -127,8 +127,9 @@ def common(cluster, write, writes):
         yield "idle, of it by UDP", f"{udp:.0f} B/s", [udp]
     yield "idle, processor per node", f"{busy * 100:.2f} % of a core", [busy]
     yield (writes, *milliseconds(write(cluster)))
-    memory = statistics.median(node.resident_bytes() for node in cluster.nodes)
-    yield "resident memory per node", f"{memory / 1e6:.1f} MB", [memory]
+    for name, kind in ("resident", "VmRSS"), ("own", "RssAnon"):
+        memory = statistics.median(node.memory_bytes(kind) for node in cluster.nodes)
+        yield f"{name} memory per node", f"{memory / 1e6:.1f} MB", [memory]
     yield ("kill -9 to dead on all", *seconds(detect(cluster)))
 
 
