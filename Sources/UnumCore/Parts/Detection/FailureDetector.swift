@@ -134,7 +134,9 @@ struct FailureDetector: Equatable, Sendable {
       if case .relay(let number) = request.purpose { relays.answered(number, by: message.sender, into: &outbox) }
     case .indirectAck(let target, _):
       // A presumed member has missed our own pings by now, so only others reach it.
-      if let index = context.members.index(of: target), context.members[index].isPresumed {
+      if let index = context.members.index(of: target), context.members[index].isPresumed,
+        context.members.mayListUnreached
+      {
         stopPresuming(at: index, hasOwnPort: false, &context, into: &outbox)
       }
       probe.helperAnswered(sender)

@@ -175,6 +175,19 @@ import Testing
     #expect(counted == [copies + (isReal ? 1 : 0)])
   }
 
+  @Test func `helpers that lie turn no more fakes into unreached members than the limit for those allows`() {
+    var fixture = NodeFixture.crowded(80)
+    fixture.node.detector.probe.stop()
+    for number in 1000..<1100 {
+      fixture.elsewhere.append(Peer(number))
+      Self.name([Peer(number).record()], to: &fixture)
+      fixture.pass(.milliseconds(500))
+    }
+    fixture.pass(.seconds(10))
+    let unreached = fixture.elsewhere.count { fixture.node.context.isUnreached($0.address) }
+    #expect((20...32).contains(unreached), "\(unreached)")
+  }
+
   @Test func `fakes stay an eighth of the list, so a majority of copies can be had`() {
     var fixture = NodeFixture.crowded(80) { ($0.turnSpacing, $0.size) = (.milliseconds(100), 81) }
     for number in 1000..<1090 { Self.name([Peer(number).record()], to: &fixture) }
