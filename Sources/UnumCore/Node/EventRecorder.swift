@@ -103,7 +103,8 @@ package struct EventRecorder: Sendable {
     let startSize = MemoryLayout<Node>.stride + node.memberCount * MemoryLayout<MemberEntry>.stride
     segments.append(Segment(start: Start(node), began: now, startSize: startSize))
     var size = segments.reduce(0) { $0 + $1.size }
-    while segments.count > 1, size > limit || now - segments[1].began > EventRecorder.longest {
+    // The previous segment always stays, or a member list of half the limit would leave no past at all.
+    while segments.count > 2, size > limit || now - segments[1].began > EventRecorder.longest {
       size -= segments.removeFirst().size
     }
   }

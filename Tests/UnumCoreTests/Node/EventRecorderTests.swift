@@ -94,6 +94,19 @@ import Testing
     #expect(!recorder.isDue(at: fixture.now.monotonic))
   }
 
+  @Test func `a large member list counts against the limit, but the previous segment always stays`() {
+    var (fixture, recorder) = (NodeFixture.crowded(200), EventRecorder(limit: 20_000))
+    let start = fixture.now.monotonic
+    for moreFollow in [false, false, true, false] {
+      recorder.begin(fixture.node, at: fixture.now.monotonic)
+      recorder.note(.timePassed, at: fixture.now, moreFollow: moreFollow)
+      fixture.time += 1
+    }
+    var recorded: [Bool] = []
+    _ = recorder.replay(since: start) { entry, _ in recorded.append(entry.moreFollow) }
+    #expect(recorded == [true, false])
+  }
+
   @Test func `a recorder without memory is off`() {
     #expect(!EventRecorder(limit: 0).isOn && EventRecorder(limit: 1).isOn)
   }
