@@ -22,6 +22,7 @@ private actor StandIn: ValueStore {
   func readLinearizable(timeout: Duration?) -> Stamp { stamp }
 
   func write(_ write: Write) throws(StoreError) -> WriteResult {
+    guard !Task.isCancelled else { throw StoreError(.cancelled, "Cancelled.") }
     guard case .set(let value) = write.change, !write.needsVoters else { throw StoreError(.noVoters, "No voters.") }
     stamp = Stamp(generation: stamp.generation + 1, value: value)
     for watcher in watchers { watcher.yield(stamp) }
@@ -149,6 +150,29 @@ private actor StandIn: ValueStore {
     }
   }
 
+  @Test(arguments: Kind.allCases)
+  func `a wait for no copy succeeds, and a timeout that is out of range is refused`(kind: Kind) async throws {
+    try await withStore(kind) { store, node in
+      for timeout in [Duration.seconds(-1), .seconds(3601)] {
+        #expect(await code { try await store.set(5, waitFor: .all, timeout: timeout) } == .invalid)
+      }
+      #expect(node.current == .initial)
+      let receipt = try await store.set(5, waitFor: .count(0)).receipt
+      #expect(receipt?.copies == 1)
+    }
+  }
+
+  @Test(arguments: Kind.allCases)
+  func `with voters a timeout below a millisecond is valid`(kind: Kind) async throws {
+    try await withStore(kind, hasVoters: true) { store, _ in
+      do throws(StoreError) {
+        _ = try await store.readLinearizable(timeout: .microseconds(500))
+      } catch {
+        #expect(error.code != .invalid)
+      }
+    }
+  }
+
   // MARK: Cancellation
 
   @Test(arguments: Kind.allCases, [false, true])
@@ -190,7 +214,8 @@ private actor StandIn: ValueStore {
       let error = try await error(whenCancelledAt: node) {
         try await store.set(5, waitFor: .count(2), timeout: .seconds(300))
       }
-      #expect([.tooFewCopies, .unknown].contains(error?.code))
+      // Only a node knows that the write was made.
+      #expect(error?.code == (kind == .node ? .tooFewCopies : .unknown))
       #expect(try await store.read().value == 5)
     }
   }

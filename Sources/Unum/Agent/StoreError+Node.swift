@@ -101,6 +101,10 @@ extension StoreError {
     return error
   }
 
+  static func invalidWait(_ timeout: Duration) -> StoreError {
+    StoreError(.invalid, "Nothing was written: a wait for copies takes from 0 to an hour, and \(timeout) is not that.")
+  }
+
   static func invalidTimeout(_ timeout: Duration) -> StoreError {
     StoreError(
       .invalid,

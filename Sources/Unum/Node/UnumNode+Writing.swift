@@ -61,6 +61,9 @@ extension UnumNode {
     }
     guard !write.needsVoters else { return completion(.failure(.noVoters)) }
     guard write.timeout == nil || write.copies != nil else { return completion(.failure(.needlessTimeout)) }
+    if let timeout = write.timeout, timeout < .zero || timeout > .seconds(3600) {
+      return completion(.failure(.invalidWait(timeout)))
+    }
     guard let agent = writingAgent else { return completion(.failure(.notReady(detailedReadiness))) }
     agent.write(write, by: writer, completion: completion)
   }
@@ -80,7 +83,7 @@ extension UnumNode {
       if goal == .majority, configuration.size == nil, let voters = agent.configuration.settings.voters {
         return completion(Receipt(agreed: new.stamp, by: voters, after: waited).result)
       }
-      let left = min(max(hasVoters ? timeout - waited : timeout, .zero), .seconds(3600))
+      let left = max(hasVoters ? timeout - waited : timeout, .zero)
       agent.waitForCopies(of: new.stamp, goal, within: left, until: cancellation) { result in
         guard let warning = new.warning else { return completion(result) }
         completion(

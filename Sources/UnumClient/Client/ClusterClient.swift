@@ -359,5 +359,5 @@ struct ClientResponse {
 
 extension Duration {
   /// The duration as a query parameter, in whole milliseconds.
-  var asParameter: String { "\(microseconds / 1000)ms" }
+  var asParameter: String { "\(self > .zero ? max(microseconds / 1000, 1) : microseconds / 1000)ms" }
 }

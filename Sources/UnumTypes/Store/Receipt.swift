@@ -14,7 +14,7 @@
     switch self {
     case .majority: "majority"
     case .all: "all"
-    case .count(let count): "\(count)"
+    case .count(let count): "\(max(count, 1))"
     }
   }
 }
