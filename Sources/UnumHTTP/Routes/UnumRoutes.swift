@@ -69,6 +69,12 @@ public final class UnumRoutes: Sendable {
       origins: configuration.allowedOrigins)
     access = NIOLockedValueBox(AccessRules(tokens: configuration.tokens, opensNotify: configuration.opensNotify))
     clusterField = ["Unum-Cluster": node.configuration.cluster.queryEncoded]
+    for host in configuration.allowedHosts where !Configuration.isValid(host: host) {
+      node.logger.warning("allowedHosts: \(host) matches no request; give a host name without a port")
+    }
+    for origin in configuration.allowedOrigins where !Configuration.isValid(origin: origin) {
+      node.logger.warning("allowedOrigins: \(origin) matches no request; give one like https://shop.example.com")
+    }
   }
 
   /// Switches to these tokens at once, even on open connections. Clients that wait for a change have to ask again.

@@ -1,0 +1,19 @@
+// What an application hears of a configuration of routes that cannot work.
+
+import TestHelpers
+import Testing
+import Unum
+import UnumHTTP
+
+@Suite struct RoutesConfigurationTests {
+  @Test func `a host or an origin that can match no request is warned of`() {
+    let log = Log()
+    var configuration = UnumRoutes.Configuration()
+    configuration.allowedHosts = ["unum.example", "unum.example:80"]
+    configuration.allowedOrigins = ["https://shop.example", "shop.example"]
+    _ = UnumRoutes(node: UnumNode(configuration: .init(), logger: log.logger), configuration: configuration)
+    #expect(log.all.count == 2)
+    #expect(log.contains("allowedHosts: unum.example:80"))
+    #expect(log.contains("allowedOrigins: shop.example"))
+  }
+}
