@@ -115,7 +115,7 @@ extension Member: Codable {
     isSelf = try fields.decode(Bool.self, forKey: .isSelf)
     encryptionKey = try fields.decodeIfPresent(String.self, forKey: .key).flatMap { UInt64($0, radix: 16) }.map(
       KeyID.init)
-    role = try fields.decodeIfPresent(Role.self, forKey: .role)
+    role = try fields.decodeIfPresent(String.self, forKey: .role).flatMap(Role.init(rawValue:))
   }
 
   /// Encodes the member as `/members` does. Unknown fields are `null`, except for `key` and `role`, which are omitted.

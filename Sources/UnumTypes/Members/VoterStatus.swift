@@ -16,6 +16,11 @@
   case noSeat = "no_seat"
   /// The voter has no seat, and its disk has the identity of another voter's, because a data directory was copied.
   case diskCopied = "disk_copied"
+
+  /// Decodes a state from its name. One that only a later release knows counts as ``away``, as it does among nodes.
+  public init(from decoder: any Swift.Decoder) throws {
+    self = VoterState(rawValue: try decoder.singleValueContainer().decode(String.self)) ?? .away
+  }
 }
 
 /// One of the voters, and its state.
