@@ -6,7 +6,8 @@
 // idle timeout, which a client resets with each byte that it drips.
 //
 // Time is counted in sweeps, one a second, so serving a request sets no timer. The sweeps also send the heartbeats of
-// streams: a timer and a task for each stream cost several times as much as sending the bytes.
+// streams: a timer and a task for each stream cost several times as much as sending the bytes. So a heartbeat shows
+// that the server's loop runs, but not that the stream's task does.
 
 import NIOCore
 import NIOHTTP1
