@@ -30,8 +30,10 @@ let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "sw
 let crypto: Target.Dependency = .product(name: "Crypto", package: "swift-crypto")
 let httpClient: Target.Dependency = .product(name: "AsyncHTTPClient", package: "async-http-client")
 let httpTypes: Target.Dependency = .product(name: "HTTPTypes", package: "swift-http-types")
-let hummingbird: Target.Dependency = .product(name: "Hummingbird", package: "hummingbird")
-let hummingbirdTesting: Target.Dependency = .product(name: "HummingbirdTesting", package: "hummingbird")
+let hummingbird: Target.Dependency = .product(
+  name: "Hummingbird", package: "hummingbird", condition: .when(traits: ["Hummingbird"]))
+let hummingbirdTesting: Target.Dependency = .product(
+  name: "HummingbirdTesting", package: "hummingbird", condition: .when(traits: ["Hummingbird"]))
 let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let locks: Target.Dependency = .product(name: "NIOConcurrencyHelpers", package: "swift-nio")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
@@ -60,6 +62,11 @@ let package = Package(
     .library(name: "UnumHTTP", targets: ["UnumHTTP"]),
     .library(name: "UnumHummingbird", targets: ["UnumHummingbird"]),
     .library(name: "UnumClient", targets: ["UnumClient", "UnumTypes"]),
+  ],
+  // The trait is on by default, so that a plain `swift test` covers all targets.
+  traits: [
+    .trait(name: "Hummingbird", description: "Fetches Hummingbird, which only the product UnumHummingbird needs."),
+    .default(enabledTraits: ["Hummingbird"]),
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),

@@ -10,6 +10,8 @@ from loopback import ROOT, run, tool, until
 
 def test_the_first_page_shows_lines_of_the_example():
     shown = "".join(re.findall(r"```swift\n(.*?)```", (ROOT / "README.md").read_text(), re.S)).splitlines()
+    # `test_dependent.py` tests the line of the manifest.
+    shown = [line for line in shown if not line.startswith(".package(")]
     assert shown and set(shown) <= set((ROOT / "deploy/examples/Sources/main.swift").read_text().splitlines())
 
 

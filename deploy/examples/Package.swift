@@ -5,8 +5,8 @@ let package = Package(
   name: "example",
   platforms: [.macOS("26.0")],
   dependencies: [
-    // Your own package names Unum's repository and a version here.
-    .package(name: "unum", path: "../.."),
+    // Your own package names Unum's repository and a version here, as Unum's README shows.
+    .package(name: "unum", path: "../..", traits: []),
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
   ],
