@@ -1,6 +1,7 @@
-# Runs `.ci/run` for each change, and its two longer lists each night. The lists run in a container of Debian 12 with a
-# Docker engine of its own: Ubuntu has no package of Chromium, and the limits of `counters` were measured with Debian's
-# C library. Rejected: a job's `container`, which shares the machine's engine but cannot see its published ports.
+# Runs `.ci/run` for each change, and its three longer lists each night. The lists run in a container of Debian 12 with
+# a Docker engine of its own: Ubuntu has no package of Chromium, and the limits of `counters` were measured with
+# Debian's C library. Rejected: a job's `container`, which shares the machine's engine but cannot see its published
+# ports.
 #
 # This file has not run on a hosted machine yet, so the first run may show that something is missing there.
 name: ci
@@ -25,7 +26,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        list: ${{ fromJSON(github.event_name == 'schedule' && '["release", "nightly"]' || '[""]') }}
+        list: ${{ fromJSON(github.event_name == 'schedule' && '["release", "nightly", "platforms"]' || '[""]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
@@ -58,7 +59,8 @@ jobs:
       - if: always()
         run: sudo chown --recursive "$USER" .
 
-  # What the lists cannot show on these machines: arm64, and Kubernetes, because .ci/kubernetes does not know cgroup v2.
+  # What the lists cannot show here: real arm64 processors, and Kubernetes, because .ci/kubernetes does not know
+  # cgroup v2.
   containers:
     if: github.event_name == 'schedule'
     strategy:

@@ -37,8 +37,8 @@ for number in signal.SIGHUP, signal.SIGINT, signal.SIGQUIT:
     if signal.getsignal(number) == signal.SIG_IGN:
         signal.signal(number, lambda *_: None)
 
-# These tests need a cluster of their own, so they run only if their file is named.
-collect_ignore = ["test_kubernetes.py"]
+# These tests need a cluster or long builds of their own, so they run only if their file is named.
+collect_ignore = ["test_arm64.py", "test_dependent.py", "test_kubernetes.py"]
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 

@@ -224,10 +224,11 @@ class Node:
     `wrapper` is a command that runs it, and keeps its process id.
     """
 
-    def __init__(self, directory, *options, name, tokens=None, keys=None, disk=False, files=None, wrapper=(), bind="127.0.0.1:0"):
+    def __init__(self, directory, *options, name, tokens=None, keys=None, disk=False, files=None, wrapper=(), bind="127.0.0.1:0",
+                 program=PROGRAM):
         directory.mkdir()
         self.directory, self.connections = directory, []
-        command = [PROGRAM, "serve", "--bind", bind, "--http", "127.0.0.1:0", "--name", name, *options]
+        command = [program, "serve", "--bind", bind, "--http", "127.0.0.1:0", "--name", name, *options]
         for option, file, text in ("--token-file", "tokens", tokens), ("--key-file", "keys", keys):
             if text:
                 command += [option, write_secret(directory / file, text)]

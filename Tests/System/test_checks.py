@@ -33,7 +33,7 @@ def test_a_list_ends_when_its_tools_cannot_be_installed():
 
 def test_each_list_waits_for_all_the_steps_that_its_table_names_and_every_step_is_in_a_list():
     script, page = (ROOT / ".ci/run").read_text(), (ROOT / ".github/CONTRIBUTING.md").read_text()
-    rows = re.findall(r"(?m)^\| (`\w+`(?:, `\w+`)*) \| ((?:default|release|nightly)[\w, ]*) \|", page)
+    rows = re.findall(r"(?m)^\| (`\w+`(?:, `\w+`)*) \| ((?:default|release|nightly|platforms)[\w, ]*) \|", page)
     listed = set()
     for name, body in re.findall(r"(?ms)^list_(\w+)\(\) \{(.*?)^\}", script):
         steps = set(" ".join(re.findall(r"(?m)^  (?:run|start|start_idle) (.*)", body)).split())
