@@ -85,3 +85,14 @@ jobs:
       - run: >
           sudo env PATH="$PATH" UNUM_TEST_KUBECONFIG="$RUNNER_TEMP/kubeconfig" UNUM_TEST_IMAGE=unum:test
           .ci/run kubernetes kubernetes_nightly
+
+  # Only the libraries: the program uses /proc and Linux's flags for new processes.
+  # Nothing has been compiled on a Mac yet.
+  macos:
+    if: github.event_name == 'schedule'
+    runs-on: macos-26
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: swift --version
+      - run: for library in Unum UnumHTTP UnumHummingbird UnumClient; do swift build --target "$library"; done
