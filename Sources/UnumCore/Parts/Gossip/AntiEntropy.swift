@@ -55,7 +55,7 @@ struct AntiEntropy: Equatable, Sendable {
     notBefore = now
     joinsUntil = now + AntiEntropy.joining
     joinsAtMostUntil = now + AntiEntropy.longestJoining
-    longPulls = TokenBucket(perSecond: AntiEntropy.longPullRate, burst: AntiEntropy.longPullRate, at: now)
+    longPulls = TokenBucket(perSecond: AntiEntropy.recordRate, burst: AntiEntropy.recordRate, at: now)
     wait = AntiEntropy.quickInterval
     pathSize = PathMTU(at: now)
   }
@@ -190,7 +190,8 @@ struct AntiEntropy: Equatable, Sendable {
     let page = AntiEntropy.records(of: members, from: after, differingFrom: theirs, room: room, prepare: prepare) {
       $0.address != after && $0.address != asker
     }
-    guard page.more, after == nil, context.isLarge, !longPulls.take(at: context.time) else { return page }
+    let cost = max(members.count, AntiEntropy.recordRate / 2)
+    guard page.more, after == nil, context.isLarge, !longPulls.take(cost, at: context.time) else { return page }
     // Leave enough members after that position to fill a page.
     let positions = UInt64(members.activeCount - context.settings.smallCluster / 2)
     let first = members.active(Int((Membership.hash(of: asker) ^ pull.nonce) % positions))
@@ -285,8 +286,9 @@ struct AntiEntropy: Equatable, Sendable {
   private static let longestJoining: Duration = .seconds(60)
   /// What a new node waits in place of a longer window: about the time that it takes to pull thousands of records.
   private static let newWindow: Duration = .milliseconds(300)
-  /// How many long pulls we serve in a second: about as many as a new node makes. Among 5,000 members that is 330 pages.
-  private static let longPullRate = 2
+  /// How many records a second we send for long pulls: 200 pages. That also limits how fast news of a member spreads
+  /// by pulls, and so how many ping it at once. A pull counts as half of this at least: a new node makes two a second.
+  private static let recordRate = 6000
   /// How long we wait for the answer to a comparing ping: several round trips.
   private static let comparisonTimeout: Duration = .milliseconds(500)
   /// How many peers we ask for one page before we give up the pull.

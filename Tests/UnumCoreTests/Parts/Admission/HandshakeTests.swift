@@ -86,6 +86,11 @@ import Testing
     #expect(Self.pages(2, from: &fixture).map(\.body) == [.page(more: true), .page(more: false)])
   }
 
+  @Test func `a list of thousands goes whole to fewer`() {
+    var fixture = NodeFixture.crowded(4000)
+    #expect(Self.pages(2, from: &fixture).map(\.body) == [.page(more: true), .page(more: false)])
+  }
+
   @Test func `that limit spares short lists, the later pages of a pull, and differences that fit into one page`() throws
   {
     var small = NodeFixture.crowded(60)
