@@ -2,7 +2,8 @@
 """Draws the pictures of README.md from kept numbers: `plot.py` (Debian: python3-matplotlib).
 
 convergence.svg and kills.svg come from figures.json (`run --json figures.json`), detection.svg from detection.csv, which
-the simulation writes, and size.svg from size.json (`size --json size.json`).
+the simulation writes, size.svg from size.json (`size --json size.json`), and fleet.svg from fleet.jsonl, which has a line
+of `unum-sim fleet --json` for each size.
 People who cannot tell red from green can tell these colours apart (Okabe and Ito's palette).
 """
 
@@ -145,8 +146,28 @@ def size():
     save(figure, "size.svg")
 
 
+def fleet():
+    """How long it takes until all nodes agree again. The partition is left out, because it has 1,000 nodes at most."""
+    with open(os.path.join(HERE, "fleet.jsonl")) as file:
+        runs = [json.loads(line) for line in file]
+    figure, axes = pyplot.subplots(figsize=(8, 4))
+    sizes = [run["nodes"] for run in runs]
+    for situation, marker, colour, label in [
+            ("tenth", "v-", GREY, "a tenth is killed"), ("start", "s-", PURPLE, "all start"), ("kill", "^-", ORANGE, "one is killed"),
+            ("join", "d--", BLUE, "one joins"), ("write", "o-", BLUE, "one write")]:
+        axes.plot(sizes, [run["situations"][situation]["seconds"] for run in runs], marker, color=colour, label=label)
+    axes.set(xscale="log", yscale="log", xlabel="simulated nodes", ylabel="seconds", title="Until all nodes agree (simulated)")
+    axes.set_xticks(sizes, [f"{size:,}" for size in sizes])
+    axes.set_yticks([0.001, 0.01, 0.1, 1, 10], ["0.001", "0.01", "0.1", "1", "10"])
+    axes.minorticks_off()
+    axes.legend(frameon=False, loc="center left", bbox_to_anchor=(1, 0.5))
+    axes.grid(alpha=0.3)
+    save(figure, "fleet.svg")
+
+
 if __name__ == "__main__":
     convergence()
     kills()
     detection()
     size()
+    fleet()
