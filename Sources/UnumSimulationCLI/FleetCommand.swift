@@ -10,14 +10,15 @@ struct FleetCommand: ParsableCommand {
     commandName: "fleet",
     abstract: "Measure a large cluster in a mass start, a mass failure and more.",
     discussion: """
-      Time and memory grow with the square of --nodes: 1000 take two minutes, and 5000 take a quarter of an hour and \
-      4 GB. The partition has \(Fleet.mostPartitioned) nodes at most. The exit status is 1 when the nodes did not agree \
-      in the end, or when members sent one address more than 1000 requests in a second.
+      Time and memory grow with the square of --nodes: 1000 take three minutes, and 5000 take half an hour and 8 GB. The \
+      partition has \(Fleet.mostPartitioned) nodes at most. The exit status is 1 when the nodes did not agree in the end, or \
+      broke a rule.
       """)
 
   @Option(help: "Number of nodes, \(Self.sizes.lowerBound) to \(Self.sizes.upperBound).") var nodes = 300
-  @Option(help: "Percent of the datagrams that get lost.") var loss = 0
+  @Option(help: "Percent of datagrams lost, a whole number up to \(Self.mostLoss).") var loss = 0
   @Option(help: "The seed of all random choices.") var seed: UInt64 = 1
+  @Flag(help: "Fail if members send one address over 1000 requests in a second.") var limitLoad = false
   @Flag(help: "Print JSON instead of text.") var json = false
 
   /// The limits of `--nodes`: a tenth must be at least one node, and a node lists no more than 10,000.
@@ -36,7 +37,7 @@ struct FleetCommand: ParsableCommand {
   }
 
   func results() throws -> [Fleet.Result] {
-    let fleet = Fleet(nodes: nodes, loss: Double(loss) / 100, seed: seed)
+    let fleet = Fleet(nodes: nodes, loss: Double(loss) / 100, seed: seed, limitsLoad: limitLoad)
     let situations = Fleet.Situation.allCases
     var bar = ProgressBar(isShown: Output.showsProgress, startedAt: .now)
     defer { Output.show(bar.end()) }
@@ -67,6 +68,7 @@ struct FleetCommand: ParsableCommand {
       ]
     }
     return "\(nodes) simulated nodes, \(loss) % loss, seed \(seed)\n\n" + Table.aligned(heads + rows)
+      + "\nMembers sent one address at most \(results.map(\.mostRequests).max() ?? 0) requests in a second.\n"
   }
 
   func object(of results: [Fleet.Result]) -> JSONObject {
@@ -74,7 +76,8 @@ struct FleetCommand: ParsableCommand {
       let figures: JSONObject = [
         "nodes": result.nodes, "seconds": result.duration.inSeconds.printable,
         "datagrams_per_node": result.datagrams.printable, "busiest_over_mean": result.busiest.printable,
-        "to_dead_host_per_second": result.toDead, "false_suspicions_per_node": result.falseSuspicions.printable,
+        "to_dead_host_per_second": result.toDead, "most_requests_per_second": result.mostRequests,
+        "false_suspicions_per_node": result.falseSuspicions.printable,
       ]
       return (result.situation.rawValue, figures)
     }

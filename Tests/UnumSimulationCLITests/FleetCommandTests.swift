@@ -22,6 +22,7 @@ import Testing
     #expect((0.0003...0.003).contains(try #require(figures["write"]?["seconds"])))
     #expect(try #require(figures["write"]?["busiest_over_mean"]) > 5)
     #expect(try #require(figures["kill"]?["to_dead_host_per_second"]) > 4 * 19)
+    #expect((19...1000).contains(try #require(figures["kill"]?["most_requests_per_second"])))
     #expect(figures["join"]?["to_dead_host_per_second"] == 0)
     #expect(try #require(figures["heal"]?["false_suspicions_per_node"]) > 0)
   }
@@ -36,7 +37,7 @@ import Testing
   @Test func `the table fits eighty columns`() throws {
     let command = try FleetCommand.parse(["--nodes", "10"])
     let lines = command.text(of: try command.results()).split(separator: "\n")
-    #expect(lines.count == 9)
+    #expect(lines.count == 10)
     #expect(lines.allSatisfy { $0.count <= 80 })
   }
 }

@@ -33,12 +33,15 @@ package struct Fleet: Sendable {
     package var busiest: Double
     /// The most datagrams that reached a host without a process within one second.
     package var toDead: Int
+    /// The most requests that members sent one address within a second (see `LoadRule`).
+    package var mostRequests: Int
     /// How often a node has suspected a running member, on average.
     package var falseSuspicions: Double
   }
 
   private let nodes: Int
   private let seed: UInt64
+  private let limitsLoad: Bool
   private var conditions = NetworkConditions.lan
   private var settings = Settings()
 
@@ -49,8 +52,11 @@ package struct Fleet: Sendable {
   /// How long members run before they are measured, so that they no longer count as new.
   private static let warmUp: Duration = .seconds(11)
 
-  /// - Parameter loss: the probability that a datagram gets lost.
-  package init(nodes: Int, loss: Double = 0, seed: UInt64 = 1) {
+  /// - Parameters:
+  ///   - loss: the probability that a datagram gets lost.
+  ///   - limitsLoad: whether too many requests to one address break a rule, or are only measured.
+  package init(nodes: Int, loss: Double = 0, seed: UInt64 = 1, limitsLoad: Bool = true) {
+    self.limitsLoad = limitsLoad
     self.nodes = nodes
     self.seed = seed
     conditions.loss = loss
@@ -64,6 +70,7 @@ package struct Fleet: Sendable {
   package func play(_ situation: Situation, progress: (Double) -> Void = { _ in }) throws(ViolationError) -> Result {
     var cluster = Cluster(seed: seed, conditions: conditions)
     cluster.checkOnlyStampsAndLoad()
+    if !limitsLoad { cluster.invariants.ignored = [.loadIsBounded] }
     prepare(&cluster, for: situation)
     var meter = Meter(cluster)
     begin(situation, in: &cluster)
@@ -82,7 +89,8 @@ package struct Fleet: Sendable {
     if situation == .join {
       // Members list a newcomer before they verify it, which takes up to three windows.
       cluster.run(for: settings.turnSpacing * nodes * 3 + .seconds(3))
-      result.falseSuspicions = meter.result(of: situation, cluster).falseSuspicions
+      let later = meter.result(of: situation, cluster)
+      (result.mostRequests, result.falseSuspicions) = (later.mostRequests, later.falseSuspicions)
     }
     try cluster.check()
     return result
@@ -166,6 +174,7 @@ private struct Meter {
       situation: situation, nodes: self.loads.count, duration: cluster.time - start,
       datagrams: Double(cluster.sent.datagrams - sent) / count,
       busiest: Double(loads.max() ?? 0) * count / Double(max(loads.reduce(0, +), 1)), toDead: toDead,
+      mostRequests: cluster.invariants.load.peak,
       falseSuspicions: Double(cluster.membershipLog.falseAlarms.suspicions - suspicions) / count)
   }
 }

@@ -43,7 +43,7 @@ struct Invariants {
   private var accusations: Set<Accusation> = []
   private var lives = StampHistory()
   private var reach = WriteBaseRule()
-  private var load = LoadRule()
+  private(set) var load = LoadRule()
   private var processes: [Process] = []
   private var disks: [DiskRules] = []
   private var receipts = ReceiptRule()

@@ -12,6 +12,8 @@ struct LoadRule {
   private var since = Instant(microseconds: 0)
   /// The requests of this second, by the slot of the receiver's address.
   private var requests: [Int: Int] = [:]
+  /// The most requests that one address has been sent in a second.
+  private(set) var peak = 0
 
   mutating func started(_ host: Int, at time: Instant) { starts[host] = time }
 
@@ -24,6 +26,7 @@ struct LoadRule {
       guard let slot = Host.slot(of: address), let start = starts[step.host], step.time - start > LoadRule.joining
       else { continue }
       requests[slot, default: 0] += 1
+      peak = max(peak, requests[slot, default: 0])
       if requests[slot, default: 0] > LoadRule.most {
         findings.broken(.loadIsBounded, "\(address) is sent more than \(LoadRule.most) requests in a second")
       }
