@@ -82,8 +82,8 @@ import UnumCore
     var settings = Experiment(hosts: 100).settings
     settings.size = 100
     var cluster = acquainted(100, settings, quiet: .zero)
-    // These rules know nothing of fakes, nor of a majority that nodes list from their start.
-    cluster.invariants.ignored = [.membersExist, .incarnationsAreOwn, .authorityIsEarned]
+    // These rules know nothing of fakes, which miss their pings many at a time, nor of members that are listed from the start.
+    cluster.invariants.ignored = [.membersExist, .incarnationsAreOwn, .deafAccuseNobody, .authorityIsEarned]
     cluster.run(for: .seconds(11))
     var kinds: Set<Message.Kind?> = []
     cluster.mutation = Mutation()
