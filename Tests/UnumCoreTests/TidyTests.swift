@@ -150,7 +150,7 @@ import Testing
     let places = [
       "Sources/Unum/Primitives/System/", "Sources/UnumFiles/", "Sources/UnumCLI/Process/",
       "Sources/UnumCLI/Primitives/", "/SessionFile.swift",
-      "UnumSimulationCLI/Output.swift",
+      "UnumSimulationCLI/Output/Output.swift",
     ]
     let importers = Self.sources.filter { $0.code.compactMap(Self.imported).contains { libraries.contains($0) } }
     #expect(importers.count > 0)
