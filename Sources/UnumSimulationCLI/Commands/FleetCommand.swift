@@ -10,7 +10,7 @@ struct FleetCommand: ParsableCommand {
     commandName: "fleet",
     abstract: "Measure a large cluster in a mass start, a mass failure and more.",
     discussion: """
-      Time and memory grow with the square of --nodes: 1000 take three minutes, and 5000 take half an hour and 8 GB. The \
+      Time and memory grow with the square of --nodes: 1000 take three minutes, and 5000 take half an hour and 9 GB. The \
       partition has \(Fleet.mostPartitioned) nodes at most. The exit status is 1 when the nodes did not agree in the end, or \
       broke a rule.
       """)
