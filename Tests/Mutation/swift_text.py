@@ -58,7 +58,7 @@ def end_of_string(text, start):
 
 
 def tokens(text):
-    """The tokens of a file, without comments. The core has no `#if`, so all of it is always compiled."""
+    """The tokens of a file, without comments, and without code in `#if`, whose mutants this compiler might never see."""
     found, at, line, is_first = [], 0, 1, True
     while at < len(text):
         if text[at] == '"':
@@ -66,9 +66,9 @@ def tokens(text):
         else:
             match = PATTERN.match(text, at)
             kind, end = match.lastgroup, match.end()
-        piece = text[at:end]
         if kind == "directive":
-            raise SystemExit(f"line {line}: {piece.strip()}: the core has no conditions of the compiler")
+            kind, end = "comment", text.index("#endif", at) + len("#endif")
+        piece = text[at:end]
         if kind not in ("space", "comment"):
             token = Token(kind, piece, at, end, line)
             token.spaced_before = at == 0 or text[at - 1] in " \t\n"
