@@ -134,8 +134,7 @@ def test_both_ports_share_their_places_and_clients_that_never_finish_lose_them(s
 def test_with_all_connections_and_watchers_in_use_a_node_fits_the_memory_limit_for_tls(secure, kind):
     node = secure()
     peak = peak_with_all_connections_in_use(node, kind, lambda **options: connect(node, **options))
-    # The shipped program takes about 250 MiB. A debug build takes 260 to 295, depending on the machine's load.
-    assert peak < memory_limit("kubernetes-tls/kustomization.yaml") * 5 / 6
+    assert peak < memory_limit("kubernetes-tls/kustomization.yaml") * 3 / 4
 
 
 def test_a_stop_ends_a_stream_in_order(secure):
