@@ -240,3 +240,10 @@ def test_connections_are_given_back_however_they_end(start):
     for data in b"", b"GET /g", b"hello\r\n\r\n", request("POST /set", "Content-Length: 5"), request("GET /metrics") * 50:
         node.connect().write(data).close()
     until(lambda: node.metrics()["unum_http_connections"] == 1)
+
+
+def test_a_value_in_a_long_body_is_refused_and_not_written(start):
+    node = start().writable()
+    before = node.stamp()
+    assert node.ask("POST /set", body=" " * 200 + "5").status == 400
+    assert node.stamp() == before
