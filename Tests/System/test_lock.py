@@ -37,7 +37,8 @@ status = dict(re.findall(r"(\w+):(.*)", (own / "status").read_text()))
 print(json.dumps({
     "descriptors": {file.name: re.sub(r"\d", "", os.readlink(file)) for file in list((own / "fd").iterdir()) if file.exists()},
     "arguments": sys.argv, "directory": os.getcwd(), "limits": (own / "limits").read_text(),
-    "variables": sorted(item for item in os.environ.items() if not re.match("UNUM_(FENCING_TOKEN|VALUE|GENERATION|PREVIOUS)$", item[0])),
+    "variables": sorted(item for item in os.environ.items()
+                        if not re.match(r"UNUM_(FENCING_TOKEN|RUN_\d+|VALUE|GENERATION|PREVIOUS)$", item[0])),
     "priority": [os.nice(0), os.sched_getscheduler(0), os.popen("ionice").read(), (own / "oom_score_adj").read_text()],
     "ignores SIGHUP and those of glibc": int(status["SigIgn"], 16) & 0x180000001,
     "status": [status[key] for key in ("Umask", "Uid", "Gid", "Groups", "CapEff", "NoNewPrivs", "Cpus_allowed")]}), flush=True)
@@ -207,7 +208,7 @@ def wrappers(address):
 
 
 @pytest.mark.parametrize("wrapper", wrappers(""))
-@pytest.mark.parametrize("end", ["lost", "killed"])
+@pytest.mark.parametrize("end", ["lost", "killed", "killed with its children"])
 def test_a_run_ends_with_all_its_descendants_in_whichever_group(lock, voter, wrapper, end):
     holder = lock("trap '' TERM; sleep 100 & echo $!; setsid sleep 100 & echo $!; wait", "--for", "3s", before=wrappers(voter.url)[wrapper])
     children = [int(holder.stdout.readline()) for _ in range(2)]
@@ -215,8 +216,25 @@ def test_a_run_ends_with_all_its_descendants_in_whichever_group(lock, voter, wra
         voter.ask("POST /set/7")
         assert holder.wait(PATIENCE) == LOST and not any(map(runs, children))
     else:
-        holder.kill()
+        holder.kill() if end == "killed" else kill_with_children(holder.pid)
         until(lambda: not any(map(runs, children)))
+
+
+def test_a_killed_supervisor_takes_orphans_in_other_sessions_along_but_no_other_run(lock):
+    finished = lock(DAEMON)
+    spared = int(finished.stdout.readline())
+    assert finished.wait(PATIENCE) == 0
+    holder = lock(f"echo $({DAEMON}); read end")
+    orphan = int(holder.stdout.readline())
+    holder.kill()
+    until(lambda: not runs(orphan))
+    assert runs(spared) and "(stopped)" not in pathlib.Path(f"/proc/{spared}/status").read_text()
+    os.kill(spared, signal.SIGKILL)
+
+
+def test_a_client_does_not_warn_of_the_variables_that_its_lock_has_set(voter):
+    done = unum(f"lock {voter.url} -- {PROGRAM} get {voter.url}")
+    assert (done.returncode, done.stderr) == (0, "")
 
 
 def test_only_a_run_that_ends_by_itself_leaves_a_daemon(lock):

@@ -18,21 +18,28 @@ final class Watchdog: Sendable {
   /// The parent's script. It exits with 2 if its group has got SIGINT, which we do not see if the command has the
   /// terminal. The watchdog is the subshell: it prints its process ID, and reads the IDs of the run's processes until
   /// the word `end`. On EOF it sends SIGSTOP to those processes, and to all whose parent, group or session is among
-  /// them, so that none can fork. When it finds no more, it kills them all.
+  /// them, so that none can fork. Then it does the same for all that have the marker `$0` in their environment. That
+  /// comes second, because a read of an environment can block. When it finds no more, it kills them all.
   private static let script = """
     trap '' HUP QUIT TERM USR1 USR2 ALRM PIPE TSTP TTIN TTOU; trap status=2 INT; status=0
     (
-      trap '' INT; read -r self line < /proc/self/stat; printf %s "$self"; known= found= before=none
+      trap '' INT; read -r self line < /proc/self/stat; printf %s "$self"; known= found=
       while read -r line; do [ "$line" != end ] || exit; known=$line; done
-      while [ "$found" != "$before" ]; do
-        before=$found
-        for file in /proc/[0-9]*/stat; do
-          line=; while read -r part; do line=$line$part; done < "$file"; [ -n "$line" ] || continue
-          set -- "${line%% *}" ${line##*) }
-          case " $self $found " in *" $1 "*) continue; esac
-          case " $$ $known $found " in *" $1 "* | *" $3 "* | *" $4 "* | *" $5 "*) kill -s STOP "$1"; found="$found $1"; esac
+      search() {
+        before=none
+        while [ "$found" != "$before" ]; do
+          before=$found
+          for file in /proc/[0-9]*/stat; do
+            line=; while read -r part; do line=$line$part; done < "$file"; [ -n "$line" ] || continue
+            set -- "${line%% *}" ${line##*) }
+            case " $self $found " in *" $1 "*) continue; esac
+            case " $$ $known $found " in *" $1 "* | *" $3 "* | *" $4 "* | *" $5 "*) kill -s STOP "$1"; found="$found $1"; esac
+          done
         done
-      done
+      }
+      search
+      for file in $(grep -ls "$0=" /proc/[0-9]*/environ); do file=${file%/*}; known="$known ${file##*/}"; done
+      search
       kill -s KILL $found 0
     )
     exit $status
@@ -40,6 +47,9 @@ final class Watchdog: Sendable {
 
   /// The process group for the command to join, which is the ID of the watchdog's parent.
   let groupID: Int32
+  /// The name of a variable for the command's environment, by which the watchdog finds orphans in other process groups.
+  /// Each run has its own, so that a lock inside of a lock adds a second marker.
+  let marker = "UNUM_RUN_\(UInt64.random(in: .min ... .max))"
   private let processID: Int32
   private let pipe: FileDescriptor
   /// The processes that the watchdog was last told of; nil once it is dismissed.
@@ -48,7 +58,7 @@ final class Watchdog: Sendable {
   init() async throws {
     let (input, output) = (try FileDescriptor.pipe(), try FileDescriptor.pipe())
     groupID = try await ProcessSpawner.shared.start(
-      ExternalCommand(words: ["/bin/sh", "-c", Self.script].map { Array($0.utf8) }),
+      ExternalCommand(words: ["/bin/sh", "-c", Self.script, marker].map { Array($0.utf8) }),
       in: .isolated(input: input.readEnd, output: output.writeEnd))
     try input.readEnd.close()
     try output.writeEnd.close()

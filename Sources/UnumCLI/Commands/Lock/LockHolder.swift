@@ -73,7 +73,9 @@ final class LockHolder: Sendable {
 
   private func runCommand(token: UInt64) async -> Outcome {
     do {
-      return .ended(try await supervisor.run(command, as: run, adding: ["UNUM_FENCING_TOKEN": "\(token)"]).termination)
+      // Clients warn of unknown variables, but not of empty ones.
+      let variables = ["UNUM_FENCING_TOKEN": "\(token)", watchdog.marker: ""]
+      return .ended(try await supervisor.run(command, as: run, adding: variables).termination)
     } catch {
       let (cause, remedy) = command.explanation(of: error)
       Terminal.printError("\(command.name) cannot be started (\(cause)); \(remedy)")
