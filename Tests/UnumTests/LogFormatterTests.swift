@@ -87,6 +87,11 @@ import UnumCore
           "Member: n2 10.0.0.2:7946 is dead (was suspect): the suspicion timed out, with 4 pings unanswered")
       ),
       (
+        .memberChanged(name: "n2", two, from: .suspect, to: .dead, because: .suspicionExpired(unansweredPings: 1)),
+        .init(
+          .notice, "Member: n2 10.0.0.2:7946 is dead (was suspect): the suspicion timed out, with 1 ping unanswered")
+      ),
+      (
         .memberChanged(name: "n2", two, from: .suspect, to: .alive, because: .refuted),
         .init(.info, "Member: n2 10.0.0.2:7946 is alive (was suspect): it answered again")
       ),

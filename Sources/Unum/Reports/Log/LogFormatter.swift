@@ -255,9 +255,11 @@ package struct LogFormatter: Sendable {
     case .presumed(let member): "reported by \(member), and not probed yet"
     case .refuted: "it answered again"
     case .probeFailed: "no ack to direct or indirect pings"
-    case .suspicionExpired(let pings): "the suspicion timed out, with \(pings) pings unanswered"
+    case .suspicionExpired(let pings):
+      "the suspicion timed out, with \(pings) ping\(pings == 1 ? "" : "s") unanswered"
     case .connectionLost: "its connection ended, and its port refuses a new one"
-    case .portRefused(let pings): "its port refuses connections, and it did not answer \(pings) pings"
+    case .portRefused(let pings):
+      "its port refuses connections, and it did not answer \(pings) ping\(pings == 1 ? "" : "s")"
     case .announced: "it left gracefully"
     }
   }
