@@ -18,29 +18,24 @@ final class Watchdog: Sendable {
   /// The parent's script. It exits with 2 if its group has got SIGINT, which we do not see if the command has the
   /// terminal. The watchdog is the subshell: it prints its process ID, and reads the IDs of the run's processes until
   /// the word `end`. On EOF it sends SIGSTOP to those processes, and to all whose parent, group or session is among
-  /// them, so that none can fork. Then it does the same for all that have the marker `$0` in their environment. That
-  /// comes second, because a read of an environment can block. When it finds no more, it kills them all.
+  /// them, so that none can fork. It also stops all that have the marker `$0` in their environment. When it finds no
+  /// more, or exits because it cannot start `grep`, it kills them all.
   private static let script = """
     trap '' HUP QUIT TERM USR1 USR2 ALRM PIPE TSTP TTIN TTOU; trap status=2 INT; status=0
     (
-      trap '' INT; read -r self line < /proc/self/stat; printf %s "$self"; known= found=
+      trap '' INT; read -r self line < /proc/self/stat; printf %s "$self"; known= found= before=none
       while read -r line; do [ "$line" != end ] || exit; known=$line; done
-      search() {
-        before=none
-        while [ "$found" != "$before" ]; do
-          before=$found
-          for file in /proc/[0-9]*/stat; do
-            line=; while read -r part; do line=$line$part; done < "$file"; [ -n "$line" ] || continue
-            set -- "${line%% *}" ${line##*) }
-            case " $self $found " in *" $1 "*) continue; esac
-            case " $$ $known $found " in *" $1 "* | *" $3 "* | *" $4 "* | *" $5 "*) kill -s STOP "$1"; found="$found $1"; esac
-          done
+      trap 'kill -s KILL $found 0' EXIT
+      stop() { case " $self $found " in *" $1 "*) ;; *) kill -s STOP "$1"; found="$found $1"; esac; }
+      while [ "$found" != "$before" ]; do
+        before=$found
+        for file in /proc/[0-9]*/stat; do
+          line=; while read -r part; do line=$line$part; done < "$file"; [ -n "$line" ] || continue
+          set -- "${line%% *}" ${line##*) }
+          case " $$ $known $found " in *" $1 "* | *" $3 "* | *" $4 "* | *" $5 "*) stop "$1"; esac
         done
-      }
-      search
-      for file in $(grep -ls "$0=" /proc/[0-9]*/environ); do file=${file%/*}; known="$known ${file##*/}"; done
-      search
-      kill -s KILL $found 0
+        for file in $(grep -ls "$0=" /proc/[0-9]*/environ); do file=${file%/*}; stop "${file##*/}"; done
+      done
     )
     exit $status
     """
