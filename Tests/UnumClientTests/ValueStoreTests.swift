@@ -189,6 +189,17 @@ private actor StandIn: ValueStore {
     }
   }
 
+  @Test func `a task that is cancelled already merges nothing`() async throws {
+    try await withStore(.node) { _, node in
+      await Task {
+        unsafe withUnsafeCurrentTask { unsafe $0?.cancel() }
+        #expect(await code { try await node.merge(Stamp(generation: 5, value: 5)) } == .cancelled)
+      }.value
+      let first = try await node.set(6)
+      #expect(first.stamp == Stamp(generation: 1, value: 6))
+    }
+  }
+
   @Test(arguments: Kind.allCases)
   func `cancellation ends a linearizable read`(kind: Kind) async throws {
     try await withStuckStore(kind) { store, node in

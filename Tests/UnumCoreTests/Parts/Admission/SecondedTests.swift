@@ -53,6 +53,14 @@ import Testing
     #expect(fixture.member(Self.newcomer) == nil)
   }
 
+  @Test(arguments: [(Duration.zero, false), (.seconds(1), true)])
+  func `only a newcomer whose ping waits for our turn can be seconded`(delay: Duration, isSeconded: Bool) {
+    let context = Self.fixture().node.context
+    var verifier = AddressVerifier()
+    verifier.verify(Self.newcomer.address, because: .told(by: Peer(1).address), after: delay, context)
+    #expect(verifier.isSeconded(Self.newcomer.record(), by: Peer(2).address, context) == isSeconded)
+  }
+
   @Test func `an address that has missed our ping is not listed on the word of two`() {
     var fixture = Self.fixture()
     Self.name([Self.newcomer.record()], to: &fixture, by: [1])

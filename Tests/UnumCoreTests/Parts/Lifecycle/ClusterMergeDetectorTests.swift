@@ -6,8 +6,9 @@ import Testing
 
 @Suite struct ClusterMergeDetectorTests {
   /// a, b, c and d, of which all know a.
-  private func cluster() -> Harness {
+  private func cluster(change: @escaping (inout Settings) -> Void = { _ in }) -> Harness {
     var harness = Harness()
+    harness.change = change
     for name in ["a", "b", "c", "d"] { harness.start(name, seeds: name == "a" ? [] : ["a"]) }
     harness.run(.seconds(10))
     return harness
@@ -25,6 +26,18 @@ import Testing
     harness.start("c", seeds: ["x"])
     harness.run(.seconds(20))
     #expect(harness["a"].activeMembers.count == 6 && Set(warnings(harness)) == [Harness.address("c")])
+  }
+
+  @Test func `members that return are not, although the address book had no room for them`() {
+    var harness = cluster { $0.addressBookSize = 2 }
+    for name in ["e", "f", "g", "h"] { harness.start(name, seeds: ["a"]) }
+    harness.run(.seconds(10))
+    harness.link(["a", "b"], ["c", "d", "e", "f", "g", "h"], isCut: true)
+    harness.run(.seconds(20))
+    harness.link(["a", "b"], ["c", "d", "e", "f", "g", "h"], isCut: false)
+    harness.run(.seconds(10))
+    #expect(harness["a"].activeMembers.count == 8)
+    #expect(warnings(harness).isEmpty)
   }
 
   @Test func `a partition that heals is not, nor a member that returns, nor a later newcomer`() {
