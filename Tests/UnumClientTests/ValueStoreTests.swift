@@ -18,8 +18,12 @@ private actor StandIn: ValueStore {
   private var stamp = Stamp.initial
   private var watchers: [AsyncStream<Stamp>.Continuation] = []
 
-  func read() -> Stamp { stamp }
-  func readLinearizable(timeout: Duration?) -> Stamp { stamp }
+  func read() throws(StoreError) -> Stamp {
+    guard !Task.isCancelled else { throw StoreError(.cancelled, "Cancelled.") }
+    return stamp
+  }
+
+  func readLinearizable(timeout: Duration?) throws(StoreError) -> Stamp { try read() }
 
   func write(_ write: Write) throws(StoreError) -> WriteResult {
     guard !Task.isCancelled else { throw StoreError(.cancelled, "Cancelled.") }
@@ -242,12 +246,11 @@ private actor StandIn: ValueStore {
     }
   }
 
-  @Test func `a watch passes on the error of its sequence`() async {
+  @Test func `a watch passes on the error of its sequence, but ends quietly if that is cancelled`() async {
     let failure = StoreError(.refused, "No token.")
     let stamps = StampSequence(AsyncThrowingStream<Stamp, any Error> { throw failure })
     await #expect(throws: failure) { for try await _ in stamps {} }
     let cancelled = StampSequence(AsyncThrowingStream<Stamp, any Error> { throw CancellationError() })
-    let error = await #expect(throws: StoreError.self) { for try await _ in cancelled {} }
-    #expect(error?.code == .cancelled)
+    await #expect(throws: Never.self) { for try await _ in cancelled {} }
   }
 }

@@ -77,8 +77,8 @@ extension ValueStore {
 public struct StampSequence: AsyncSequence, Sendable {
   private let begin: @Sendable () -> Iterator
 
-  /// Wraps any sequence of stamps. A `CancellationError` from it becomes a ``StoreError`` with the code `cancelled`,
-  /// and any other foreign error gets the code `unavailable`.
+  /// Wraps any sequence of stamps. A `CancellationError` from it ends the sequence, and any other foreign error becomes
+  /// a ``StoreError`` with the code `unavailable`.
   public init<Base: AsyncSequence & Sendable>(_ base: Base)
   where Base.Element == Stamp, Base.AsyncIterator: SendableMetatype {
     begin = { Iterator(base: base.makeAsyncIterator()) }
@@ -95,9 +95,10 @@ public struct StampSequence: AsyncSequence, Sendable {
     public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async throws(StoreError) -> Stamp? {
       do {
         return try await base.next(isolation: actor) as? Stamp
+      } catch is CancellationError {
+        return nil
       } catch {
-        let code: StoreError.Code = error is CancellationError ? .cancelled : .unavailable
-        throw error as? StoreError ?? StoreError(code, "\(error)", causes: [error])
+        throw error as? StoreError ?? StoreError(.unavailable, "\(error)", causes: [error])
       }
     }
   }
