@@ -24,10 +24,9 @@ final class Tracer: Sendable {
 
   /// Starts a replay of the events within `last`, about the member with this name or address, or about all if nil.
   /// - Parameter copy: copies the node and its recorded events.
-  func trace(last: Duration, about: String?, of copy: () -> (node: Node, past: EventRecorder)?) throws(Trace
-    .UnavailableError)
-    -> Trace
-  {
+  func trace(
+    last: Duration, about: String?, of copy: () -> (node: Node, past: EventRecorder)?
+  ) throws(Trace.UnavailableError) -> Trace {
     let isFirst = state.withLockedValue { state in
       defer { state.isRunning = true }
       return !state.isRunning

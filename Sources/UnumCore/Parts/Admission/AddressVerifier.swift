@@ -17,7 +17,8 @@
 //
 // All members of a large cluster hear of a newcomer at once, and their pings take turns for seconds. So we also presume
 // a newcomer that a second member names, which makes it *seconded*. Our ping still goes out in its turn, and if the
-// address does not answer, we suspect it. Two liars can list fakes in this way, but few at a time, and each only that long.
+// address does not answer, we suspect it. Two liars can list fakes in this way, but only an eighth of the list, and
+// each only until it has missed our pings.
 
 struct AddressVerifier: Equatable, Sendable {
   /// Why we verify an address.

@@ -286,8 +286,9 @@ struct AntiEntropy: Equatable, Sendable {
   private static let longestJoining: Duration = .seconds(60)
   /// What a new node waits in place of a longer window: about the time that it takes to pull thousands of records.
   private static let newWindow: Duration = .milliseconds(300)
-  /// How many records a second we send for long pulls: 200 pages. That also limits how fast news of a member spreads
-  /// by pulls, and so how many ping it at once. A pull counts as half of this at least: a new node makes two a second.
+  /// How many records a second we send for pulls of several pages. A pull is charged for the whole list, and for at
+  /// least half of this rate, so we answer two a second at most. A higher rate would spread the news of a newcomer
+  /// faster, and too many members would ping it at once.
   private static let recordRate = 6000
   /// How long we wait for the answer to a comparing ping: several round trips.
   private static let comparisonTimeout: Duration = .milliseconds(500)

@@ -94,7 +94,7 @@ struct SeedAddresses: Equatable, Sendable {
     return index < known.count && known[index].address == address ? index : nil
   }
 
-  /// The most addresses per seed, at 48 bytes each: enough for all pods of the largest clusters that we simulate.
+  /// The most addresses per seed, at 48 bytes each. A larger cluster needs only some of its addresses as seeds.
   static let capacity = 1024
   /// How many addresses we contact at a time: four datagrams of 500 bytes. If a name has two hundred addresses, all
   /// have had their turn after fifty contacts; more would heal sooner if most of them lead nowhere.
