@@ -212,8 +212,12 @@ def type_on(machines, commands):
 
 
 def follow(machine, commands):
+    def fits(command):
+        print(command.line, output := machine.run(f"cd /root; {command.line} || echo failed"), sep="\n")
+        return command.fits(output)
+
     for command in commands:
-        until(lambda command=command: command.fits(machine.run(f"cd /root; {command.line} || echo failed")))
+        until(lambda command=command: fits(command))
 
 
 def copy_setup(folder, machine):
