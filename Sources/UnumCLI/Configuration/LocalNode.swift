@@ -60,6 +60,9 @@ struct LocalNode {
 
   var tokens: SecretFile? { (try? options.given(.named("token-file"))?.file(of: .tokens)) ?? secrets?.file(.tokens) }
 
+  /// The certificates by which to trust the other members; nil if the node does not serve TLS.
+  var authorities: SecretFile? { options.given(.named("https")) == nil ? nil : secrets?.trustedFile() }
+
   private var secrets: SecretsDirectory? { try? options.given(.named("secrets-dir")).map(SecretsDirectory.init) }
 
   /// The assignments of systemd's `EnvironmentFile`, in order. A comment gives a name such as `#HTTP_ADDR`, which no

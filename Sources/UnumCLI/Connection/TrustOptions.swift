@@ -48,8 +48,9 @@ struct TrustOptions: ParsableArguments {
   }
 
   /// Loads the token and the CA certificates into the client, and returns the reloaders of their files.
-  /// - Parameter node: has the tokens, if no option or variable names any. They are left out if this user may not read
-  ///   them, because the request may need no token.
+  /// - Parameter node: has the tokens and the certificates, if no option or variable names any. Tokens are left out if
+  ///   this user may not read them, because the request may need none. Certificates are left out for any fault, because
+  ///   only a command that asks other members needs them.
   func load(into client: ClusterClient, defaultsOf node: LocalNode? = nil) throws(ConfigurationError) -> [FileReloader]
   {
     let directory = try givenDirectory.map(SecretsDirectory.init)
@@ -61,7 +62,11 @@ struct TrustOptions: ParsableArguments {
     if let file = tokens ?? directory?.file(.tokens) ?? node?.tokens?.unlessDenied {
       followed.append(try Self.load(file, with: client.useToken))
     }
-    if let file = authorities ?? trusted { followed.append(try Self.load(file, with: client.useAuthorities)) }
+    if let file = authorities ?? trusted {
+      followed.append(try Self.load(file, with: client.useAuthorities))
+    } else if let content = try? node?.authorities?.read() {
+      try? client.useAuthorities(in: content)
+    }
     return followed
   }
 
