@@ -4,7 +4,8 @@ import re
 
 import pytest
 
-from loopback import PROGRAM, complaint, until, unum
+from loopback import PROGRAM, complaint, until, unum, write_secret
+from test_tls import GOOD, ROOT
 
 NOBODY = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]
 
@@ -101,3 +102,17 @@ def test_advice_about_tls_proposes_no_port(host):
     made = host.run("/run/unum keygen /run/secrets; touch /run/secrets/ca.crt")
     assert not re.search(r":\d", made)
     assert re.findall(r":\d+", complaint(ask(host, "get --secrets-dir /run/secrets 192.0.2.1:8082"), 64)) == [":8082"]
+
+
+def test_the_history_trusts_other_members_by_the_nodes_certificates_and_broken_ones_stop_no_write(network, tmp_path):
+    unum(f"keygen {tmp_path}/secrets")
+    for name, text in ("ca.crt", ROOT.chain), ("tls.crt", GOOD.chain), ("tls.key", GOOD.key_text()):
+        write_secret(tmp_path / "secrets" / name, text)
+    far, near = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
+    nodes = [each.start("--secrets-dir", tmp_path / "secrets", "--https", ":8443", "--join", "10.0.0.1") for each in (far, near)]
+    near.run("cat > /etc/default/unum", f"SECRETS_DIR={tmp_path}/secrets\nHTTPS_ADDR=:8443\n")
+    until(lambda: all(node.is_ready() for node in nodes))
+    far.run(f"{PROGRAM} set 5 --secrets-dir {tmp_path}/secrets")
+    until(lambda: "written by 127.0.0.1" in unum("history --cluster unum", before=near.enter).stdout)
+    (tmp_path / "secrets/ca.crt").write_text("broken")
+    assert unum("set 6 --cluster unum", before=near.enter).stdout == "6\n"
