@@ -78,6 +78,7 @@ def test_the_page_can_force_a_write(start, browse):
     node = start().writable()
     page = browse(node.url)
     until(lambda: page["force"].is_displayed())
+    assert page["force"].size["width"] < 30, "the box is far from its label"
     page["force"].click()
     page["new"].send_keys("7", Keys.ENTER)
     until(lambda: page["number"].text == "7")
