@@ -322,6 +322,16 @@ class TestJudge:
         self.ask(26.0, 503, [self.PEER])
         assert self.found == ["unready"]
 
+    def test_a_new_process_that_has_missed_a_change_of_keys_may_wait_until_it_has_them(self):
+        self.truth.change(1, UP, 0.0)
+        self.truth.with_old_keys = {0}
+        self.write(20.0, client.Refused())
+        self.truth.with_old_keys = set()
+        self.write(25.9, client.Refused())
+        assert self.found == []
+        self.write(26.2, client.Refused())
+        assert self.found == ["refused"]
+
     def test_a_node_without_a_value_may_wait_for_a_majority_but_no_longer(self):
         self.ask(1.0, 503)
         self.ask(20.0, 503)
@@ -397,13 +407,14 @@ class TestKeys:
 
         def hang_up(node):
             assert self.truth.view()[node].name == UP
+            assert self.truth.with_old_keys == ({1} if len(self.engine.told) >= 2 else set())
             FilesEngine.hang_up(self.engine, node)
             if len(self.engine.told) == 6:
                 self.truth.change(1, UP, 2.0)
 
         with mock.patch.object(self.engine, "hang_up", hang_up):
             self.keys.rotate()
-        assert (self.engine.rings[1], self.engine.told.count(1)) == ([self.keys.key], 1)
+        assert (self.engine.rings[1], self.engine.told.count(1), self.truth.with_old_keys) == ([self.keys.key], 1, set())
 
 
 @pytest.mark.parametrize("said, has_clock", [

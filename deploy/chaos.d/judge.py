@@ -198,7 +198,7 @@ class Judge:
         """
         state = states[node]
         is_new = self.ready[node] != state.started_at
-        if is_so := is_new and 2 * sum(map(state.reaches, states)) <= len(states):
+        if is_so := is_new and (2 * sum(map(state.reaches, states)) <= len(states) or node in self.truth.with_old_keys):
             self.lacked_quorum_at[node] = now
         return is_so
 

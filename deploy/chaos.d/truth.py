@@ -95,6 +95,8 @@ class Truth:
         self.spread_bound, self.handover_bound = spread_bound, handover_bound
         self.lock = threading.Lock()
         self.acknowledged = []
+        # The nodes that were paused during a step of a key's change, and have not loaded their new keys since.
+        self.with_old_keys = frozenset()
 
     def change(self, node, name, now, side=None, new_process=False, is_mute=False):
         """A node's state changed, or begins to change. A new process must hold only what its disk has."""
