@@ -6,9 +6,8 @@ import Testing
 
 @Suite struct ClusterMergeDetectorTests {
   /// a, b, c and d, of which all know a.
-  private func cluster(change: @escaping (inout Settings) -> Void = { _ in }) -> Harness {
+  private func cluster() -> Harness {
     var harness = Harness()
-    harness.change = change
     for name in ["a", "b", "c", "d"] { harness.start(name, seeds: name == "a" ? [] : ["a"]) }
     harness.run(.seconds(10))
     return harness
@@ -28,16 +27,26 @@ import Testing
     #expect(harness["a"].activeMembers.count == 6 && Set(warnings(harness)) == [Harness.address("c")])
   }
 
-  @Test func `members that return are not, although the address book had no room for them`() {
-    var harness = cluster { $0.addressBookSize = 2 }
-    for name in ["e", "f", "g", "h"] { harness.start(name, seeds: ["a"]) }
-    harness.run(.seconds(10))
-    harness.link(["a", "b"], ["c", "d", "e", "f", "g", "h"], isCut: true)
-    harness.run(.seconds(20))
-    harness.link(["a", "b"], ["c", "d", "e", "f", "g", "h"], isCut: false)
-    harness.run(.seconds(10))
-    #expect(harness["a"].activeMembers.count == 8)
-    #expect(warnings(harness).isEmpty)
+  @Test(arguments: [(2, false), (9, true)])
+  func `a member that returns is known, although the address book had no room for it`(
+    follower: Int, warns: Bool
+  ) throws {
+    var fixture = NodeFixture { $0.addressBookSize = 1 }
+    fixture.join([Peer(1), Peer(2), Peer(3)])
+    fixture.pass(.seconds(10))
+    for lost in [Peer(2), Peer(3)] {
+      fixture.answering.removeAll { $0.address == lost.address }
+      let isDead = fixture.pass(atMost: .seconds(60)) { $0.member(lost)?.status == .dead }
+      try #require(isDead)
+    }
+    let contact = try #require(fixture.pass(.seconds(2)).sent(.join, to: Peer(3).address).last)
+    var (first, second) = (Peer(3), Peer(follower))
+    first.incarnation += 1
+    second.incarnation += 1
+    fixture.receive(.ack, from: first, nonce: contact.message.nonce, rumours: [first.record()])
+    let effects = fixture.receive(from: second, rumours: [second.record()]) + (warns ? fixture.join([second]) : [])
+    #expect(fixture.member(second)?.status == .alive)
+    #expect(effects.reports.contains(.unknownGroup(through: first.address, member: second.address)) == warns)
   }
 
   @Test func `a partition that heals is not, nor a member that returns, nor a later newcomer`() {
