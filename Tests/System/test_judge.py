@@ -296,13 +296,14 @@ class TestJudge:
         self.ask(6.1, 503, [self.PEER])
         assert self.found == ["unready"]
 
-    def test_a_pause_does_not_count_against_a_process_that_starts(self):
-        self.truth.change(1, UP, 0.0)
-        self.truth.change(0, PAUSED, 1.0)
-        self.truth.change(0, UP, 7.0)
-        self.ask(11.9, 503, [self.PEER])
+    def test_a_new_process_cannot_meet_a_majority_while_it_is_paused(self):
+        self.truth.change(0, PAUSED, 5.0)
+        self.truth.change(1, UP, 6.0)
+        self.truth.change(0, UP, 20.0)
+        self.write(20.1, client.Refused())
+        self.ask(25.9, 503, [self.PEER])
         assert self.found == []
-        self.ask(12.1, 503, [self.PEER])
+        self.ask(26.1, 503, [self.PEER])
         assert self.found == ["unready"]
 
     def write(self, now, answer, required=None):
@@ -311,6 +312,19 @@ class TestJudge:
     def test_a_node_with_a_value_on_its_disk_may_wait_for_a_majority_too(self):
         self.write(20.0, client.Refused(), required=(7, 5))
         assert self.found == []
+
+    def test_a_process_that_has_had_a_majority_since_its_start_refuses_no_write(self):
+        self.truth.change(1, UP, 0.0)
+        self.write(1.0, client.Refused())
+        assert self.found == ["refused"]
+
+    def test_a_process_that_was_ready_refuses_no_write_that_began_later(self):
+        self.truth.change(1, UP, 5.0)
+        self.ask(5.5, members=[self.PEER])
+        self.write(5.4, client.Refused())
+        assert self.found == []
+        self.write(5.6, client.Refused())
+        assert self.found == ["refused"]
 
     def test_the_time_without_a_majority_does_not_count_after_a_heal(self):
         self.truth.change(1, UP, 0.0)
@@ -324,9 +338,9 @@ class TestJudge:
 
     def test_a_new_process_that_has_missed_a_change_of_keys_may_wait_until_it_has_them(self):
         self.truth.change(1, UP, 0.0)
-        self.truth.with_old_keys = {0}
+        self.truth.note_old_keys({0}, 1.0)
         self.write(20.0, client.Refused())
-        self.truth.with_old_keys = set()
+        self.truth.note_old_keys(set(), 20.0)
         self.write(25.9, client.Refused())
         assert self.found == []
         self.write(26.2, client.Refused())

@@ -99,10 +99,8 @@ class Judge:
         # of them were wrong.
         self.answers = {}
         self.told = set()
-        # For each node, the start time of the last process that was ready.
-        self.ready = [None] * len(addresses)
-        # When each node was last seen to start without a majority, and so had a reason not to become ready.
-        self.lacked_quorum_at = [float("-inf")] * len(addresses)
+        # When each node's last process that became ready was first seen so.
+        self.ready_at = [float("-inf")] * len(addresses)
         # When each node was last seen to reach nobody.
         self.alone = [float("-inf")] * len(addresses)
         # For each direction: how long others took to notice, and who noticed whom.
@@ -124,9 +122,7 @@ class Judge:
         """A write was answered with a stamp, or with an error. `before` is the node's state when it was asked."""
         is_settled = self.truth.view()[node].epoch == before.epoch
         if isinstance(answer, client.Unanswered):
-            # Once a majority is within its reach, the node needs a moment to meet it.
-            if self._lacks_quorum(node, self.truth.view(), now) or (
-                    before.started_at <= self.lacked_quorum_at[node] and asked - self.lacked_quorum_at[node] < self.bounds.ready):
+            if self._may_wait(node, asked):
                 return
             # A process that starts or wakes up may need a moment until it answers. But once it does, it takes writes.
             if is_settled and (isinstance(answer, client.Refused) or asked - before.since >= self.bounds.answer):
@@ -175,32 +171,30 @@ class Judge:
         check("value", "lost", now, is_enough, f"holds {observation.stamp} but must hold {observation.required} or a greater one", 0)
         check("stamp", "invented", now, is_written, f"holds {observation.stamp}, which nobody wrote", 0)
         check("livez", "unready", now, observation.live == 200, f"is {state}, and /livez answers {observation.live}", 0)
-        self._check_ready(check, observation, state, now)
+        self._check_ready(check, observation, current[node], now)
         self._check_members(observation, current, now)
 
     def _check_ready(self, check, observation, state, now):
         """A process may run for some time before it is ready. Later it may be unready for as long, but not often."""
         node, is_ready = observation.node, observation.ready == 200
         text = f"is {state}, and /readyz answers {observation.ready}: {observation.why}"
-        was_ready = self.ready[node] == state.started_at
-        is_excused = self._lacks_quorum(node, observation.states, now)
-        since = now if was_ready else max(state.started_at + state.paused, self.lacked_quorum_at[node])
-        check("readyz", "unready", since, is_ready or is_excused, text, self.bounds.ready)
-        if was_ready:
+        if self.ready_at[node] >= state.started_at:
+            check("readyz", "unready", now, is_ready, text, self.bounds.ready)
             self._count(node, "readyz", "unready", is_ready, f"n{node + 1} {text}")
         elif is_ready:
-            self.ready[node] = state.started_at
+            self.ready_at[node] = now
+        elif (waited := now - state.quorum_since) >= self.bounds.ready:
+            self._tell_once("unready", node, ("start", state.started_at), f"n{node + 1} {text} ({waited:.1f} s)")
 
-    def _lacks_quorum(self, node, states, now):
-        """Whether a new process may stay unready, and refuse writes, because it cannot meet a majority.
+    def _may_wait(self, node, asked):
+        """Whether a process may refuse a request because it has not been ready yet, and has lacked a majority.
 
-        With a value on its disk it waits for a minute at most, but no fault lasts that long.
+        Once a majority is within its reach, it needs a moment to meet it. With a value on its disk it waits for a minute at
+        most, but no fault lasts that long.
         """
-        state = states[node]
-        is_new = self.ready[node] != state.started_at
-        if is_so := is_new and (2 * sum(map(state.reaches, states)) <= len(states) or node in self.truth.with_old_keys):
-            self.lacked_quorum_at[node] = now
-        return is_so
+        state = self.truth.view()[node]
+        was_ready = state.started_at <= self.ready_at[node] <= asked
+        return not was_ready and state.quorum_since > max(state.started_at, asked - self.bounds.ready)
 
     def _check_members(self, observation, current, now):
         node, statuses = observation.node, {}

@@ -22,6 +22,7 @@ from dataclasses import dataclass, field, replace
 UP, DOWN, PAUSED, CHANGING = "up", "down", "paused", "changing"
 # The side of a node that no cut keeps from the others. Nodes that are cut off together share another number.
 TOGETHER = 0
+NEVER = float("inf")
 
 
 @dataclass(frozen=True)
@@ -33,8 +34,8 @@ class State:
     epoch: int = 0
     # When the process started.
     started_at: float = 0.0
-    # For how many seconds it has been paused since then.
-    paused: float = 0.0
+    # Since when this process could have met a majority; NEVER while it cannot.
+    quorum_since: float = NEVER
     # Nobody hears the node, but it hears the others.
     is_mute: bool = False
 
@@ -79,7 +80,7 @@ class Handover:
 
     recipients: dict
     stamp: tuple = None
-    due: float = float("inf")
+    due: float = NEVER
 
 
 class Truth:
@@ -103,12 +104,24 @@ class Truth:
         with self.lock:
             self._propagate(now)
             it = self.states[node]
-            paused = 0.0 if new_process else it.paused + (now - it.since if it.name == PAUSED else 0.0)
-            self.states[node] = replace(
-                it, name=name, paused=paused, side=it.side if side is None else side, since=now, epoch=it.epoch + 1,
-                started_at=now if new_process else it.started_at, is_mute=it.is_mute if side is None else is_mute)
             if new_process:
+                it = replace(it, started_at=now, quorum_since=NEVER)
                 self._reset_lower_bound(node)
+            self.states[node] = replace(
+                it, name=name, side=it.side if side is None else side, since=now, epoch=it.epoch + 1,
+                is_mute=it.is_mute if side is None else is_mute)
+            self._update_reach(now)
+
+    def note_old_keys(self, nodes, now):
+        with self.lock:
+            self.with_old_keys = frozenset(nodes)
+            self._update_reach(now)
+
+    def _update_reach(self, now):
+        """A change of one node also changes whom the others can meet."""
+        for node, it in enumerate(self.states):
+            has_quorum = 2 * sum(map(it.reaches, self.states)) > len(self.states) and node not in self.with_old_keys
+            self.states[node] = replace(it, quorum_since=min(it.quorum_since, now) if has_quorum else NEVER)
 
     def ended(self, node):
         """The process has ended, so its lower bound falls to what its disk has."""
