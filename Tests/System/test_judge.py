@@ -358,6 +358,34 @@ class TestJudge:
         self.write(26.2, client.Refused())
         assert self.found == ["unready", "refused"]
 
+    def fail_to_read(self, now, required=None, **others):
+        self.judge.observe(Observation(0, self.truth.view(), required, client.Refused(), ready=503, **others), now)
+
+    def test_a_node_without_a_value_may_refuse_reads_as_long_as_writes(self):
+        self.fail_to_read(20.0)
+        self.truth.change(1, UP, 20.0)
+        self.fail_to_read(25.9, members=[self.PEER])
+        assert self.found == []
+        self.fail_to_read(26.1, members=[self.PEER])
+        self.fail_to_read(31.2, members=[self.PEER])
+        assert self.found == ["silent"]
+
+    def test_a_node_that_must_hold_a_value_answers_reads_without_a_majority(self):
+        self.fail_to_read(20.0, required=(7, 5))
+        assert self.found == ["silent"]
+
+    def test_a_node_that_was_ready_answers_reads_without_a_majority(self):
+        self.ask(1.0)
+        self.fail_to_read(2.0)
+        self.fail_to_read(7.0)
+        assert self.found == ["silent"]
+
+    def test_a_node_without_a_value_answers_all_else(self):
+        self.fail_to_read(1.0, live=503)
+        self.fail_to_read(2.0, failure=client.Unanswered())
+        self.fail_to_read(7.0, failure=client.Unanswered())
+        assert self.found == ["unready", "silent"]
+
 
 class FilesEngine(Engine):
     """Nodes that only read their files of keys. After each change it checks that all can decrypt what all others encrypt."""

@@ -28,12 +28,13 @@ class Observation:
     node: int
     states: list
     required: tuple
-    stamp: tuple = FIRST
+    # The stamp, or why /get gave none.
+    stamp: tuple | client.Unanswered = FIRST
     members: tuple = ()
     live: int = 200
     ready: int = 200
     why: str = ""
-    # Why there is no answer; then the fields above mean nothing.
+    # Why one of the other requests got no answer; then the fields above mean nothing.
     failure: Exception = None
 
 
@@ -154,25 +155,33 @@ class Judge:
             return
         check = lambda what, kind, since, is_right, text, bound: self._check(
             (node, what), kind, state.epoch, since, is_right, now, f"n{node + 1} {text}", bound)
-        if isinstance(observation.failure, client.Contradiction):
+        if isinstance(observation.stamp, client.Contradiction):
             self.observations[node] += 1
-            return self._tell_once("invented", node, "contradiction", f"n{node + 1} contradicts itself: {observation.failure}")
-        answers, text = observation.failure is None, f"does not answer: {observation.failure}"
+            return self._tell_once("invented", node, "contradiction", f"n{node + 1} contradicts itself: {observation.stamp}")
+        has_stamp = isinstance(observation.stamp, tuple)
+        # A node that waits and holds no value has nothing to answer /get with.
+        is_excused = observation.required is None and self._may_wait(node, now)
+        failure = observation.failure or (None if has_stamp or is_excused else observation.stamp)
+        answers, text = failure is None, f"does not answer: {failure}"
         has_answered, _ = check("answer", "silent", state.since, answers, text, self.bounds.answer)
         if has_answered:
             self._count(node, "answer", "silent", answers, f"n{node + 1} {text}")
-        if observation.failure:
+        if failure:
             return
         self.observations[node] += 1
-        is_written = self.written.can_be(observation.stamp)
-        if is_written:
-            self.truth.saw(node, state.epoch, observation.stamp, now)
-        is_enough = observation.required is None or observation.stamp >= observation.required
-        check("value", "lost", now, is_enough, f"holds {observation.stamp} but must hold {observation.required} or a greater one", 0)
-        check("stamp", "invented", now, is_written, f"holds {observation.stamp}, which nobody wrote", 0)
+        if has_stamp:
+            self._check_value(check, observation, state, now)
         check("livez", "unready", now, observation.live == 200, f"is {state}, and /livez answers {observation.live}", 0)
         self._check_ready(check, observation, current[node], now)
         self._check_members(observation, current, now)
+
+    def _check_value(self, check, observation, state, now):
+        is_written = self.written.can_be(observation.stamp)
+        if is_written:
+            self.truth.saw(observation.node, state.epoch, observation.stamp, now)
+        is_enough = observation.required is None or observation.stamp >= observation.required
+        check("value", "lost", now, is_enough, f"holds {observation.stamp} but must hold {observation.required} or a greater one", 0)
+        check("stamp", "invented", now, is_written, f"holds {observation.stamp}, which nobody wrote", 0)
 
     def _check_ready(self, check, observation, state, now):
         """A process may run for some time before it is ready. Later it may be unready for as long, but not often."""

@@ -64,7 +64,11 @@ class Watch:
                 continue
             required = self.truth.required(node, time.monotonic())
             try:
-                stamp, members = client.stamp(address), client.members(address)
+                stamp = client.stamp(address)
+            except client.Unanswered as error:
+                stamp = error
+            try:
+                members = client.members(address)
                 live, _, _ = client.ask(address, "/livez")
                 ready, _, why = client.ask(address, "/readyz")
                 observation = Observation(node, states, required, stamp, members, live, ready, why.strip())
