@@ -13,10 +13,11 @@ import clock
 import plan
 from bounds import Bounds
 from docker_engine import DockerEngine
-from engine import Engine
+from engine import SEEDS, Engine
 from judge import Judge, Observation, Streak
 from keys import Keys, name
-from truth import CHANGING, DOWN, PAUSED, TOGETHER, UP, Truth
+from truth import CHANGING, DOWN, NEVER, PAUSED, TOGETHER, UP, Truth
+from watch import Watch
 
 BOUND, HANDOVER = 5.0, 2.0
 BEGINNINGS = {"kill", "stop", "pause", "disconnect", "shape", "split", "deafen", "mute", "skew"}
@@ -202,6 +203,46 @@ class TestTruth:
         assert self.truth.required(0, 11.0) is None
         assert self.truth.acknowledged == [(1, 7)]
 
+    def test_nodes_need_a_seed_to_find_each_other(self):
+        self.truth = Truth(SEEDS + 2, BOUND, HANDOVER)
+        for node in SEEDS, SEEDS + 1:
+            self.truth.change(node, UP, 0.0, new_process=True)
+        self.acknowledge(SEEDS, (1, 7), 10.0)
+        assert self.truth.stops(SEEDS, 20.0) is None
+        self.truth.change(0, UP, 20.0, new_process=True)
+        assert self.truth.required(SEEDS + 1, 20.0 + BOUND - 0.1) is None
+        assert self.truth.required(SEEDS + 1, 20.0 + BOUND) == (1, 7)
+
+    @pytest.mark.parametrize("sides, required", [((1, 1), (1, 7)), ((1, 2), None)])
+    def test_nodes_that_have_met_need_no_seed_until_they_lose_each_other(self, sides, required):
+        self.truth, pair = Truth(SEEDS + 2, BOUND, HANDOVER), (SEEDS, SEEDS + 1)
+        for node in 0, *pair:
+            self.truth.change(node, UP, 0.0, new_process=True)
+        for node in pair:
+            self.truth.change(node, CHANGING, 8.0)
+        for node, side in zip(pair, sides):
+            self.truth.change(node, UP, 8.0, side=side)
+        self.truth.change(SEEDS + 1, UP, 9.0, side=1)
+        self.acknowledge(SEEDS, (1, 7), 10.0)
+        assert self.truth.required(SEEDS + 1, 10.0 + BOUND) == required
+
+    def test_the_last_seed_leaves_its_write_to_the_others(self):
+        self.truth = Truth(SEEDS + 1, BOUND, HANDOVER)
+        for node in 0, SEEDS:
+            self.truth.change(node, UP, 0.0, new_process=True)
+        self.leave(0, 10.0, last=(1, 7))
+        assert self.truth.required(SEEDS, 10.2 + HANDOVER) == (1, 7)
+
+    def test_a_majority_without_a_seed_cannot_meet(self):
+        self.truth = Truth(2 * SEEDS + 1, BOUND, HANDOVER)
+        for node in range(SEEDS, 2 * SEEDS + 1):
+            self.truth.change(node, UP, 0.0, new_process=True)
+        assert self.truth.view()[SEEDS].quorum_since == NEVER
+
+    def test_a_new_process_must_meet_the_majority_again(self):
+        self.truth.change(0, UP, 10.0, new_process=True)
+        assert self.truth.view()[0].quorum_since == 10.0
+
     # With disks.
 
     def restart(self, node, now):
@@ -263,6 +304,25 @@ class TestJudge:
         self.ask(82.0, members=[{**self.PEER, "status": "dead"}, other])
         self.judge.judge_ends()
         assert self.found == ["unnoticed"]
+
+    def test_a_node_must_list_another_only_once_a_seed_is_with_them(self):
+        self.truth = Truth(SEEDS + 2, BOUND, HANDOVER)
+        addresses = [f"10.0.0.{node + 1}" for node in range(SEEDS + 2)]
+        self.judge = Judge(self.truth, Bounds(), addresses, lambda _, text: self.found.append(text))
+        for node in SEEDS, SEEDS + 1:
+            self.truth.change(node, UP, 0.0, new_process=True)
+        ask = lambda now, *members: self.judge.observe(Observation(SEEDS, self.truth.view(), None, members=members), now)
+        ask(19.9)
+        self.truth.change(1, UP, 20.0, new_process=True)
+        ask(25.9, self.PEER)
+        assert self.found == []
+        ask(26.1, self.PEER)
+        assert self.found == ["n4 is up and lists n5, which is up, as unknown (6.1 s)"]
+
+    def test_the_time_to_list_another_counts_from_when_it_came(self):
+        self.truth.change(1, UP, 20.0)
+        self.ask(25.9)
+        assert self.found == []
 
     def test_a_node_is_alone_if_all_others_are_cut_off(self):
         self.truth.change(1, UP, 0.0, side=1)
@@ -326,6 +386,12 @@ class TestJudge:
         self.write(5.6, client.Refused())
         assert self.found == ["refused"]
 
+    def test_a_new_process_may_wait_though_the_one_before_it_was_ready(self):
+        self.ask(1.0)
+        self.truth.change(0, UP, 2.0, new_process=True)
+        self.write(3.0, client.Refused())
+        assert self.found == []
+
     def test_the_time_without_a_majority_does_not_count_after_a_heal(self):
         self.truth.change(1, UP, 0.0)
         self.truth.change(0, UP, 0.5, side=1)
@@ -385,6 +451,15 @@ class TestJudge:
         self.fail_to_read(2.0, failure=client.Unanswered())
         self.fail_to_read(7.0, failure=client.Unanswered())
         assert self.found == ["unready", "silent"]
+
+    @pytest.mark.parametrize("members", [[[]], client.Unanswered])
+    def test_a_node_that_waits_may_not_contradict_itself(self, members):
+        watch = Watch(mock.Mock(count=2), self.truth, self.judge, mock.Mock(), seed=1)
+        watch.reading_ends.wait = mock.Mock(side_effect=[False, True])
+        with mock.patch.multiple(client, stamp=mock.Mock(side_effect=client.Contradiction), members=mock.Mock(side_effect=members),
+                                 ask=lambda *_: (200, {}, "")):
+            watch._read(0)
+        assert self.found == ["invented"]
 
 
 class FilesEngine(Engine):

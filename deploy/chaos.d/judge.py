@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 import client
 from engine import UDP_PORT
-from truth import CHANGING, DOWN, UP
+from truth import CHANGING, DOWN, NEVER, UP
 
 # The stamp that every cluster begins with.
 FIRST = (0, 42)
@@ -34,7 +34,7 @@ class Observation:
     live: int = 200
     ready: int = 200
     why: str = ""
-    # Why one of the other requests got no answer; then the fields above mean nothing.
+    # Why /members, /livez or /readyz got no answer; then their fields mean nothing.
     failure: Exception = None
 
 
@@ -235,7 +235,9 @@ class Judge:
         # A healthy node is alone, too, if all others are cut off, and its local health takes a while to recover.
         is_alone = not is_reachable and (observer.is_cut_off or now - self.alone[node] < self.bounds.members)
         bound = self.bounds.members_alone(len(self.observations)) if is_alone else self.bounds.members
-        since = max(state.since, observer.since)
+        since = max(state.since, observer.since, self.truth.introduced_at(node, subject) if is_reachable else 0.0)
+        if since == NEVER:
+            return
         text = f"n{node + 1} is {observer} and lists n{subject + 1}, which is {state}, as {status or 'unknown'}"
         was_right, became_right = self._check(
             (node, subject), "unaware", (observer.epoch, state.epoch), since, is_right, now, text, bound)

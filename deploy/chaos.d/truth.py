@@ -3,8 +3,10 @@
 Each process has a lower bound: a stamp that it must hold, or a greater one, until it ends. A stamp raises that bound if:
 
 * the node acknowledged the stamp as a write, or was seen to hold it;
-* it has been up, within reach of another node that must hold the stamp, for the time in which a value must spread;
+* it has been up, together with another node that must hold the stamp, for the time in which a value must spread;
 * a node within its reach that had to hold the stamp was asked to stop, and so had the time to pass it on.
+
+Two nodes that come within reach may not know each other's address, so they are together only once a seed could introduce them.
 
 A database that keeps one integer in memory cannot promise more. If a node acknowledged a write while it was alone, or was
 killed before it could pass the write on, the write may be gone with that process. The script does not excuse such a write
@@ -18,6 +20,8 @@ so all its later processes must hold that stamp as well, from the moment they st
 import bisect
 import threading
 from dataclasses import dataclass, field, replace
+
+from engine import SEEDS
 
 UP, DOWN, PAUSED, CHANGING = "up", "down", "paused", "changing"
 # The side of a node that no cut keeps from the others. Nodes that are cut off together share another number.
@@ -34,7 +38,7 @@ class State:
     epoch: int = 0
     # When the process started.
     started_at: float = 0.0
-    # Since when this process could have met a majority; NEVER while it cannot.
+    # Since when this process has had a seed, a majority and the current keys without a break; NEVER while it lacks one.
     quorum_since: float = NEVER
     # Nobody hears the node, but it hears the others.
     is_mute: bool = False
@@ -98,6 +102,8 @@ class Truth:
         self.acknowledged = []
         # The nodes that were paused during a step of a key's change, and have not loaded their new keys since.
         self.with_old_keys = frozenset()
+        # For each pair of nodes within reach of each other, when a seed first was with them.
+        self.introductions = {}
 
     def change(self, node, name, now, side=None, new_process=False, is_mute=False):
         """A node's state changed, or begins to change. A new process must hold only what its disk has."""
@@ -120,8 +126,19 @@ class Truth:
     def _update_reach(self, now):
         """A change of one node also changes whom the others can meet."""
         for node, it in enumerate(self.states):
-            has_quorum = 2 * sum(map(it.reaches, self.states)) > len(self.states) and node not in self.with_old_keys
+            reached = [it.reaches(other) for other in self.states]
+            has_seed = any(reached[:SEEDS])
+            has_quorum = has_seed and 2 * sum(reached) > len(reached) and node not in self.with_old_keys
             self.states[node] = replace(it, quorum_since=min(it.quorum_since, now) if has_quorum else NEVER)
+            for other, state in enumerate(self.states):
+                if reached[other] and has_seed:
+                    self.introductions.setdefault((node, other), now)
+                elif not reached[other] and CHANGING not in (it.name, state.name):
+                    self.introductions.pop((node, other), None)
+
+    def introduced_at(self, node, other):
+        """When a seed could introduce these nodes, since they last came within reach; NEVER if none could."""
+        return self.introductions.get((node, other), NEVER)
 
     def ended(self, node):
         """The process has ended, so its lower bound falls to what its disk has."""
@@ -137,11 +154,11 @@ class Truth:
         """A node will be asked to stop: returns who must hold its value once `left` says that it is gone."""
         with self.lock:
             self._propagate(now)
-            leaving = self.states[node]
+            leaving, then = self.states[node], now - self.spread_bound
             recipients = {other: it.epoch for other, it in enumerate(self.states) if other != node and leaving.reaches(it)}
             # Somebody must have been there for long enough to be known to the node.
-            known = [other for other in recipients if self.states[other].since <= now - self.spread_bound]
-            return Handover(recipients) if known and leaving.since <= now - self.spread_bound else None
+            known = [other for other in recipients if max(self.states[other].since, self.introduced_at(node, other)) <= then]
+            return Handover(recipients) if known and leaving.since <= then else None
 
     def left(self, node, handover, now):
         """The process is gone. The others must hold its last stamp, which includes the writes that it took while it left."""
@@ -191,8 +208,7 @@ class Truth:
             if all(self.states[recipient].epoch == epoch for recipient, epoch in handover.recipients.items()):
                 for recipient in handover.recipients.keys() & set(settled):
                     self.lower_bounds[recipient].add(handover.due, handover.stamp)
-        for side in {self.states[node].side for node in settled}:
-            group = [node for node in settled if self.states[node].side == side]
-            required = [d for node in group if (d := self.lower_bounds[node].at(then)) is not None]
-            for node in group if required else []:
+        for node in settled:
+            group = [other for other in settled if self.introduced_at(node, other) <= then]
+            if required := [d for other in group if (d := self.lower_bounds[other].at(then)) is not None]:
                 self.lower_bounds[node].add(now, max(required))

@@ -73,7 +73,7 @@ class Watch:
                 ready, _, why = client.ask(address, "/readyz")
                 observation = Observation(node, states, required, stamp, members, live, ready, why.strip())
             except client.Unanswered as error:
-                observation = Observation(node, states, required, failure=error)
+                observation = Observation(node, states, required, stamp, failure=error)
             self.judge.observe(observation, time.monotonic())
 
     def _follow(self, number):
