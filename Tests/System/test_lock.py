@@ -542,8 +542,10 @@ def cut(host):
 @pytest.mark.slow
 def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_when_it_must_be(network, tmp_path):
     lease = 5
+    # A sync outlasts a round of copies, which is a tenth of the lease. A renewal may wait for two, as the copies of the one before
+    # it get a sync too. So longer syncs would leave the promise, which is for writes that take a fifth of the lease.
     run(["cc", "-shared", "-fPIC", "-o", tmp_path / "disk.so", "-xc", "-"], input=f"""#include <unistd.h>
-        int fsync(int file) {{ if (!access("{tmp_path}/slow", F_OK)) usleep({lease * 140_000}); return 0; }}
+        int fsync(int file) {{ if (!access("{tmp_path}/slow", F_OK)) usleep({lease * 100_000}); return 0; }}
         int fdatasync(int file) {{ return fsync(file); }}""")
     addresses, servers = ["10.0.0.1", "10.0.0.2", "10.0.0.3"], [network.host(f"10.0.0.{number}/24") for number in (53, 54)]
     zones = [server.serve_names({"nodes": addresses}) for server in servers]
