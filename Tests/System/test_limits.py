@@ -182,6 +182,8 @@ def test_a_machine_that_never_finishes_its_large_bodies_loses_them_and_others_ke
     assert all(node.connect(machine=4).write(LARGE).answer().status == 200 for _ in range(300))
 
 
+# The mebibytes of the shipped program and its libraries that become resident. A debug build has 37, but no manifest runs one.
+SHIPPED_CODE = 23
 PADDING = [f"X-{number}: " + "x" * 110 for number in range(95)]
 # What a client can make a node hold: the largest head, the largest body, and answers that it does not read with requests behind them.
 WORST = {
@@ -215,9 +217,10 @@ def peak_with_all_connections_in_use(node, kind, connect):
     assert all(any(event.get("id") == "5.5" for event in stream.events()) for stream in streams)
     sockets = run(["ss", "--tcp", "--memory", f"sport = :{streams[0].socket.getpeername()[1]}"])
     kernel = sum(int(read) + int(written) for read, written in re.findall(r"\(r(\d+),.*,w(\d+),", sockets)) / 2**20
-    print(f"{kind}: {node.mebibytes():.0f} MiB, and {kernel:.0f} MiB in sockets")
+    own = node.mebibytes() - node.mebibytes("RssFile")
+    print(f"{kind}: {own:.0f} MiB of its own, and {kernel:.0f} MiB in sockets")
     assert kernel > 0
-    return node.mebibytes() + kernel
+    return own + SHIPPED_CODE + kernel
 
 
 @pytest.mark.parametrize("kind", WORST)
