@@ -1,4 +1,7 @@
-"""deploy/chaos breaks real clusters: sound ones, which must hold, and some with a planted bug, which must not."""
+"""deploy/chaos breaks real clusters: sound ones, which must hold, and some with a planted bug, which must not.
+
+The seeds are fixed, so that every checkout meets the same faults. The step `chaos` of `.ci/run nightly` tries new ones.
+"""
 
 import os
 import re
@@ -36,20 +39,21 @@ def test_containers_with_disks_and_keys_hold(program_image, chaos):
     # As a run that was killed leaves it behind. If such a network is there already, this fails, and that is as good.
     run("docker network create --internal --subnet 10.77.0.0/24 unum-in-the-way || true")
     try:
-        assert chaos("--image", program_image, "--data", "--encrypted").startswith("OK ")
+        assert chaos("--image", program_image, "--data", "--encrypted", "--seed", "145465507").startswith("OK ")
     finally:
         run("docker network rm unum-in-the-way || true")
 
 
 @pytest.mark.slow
 def test_processes_without_disks_and_keys_hold(chaos):
-    assert chaos("--engine", "netns", "--binary", PROGRAM).startswith("OK ")
+    # With this seed a node is replaced, and is muted before it has learnt the value.
+    assert chaos("--engine", "netns", "--binary", PROGRAM, "--seed", "283663425").startswith("OK ")
 
 
 @pytest.mark.alone
 def test_containers_with_voters_hold(image, chaos):
     # The shortest run has each of the main faults once.
-    verdict = chaos("--voters", "--seconds", "1")
+    verdict = chaos("--voters", "--seconds", "1", "--seed", "1")
     assert verdict.startswith("OK ") and all(fault in verdict for fault in ("kill", "pause", "split", "wipe", "blackout"))
 
 
