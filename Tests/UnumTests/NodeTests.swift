@@ -328,6 +328,29 @@ import UnumCore
     try await one.stop()
   }
 
+  @Test func `timers that were cancelled too late do not multiply`() async throws {
+    let one = try await TestNode.start { $0.traceMemory = 1 << 24 }
+    let two = try await TestNode.start("n2", joining: one)
+    try await eventually("they know each other") { one.node.members.count == 2 }
+    let (agent, late) = (try #require(one.node.agent), 1000)
+    // The loop calls a cancelled timer all the same if it has already taken the timer from its queue.
+    let since = try await agent.loop.submit {
+      for _ in 0..<late { agent.handleScheduledCallback(eventLoop: agent.loop) }
+      return Instant.sinceBoot + .microseconds(1)
+    }.get()
+    let firings: @Sendable () -> Int = {
+      var count = 0
+      _ = agent.core.withLockedValue { $0.recorder }.replay(since: since) { entry, _ in
+        if case .timePassed = entry.event { count += 1 }
+      }
+      return count
+    }
+    try await eventually("the timer has fired a few times") { firings() >= 3 }
+    #expect(try await agent.loop.submit(firings).get() < late / 2)
+    try await two.stop()
+    try await one.stop()
+  }
+
   @Test func `a node that loses its socket stays a member`() async throws {
     let (one, two) = try await TestNode.pair()
     try await one.node.agent?.datagrams.currentChannel()?.close()

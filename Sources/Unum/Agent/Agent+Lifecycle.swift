@@ -181,7 +181,7 @@ extension Agent {
     await joinPorts.close()
     await datagrams.close()
     loop.execute { [self] in
-      timer.value?.cancel()
+      timer.value?.callback.cancel()
       timer.value = nil
     }
     log.writeDroppedCounts()

@@ -33,7 +33,7 @@ final class Agent: Sendable {
   let startup: NIOLockedValueBox<StartupState>
   let left = Latch()
   let stopped = Latch()
-  let timer: NIOLoopBoundBox<NIOScheduledCallback?>
+  let timer: NIOLoopBoundBox<(callback: NIOScheduledCallback, due: NIODeadline)?>
 
   init(
     configuration: AgentConfiguration, datagrams: UDPTransport, disk: Disk?, threads: NIOThreadPool, log: NodeLog,
@@ -249,15 +249,17 @@ extension Agent: NIOScheduledCallbackHandler {
   /// Sets the timer to the deadline in `AgentState.armed`. Runs on the loop.
   private func arm() {
     let wait = core.withLockedValue { $0.armed } - Instant.sinceBoot
-    timer.value?.cancel()
+    timer.value?.callback.cancel()
     // Add a microsecond, because times are rounded down, and a timer that fires too early must fire twice. A deadline
     // in the far future is checked once an hour.
-    let delay = min(max(wait.microseconds + 1, 0), 3_600_000_000)
-    timer.value = try? loop.scheduleCallback(in: .microseconds(delay), handler: self)
+    let due = loop.now + .microseconds(min(max(wait.microseconds + 1, 0), 3_600_000_000))
+    timer.value = try? (loop.scheduleCallback(at: due, handler: self), due)
   }
 
   func handleScheduledCallback(eventLoop: some EventLoop) {
-    timer.value = nil
+    // The loop also calls a timer that was cancelled after it came due. Keep the timer that replaced it, so that `arm`
+    // cancels that one; otherwise both would go on for good. Forgetting a timer that has fired saves the loop a search.
+    if let due = timer.value?.due, due <= loop.now { timer.value = nil }
     let outcome = core.withLockedValue { core in
       core.armed = .distantFuture
       return core.handle(.timePassed)
