@@ -204,9 +204,7 @@ class TestTruth:
         assert self.truth.acknowledged == [(1, 7)]
 
     def test_nodes_need_a_seed_to_find_each_other(self):
-        self.truth = Truth(SEEDS + 2, BOUND, HANDOVER)
-        for node in SEEDS, SEEDS + 1:
-            self.truth.change(node, UP, 0.0, new_process=True)
+        self.start(SEEDS + 2, (SEEDS, SEEDS + 1))
         self.acknowledge(SEEDS, (1, 7), 10.0)
         assert self.truth.stops(SEEDS, 20.0) is None
         self.truth.change(0, UP, 20.0, new_process=True)
@@ -215,9 +213,8 @@ class TestTruth:
 
     @pytest.mark.parametrize("sides, required", [((1, 1), (1, 7)), ((1, 2), None)])
     def test_nodes_that_have_met_need_no_seed_until_they_lose_each_other(self, sides, required):
-        self.truth, pair = Truth(SEEDS + 2, BOUND, HANDOVER), (SEEDS, SEEDS + 1)
-        for node in 0, *pair:
-            self.truth.change(node, UP, 0.0, new_process=True)
+        pair = SEEDS, SEEDS + 1
+        self.start(SEEDS + 2, (0, *pair))
         for node in pair:
             self.truth.change(node, CHANGING, 8.0)
         for node, side in zip(pair, sides):
@@ -226,17 +223,36 @@ class TestTruth:
         self.acknowledge(SEEDS, (1, 7), 10.0)
         assert self.truth.required(SEEDS + 1, 10.0 + BOUND) == required
 
-    def test_the_last_seed_leaves_its_write_to_the_others(self):
-        self.truth = Truth(SEEDS + 1, BOUND, HANDOVER)
-        for node in 0, SEEDS:
+    def start(self, count, nodes):
+        self.truth = Truth(count, BOUND, HANDOVER)
+        for node in nodes:
             self.truth.change(node, UP, 0.0, new_process=True)
+
+    def test_a_seed_that_is_gone_at_once_has_introduced_nobody(self):
+        self.start(SEEDS + 2, (0, SEEDS, SEEDS + 1))
+        self.truth.change(0, DOWN, BOUND - 0.1)
+        assert self.truth.introduced_at(SEEDS, SEEDS + 1) == NEVER
+
+    def test_a_new_process_knows_nobody(self):
+        self.start(SEEDS + 2, (0, SEEDS, SEEDS + 1))
+        self.truth.change(0, DOWN, 10.0)
+        self.truth.change(SEEDS, UP, 11.0, new_process=True)
+        assert self.truth.introduced_at(SEEDS, SEEDS + 1) == self.truth.introduced_at(SEEDS + 1, SEEDS) == NEVER
+
+    def test_a_node_leaves_its_write_only_to_those_that_it_knows(self):
+        self.start(SEEDS + 3, (0, SEEDS, SEEDS + 1))
+        self.truth.change(0, DOWN, 10.0)
+        self.truth.change(SEEDS + 2, UP, 11.0, new_process=True)
+        self.leave(SEEDS, 20.0, last=(1, 7))
+        assert [self.truth.required(node, 30.0) for node in (SEEDS + 1, SEEDS + 2)] == [(1, 7), None]
+
+    def test_the_last_seed_leaves_its_write_to_the_others(self):
+        self.start(SEEDS + 1, (0, SEEDS))
         self.leave(0, 10.0, last=(1, 7))
         assert self.truth.required(SEEDS, 10.2 + HANDOVER) == (1, 7)
 
     def test_a_majority_without_a_seed_cannot_meet(self):
-        self.truth = Truth(2 * SEEDS + 1, BOUND, HANDOVER)
-        for node in range(SEEDS, 2 * SEEDS + 1):
-            self.truth.change(node, UP, 0.0, new_process=True)
+        self.start(2 * SEEDS + 1, range(SEEDS, 2 * SEEDS + 1))
         assert self.truth.view()[SEEDS].quorum_since == NEVER
 
     def test_a_new_process_must_meet_the_majority_again(self):
@@ -312,6 +328,9 @@ class TestJudge:
         for node in SEEDS, SEEDS + 1:
             self.truth.change(node, UP, 0.0, new_process=True)
         ask = lambda now, *members: self.judge.observe(Observation(SEEDS, self.truth.view(), None, members=members), now)
+        self.truth.change(1, UP, 1.0, new_process=True)
+        ask(1.5, self.PEER)
+        self.truth.change(1, DOWN, 2.0)
         ask(19.9)
         self.truth.change(1, UP, 20.0, new_process=True)
         ask(25.9, self.PEER)

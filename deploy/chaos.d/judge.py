@@ -240,7 +240,7 @@ class Judge:
             return
         text = f"n{node + 1} is {observer} and lists n{subject + 1}, which is {state}, as {status or 'unknown'}"
         was_right, became_right = self._check(
-            (node, subject), "unaware", (observer.epoch, state.epoch), since, is_right, now, text, bound)
+            (node, subject), "unaware", (observer.epoch, state.epoch, since), since, is_right, now, text, bound)
         # The kernel says when a process ends; a node that is paused or cut off says nothing.
         loss = "alone" if is_alone else "ended" if state.name == DOWN else "gone"
         direction = "alive" if is_reachable else loss

@@ -83,6 +83,8 @@ class Handover:
     """
 
     recipients: dict
+    # Those of them that the node knows, or is about to.
+    introduced: set
     stamp: tuple = None
     due: float = NEVER
 
@@ -113,6 +115,7 @@ class Truth:
             if new_process:
                 it = replace(it, started_at=now, quorum_since=NEVER)
                 self._reset_lower_bound(node)
+                self.introductions = {pair: time for pair, time in self.introductions.items() if node not in pair}
             self.states[node] = replace(
                 it, name=name, side=it.side if side is None else side, since=now, epoch=it.epoch + 1,
                 is_mute=it.is_mute if side is None else is_mute)
@@ -131,9 +134,11 @@ class Truth:
             has_quorum = has_seed and 2 * sum(reached) > len(reached) and node not in self.with_old_keys
             self.states[node] = replace(it, quorum_since=min(it.quorum_since, now) if has_quorum else NEVER)
             for other, state in enumerate(self.states):
+                are_apart = not reached[other] and CHANGING not in (it.name, state.name)
                 if reached[other] and has_seed:
                     self.introductions.setdefault((node, other), now)
-                elif not reached[other] and CHANGING not in (it.name, state.name):
+                # A seed needs some time to introduce them.
+                elif are_apart or self.introduced_at(node, other) > now - self.spread_bound:
                     self.introductions.pop((node, other), None)
 
     def introduced_at(self, node, other):
@@ -158,7 +163,8 @@ class Truth:
             recipients = {other: it.epoch for other, it in enumerate(self.states) if other != node and leaving.reaches(it)}
             # Somebody must have been there for long enough to be known to the node.
             known = [other for other in recipients if max(self.states[other].since, self.introduced_at(node, other)) <= then]
-            return Handover(recipients) if known and leaving.since <= then else None
+            introduced = {other for other in recipients if self.introduced_at(node, other) != NEVER}
+            return Handover(recipients, introduced) if known and leaving.since <= then else None
 
     def left(self, node, handover, now):
         """The process is gone. The others must hold its last stamp, which includes the writes that it took while it left."""
@@ -206,7 +212,7 @@ class Truth:
         for handover in [it for it in self.handovers if it.due <= now]:
             self.handovers.remove(handover)
             if all(self.states[recipient].epoch == epoch for recipient, epoch in handover.recipients.items()):
-                for recipient in handover.recipients.keys() & set(settled):
+                for recipient in handover.introduced & set(settled):
                     self.lower_bounds[recipient].add(handover.due, handover.stamp)
         for node in settled:
             group = [other for other in settled if self.introduced_at(node, other) <= then]
