@@ -105,6 +105,11 @@ def test_commands_with_a_right_file_a_wrong_one_and_a_broken_one(nodes, tmp_path
     assert_nodes_are_clean(nodes)
 
 
+def test_a_secret_in_place_of_its_file_is_not_quoted_as_a_missing_directory():
+    # Half of all keys have a slash.
+    assert unum("--key-file", f"{CANARY}/{CANARY}") == 64
+
+
 BROKEN = {
     "tokens": [WRITE, f"{WRITE} write", f"write {WRITE} {WRITE}", f"write={WRITE}", f"write {WRITE}ü", f"write {WRITE * 20}",
                f"write {CANARY[:12]}", KEY, OTHER],

@@ -117,7 +117,7 @@ struct OptionValue {
     guard !text.isEmpty, UntrustedText.isVisible(text) else {
       throw error("names no file", remedy: "give the path of one, or leave it out")
     }
-    return SecretFile(kind: kind, given: description, path: text)
+    return SecretFile(kind: kind, given: description, path: text, isPathHidden: isHidden)
   }
 
   /// Parses a case of an enumeration, in upper or lower case: LOG_LEVEL=INFO is as common as info.

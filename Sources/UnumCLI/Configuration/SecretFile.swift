@@ -23,6 +23,8 @@ struct SecretFile: Equatable, Sendable {
   let path: String
   /// Advice on how to create the file, for files whose name the user cannot choose.
   var origin: String?
+  /// Whether messages leave out the path, because it may be a secret that was given in its place.
+  var isPathHidden = false
 
   /// What a file held at one moment.
   struct Content: Equatable, Sendable {
@@ -68,8 +70,8 @@ struct SecretFile: Equatable, Sendable {
       file = try stored.stat()
       text = file.type == .regular ? try stored.content(limit: longest) : []
     } catch {
-      // If `given` hides the path, the path may be a secret, so the reason must not quote its parts.
-      let problem = given.hasSuffix(path) ? FilePath(path).explanation(of: error) : nil
+      // An explanation quotes parts of the path.
+      let problem = isPathHidden ? nil : FilePath(path).explanation(of: error)
       throw ConfigurationError(
         given: given, problem: "cannot be read (\(problem?.cause ?? "\(error)"))",
         remedy: problem?.remedy ?? origin ?? "name a file of \(kind.rawValue)")
