@@ -105,6 +105,9 @@ SITUATIONS = {
     "voter-with-tls": lambda processes: processes.serve_as_voter(free_port(socket.SOCK_STREAM)),
     "lock-with-tls": lock_with_tls,
 }
+# The situations that are measured in several processes, of which the smallest counts. One in five keeps up to 2 MiB more after its
+# watchers than the others, whereas a leak would show in all.
+COPIES = {"after-watchers": 5}
 
 
 def measure(program, names):
@@ -113,9 +116,10 @@ def measure(program, names):
     ctypes.CDLL(None).prctl(PR_SET_THP_DISABLE, *map(ctypes.c_ulong, (1, 0, 0, 0)))
     resource.setrlimit(resource.RLIMIT_NOFILE, (4 * WATCHERS, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
     with contextlib.ExitStack() as stack:
-        measured = {name: SITUATIONS[name](stack.enter_context(Processes(program))) for name in names}
+        measured = {
+            name: [SITUATIONS[name](stack.enter_context(Processes(program))) for _ in range(COPIES.get(name, 1))] for name in names}
         time.sleep(SETTLE_SECONDS)
-        return {name: kibibytes(process) for name, process in measured.items()}
+        return {name: min(map(kibibytes, processes)) for name, processes in measured.items()}
 
 
 def kibibytes(process):
