@@ -50,7 +50,7 @@ def fields(count):
 CHUNKED = request("POST /set/5", "Transfer-Encoding: chunked")
 SIZES = {
     "a line below 4 KiB": (200, request("GET /get?_=" + "x" * 4000)),
-    "a line above 4 KiB": (414, request("GET /get?_=" + "x" * 4100)),
+    "a target above 4 KiB": (414, request("GET " + "/get?_=".ljust(4097, "x"))),
     "a line without an end": (431, b"GET /" + b"x" * 40_000),
     "fields below 16 KiB": (200, request("GET /get", "X: " + "x" * 16_000)),
     "fields above 16 KiB": (431, request("GET /get", "X: " + "x" * 9000, "Y: " + "y" * 9000)),
@@ -174,3 +174,7 @@ def test_each_answer_has_the_date_and_no_cache_may_use_it_unasked(node, line, fo
     answer = node.ask(line, form)
     assert abs(email.utils.parsedate_to_datetime(answer.fields["date"]).timestamp() - time.time()) < 5
     assert answer.fields["cache-control"] == "no-store"
+
+
+def test_a_target_of_4_kib_is_served(node):
+    assert node.ask("GET " + "/get?_=".ljust(4096, "x")).status == 200
