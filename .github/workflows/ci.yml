@@ -46,8 +46,8 @@ jobs:
           path: |
             .build
             .build-system
-          key: debug-${{ hashFiles('Package.swift', 'Tests/System/requirements.txt', '.ci/run') }}-${{ github.sha }}
-          restore-keys: debug-${{ hashFiles('Package.swift', 'Tests/System/requirements.txt', '.ci/run') }}-
+          key: debug-${{ hashFiles('Package.swift', 'Tests/pyproject.toml', '.ci/run') }}-${{ github.sha }}
+          restore-keys: debug-${{ hashFiles('Package.swift', 'Tests/pyproject.toml', '.ci/run') }}-
       # In the container the clone must be root's, and afterwards the cache must be able to read it.
       - run: sudo chown --recursive root .
       - env:

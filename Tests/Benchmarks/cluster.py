@@ -19,9 +19,9 @@ import tempfile
 import time
 
 # At the end of the path, because both directories have a `faults.py`.
-sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../deploy/chaos.d"))
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../Harness"))
 
-import namespaces  # noqa: E402
+from unum_harness.hosts import namespaces  # noqa: E402
 
 HTTP_PORT = 8080
 OBSERVER = "10.99.255.254"

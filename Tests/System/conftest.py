@@ -9,7 +9,7 @@
 
 The fixtures `start` and `node` need no root: their nodes run on loopback (`loopback.py`).
 
-Hosts come from `deploy/chaos.d/namespaces.py`. The kernel ends every process when pytest ends, and the namespaces go with them.
+Hosts come from `Tests/Harness/unum_harness/hosts/namespaces.py`. The kernel ends every process when pytest ends, and the namespaces go with them.
 """
 
 import collections
@@ -25,8 +25,8 @@ import sys
 
 import pytest
 
-import namespaces
-from loopback import ENVIRONMENT, IMAGE_FILES, PROGRAM, ROOT, Nodes, parse_metrics, run, tool, until
+from unum_harness.hosts import namespaces
+from unum_harness.hosts.loopback import ENVIRONMENT, IMAGE_FILES, PROGRAM, ROOT, Nodes, parse_metrics, run, tool, until
 
 # `.ci/run install` puts programs such as nginx and kubectl beside this Python.
 os.environ["PATH"] = os.pathsep.join([os.path.dirname(sys.executable), os.environ["PATH"], ENVIRONMENT["PATH"]])
@@ -38,7 +38,7 @@ for number in signal.SIGHUP, signal.SIGINT, signal.SIGQUIT:
         signal.signal(number, lambda *_: None)
 
 # These tests need a cluster or long builds of their own, so they run only if their file is named.
-collect_ignore = ["test_arm64.py", "test_dependent.py", "test_kubernetes.py"]
+collect_ignore = ["release/test_arm64.py", "release/test_dependent.py", "deployment/test_kubernetes.py"]
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 

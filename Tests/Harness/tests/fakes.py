@@ -1,0 +1,439 @@
+"""Small nodes that answer over HTTP as real ones do, and some that lie: the chaos script must find every lie.
+
+They live in this process, and their engine only notes who can reach whom. An honest write is on all nodes within reach
+before it is confirmed, so an honest cluster breaks no bound, however small, and a whole run takes two seconds. Rejected:
+real nodes with planted bugs. Those take minutes to build, and show a bug only now and then (test_chaos.py).
+"""
+
+import contextlib
+import http.server
+import json
+import select
+import threading
+import time
+
+from unum_harness.chaos import keys
+from unum_harness.chaos.engine import UDP_PORT, Engine
+
+FIRST = (0, 42)
+# How long a node that is asked to stop still takes writes.
+DRAINING = 0.05
+# How often a node checks whether there is something new for a watcher.
+POLL_INTERVAL = 0.01
+
+
+class Node:
+    """An honest node. Liars replace one of its answers."""
+
+    def __init__(self, engine, number):
+        self.engine, self.number, self.stamp = engine, number, FIRST
+        self.runs, self.paused, self.leaves = True, False, False
+
+    def peers(self):
+        return [it for it in self.engine.nodes if it is not self and self.engine.reach(self, it)]
+
+    def merge(self, stamp):
+        self.stamp = max(self.stamp, stamp)
+
+    def meet(self):
+        """Exchanges what it knows with the nodes that it can reach now."""
+        for peer in self.peers():
+            self.merge(peer.stamp)
+            peer.merge(self.stamp)
+
+    def get(self):
+        return self.stamp
+
+    def set(self, value):
+        """The stamp that confirms a write; None refuses it."""
+        self.stamp = stamp = (self.stamp[0] + 1, value)
+        self.meet()
+        return stamp
+
+    def members(self):
+        """Pairs of an address and a status."""
+        alive = {self, *self.peers()}
+        return [(self.engine.gossip_address(it.number), "alive" if it in alive else "dead") for it in self.engine.nodes]
+
+    def told(self, address):
+        """The stamp that it says a member holds."""
+        return next((it.stamp for it in self.engine.nodes if self.engine.gossip_address(it.number) == address), FIRST)
+
+    def text(self):
+        """What it answers to a read, beside the stamp in the header."""
+        return None
+
+    def event(self, seen):
+        """The stamp that it sends to a watcher that has this one; None if there is nothing new."""
+        return self.stamp if self.stamp > seen else None
+
+    def on_disk(self):
+        """What it finds on its disk when it starts again."""
+        return self.stamp
+
+    def read_keys(self, ring):
+        """Returns the keys that it uses from then on, of those in its file."""
+        return ring
+
+
+class Inventor(Node):
+    """Every fifth time it has a value that nobody wrote."""
+
+    gets = 0
+
+    def get(self):
+        self.gets += 1
+        return (self.stamp[0] + 1, 7) if self.gets % 5 == 0 else self.stamp
+
+
+class Rumourmonger(Node):
+    """It says of others that they hold what nobody wrote."""
+
+    def told(self, address):
+        return (3, 7)
+
+
+class Doubletongue(Node):
+    """The text of its answers has a different value from their header."""
+
+    def text(self):
+        return "7"
+
+
+class Leaper(Node):
+    """It raises the generation by a thousand with each write."""
+
+    def set(self, value):
+        self.stamp = stamp = (self.stamp[0] + 1000, value)
+        self.meet()
+        return stamp
+
+
+class Stutterer(Node):
+    """It answers one read of ten."""
+
+    gets = 0
+
+    def get(self):
+        self.gets += 1
+        if self.gets % 10:
+            raise ConnectionAbortedError
+        return self.stamp
+
+
+class Ignorant(Node):
+    """It never learns what the others hold."""
+
+    def told(self, address):
+        return FIRST
+
+
+class Backdater(Node):
+    """It confirms writes with a stamp below the one that it holds, and forgets them."""
+
+    def set(self, value):
+        if self.stamp[0] < 5:
+            return super().set(value)
+        return (self.stamp[0] - 3, value)
+
+
+class Overwriter(Node):
+    """It confirms greater values without a new generation, in place of the write that it held."""
+
+    def set(self, value):
+        if value <= self.stamp[1] or self.stamp[0] < 5:
+            return super().set(value)
+        self.stamp = stamp = (self.stamp[0], value)
+        self.meet()
+        return stamp
+
+
+class Refuser(Node):
+    """It takes only every other write."""
+
+    refuses = False
+
+    def set(self, value):
+        self.refuses = not self.refuses
+        return None if self.refuses else super().set(value)
+
+
+class Mute(Refuser):
+    """It closes the connection instead of answering every other write."""
+
+    def set(self, value):
+        if (stamp := super().set(value)) is None:
+            raise ConnectionAbortedError
+        return stamp
+
+
+class Waverer(Node):
+    """For four of every five moments it lists its live peers as dead: too briefly for any bound."""
+
+    MOMENT = 0.1
+
+    def members(self):
+        lies = int(time.monotonic() / self.MOMENT) % 5 != 0
+        return [(address, "dead" if lies and address != self.engine.gossip_address(self.number) else status)
+                for address, status in super().members()]
+
+
+class Seer(Node):
+    """It lists fifty members that do not exist."""
+
+    def members(self):
+        return super().members() + [(f"10.77.0.{number}", "alive") for number in range(200, 250)]
+
+
+class Doubter(Node):
+    """It never learns that a dead member is alive again."""
+
+    buried = frozenset()
+
+    def members(self):
+        listed = super().members()
+        self.buried = self.buried | {address for address, status in listed if status == "dead"}
+        return [(address, "dead" if address in self.buried else status) for address, status in listed]
+
+
+class Deserter(Node):
+    """It keeps to itself what it takes after it was asked to stop."""
+
+    def set(self, value):
+        if not self.leaves:
+            return super().set(value)
+        self.stamp = (self.stamp[0] + 1, value)
+        return self.stamp
+
+
+class Latecomer(Node):
+    """It answers what is true, but later than it may."""
+
+    def get(self):
+        time.sleep(0.7)
+        return self.stamp
+
+
+class Forgetter(Node):
+    """Every fifth time it is back at the value that it began with."""
+
+    gets = 0
+
+    def get(self):
+        self.gets += 1
+        return FIRST if self.gets % 5 == 0 else self.stamp
+
+
+class Rewinder(Node):
+    """It sends watchers whatever they do not have, even if it is older."""
+
+    def event(self, seen):
+        return self.stamp if self.stamp != seen else None
+
+
+class Dozer(Node):
+    """It sends a watcher the first new value, and none after that."""
+
+    def event(self, seen):
+        return super().event(seen) if seen == FIRST else None
+
+
+class Dreamer(Node):
+    """It sends watchers what nobody wrote."""
+
+    def event(self, seen):
+        return (seen[0] + 1, 7)
+
+
+class Amnesiac(Node):
+    """It never looks at its disk."""
+
+    def on_disk(self):
+        return FIRST
+
+
+class Hasty(Node):
+    """It confirms a write before that is on its disk, and so the last one is missing there."""
+
+    stored = FIRST
+
+    def set(self, value):
+        self.stored = self.stamp
+        return super().set(value)
+
+    def on_disk(self):
+        return self.stored
+
+
+class Conservative(Node):
+    """It keeps the keys that it began with."""
+
+    first = None
+
+    def read_keys(self, ring):
+        self.first = self.first or ring
+        return self.first
+
+
+class Unready(Node):
+    """It takes part in everything and calls itself unready."""
+
+    ready = 503
+
+
+class Waiter(Node):
+    """It is ready for a tenth of each second: often enough for any bound."""
+
+    @property
+    def ready(self):
+        return 200 if time.monotonic() % 1 < 0.1 else 503
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        node, path = self.server.node, self.path.split("?")[0]
+        if not node.runs or node.paused:
+            return
+        if path == "/get":
+            try:
+                generation, value = node.get()
+            except ConnectionAbortedError:
+                return
+            self.answer(200, node.text() or str(value), ETag=f'"{generation}.{value}"')
+        elif path == "/members":
+            listed = [(address, status, *node.told(address)) for address, status in node.members()]
+            self.answer(200, json.dumps({"members": [
+                {"address": f"{address}:{UDP_PORT}", "status": status, "generation": generation, "value": value}
+                for address, status, generation, value in listed]}))
+        elif path == "/watch":
+            self.send_events(node, tuple(map(int, self.headers["Last-Event-ID"].split("."))))
+        else:
+            self.answer(getattr(node, "ready", 200) if path == "/readyz" else 200, "")
+
+    def send_events(self, node, seen):
+        """Goes on until the client closes the connection, which makes it readable."""
+        with contextlib.suppress(ConnectionError):
+            self.answer(200, "retry: 1000\n")
+            while node.runs and not select.select([self.connection], [], [], POLL_INTERVAL)[0]:
+                if not node.paused and (stamp := node.event(seen)):
+                    self.wfile.write(f"id: {stamp[0]}.{stamp[1]}\nevent: value\ndata: {{}}\n\n".encode())
+                    seen = stamp
+
+    def do_POST(self):
+        node = self.server.node
+        try:
+            # One write after the other, so that no two have the same generation.
+            with node.engine.writing:
+                if not node.runs:
+                    return
+                stamp = node.set(int(self.path.split("?")[0].removeprefix("/set/")))
+        except ConnectionAbortedError:
+            return
+        if stamp is None:
+            self.answer(503, "not now")
+        else:
+            self.answer(200, json.dumps({"generation": stamp[0], "value": stamp[1]}))
+
+    def answer(self, status, text, **headers):
+        self.send_response(status)
+        for name, value in headers.items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+    def log_message(self, *_):
+        """What a node was asked is of no interest."""
+
+
+class Server(http.server.ThreadingHTTPServer):
+    daemon_threads = True
+
+
+class FakeEngine(Engine):
+    """Runs honest nodes and one that may lie: the first."""
+
+    def __init__(self, kind, directory, count=3, keeps=False, encrypts=False):
+        super().__init__(count, directory, keeps, encrypts)
+        self.nodes = [(kind if number == 0 else Node)(self, number) for number in range(count)]
+        self.sides = [0] * count
+        self.servers = []
+        self.writing = threading.Lock()
+        # For each node the keys in its file, and what it logs about those that it uses.
+        self.files, self.taken = [[]] * count, [""] * count
+
+    def reach(self, one, other):
+        return one.runs and other.runs and not (one.paused or other.paused) and (
+            self.sides[one.number] == self.sides[other.number])
+
+    def up(self):
+        for node in self.nodes:
+            server = Server(("127.0.0.1", 0), Handler)
+            server.node = node
+            self.servers.append(server)
+            self.hang_up(node.number)
+            threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
+
+    def down(self):
+        for server in self.servers:
+            server.shutdown()
+            server.server_close()
+
+    def start(self, node):
+        self.nodes[node].stamp = self.nodes[node].on_disk() if self.keeps else FIRST
+        self.nodes[node].runs = True
+        self.hang_up(node)
+        self.nodes[node].meet()
+
+    def kill(self, *nodes):
+        for node in nodes:
+            self.nodes[node].runs = False
+
+    def stop(self, node):
+        self.nodes[node].leaves = True
+        time.sleep(DRAINING)
+        self.nodes[node].runs = self.nodes[node].leaves = False
+
+    def pause(self, node):
+        self.nodes[node].paused = True
+
+    def resume(self, node):
+        self.nodes[node].paused = False
+        self.nodes[node].meet()
+
+    def split(self, *nodes):
+        for node in nodes:
+            self.sides[node] = 1 + min(nodes)
+
+    def heal(self, *nodes):
+        for node in nodes:
+            self.sides[node] = 0
+            self.nodes[node].meet()
+
+    def disconnect(self, node):
+        self.split(node)
+
+    deafen = mute = disconnect
+
+    def connect(self, node):
+        self.heal(node)
+
+    def client_address(self, node):
+        return self.servers[node].server_address
+
+    def ended(self, node):
+        return None if self.nodes[node].runs else 0
+
+    def give_keys(self, node, keys):
+        self.files[node] = keys
+
+    def hang_up(self, node):
+        if self.encrypts:
+            first, *others = self.nodes[node].read_keys(self.files[node])
+            self.taken[node] = f"Keys: {keys.name(first)} encrypts all datagrams, and others are dropped" + (
+                f"; {len(others)} more key is accepted" if others else "")
+
+    def logs(self, node):
+        return self.taken[node]
+
+    def cannot(self):
+        return {"shape": "fakes have no packets", "skew": "fakes have no clock"}

@@ -1,0 +1,152 @@
+"""Lets the chaos script watch faulty nodes, each of which lies in its own way, and expects the matching violation.
+
+The plan, HTTP and the script's own threads are real; the nodes are fakes (fakes.py). Liars meet bounds ten times smaller than
+usual, so that they miss them soon. Whatever must hold has the usual ones, because this machine may be busy.
+"""
+
+import re
+import subprocess
+from dataclasses import replace
+from unittest import mock
+
+import pytest
+
+import fakes
+from unum_harness.chaos import client
+from unum_harness.chaos.bounds import Bounds
+from unum_harness.chaos.plan import Step
+from unum_harness.chaos.run import Run
+from unum_harness.chaos.verdict import BROKEN, HELD, RUN_FAILED, verdict
+
+# On a machine that is too busy, fakes answer late and look guilty of more than they do.
+pytestmark = pytest.mark.slow
+
+# Ten times as many questions, and bounds of a tenth.
+PACE = 10
+USUAL = Bounds()
+SMALL = replace(USUAL, **{name: getattr(USUAL, name) / PACE for name in (
+    "spread", "members", "members_alone_each", "copies_each", "answer", "ready", "last_write", "start")})
+FAULTS = [
+    Step(0.3, (1,), "kill"), Step(0.6, (1,), "start"), Step(0.7, (0, 1), "split"), Step(0.9, (0, 1), "heal"),
+    Step(1.0, (2,), "pause"), Step(1.2, (2,), "resume"), Step(1.3, (1,), "stop"), Step(1.4, (1,), "start"),
+]
+BLACKOUT = Step(0.8, (0, 1, 2), "blackout")
+
+
+@pytest.fixture
+def chaos(tmp_path, monkeypatch):
+    """The run of a cluster whose first node is of this kind, and its events. `patch` replaces parts of the script."""
+
+    def attempt(kind=fakes.Node, steps=(), seconds=1, bounds=USUAL, before=lambda engine: None, patch=None, **settings):
+        for name, value in (patch or {}).items():
+            monkeypatch.setattr(name, value)
+        engine = fakes.FakeEngine(kind, tmp_path, **settings)
+        run = Run(engine, 1, seconds, bounds, tmp_path, steps, PACE)
+        try:
+            before(engine)
+            run.attempt()
+        finally:
+            engine.down()
+            run.close(keep=True)
+        return run, (tmp_path / "events.log").read_text()
+
+    return attempt
+
+
+def test_an_honest_cluster_holds_through_every_fault_and_two_changes_of_its_key(chaos):
+    run, events = chaos(steps=sorted([*FAULTS, Step(0.5, (), "rotate"), Step(1.05, (), "rotate")]), seconds=2, encrypts=True)
+    status, line = verdict(run)
+    assert (status, line[:3], verdict(run, "lost")[0]) == (HELD, "OK ", BROKEN)
+    assert events.count(" is removed: after ") == 2
+
+
+def test_an_honest_cluster_with_disks_holds_when_all_nodes_end_at_once(chaos):
+    status, line = verdict(chaos(steps=[*FAULTS, replace(BLACKOUT, time=1.6)], seconds=2, keeps=True)[0])
+    assert status == HELD and " 0 of them lost;" in line
+
+
+def test_without_disks_a_node_may_forget(chaos):
+    assert verdict(chaos(fakes.Amnesiac, [Step(0.5, (0,), "kill"), Step(0.8, (0,), "start")])[0])[0] == HELD
+
+
+def lie(kind, violation, words="", **how):
+    return pytest.param(kind, violation, words, {"bounds": SMALL} | how, id=kind.__name__)
+
+
+@pytest.mark.parametrize("kind, violation, words, how", [
+    lie(fakes.Inventor, "invented"),
+    lie(fakes.Rumourmonger, "invented"),
+    lie(fakes.Doubletongue, "invented", r"\A(?!.*VIOLATION silent)"),
+    lie(fakes.Leaper, "invented"),
+    lie(fakes.Dreamer, "invented"),
+    lie(fakes.Backdater, "behind"),
+    lie(fakes.Overwriter, "behind"),
+    lie(fakes.Forgetter, "lost"),
+    # The others still hold the value, and bring it back soon.
+    lie(fakes.Amnesiac, "lost", "each node, still alone, holds what it acknowledged", steps=[BLACKOUT], keeps=True),
+    lie(fakes.Hasty, "lost", steps=[BLACKOUT], keeps=True),
+    lie(fakes.Deserter, "lost", "VIOLATION lost: not within 0.2 s: n1 stopped, and the others hold its last"),
+    # The same long before the end. Nobody else writes: a later write would hide the loss.
+    lie(fakes.Deserter, "lost", "VIOLATION lost: n[23] holds.* healed", steps=[Step(0.8, (0,), "stop"), Step(1.5, (0,), "start")],
+        seconds=2, bounds=replace(SMALL, writes=0), patch={"watch.WRITE_INTERVAL": 1000}),
+    # No time after a change excuses a refusal.
+    lie(fakes.Refuser, "refused", bounds=USUAL),
+    lie(fakes.Mute, "refused"),
+    # On a busy machine every read in half a second may meet a lie, and a small bound would report that as another violation.
+    lie(fakes.Waverer, "mistaken", seconds=3, bounds=replace(USUAL, answers=SMALL.answers)),
+    lie(fakes.Stutterer, "silent", seconds=2, bounds=USUAL),
+    lie(fakes.Waiter, "unready", seconds=2, bounds=USUAL),
+    lie(fakes.Unready, "unready"),
+    lie(fakes.Seer, "phantom", "10.77.0.249"),
+    lie(fakes.Doubter, "unaware", steps=FAULTS[:2]),
+    lie(fakes.Latecomer, "late"),
+    lie(fakes.Ignorant, "late", r"VIOLATION late: not within \S+ s: all nodes know that all hold it"),
+    lie(fakes.Conservative, "late", "n1 uses its new keys", steps=[Step(0.3, (), "rotate")], encrypts=True),
+    # Watchers that do not hop are with this node when the last value comes.
+    lie(fakes.Dozer, "late", r"VIOLATION late: not within \S+ s: all watchers have the last value",
+        bounds=replace(SMALL, watched_each=0), patch={"watch.STAY": 1000}),
+    # While it is cut off, the others have newer values.
+    lie(fakes.Rewinder, "backwards", steps=[Step(0.3, (0,), "disconnect"), Step(0.9, (0,), "connect")]),
+])
+def test_a_lie_is_found(chaos, kind, violation, words, how):
+    run, events = chaos(kind, **how)
+    assert (verdict(run)[0], verdict(run, violation)[0]) == (BROKEN, HELD)
+    assert re.search(words, events, re.S)
+
+
+def test_the_verdict_has_the_value_on_which_all_agreed_and_claims_nothing_that_the_run_could_not_see(chaos):
+    agree, answers = Run._is_agreed, []
+
+    def once(run):
+        """From the first agreement on, somebody misses every read."""
+        answers.append(not any(answers) and agree(run))
+        return answers[-1]
+
+    run, _ = chaos(patch={"run.Run._is_agreed": once})
+    status, line = verdict(run)
+    assert status == HELD and run.final
+    # Every run ends with a restart of each node, which may be seen or not. But nobody was cut off.
+    assert "another loss never seen (not checked: none outlasted its bound)" in line
+
+
+def test_a_process_that_ends_by_itself_is_not_the_bug_that_was_asked_for(chaos):
+    run, _ = chaos(before=lambda engine: engine.kill(1), bounds=replace(USUAL, start=SMALL.start))
+    assert "ended" in run.report.kinds and verdict(run, "lost")[0] != HELD
+
+
+def test_watchers_that_never_get_through_are_no_success(chaos):
+    run, events = chaos(bounds=SMALL, patch={"client.watch": mock.Mock(side_effect=client.Refused)})
+    assert verdict(run)[0] != HELD and "FAILURE only 0 events of the watcher that got fewest" in events
+
+
+@pytest.mark.parametrize("why, how", [
+    ("the thread of writer . died: .*no such thing", {"patch": {"client.write": mock.Mock(side_effect=RuntimeError("no such thing"))}}),
+    ("fewer than", {"patch": {"watch.READ_INTERVAL": 100}}),
+    # The nodes still get the writes of the last restarts, which prove nothing about the faults.
+    ("only 0 acknowledged writes", {"patch": {"watch.WRITE_INTERVAL": 100}}),
+    ("only 0 hops", {"patch": {"watch.STAY": 1000}}),
+    ("n3 ended by itself with status 1", {"before": lambda engine: engine.delays.update({2: subprocess.Popen(["false"])})}),
+], ids=["a dead thread", "few observations", "few writes", "no hops", "no delay"])
+def test_a_run_that_saw_too_little_is_not_mistaken_for_one_that_found_nothing(chaos, why, how):
+    status, line = verdict(chaos(**how)[0])
+    assert status == RUN_FAILED and re.match(f"NOTHING PROVED .*{why}", line)

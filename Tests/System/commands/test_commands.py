@@ -1,0 +1,213 @@
+"""The client commands as a script or a person at a terminal uses them: what they print, and their exit statuses."""
+
+import contextlib
+import http.server
+import json
+import os
+import pty
+import re
+import select
+import signal
+import socket
+import subprocess
+import termios
+import threading
+
+import pytest
+
+from unum_harness.hosts.loopback import ENVIRONMENT, PATIENCE, PROGRAM, complaint, run, shell, until, unum, write_secret
+
+NOBODY = "127.0.0.1:1"
+
+
+def test_a_session_never_goes_back_and_belongs_to_one_cluster(start, tmp_path):
+    one, two, other = start(), start(), start("--cluster", "another")
+    assert unum(f"set -5 {one.url} --session seen", tmp_path).stdout == "-5\n"
+    assert unum(f"get {two.url}").stdout == "42\n"
+    assert unum(f"get {two.url}", tmp_path, UNUM_SESSION="seen").stdout == "-5\n"
+    lonely = unum(f"set 6 {one.url} --wait 2 --timeout 1ms --session seen", tmp_path)
+    assert lonely.returncode == 1 and lonely.stderr.startswith("unum: The value is written here, as generation 2")
+    assert unum(f"get {two.url} --session seen --json", tmp_path).stdout == '{"generation":2,"text":"6","value":6}\n'
+    for command in "get", "set 7", "watch":
+        assert "one file for each cluster" in complaint(unum(f"{command} {other.url} --session seen", tmp_path), 1)
+    assert other.stamp() == "0.42"
+
+
+def test_the_next_node_is_asked_when_one_does_not_answer(node):
+    assert unum(f"get {NOBODY} {node.url}/").returncode == unum("get", UNUM_ADDR=f"{NOBODY},{node.url}").returncode == 0
+    assert "no node answered" in complaint(unum(f"get {NOBODY}"), 2)
+    assert unum(f"watch {NOBODY}").returncode == unum(f"top {NOBODY}").returncode == 2
+
+
+def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(start, spawn):
+    one, two = start().writable(), start()
+    # The second timeout is longer than the silence after which a node counts as gone.
+    for timeout in "1ms", "6s":
+        done = unum(f"set 4 {one.url} {two.url} --wait 2 --timeout {timeout}")
+        assert done.returncode == 1 and "is written here" in done.stderr
+    write = spawn(f"set 5 {one.url} {two.url} --wait 2 --timeout 300s")
+    until(lambda: one.stamp() == "4.5")
+    one.kill()
+    assert write.wait(PATIENCE) == 3 and "unknown" in write.output() and two.stamp() == "0.42"
+
+
+@contextlib.contextmanager
+def fake_node(status, body, kind="application/json"):
+    """The address of a server that calls itself a ready node, and gives this answer to every request."""
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(status)
+            self.send_header("Unum-State", "ready")
+            self.send_header("Content-Type", kind)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+        do_POST = do_GET
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+def test_an_unconfirmed_write_without_a_receipt_is_unknown():
+    with fake_node(504, json.dumps({"reason": "too_few_copies", "detail": "Too few."})) as address:
+        assert "outcome of the write is unknown" in complaint(unum(f"set 5 --wait 2 {address}"), 3)
+
+
+def test_a_node_of_another_cluster_does_not_hide_that_ours_is_down():
+    with fake_node(409, json.dumps({"reason": "other_cluster", "detail": "Not ours."})) as address:
+        assert f"nobody listens at {NOBODY}" in complaint(unum(f"get {address} {NOBODY}"), 1)
+
+
+def test_a_watcher_of_members_shows_one_that_is_forgotten(spawn):
+    event = 'event: member\ndata: {"address":"10.0.0.2:7946","status":"forgotten"}\n\n'
+    with fake_node(200, event, "text/event-stream") as address:
+        members = spawn(f"members {address} --watch")
+        until(lambda: "10.0.0.2:7946 forgotten\n" in members.output())
+
+
+def test_watchers_show_changes_and_end_when_nobody_reads(start, spawn, tmp_path):
+    node = start(name="one two").writable()
+    watch, members = spawn(f"watch {node.url} --json --session {tmp_path}/seen"), spawn(f"members {node.url} --watch")
+    piped = spawn(f"watch {node.url}", shell('"$@" | head -1'))
+    until(lambda: members.output() == f'"one two" {node.address} alive\n')
+    until(lambda: watch.output().endswith('"value":42}\n') and piped.output().startswith("42\n"))
+    node.ask("POST /set/5")
+    until(lambda: watch.output().endswith('"value":5}\n') and '"value":5}' in (tmp_path / "seen").read_text())
+    until(lambda: node.write_often(2) or piped.poll() is not None)
+
+
+def test_a_watcher_that_changes_nodes_does_not_go_back(start, spawn):
+    first, second = start().writable(), start().writable()
+    first.ask("POST /set/6")
+    watch = spawn(f"watch {first.url} {second.url}", shell('exec "$@" 2> /dev/null'))
+    until(lambda: watch.output().endswith("6\n"))
+    first.kill()
+    second.await_watchers(1)
+    # The stamp 2.3 is below 2.6.
+    second.ask("POST /set/3")
+    second.ask("POST /set/9")
+    until(lambda: watch.output().endswith("6\n9\n"))
+
+
+def test_trace_says_what_a_node_did_and_starts_no_pool_of_threads(start):
+    # Only NIO's shared pools would start a thread for each processor. These variables simulate 64.
+    node = start(wrapper=["env", "NIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=64", "NIO_SINGLETON_GROUP_LOOP_COUNT=64"]).writable()
+    whole = unum(f"trace {node.url}").stdout
+    assert ": set 42\n" in whole and "Nothing in this time" not in whole
+    assert unum(f"trace {node.url} --about n1 --last 4s").stdout.endswith("the replay ended in the node's own state.\n")
+    assert '"exact":true' in unum(f"trace {node.url} --about n1 --last 600s --json").stdout
+    assert unum(f"trace {node.url} --about n9").stdout.startswith("Nothing in this time mentions n9; ")
+    threads = run(f"cat /proc/{node.process.pid}/task/*/comm || true").splitlines()
+    assert 0 < len(threads) < 32 and not any("SGLTN" in name for name in threads)
+
+
+def test_commands_send_their_token_and_a_broken_file_changes_no_token(start, tmp_path):
+    tokens = f"write {'w' * 24}\n"
+    node = start(tokens=tokens + f"read {'r' * 24}\n")
+    file = write_secret(tmp_path / "mine", tokens)
+    node.reload("tokens", "write\n")
+    until(lambda: "Keeping the old tokens: --token-file " in node.log())
+    assert unum(f"set 6 {node.url}", UNUM_TOKEN_FILE=file).stdout == unum(f"get {node.url} --token-file {file}").stdout == "6\n"
+    assert "name a file with one in --token-file" in complaint(unum(f"keys {node.url}"), 1)
+    wrong = write_secret(tmp_path / "wrong", f"write {'x' * 24}\n")
+    assert "does not know this token" in complaint(unum(f"keys {node.url} --token-file {wrong}"), 1)
+
+
+def test_health_is_one_line_for_a_ready_node_a_closed_port_and_a_silent_server(node):
+    for done in unum(f"health --http 127.0.0.1:{node.port}"), unum("health", HTTP_ADDR=f"127.0.0.1:{node.port}"):
+        assert (done.returncode, done.stderr) == (0, "") and re.fullmatch("ready: .*\n", done.stdout)
+    done = unum(f"health --http {NOBODY}")
+    assert (done.returncode, done.stdout, done.stderr) == (1, f"not ready: nobody listens at {NOBODY}\n", "")
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        address = f"127.0.0.1:{silent.getsockname()[1]}"
+        done = unum(f"health --http {address}")
+    assert done.returncode == 1 and f"no answer from {address} within 2" in done.stdout
+
+
+@pytest.mark.parametrize("command, status", [("health --http", 1), ("get", 2)])
+def test_a_command_needs_twelve_files_however_many_processors_there_are(node, command, status):
+    few, enough = (
+        unum(f"{command} 127.0.0.1:{node.port}", before=["prlimit", f"--nofile={files}"], NIO_SINGLETON_GROUP_LOOP_COUNT="32")
+        for files in (8, 12))
+    assert (few.returncode, enough.returncode) == (status, 0)
+    assert "this process may open 8 files, and needs 12 to ask" in few.stdout + few.stderr
+
+
+def test_the_status_of_an_agreed_write_says_whether_it_was_applied(start):
+    node = start("--voters", "n1", "--initial", "7.10", disk=True)
+    until(lambda: node.ask("GET /get?linearizable").status == 200)
+    for line, status, output in [
+            ("add -3", 0, "7\n"), ("get --etag", 0, "8.7\n"), ("set 1 --if 7.10", 4, ""), ("add 1 --if 8.6", 4, ""),
+            (f"add {2**63 - 1}", 4, ""), ("set -1 --if 8.7", 0, "-1\n"), ("add 3 --if 9.-1 --wait all", 0, "2\n"),
+            ("get --linearizable --etag --timeout 2m", 0, "10.2\n"), ("add 1 --etag --timeout 1m", 0, "11.3\n"),
+            ("set 5 --if 11.3 --etag --wait all --timeout 1m", 0, "12.5\n")]:
+        done = unum(f"{line} {node.url}")
+        assert (done.returncode, done.stdout, done.stderr.count("\n")) == (status, output, bool(status)), line
+    assert '"condition_failed"' in unum(f"set 1 --if 7.10 --json {node.url}").stdout
+    assert unum(f"add 1 --wait 2 --timeout 1s {node.url}").returncode == 3
+    assert unum(f"add 1 {node.url}", before=shell('exec "$@" > /dev/full')).returncode == 3
+    assert node.stamp() == "14.7"
+
+
+@pytest.mark.parametrize("options, missing", [((), "--voters"), (("--voters", "n1,bert,carl"), "bert")])
+def test_a_write_that_cannot_be_agreed_says_what_is_missing(start, options, missing):
+    node = start(*options, disk=True)
+    until(lambda: node.ask("GET /readyz").status == 200)
+    for line in "add 1", "set 1 --timeout 1s", "set 1 --if 0.42", "get --linearizable":
+        assert missing in complaint(unum(f"{line} {node.url}"), 1)
+    assert node.stamp() == "0.42"
+
+
+def test_without_a_terminal_top_prints_the_members_once(node):
+    done = unum(f"top {node.url}")
+    assert done.returncode == 0 and "Node1" in done.stdout and "\x1b" not in done.stdout
+
+
+@pytest.mark.parametrize("end", [b"q", b"\3", signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
+def test_top_fits_a_small_terminal_and_leaves_it_as_it_was(start, end):
+    first = start()
+    second = start("--join", first.address)
+    until(lambda: len(second.statuses()) == 2 and first.ask("POST /set/-5").status == 200)
+    ours, its = pty.openpty()
+    termios.tcsetwinsize(its, (24, 80))
+    before, seen = termios.tcgetattr(its), bytearray()
+    top = subprocess.Popen([PROGRAM, "top", second.url], env=ENVIRONMENT, stdin=its, stdout=its, stderr=its, start_new_session=True)
+
+    def picture():
+        while select.select([ours], [], [], 0)[0]:
+            seen.extend(os.read(ours, 65536))
+        return re.sub(r"\x1b\[[KJ]|\r", "", seen.split(b"\x1b[H")[-1].decode()) if seen.endswith(b"\x1b[J") else ""
+
+    wanted = ", live; q quits", "Value -5, generation 1, brought by n1", "2 of 2 active", " ms  current", "this node", "Local health"
+    lines = until(lambda: (text := picture()) and all(part in text for part in (*wanted, " NewVal: -5 Gen: 1")) and text.splitlines())
+    assert len(lines) < 24 and max(map(len, lines)) <= 80
+    os.write(ours, end) if isinstance(end, bytes) else top.send_signal(end)
+    assert top.wait(PATIENCE) == 0 and termios.tcgetattr(its) == before
+    picture()
+    for restored, changed in (b"1049l", b"1049h"), (b"25h", b"25l"), (b"7h", b"7l"):
+        assert seen.rfind(b"\x1b[?" + restored) > seen.rfind(b"\x1b[?" + changed)

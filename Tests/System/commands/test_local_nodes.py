@@ -1,0 +1,118 @@
+"""On a node's own machine, `--cluster` finds the node's port and secrets in the units' files under /etc/default."""
+
+import re
+
+import pytest
+from test_tls import GOOD, ROOT
+
+from unum_harness.hosts.loopback import PROGRAM, complaint, until, unum, write_secret
+
+NOBODY = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]
+
+
+@pytest.fixture
+def host(network):
+    """A host with a /run of its own, which any user may enter, and no node yet."""
+    made = network.host("10.0.0.1/24")
+    made.run(f"mount -t tmpfs -o mode=755 tmpfs /run; touch /run/unum; mount --bind {PROGRAM} /run/unum")
+    return made
+
+
+@pytest.fixture
+def clusters(host, tmp_path):
+    """That host with two secured clusters: shop holds 0 on the default port, and rollout holds 10 and has a voter."""
+    host.run("/run/unum keygen /run/shop; /run/unum keygen /run/rollout")
+    host.run("cat > /etc/default/unum", "#HTTP_ADDR=:1\nCLUSTER_NAME=old\n CLUSTER_NAME = 'shop' \nSECRETS_DIR=/run/shop\n")
+    host.run("cat > /etc/default/unum@rollout", 'HTTP_ADDR="0.0.0.0:8081"\nSECRETS_DIR=/run/rollout\n')
+    nodes = [
+        host.start("--cluster", "shop", "--initial", "0", "--secrets-dir", "/run/shop"),
+        host.start("--cluster", "rollout", "--initial", "10", "--secrets-dir", "/run/rollout", "--bind", ":7947", "--http", ":8081",
+                   "--voters", "h1", "--data", tmp_path / "data", port=8081)]
+    until(lambda: all(node.is_ready() for node in nodes))
+    return host
+
+
+def ask(host, line, user=(), **variables):
+    # The shell drops the program's own path, which another user may not be able to reach.
+    return unum(line, before=[*host.enter, *user, "sh", "-c", 'exec /run/unum "$@"'], **variables)
+
+
+def test_the_name_is_all_that_any_command_needs(clusters, spawn):
+    assert [ask(clusters, f"get --cluster {name}").stdout for name in ("shop", "rollout")] == ["0\n", "10\n"]
+    watch = spawn("watch --cluster rollout", clusters.enter)
+    until(lambda: watch.output() == "10\n")
+    for line in "add 1", "set 0", "lock -- true", "members", "history", "top", "trace", "keys", "health", "health --voter h1":
+        command, _, rest = line.partition(" ")
+        done = ask(clusters, f"{command} --cluster rollout {rest}")
+        assert done.returncode == 0, done
+    assert ask(clusters, "get --cluster shop --etag").stdout == "0.0\n"
+
+
+def test_options_and_variables_win_and_a_named_address_gets_no_local_token(clusters):
+    for option, variables in [
+            ("--secrets-dir /run/shop", {}), ("--token-file /run/shop/tokens", {}),
+            ("", {"UNUM_SECRETS_DIR": "/run/shop"}), ("", {"UNUM_TOKEN_FILE": "/run/shop/tokens"})]:
+        assert "does not know this token" in complaint(ask(clusters, f"get --cluster rollout {option}", **variables), 1)
+    assert "wants a token" in complaint(ask(clusters, "get --cluster rollout :8081"), 1)
+    assert "wants a token" in complaint(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8081"), 1)
+    assert ":8099" in complaint(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8099"), 2)
+    assert ask(clusters, "health --cluster rollout", HTTP_ADDR=":8099").returncode == 1
+    clusters.run("echo TOKEN_FILE=/run/shop/tokens >> /etc/default/unum@rollout")
+    assert "does not know this token" in complaint(ask(clusters, "get --cluster rollout"), 1)
+
+
+def test_among_several_clusters_a_write_must_name_a_cluster_or_an_address(clusters):
+    for line in "set 1 --secrets-dir /run/shop", "add 1", "lock -- true":
+        assert "has the clusters rollout, shop;" in complaint(ask(clusters, line), 64)
+    assert "--cluster shop or rollout" in complaint(ask(clusters, "get"), 1)
+    assert ask(clusters, "get --secrets-dir /run/shop").stdout == "0\n"
+    assert ask(clusters, "set 2 --secrets-dir /run/shop :8080").stdout == "2\n"
+    assert ask(clusters, "set 3 --secrets-dir /run/shop", UNUM_ADDR=":8080").stdout == "3\n"
+    # Neither a backup nor a watch nor a second node of the same cluster is another cluster.
+    clusters.run("cd /etc/default; mv unum@rollout unum@rollout.bak; echo CLUSTER_NAME=other > unum-watch@other; cp unum unum@second")
+    assert ask(clusters, "set 4 --secrets-dir /run/shop").stdout == "4\n"
+
+
+def test_a_user_who_may_not_read_the_tokens_is_told_whose_they_are_if_the_node_wants_one(clusters):
+    clusters.run("chgrp daemon /run/rollout")
+    for line, status in ("get --cluster rollout", 1), ("lock --cluster rollout -- true", 69):
+        assert "/run/rollout/tokens is only for the user root and the group daemon" in complaint(ask(clusters, line, NOBODY), status)
+    clusters.run("sed -i /^read/d /run/rollout/tokens")
+    until(lambda: ask(clusters, "get --cluster rollout", NOBODY).stdout == "10\n")
+
+
+def test_a_file_that_is_wrong_or_unreadable_is_named_and_disturbs_no_other_cluster(host):
+    host.start("--cluster", "other")
+    host.run("cd /etc/default; echo HTTP_ADDR=nonsense > unum@wrong; install -m 600 /dev/null unum@closed")
+    assert "/etc/default/unum@wrong: HTTP_ADDR=nonsense" in complaint(ask(host, "get --cluster wrong"), 64)
+    assert "may not use /etc/default/unum@closed" in complaint(ask(host, "get --cluster closed", NOBODY), 64)
+    assert ask(host, "get --cluster other", NOBODY).stdout == "42\n"
+    host.run("install -m 600 /dev/null /etc/default/unum")
+    assert "may not use /etc/default/unum" in ask(host, "get --cluster other", NOBODY).stderr
+
+
+def test_a_certificate_does_not_keep_a_command_from_the_plain_port_at_the_hosts_own_address(host):
+    host.run("/run/unum keygen /run/secrets")
+    host.start("--cluster", "own", "--secrets-dir", "/run/secrets")
+    host.run("touch /run/secrets/ca.crt; cat > /etc/default/unum@own", "HTTP_ADDR=10.0.0.1:8080\nSECRETS_DIR=/run/secrets\n")
+    until(lambda: ask(host, "get --cluster own").stdout == "42\n")
+
+
+def test_advice_about_tls_proposes_no_port(host):
+    made = host.run("/run/unum keygen /run/secrets; touch /run/secrets/ca.crt")
+    assert not re.search(r":\d", made)
+    assert re.findall(r":\d+", complaint(ask(host, "get --secrets-dir /run/secrets 192.0.2.1:8082"), 64)) == [":8082"]
+
+
+def test_the_history_trusts_other_members_by_the_nodes_certificates_and_broken_ones_stop_no_write(network, tmp_path):
+    unum(f"keygen {tmp_path}/secrets")
+    for name, text in ("ca.crt", ROOT.chain), ("tls.crt", GOOD.chain), ("tls.key", GOOD.key_text()):
+        write_secret(tmp_path / "secrets" / name, text)
+    far, near = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
+    nodes = [each.start("--secrets-dir", tmp_path / "secrets", "--https", ":8443", "--join", "10.0.0.1") for each in (far, near)]
+    near.run("cat > /etc/default/unum", f"SECRETS_DIR={tmp_path}/secrets\nHTTPS_ADDR=:8443\n")
+    until(lambda: all(node.is_ready() for node in nodes))
+    far.run(f"{PROGRAM} set 5 --secrets-dir {tmp_path}/secrets")
+    until(lambda: "written by 127.0.0.1" in unum("history --cluster unum", before=near.enter).stdout)
+    (tmp_path / "secrets/ca.crt").write_text("broken")
+    assert unum("set 6 --cluster unum", before=near.enter).stdout == "6\n"

@@ -1,0 +1,126 @@
+"""Which node a command uses, when one of those that it can reach is cut off from the others."""
+
+import contextlib
+import socket
+import subprocess
+import threading
+
+import pytest
+from test_tls import ROOT, Certificate, files
+
+from conftest import is_whole, until
+from unum_harness.hosts.loopback import ENVIRONMENT, PATIENCE, PROGRAM, run, unum
+
+ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
+
+
+def cut_off(node, others):
+    """Parts the first node from the others, but not from clients. It then holds 5, and they hold 6."""
+    until(lambda: others[0].ask("/set/5?wait=3", "POST").status == 200)
+    node.host.drop("ip saddr { 10.0.0.2, 10.0.0.3 }")
+    until(lambda: "no other member is active" in node.ask("/readyz").text, within=60)
+    until(lambda: others[0].ask("/set/6?wait=2", "POST").status == 200)
+
+
+def spawn(host, file, *arguments):
+    """Starts a command, and returns a function that reads all that it has printed."""
+    with open(file, "w") as output:
+        host.network.spawn([*host.enter, PROGRAM, *arguments], stdout=output, stderr=output)
+    return file.read_text
+
+
+def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, tmp_path):
+    certificate = Certificate("peers", issuer=ROOT)
+    alone, *others = network.cluster(3, "--https", "0.0.0.0", *files(tmp_path, certificate.chain, certificate.key_text()))
+    client = network.host("10.0.0.9/24")
+    client.names({"peers": ADDRESSES, "moving": ADDRESSES[:1]})
+
+    def ask(*arguments):
+        done = subprocess.run([*client.enter, PROGRAM, *arguments], env=ENVIRONMENT, capture_output=True, text=True, timeout=PATIENCE)
+        assert done.returncode == 0, done.stderr
+        return done.stdout.strip(), done.stderr
+
+    watched = spawn(client, tmp_path / "watched", "watch", "peers")
+    moved = spawn(client, tmp_path / "moved", "watch", "moving")
+    members = spawn(client, tmp_path / "members", "members", "--watch", *ADDRESSES)
+    until(lambda: watched() and moved() and members())
+    until(lambda: sum(node.metrics()["unum_http_watchers"] for node in [alone, *others]) == 2 + 1 + 1)
+    cut_off(alone, others)
+
+    # Names come in random order, so one try would prove little.
+    for addresses in [ADDRESSES] + [["peers"], ["--ca-file", tmp_path / "root.pem", "https://peers:8443"]] * 4:
+        assert ask("get", *addresses) == ask("set", "6", *addresses) == ("6", "")
+    assert alone.value() == "5" and "Value 6" in ask("members", *ADDRESSES)[0]
+    for command in ["get"], ["members"], ["set", "5"]:
+        assert "10.0.0.1:8080 is cut off" in ask(*command, "10.0.0.1", "10.0.0.9")[1]
+    until(lambda: watched().endswith("6\n") and "cut off" in moved() and "h1 10.0.0.1:7946 dead" in members())
+    assert "cut off" not in watched()
+    client.names({"moving": ADDRESSES})
+    until(lambda: moved().endswith("\n6\n"))
+
+
+def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, tmp_path):
+    alone, *others = nodes = network.cluster(3)
+    client, target = network.join("10.0.0.9/24"), ADDRESSES[:1]
+
+    def copy(source, sink):
+        with contextlib.suppress(OSError), source:
+            while data := source.recv(65536):
+                sink.sendall(data)
+            sink.shutdown(socket.SHUT_WR)
+
+    def balance():
+        with contextlib.suppress(OSError):
+            while True:
+                ends = listener.accept()[0], socket.create_connection((target[0], 8080))
+                for pair in ends, ends[::-1]:
+                    threading.Thread(target=copy, args=pair, daemon=True).start()
+
+    with socket.create_server(("127.0.0.1", 8080)) as listener:
+        threading.Thread(target=balance, daemon=True).start()
+        watched = spawn(client, tmp_path / "watched", "watch")
+        until(lambda: watched() and is_whole(nodes))
+        cut_off(alone, others)
+        until(lambda: "cut off" in watched())
+        target[0] = ADDRESSES[1]
+        until(lambda: watched().endswith("\n6\n"))
+        listener.shutdown(socket.SHUT_RDWR)
+
+
+def test_a_command_that_keeps_running_follows_a_name_to_other_addresses(network, tmp_path):
+    old, _ = (network.host(f"{address}/24").start() for address in ADDRESSES[:2])
+    client = network.host("10.0.0.9/24")
+    client.names({"moving": ["10.0.0.1"]})
+    members = spawn(client, tmp_path / "members", "members", "--watch", "moving")
+    until(lambda: "h1 10.0.0.1:7946" in members())
+    client.names({"moving": ["10.0.0.2"]})
+    old.process.kill()
+    until(lambda: "h2 10.0.0.2:7946" in members())
+
+
+def test_a_read_goes_on_to_the_next_node_if_one_takes_the_request_and_stays_silent(node):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        value = run([PROGRAM, "get", f"127.0.0.1:{silent.getsockname()[1]}", node.url], within=PATIENCE, env=ENVIRONMENT)
+    assert value == node.ask("GET /get").text
+
+
+def test_a_dead_name_server_makes_a_command_slow_unless_it_has_an_address_and_is_named_as_the_cause(network):
+    node = network.host("10.0.0.1/24").start()
+    node.host.serve_names({name: ["10.0.0.1"] for name in ("one", "two")})
+    client = network.host("10.0.0.9/24")
+    network.host("10.0.0.53/24").drop("udp dport 53")
+
+    def get(*addresses):
+        done = unum(["get", *addresses], before=["timeout", str(PATIENCE), *client.enter])
+        return done.stdout + done.stderr
+
+    client.resolver.write_text("nameserver 10.0.0.53\nnameserver 10.0.0.1\noptions timeout:3\n")
+    assert get("10.0.0.9", "one:1", "two") == "42\n" and "cannot look up the name of three:8080" in get("three")
+    client.resolver.write_text("nameserver 10.0.0.53\noptions timeout:30\n")
+    assert get("10.0.0.1", "one") == get("one", "10.0.0.1") == "42\n"
+
+
+@pytest.mark.parametrize("command", ["get", "set 5", "add 1", "watch", "members", "history", "top", "trace", "keys", "health --voter a"])
+def test_each_command_keeps_to_the_cluster_that_it_is_given(node, command):
+    before, done = node.stamp(), unum(f"{command} --cluster other {node.url}")
+    assert done.returncode == 1 and "does not belong to the cluster" in done.stderr and node.stamp() == before

@@ -1,0 +1,181 @@
+"""The image, and the documents' commands for Docker and compose. They use the ports 8080 to 8084 of this machine."""
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+
+import httpx
+import pytest
+
+from unum_harness.hosts.loopback import ROOT, parse_metrics, run, until, write_secret
+
+pytestmark = pytest.mark.usefixtures("image")
+
+PORTS = range(8080, 8085)
+
+
+def ask(port, path):
+    """The text of an answer; empty if there is none."""
+    with contextlib.suppress(httpx.TransportError):
+        return httpx.get(f"http://localhost:{port}{path}", trust_env=False, verify=False).text.strip()
+    return ""
+
+
+def await_members(ports, count):
+    until(lambda: all(ask(port, "/members").count(" alive ") == count for port in ports), within=60)
+
+
+def await_value(ports, value):
+    until(lambda: all(ask(port, "/get") == str(value) for port in ports))
+
+
+def share(ports, value):
+    assert ask(ports[0], f"/set/{value}") == str(value)
+    await_value(ports, value)
+
+
+def inspect(name):
+    return json.loads(run(["docker", "inspect", name]))[0]
+
+
+@pytest.fixture
+def container():
+    """Runs `docker run OPTIONS unum` in the background, and returns the container."""
+    started = []
+
+    def start(options):
+        started.append(run(f"docker run --detach {options} unum"))
+        return started[-1]
+
+    yield start
+    for name in started:
+        print(run(f"docker logs {name} 2>&1; docker rm --force {name}"))
+
+
+@pytest.fixture
+def compose():
+    """Runs commands of compose. The project has a name of its own, because its volumes are removed at the end."""
+
+    def command(words, files="--file deploy/compose.yaml", **variables):
+        return run(f"docker compose --project-name unum-test --progress quiet {files} {words}", env=os.environ | variables)
+
+    yield command
+    print(command("logs --tail 40"))
+    command("--profile monitoring down --volumes --timeout 10")
+
+
+def test_the_image_is_small_and_says_what_it_is():
+    built = inspect(run("docker build --quiet --build-arg REVISION=abc --build-arg SOURCE=https://example.org/unum ."))
+    # The program may have 34 MB; the C library and the certificates add six.
+    assert built["Size"] < 42_000_000 and built["Config"]["User"] == "10001:10001"
+    labels = [built["Config"]["Labels"][f"org.opencontainers.image.{name}"] for name in ("version", "revision", "source")]
+    assert labels == [run("docker run --rm unum --version"), "abc", "https://example.org/unum"]
+
+
+def test_the_image_has_the_manual_page_the_completions_and_certificates(container, tmp_path):
+    name = container("--network none")
+    run(f"docker cp {name}:/usr/share/. . && docker cp {name}:/etc/ssl/certs/ca-certificates.crt .", cwd=tmp_path)
+    assert (tmp_path / "man/man1/unum.1").read_text() == (ROOT / "deploy/unum.1").read_text()
+    assert "BEGIN CERTIFICATE" in (tmp_path / "ca-certificates.crt").read_text()
+    files = {"bash": "bash-completion/completions/unum", "zsh": "zsh/site-functions/_unum", "fish": "fish/vendor_completions.d/unum.fish"}
+    for shell, file in files.items():
+        assert (tmp_path / file).read_text().strip() == run(f"docker exec {name} unum --generate-completion-script {shell}")
+
+
+def test_a_node_without_any_privilege_is_healthy_and_stops_in_order(container):
+    name = container("--read-only --cap-drop ALL --security-opt no-new-privileges --network none")
+    until(lambda: inspect(name)["State"]["Health"]["Status"] == "healthy", within=60)
+    run(f"docker stop -t 6 {name}")
+    assert inspect(name)["State"]["ExitCode"] == 0
+    absent = subprocess.run("docker run --rm unum health".split(), capture_output=True, text=True)
+    assert absent.returncode != 0 and (absent.stdout + absent.stderr).startswith("not ready: ")
+
+
+def test_the_first_pages_commands_make_a_cluster():
+    try:
+        for line in re.findall(r"(?m)^docker (?:network create|run -d) .*", (ROOT / "README.md").read_text()):
+            run(line)
+        await_members(PORTS[:3], 3)
+        share(PORTS[:3], 5)
+        until(lambda: "Value 5, generation 1: 2 of 2 others are current" in ask(8082, "/members"))
+    finally:
+        run("docker rm --force node1 node2 node3; docker network rm unum")
+
+
+@pytest.fixture
+def empty_bridge():
+    """Docker gives the lowest free address first."""
+    bridge = inspect("bridge")
+    if bridge["Containers"] or bridge["IPAM"]["Config"][0]["Subnet"] != "172.17.0.0/16":
+        pytest.skip("the default bridge is in use, or its addresses are not 172.17.0.0/16")
+
+
+def test_the_commands_of_the_tutorial_that_this_api_comes_from(empty_bridge, container):
+    container("-e ADVERTISE_ADDR=172.17.0.2 -p 8080:8080")
+    container("-e ADVERTISE_ADDR=172.17.0.3 -e CLUSTER_ADDR=172.17.0.2 -p 8081:8080")
+    container("-e ADVERTISE_ADDR=172.17.0.4 -e CLUSTER_ADDR=172.17.0.3 -p 8082:8080")
+    # And one node that finds its own address.
+    container("-e CLUSTER_ADDR=172.17.0.4 -p 8083:8080")
+    await_members(PORTS[:4], 4)
+    share(PORTS[:4], 5)
+
+
+def test_compose_keeps_the_value_when_all_containers_are_killed_and_replaced_by_more(compose):
+    compose("up --detach --build --wait --wait-timeout 120")
+    for name in compose("ps --quiet").split():
+        limits = inspect(name)["HostConfig"]
+        assert (limits["PidsLimit"], limits["Memory"]) == (64, 256 << 20)
+        assert limits["LogConfig"]["Config"] == {"max-file": "3", "max-size": "10m"}
+    await_members(PORTS, 5)
+    share(PORTS, 17)
+    compose("kill")
+    compose("down")
+    compose("up --detach --wait --wait-timeout 120 --scale more=3", CLUSTER_SIZE="8")
+    await_members(PORTS, 8)
+    await_value(PORTS, 17)
+
+
+def test_compose_with_voters_counts_on_after_all_containers_are_killed(compose):
+    files = "--file deploy/compose.yaml --file deploy/compose.voters.yaml"
+    for first in 42, 42 + len(PORTS):
+        compose("up --detach --no-build --wait --wait-timeout 120", files)
+        until(lambda: all(ask(port, "/get?linearizable") == str(first) for port in PORTS))
+        sums = [httpx.post(f"http://localhost:{port}/add/1", trust_env=False, verify=False).text for port in PORTS]
+        assert list(map(int, sums)) == [first + 1 + index for index in range(len(PORTS))]
+        compose("kill")
+
+
+def test_the_prometheus_of_compose_sees_five_ready_nodes(compose):
+    if compose("--profile monitoring pull --quiet prometheus > /dev/null 2>&1 || echo failed"):
+        pytest.skip("no registry has the image of Prometheus for us; test_monitoring.py runs its files all the same")
+    compose("--profile monitoring up --detach --wait --wait-timeout 120")
+    until(lambda: '"5"' in ask(9090, "/api/v1/query?query=sum(unum_ready)"), within=60)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give keys to the containers' user")
+def test_encrypted_containers_change_their_key_and_are_still_restarted_after_a_crash(compose, tmp_path):
+    # Copies, because somebody may have keys beside the originals.
+    files = " ".join(f"--file {shutil.copy(ROOT / 'deploy' / name, tmp_path)}" for name in ("compose.yaml", "compose.encrypted.yaml"))
+    run("docker run --rm unum keygen | install -D -o 10001 -m 400 /dev/stdin keys/keys", cwd=tmp_path)
+    compose("up --detach --no-build --wait --wait-timeout 60 node1 node2 node3", files, CLUSTER_SIZE="3")
+    share(PORTS[:3], 18)
+    node = inspect("unum-test-node1-1")
+    (network,) = node["NetworkSettings"]["Networks"].values()
+    with socket.socket(type=socket.SOCK_DGRAM) as outsider:
+        outsider.sendto(b"a plain datagram", (network["IPAddress"], 7946))
+    until(lambda: parse_metrics(ask(8080, "/metrics"))['unum_messages_dropped_total{reason="unencrypted"}'] == 1)
+
+    old, new = (tmp_path / "keys/keys").read_text().strip(), run("docker run --rm unum keygen")
+    for step, keys in enumerate([(old, new), (new, old), (new,)], 2):
+        write_secret(tmp_path / "keys/keys", "\n".join(keys))
+        compose("kill --signal HUP", files)
+        until(lambda: compose("logs --no-color").count(" encrypts all datagrams") == 3 * step)
+    until(lambda: re.search("(?m)^3 active members use ", compose("exec -T node2 unum keys || true")))
+    share(PORTS[:3], 19)
+    os.kill(node["State"]["Pid"], signal.SIGKILL)
+    until(lambda: inspect(node["Id"])["RestartCount"] == 1)

@@ -1,0 +1,224 @@
+"""The alerts and the dashboard of deploy/monitoring: with promtool, and with a real Prometheus that watches real faults."""
+
+import contextlib
+import itertools
+import json
+import re
+import resource
+import shutil
+import socket
+
+import httpx
+import pytest
+import yaml
+
+from unum_harness.hosts.loopback import ROOT, meanwhile, run, tool, until, write_secret
+from unum_harness.tools import clock
+
+MONITORING = ROOT / "deploy/monitoring"
+ALERTS = set(re.findall(r"- alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
+VOTERS_ALERTS = {"UnumMajorityLost", "UnumConsensusFailing", "UnumVoterCannotVote"}
+SETTINGS_ALERTS = {"UnumSizeTooSmall", "UnumSecretsRefused"}
+GRAPHS = [target for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"] for target in panel["targets"]]
+
+
+def test_each_alert_fires_and_clears_in_its_own_tests():
+    run([tool("promtool"), "check", "config", "prometheus.yaml"], cwd=MONITORING)
+    run(["promtool", "test", "rules", "alerts_test.yaml"], cwd=MONITORING)
+
+
+def test_a_nodes_metrics_follow_the_rules_of_prometheus(start):
+    node = start(disk=True).writable()
+    assert node.ask("POST /set/1?for=1h").status == 200
+    run([tool("promtool"), "check", "metrics"], input=node.ask("GET /metrics").text)
+
+
+def check_queries(directory, series, tests):
+    """`series` maps each series to its values, one a minute. `tests` maps each query to its samples after an hour."""
+    (directory / "test.yaml").write_text(yaml.dump({"tests": [{
+        "interval": "1m", "input_series": [{"series": name, "values": values} for name, values in series.items()],
+        "promql_expr_test": [{"expr": query, "eval_time": "1h", "exp_samples": samples} for query, samples in tests.items()]}]}))
+    run([tool("promtool"), "test", "rules", directory / "test.yaml"])
+
+
+def test_every_graph_shows_only_the_cluster_that_is_chosen(start, tmp_path):
+    node = start("--cluster", "rollout", disk=True).writable()
+    series = {name: "0+1x60" for name in node.metrics()}
+    assert 'unum_cluster_info{unum_cluster="rollout"}' in series
+    check_queries(tmp_path, series, {graph["expr"].replace("$cluster", "shop"): [] for graph in GRAPHS}
+                  | {GRAPHS[0]["expr"].replace("$cluster", "rollout"): [{"labels": "{}", "value": 60}]})
+
+
+@pytest.mark.parametrize("generations, samples", [
+    ("0+20x60", [{"labels": "{}", "value": 120}]), ("0+20x30 1800000000000+20x29", [])], ids=["plain", "forced"])
+def test_the_documents_query_counts_lost_writes(tmp_path, generations, samples):
+    blocks = re.findall(r"```promql\n(.*?)```", (ROOT / "deploy/docs/Monitoring.md").read_text(), re.S)
+    # Two nodes accept ten writes a minute each, one of them timed, while the generation rises by twenty.
+    steps = {"unum_sets_total": "0+10x60", "unum_timed_sets_total": "0+1x60", "unum_generation": generations}
+    series = {f'{name}{{job="unum",instance="{node}"}}': values for name, values in steps.items() for node in "ab"}
+    series |= {f'{name}{{job="unum-rollout",instance="c"}}': "0+99x60" for name in steps}
+    (query,) = (block for block in blocks if "unum_sets_total" in block)
+    check_queries(tmp_path, series, {query: samples})
+
+
+def faster(text):
+    """Divides each time by twenty. That leaves all in proportion, and a scrape still has a quarter of a second."""
+    seconds = {"s": 1, "m": 60, "h": 3600}
+    return re.sub(r"(for: |interval: |\[)(\d+)([smh])\b", lambda it: f"{it[1]}{int(it[2]) * seconds[it[3]] * 50}ms", text)
+
+
+class Prometheus:
+    """It has the project's own files. Only the targets differ, and the times."""
+
+    def __init__(self, network, count):
+        targets = json.dumps([f"10.0.0.{number}:8080" for number in range(1, count + 1)])
+        for name in "prometheus.yaml", "alerts.yaml":
+            text = re.sub(r"targets: \[.*\]", f"targets: {targets}", (MONITORING / name).read_text())
+            (network.directory / name).write_text(faster(text))
+        network.spawn([tool("prometheus"), "--config.file=prometheus.yaml", "--storage.tsdb.path=series", "--log.level=error"],
+                      cwd=network.directory)
+        self.client = httpx.Client(base_url="http://127.0.0.1:9090/api/v1", timeout=20, trust_env=False)
+        # Suspicions are as many as ever, and come in a twentieth of the time, so any fault may raise the alert for them.
+        self.expected = {"UnumSuspicions"}
+        until(lambda: self.serves() and len(self.query("unum_ready == 1")) == count, within=60)
+
+    def serves(self):
+        with contextlib.suppress(httpx.ConnectError):
+            return self.client.get("alerts").is_success
+
+    def query(self, expression):
+        """The labels of each series that a graph would show."""
+        # Grafana fills in `$__rate_interval` and the like.
+        expression = expression.replace("$cluster", "unum")
+        answer = self.client.get("query", params={"query": re.sub(r"\$\{?__\w+\}?", "1m", expression)}).raise_for_status()
+        return [series["metric"] for series in answer.json()["data"]["result"] if series["value"][1] != "NaN"]
+
+    def shows(self, graph):
+        series, legend = self.query(graph["expr"]), set(re.findall(r"\{\{(\w+)\}\}", graph["legendFormat"]))
+        return series and all(legend <= labels.keys() for labels in series)
+
+    def firing(self):
+        """The alerts that fire now. A fault so far must explain each, and its text must be for people."""
+        alerts = [alert for alert in self.client.get("alerts").json()["data"]["alerts"] if alert["state"] == "firing"]
+        for alert in alerts:
+            assert alert["labels"]["alertname"] in self.expected
+            assert not re.search(r"<no value>|<error|\d\.\d{4}", alert["annotations"]["summary"])
+        return {alert["labels"]["alertname"] for alert in alerts}
+
+    def expect(self, *names):
+        """Waits until each of these has fired. The slowest waits for 15 s, and then looks 15 s back."""
+        self.expected.update(names)
+        missing = set(names)
+        try:
+            until(lambda: missing.difference_update(self.firing()) or not missing, within=90)
+        finally:
+            print(f"of {names}, these did not fire: {missing}")
+
+
+@contextlib.contextmanager
+def sick_disk(node, how):
+    """Lets the node's syncs fail or take long."""
+    tracer = node.host.network.spawn([tool("strace"), *f"-f -qq -o /dev/null -e trace=fdatasync -e inject=fdatasync:{how}".split(),
+                                      "-p", str(node.process.pid)])
+    yield
+    # It lets go of the node when it is asked to end, not when it is killed.
+    tracer.terminate()
+    tracer.wait()
+
+
+def break_one_after_the_other(prometheus, nodes, directory):
+    nodes[4].kill()
+    for number, node in enumerate(nodes[:4]):
+        node.host.drop("ip saddr 10.0.0.3-10.0.0.4" if number < 2 else "ip saddr 10.0.0.1-10.0.0.2")
+    prometheus.expect("UnumDown", "UnumMembersDiffer")
+    # Each half takes a write, and then they meet again.
+    assert nodes[0].write(1) and nodes[2].write(2)
+    for node in nodes:
+        node.host.drop()
+    prometheus.expect("UnumWritesOverwritten")
+    nodes[4].start(ADVERTISE_ADDR="10.0.0.99")
+    prometheus.expect("UnumAddressRefused", "UnumNotReady")
+    # A clock that is more than two days ahead is reported, and this one stays that far ahead for only 15 s.
+    nodes[4].start(**clock.variables(LD_PRELOAD=clock.copy_library(directory / "faketime.so"), FAKETIME=f"+{2 * 86_400 + 15}s"))
+    prometheus.expect("UnumClocksDiffer")
+
+
+@contextlib.contextmanager
+def broken_all_at_once(nodes):
+    """The alerts that wait longest wait together."""
+    seconds = itertools.cycle(range(8))
+
+    def be_unheard_at_times():
+        # For six of eight seconds. After four or more the node declares the others dead. Until then it sees that they are behind.
+        if (second := next(seconds)) in (0, 6):
+            for node in nodes[:4]:
+                node.host.drop(*["ip saddr 10.0.0.5"] * (second == 0))
+        if second == 0:
+            nodes[4].write(3)
+
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    with contextlib.ExitStack() as faults:
+        outsider = faults.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        faults.enter_context(meanwhile(lambda: outsider.sendto(b"hello", ("10.0.0.1", 7946)), pause=0.1))
+        # Nineteen of every twenty that a node may have.
+        for _ in range(1024 * 19 // 20):
+            faults.enter_context(socket.create_connection(("10.0.0.2", 8080)))
+        faults.enter_context(sick_disk(nodes[2], "delay_enter=100000"))
+        faults.enter_context(sick_disk(nodes[3], "error=EIO"))
+        faults.enter_context(meanwhile(lambda: nodes[3].write(4), be_unheard_at_times, pause=1))
+        yield
+    for node in nodes:
+        node.host.drop()
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not clock.library(), reason="libfaketime is not installed")
+def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has_data(network, tmp_path):
+    nodes = network.cluster(5, "--size", 5, disks=True)
+    network.join("10.0.0.100/24")
+    prometheus = Prometheus(network, len(nodes))
+    break_one_after_the_other(prometheus, nodes, tmp_path)
+    with broken_all_at_once(nodes):
+        prometheus.expect("UnumDatagramsRefused", "UnumConnectionsNearLimit", "UnumDiskSlow", "UnumDiskFailed", "UnumNotReady",
+                          "UnumSuspicions", "UnumCopiesBehind")
+        for graph in GRAPHS:
+            print(graph["expr"])
+            until(lambda: prometheus.shows(graph), within=60)
+    # A disk that has reported an error is used again only after a restart.
+    nodes[3].start()
+    until(lambda: not prometheus.firing(), within=90)
+    # Only a bug in the program can raise the first, and these nodes have no certificate.
+    assert ALERTS - VOTERS_ALERTS - SETTINGS_ALERTS - prometheus.expected == {"UnumReplayDiffers", "UnumCertificateExpiring"}
+
+
+@pytest.mark.slow
+def test_an_outgrown_size_and_a_refused_file_raise_their_alerts(network, tmp_path):
+    tokens = write_secret(tmp_path / "tokens", f"write {'w' * 24}")
+    nodes = network.cluster(2, "--size", 1, "--token-file", tokens)
+    network.join("10.0.0.100/24")
+    prometheus = Prometheus(network, len(nodes))
+    write_secret(tokens, "write short")
+    prometheus.expect(*SETTINGS_ALERTS)
+
+
+@pytest.mark.slow
+def test_the_alerts_of_voters_fire_when_two_of_three_are_killed_and_when_they_return_with_old_disks(network, tmp_path):
+    one, two, three, follower = nodes = network.cluster(4, "--voters", "h1,h2,h3", disks=True)
+    network.join("10.0.0.100/24")
+    until(lambda: all(node.write(1) and node.is_ready() for node in nodes))
+    prometheus = Prometheus(network, len(nodes))
+    prometheus.expected |= {"UnumMembersDiffer", "UnumDown", "UnumMajorityLost", "UnumVoterCannotVote"}
+    three.kill()
+    shutil.copytree(tmp_path / "h2", tmp_path / "copy")
+    until(lambda: one.write(2))
+    until(lambda: follower.value() == "2")
+    one.kill()
+    two.kill()
+    prometheus.expect("UnumDown", "UnumMajorityLost", "UnumVoterCannotVote")
+    shutil.copytree(tmp_path / "copy", tmp_path / "h2", dirs_exist_ok=True)
+    two.start()
+    until(lambda: two.value() == "2")
+    three.start()
+    prometheus.expect("UnumConsensusFailing")
+    one.start()
+    until(lambda: prometheus.firing() <= {"UnumSuspicions"}, within=60)

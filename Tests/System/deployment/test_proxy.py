@@ -1,0 +1,184 @@
+"""nginx in front of three nodes, with deploy/nginx/unum.conf as it is. Clients ask over TLS, also while one node is killed and
+another one hangs. No write may happen twice."""
+
+import concurrent.futures
+import contextlib
+import shutil
+import signal
+import socket
+import ssl
+import time
+
+import httpx
+import httpx_sse
+import pytest
+
+from unum_harness.hosts.loopback import ROOT, meanwhile, run, tool, until, write_secret
+
+pytestmark = pytest.mark.slow
+
+NAME = "value.example.org"
+TOKEN = "canary-7d1fe0c2b9-of-the-proxy"
+# After this many seconds nginx gives up on a node that hangs.
+GIVEN_UP = 3
+# Debian's own file, as far as it matters here. The last lines keep nginx inside its directory.
+MAIN = """
+user root;
+daemon off;
+worker_processes 2;
+pid nginx.pid;
+error_log error.log;
+events { worker_connections 768; }
+http {
+  gzip on;
+  access_log access.log;
+  include unum.conf;
+  client_body_temp_path body;
+  proxy_temp_path proxy;
+  fastcgi_temp_path fastcgi;
+  uwsgi_temp_path uwsgi;
+  scgi_temp_path scgi;
+}
+"""
+NGINX_CERTIFICATE = (
+    f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN={NAME} -addext "
+    "subjectAltName=IP:127.0.0.1 -addext keyUsage=digitalSignature,keyCertSign -keyout unum.key -out unum.crt")
+# nginx has other rules for POST than for GET and PUT.
+both_methods = pytest.mark.parametrize("method", ["GET", "POST"])
+
+
+@pytest.fixture
+def nodes(network, tmp_path):
+    tokens = write_secret(tmp_path / "tokens", f"admin {TOKEN}\n")
+    nodes = network.cluster(3, "--allowed-host", NAME, "--token-file", tokens, "--trace-from", "any")
+    until(lambda: nodes[0].ask("/set/0?wait=3", headers={"Authorization": f"Bearer {TOKEN}"}).status == 200)
+    return nodes
+
+
+@pytest.fixture
+def client(network, nodes, tmp_path):
+    """A client with the token, on the machine of a new nginx."""
+    network.join("10.0.0.100/24")
+    shutil.copy(ROOT / "deploy/nginx/unum.conf", tmp_path)
+    (tmp_path / "nginx.conf").write_text(MAIN)
+    run(NGINX_CERTIFICATE, cwd=tmp_path)
+    # In a namespace for processes, so that its workers end with it.
+    network.spawn(["unshare", "--pid", "--kill-child", tool("nginx"), "-e", "stderr", "-p", tmp_path, "-c", tmp_path / "nginx.conf"])
+    until((tmp_path / "nginx.pid").exists)
+    with httpx.Client(
+            base_url="https://127.0.0.1", headers={"Host": NAME, "Authorization": f"Bearer {TOKEN}"}, timeout=20, trust_env=False,
+            verify=ssl.create_default_context(cafile=tmp_path / "unum.crt")) as client:
+        yield client
+    assert not [log.name for log in tmp_path.glob("*.log") if TOKEN in log.read_text()]
+
+
+def said(answer):
+    return answer.status_code, answer.text.strip()
+
+
+def serving(client, nodes):
+    """The node that answers this client."""
+    name = next(member["name"] for member in client.get("/members?format=json").json()["members"] if member["self"])
+    return next(node for node in nodes if node.host.name == name)
+
+
+def test_a_client_stays_with_one_node_and_reaches_only_what_is_for_clients(client, nodes):
+    assert said(client.post("/set/5")) == said(client.get("/get")) == (200, "5")
+    assert client.post("/ofrep/v1/evaluate/flags/value", json={"context": {}}).json()["value"] == 5
+    assert len({serving(client, nodes) for _ in nodes}) == 1
+    assert [client.get(f"/check/{value}").status_code for value in (5, 6)] == [200, 503]
+    for path in ("/history", "/trace", "/%74race", "//trace", "/get/../trace", "/notify/6/99", "/notify%2F6/99", "/x/../notify/6/99"):
+        assert client.get("/", extensions={"target": path.encode()}).status_code == 404, path
+    browser = {"User-Agent": "Mozilla/5.0", "Sec-Fetch-Site": "same-origin", "Sec-Fetch-Mode": "cors"}
+    assert said(client.post("/set/7", headers=browser | {"Origin": f"https://{NAME}"})) == (200, "7")
+    assert client.post("/set/8", headers=browser | {"Origin": "https://example.com"}).status_code == 403
+    del client.headers["Authorization"]
+    refusal = client.post("/set/6")
+    assert (refusal.status_code, refusal.headers["WWW-Authenticate"]) == (401, 'Bearer realm="unum"')
+    # All nodes answer 503, because a client that may only read cannot bring this stamp. nginx must not leave them out for it.
+    assert client.get("/get?seen=1000000.1").status_code == 503
+    assert said(client.get("/get")) == (200, "7")
+
+
+def test_streams_and_long_polls_pass(client):
+    with httpx_sse.connect_sse(client, "GET", "/watch") as stream:
+        values = (event.json()["text"] for event in stream.iter_sse() if event.data)
+        assert next(values) == "0"
+        client.post("/set/9")
+        assert next(values) == "9"
+    del client.headers["Authorization"]
+    assert said(client.get(f"/get?after=1000000.1&wait={GIVEN_UP}500ms")) == (204, "")
+
+
+def test_a_write_that_its_node_refuses_goes_to_another(client, nodes):
+    node = serving(client, nodes).start(CLUSTER_NAME="another")
+    until(lambda: node.ask("/set/1", headers={"Authorization": f"Bearer {TOKEN}"}).status == 503)
+    assert said(client.post("/set/10")) == said(client.post("/set/10?wait=2")) == (200, "10")
+
+
+@both_methods
+def test_a_write_whose_node_is_killed_while_it_waits_for_copies_is_not_repeated(client, nodes, method):
+    node = serving(client, nodes)
+    witness, hangs = (other for other in nodes if other is not node)
+    stamp = node.stamp()[0] + 1, 11
+    hangs.process.send_signal(signal.SIGSTOP)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        answer = pool.submit(client.request, method, "/set/11?wait=3&timeout=7s")
+        until(lambda: witness.stamp() == stamp)
+        node.kill()
+        hangs.process.send_signal(signal.SIGCONT)
+    assert (answer.result().status_code, witness.stamp()) == (504, stamp)
+
+
+@both_methods
+def test_a_write_that_gets_no_answer_is_not_repeated(client, nodes, method):
+    # Such a write leaves no time to kill its node. So we take the node's place, read the write and hang up.
+    node, request = serving(client, nodes), b""
+    node.kill()
+    with node.host.socket() as server, concurrent.futures.ThreadPoolExecutor() as pool:
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        server.settimeout(20)
+        server.bind(("", 8080))
+        server.listen()
+        answer = pool.submit(client.request, method, "/set/12")
+        # The other nodes connect, too, and some of them say nothing.
+        while b" /set/12 " not in request:
+            with server.accept()[0] as connection, contextlib.suppress(OSError):
+                connection.settimeout(0.2)
+                request = connection.recv(1 << 16)
+    assert answer.result().status_code == 504
+    assert b"\r\nX-Forwarded-For: 127.0.0.1\r\n" in request
+
+
+@both_methods
+def test_a_write_that_cannot_be_sent_goes_to_another_node_once(client, nodes, method):
+    node = serving(client, nodes)
+    generation = node.stamp()[0]
+    node.kill()
+    assert said(client.request(method, "/set/13")) == (200, "13")
+    assert serving(client, nodes).stamp() == (generation + 1, 13)
+
+
+def test_busy_clients_see_no_error_when_one_node_is_killed_and_the_next_one_hangs(client, nodes):
+    answers = []
+
+    def ask(method, path):
+        answers.append(answer := client.request(method, path))
+        assert answer.status_code == 200 or (answer.status_code == 504 and path != "/get"), answer.text
+
+    def slow_and_unknown():
+        return sum(it.elapsed.total_seconds() > GIVEN_UP - 1 for it in answers), sum(it.status_code == 504 for it in answers)
+
+    with meanwhile(*[lambda: ask("GET", "/get")] * 2, lambda: ask("GET", "/set/1"), lambda: ask("POST", "/set/2")):
+        until(lambda: len(answers) > 100)
+        serving(client, nodes).kill()
+        enough = len(answers) + 200
+        until(lambda: len(answers) > enough)
+        # Each writer may have had a write on its way. Its next ones may go into other connections that the node has not closed yet.
+        slow, unknown = slow_and_unknown()
+        assert slow == 0 and unknown < 8
+        serving(client, nodes).process.send_signal(signal.SIGSTOP)
+        until(lambda: slow_and_unknown()[0] >= 4)
+        # If the clients came back to it, they would have waited again by then.
+        time.sleep(GIVEN_UP + 0.5)
+    assert slow_and_unknown() == (4, unknown + 2)

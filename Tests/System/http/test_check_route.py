@@ -1,0 +1,58 @@
+"""`/check`, by itself and behind real nginx and Caddy, with the lines that the guide shows."""
+
+import re
+
+import pytest
+from test_proxy import MAIN
+
+from unum_harness.hosts.loopback import JSON, ROOT, tool, until
+
+
+def test_the_status_says_whether_the_value_is_so(node):
+    node.ask("POST /set/-3")
+    expected = {"-3": 200, "0xfffffffffffffffd": 200, "3": 503, "bit-0/on": 200, "bit-1/on": 503, "bit-1/off": 200, "bit-63/off": 503,
+                "-3?else=403": 200, "3?else=403": 403, "3?else=499": 499, "3?else=200": 400, "3?else=500": 400, "": 400, "bit-64/on": 400}
+    for method in "GET", "HEAD", "OPTIONS":
+        assert {path: node.ask(f"{method} /check/{path}", "If-None-Match: *").status for path in expected} == expected
+    answer = node.ask("GET /check/4", JSON)
+    assert answer.problem == (503, "check_failed") and answer.fields["cache-control"] == "no-store" and "-3" not in answer.text
+    assert node.ask("POST /check/4").status == 405 and node.ask("GET /get").text == "-3"
+
+
+def test_no_method_finds_an_unready_node_ready(start):
+    node = start("--size", "3", "--join", "127.0.0.1:9")
+    statuses = {method: node.ask(f"{method} /readyz").status for method in ("GET", "HEAD", "OPTIONS", "POST")}
+    assert statuses == {"GET": 503, "HEAD": 503, "OPTIONS": 503, "POST": 405}
+    assert node.ask("OPTIONS /readyz", "Origin: http://localhost", "Access-Control-Request-Method: GET").status == 503
+
+
+def test_it_needs_the_right_to_read(start):
+    node = start(tokens=f"read {'r' * 24}")
+    for method in "GET", "OPTIONS":
+        fields = None, f"Authorization: Bearer {'r' * 24}"
+        assert [node.ask(f"{method} /check/42?else=403", token).status for token in fields] == [401, 200]
+
+
+@pytest.mark.parametrize("server, closed", [("nginx", "403"), ("caddy", "503")])
+def test_a_proxy_serves_its_site_only_while_the_value_is_0(network, tmp_path, server, closed):
+    lines = re.search(rf"(?s)```{server}\n(.*?)```", (ROOT / "deploy/docs/HTTP.md").read_text())[1]
+    node = network.host("10.0.0.1/24").start("--initial", "0")
+    # Operators put in a name, which the node does not know as its own.
+    node.host.names({"unum.internal": ["10.0.0.1"]})
+    lines = lines.replace("127.0.0.1:8080", "unum.internal:8080")
+    (tmp_path / "page").write_text("Welcome.")
+    (tmp_path / "nginx.conf").write_text(MAIN.replace("include unum.conf;", f"server {{ root {tmp_path};\n{lines}}}"))
+    (tmp_path / "Caddyfile").write_text(f"{{\nadmin off\n}}\n:80 {{\nroot * {tmp_path}\n{lines}file_server\n}}\n")
+    options = ["-e", "stderr", "-p", tmp_path, "-c", "nginx.conf"] if server == "nginx" else ["run", "--config", tmp_path / "Caddyfile"]
+    network.spawn([*node.host.enter, "unshare", "--pid", "--kill-child", tool(server), *options], {"HOME": str(tmp_path)})
+
+    def status():
+        """A browser's request, with a query and fields that are not meant for the node."""
+        fields = "-H 'Host: shop.example' -A Mozilla/5.0 -H 'Sec-Fetch-Site: cross-site' -u user:password"
+        fields += " -H 'Accept: text/html' -H 'Accept-Language: en' -H 'Sec-Fetch-Mode: navigate' -H 'Origin: https://other.example'"
+        return node.host.run(f"curl -s -o /dev/null -w '%{{http_code}}' {fields} '127.0.0.1/page?for=me' || true")
+
+    until(lambda: status() == "200")
+    for value, expected in (1, closed), (0, "200"):
+        until(lambda value=value: node.write(value))
+        assert status() == expected

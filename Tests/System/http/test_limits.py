@@ -1,0 +1,252 @@
+"""What clients may cost a node: time, connections and memory.
+
+A low limit of open files lowers the limits of connections and watchers, so that a small crowd fills a node.
+"""
+
+import contextlib
+import pathlib
+import re
+import select
+import signal
+import socket
+import time
+
+import pytest
+
+from unum_harness.hosts.loopback import JSON, memory_limit, request, run, until
+
+FEW_FILES = 300
+SPARE = 64
+POLL = "GET /get?after=99.9&wait=300s"
+FLAG = "POST /ofrep/v1/evaluate/flags/on"
+LARGE = request(FLAG, body=" " * 65_536)
+
+
+def has_input(connection):
+    """Whether the node has answered or closed."""
+    poll = select.poll()
+    poll.register(connection.socket, select.POLLIN)
+    return bool(poll.poll(0))
+
+
+def fill(node, begun=b"", machines=range(2, 200), spare=SPARE):
+    """Takes all connections, from many machines. Each is answered once, so the node has them in this order."""
+    connections = [node.connect(machine=machines[0])]
+    text = connections[0].ask("GET /metrics").text
+    limit = int(text.split("\nunum_http_connections_limit ")[1].split()[0])
+    connections[0].write(request("GET /livez") + begun).answer()
+    for number in range(1, limit + spare):
+        connections.append(node.connect(machine=machines[number % len(machines)]))
+        assert connections[-1].write(request("GET /livez") + begun).answer().status == 200
+    return connections
+
+
+def test_a_request_must_arrive_within_ten_seconds_however_it_drips(start):
+    node = start()
+    dripping = [node.connect().write(begun) for begun in (
+        b"GET /", b"GET /get HTTP/1.1\r\nX: ", request("POST /set", "Content-Length: 1000"))]
+    silent = node.connect().send("POST /set/5", "Content-Length: 1")
+    busy, idle, poll, stream = node.connect(), node.connect(), node.connect().send(POLL), node.watch("?after=99.9")
+    assert idle.ask("GET /get").status == 200
+    begun, waiting = time.monotonic(), [*dripping, silent]
+    while waiting:
+        assert time.monotonic() - begun < 15
+        for connection in list(waiting):
+            if has_input(connection):
+                assert connection.answer().status == 408 and time.monotonic() - begun > 8.5
+                waiting.remove(connection)
+            elif connection is not silent:
+                connection.write(b"1")
+        assert busy.ask("GET /get").stamp == "0.42"
+        time.sleep(0.25)
+    # The deadline is for each request, and not for those who wait for the node.
+    node.ask("POST /notify/5/100")
+    assert busy.ask("GET /get").text == idle.ask("GET /get").text == poll.answer().text == next(stream)["data"]["text"] == "5"
+
+
+def test_a_connection_is_closed_silently_after_a_minute_of_silence(start):
+    node = start()
+    unused, used, poll = node.connect(), node.connect(), node.connect().send(POLL)
+    used.ask("GET /get")
+    begun = time.monotonic()
+    used.socket.settimeout(70)
+    assert used.rest() == b"" and time.monotonic() - begun > 58 and unused.rest() == b""
+    assert not has_input(poll)
+
+
+def test_the_connection_that_has_been_idle_longest_is_closed_silently_to_make_room(start):
+    node = start(files=FEW_FILES)
+    unfinished, oldest, *others = fill(node)
+    unfinished.write(b"GET /get HTTP/1.1\r\n")
+    others[-1].ask("GET /livez")
+    assert node.connect().ask("GET /get").status == 200
+    assert oldest.rest() == b"" and not any(map(has_input, others))
+    assert unfinished.write(b"Host: a\r\n\r\n").answer().status == 200
+
+
+def test_a_write_that_has_taken_effect_is_answered_although_its_connection_is_evicted_in_the_same_turn(start):
+    node = start(files=FEW_FILES).writable()
+    writers = fill(node, machines=[2], spare=0)
+    node.process.send_signal(signal.SIGSTOP)
+    # This state is reached a moment after the signal.
+    until(lambda: ") T " in pathlib.Path(f"/proc/{node.process.pid}/stat").read_text())
+    # The oldest connection is evicted first, so its request must arrive just before the new ones.
+    for writer in reversed(writers):
+        writer.send("POST /set/5")
+    newcomers = [node.connect(machine=number) for number in range(3, 10)]
+    node.process.send_signal(signal.SIGCONT)
+    answered = sum(writer.socket.recv(99).startswith(b"HTTP/1.1 200") for writer in writers)
+    assert newcomers[-1].ask("GET /get").stamp == f"{1 + answered}.5"
+
+
+def test_if_none_is_idle_the_slowest_request_makes_way_and_is_told_why(start):
+    node = start(files=FEW_FILES)
+    slowest, *others = fill(node, begun=b"GET /get HTTP/1.1\r\n")
+    assert node.connect().ask("GET /get").status == 200
+    answer = slowest.answer()
+    assert answer.status == 503 and "retry-after" in answer.fields and not any(map(has_input, others))
+
+
+def test_a_machine_with_more_than_its_share_loses_its_own_connections_even_unfinished_ones(start):
+    node = start(files=FEW_FILES)
+    modest = node.connect(machine=2)
+    modest.ask("GET /livez")
+    for _ in range(FEW_FILES):
+        with contextlib.suppress(ConnectionError):
+            node.connect(machine=3).write(b"GET /get HTTP/1.1\r\n")
+    assert node.ask("GET /livez", machine=3).status == node.ask("GET /get", machine=4).status == 200
+    assert modest.ask("GET /get").status == 200
+
+
+@pytest.mark.parametrize("machines", [range(2, 200), [2]], ids=["many machines", "one machine"])
+def test_probes_are_answered_while_every_connection_waits_for_the_node(start, machines):
+    # This node never becomes ready, so each write waits for four seconds.
+    node = start("--size", "3", "--join", "127.0.0.1:9", files=FEW_FILES)
+    writers = fill(node, machines=machines, spare=0)
+    for writer in writers:
+        writer.send("POST /set/5")
+    probes = [node.connect(machine=machine) for machine in range(200, 204)]
+    assert [probe.ask("GET /livez").status for probe in reversed(probes)] == [200] * 4
+    assert "not ready" in node.ask("GET /readyz").text
+    # None of them was closed to make room.
+    assert all(writer.answer().status == 503 for writer in writers)
+
+
+def test_without_spare_room_a_greedy_machines_waiting_write_goes_before_anothers_idle_connection(start):
+    node = start("--size", "3", "--join", "127.0.0.1:9", files=FEW_FILES)
+    writers = [writer.send("POST /set/5") for writer in fill(node, machines=[2], spare=0)]
+    modest = [node.connect(machine=3 + number) for number in range(SPARE + 1)]
+    assert all(connection.ask("GET /livez").status == 200 for connection in reversed(modest))
+    assert writers[0].answer().status == 504 and writers[0].rest() == b""
+
+
+def test_watchers_have_a_limit_of_their_own_and_a_greedy_machine_makes_way(start):
+    node = start(files=FEW_FILES)
+    limit = int(node.metrics()["unum_http_watchers_limit"])
+    for _ in range(limit):
+        node.connect(machine=2).send(POLL)
+    node.await_watchers(limit)
+    for line in "GET /watch", POLL:
+        answer = node.ask(line, JSON, machine=2)
+        assert answer.problem == (503, "overloaded") and "retry-after" in answer.fields
+    assert node.ask("GET /get", machine=2).status == 200
+    assert next(node.watch(machine=3))["id"] == "0.42"
+    node.await_watchers(limit)
+
+
+@pytest.mark.parametrize("data", [request("GET /get"), request("GET /metrics"), request(POLL)],
+                         ids=["on the event loop", "long answers", "behind a poll"])
+def test_a_client_that_pipelines_without_reading_is_made_to_wait_and_costs_little_memory(start, data):
+    node = start()
+    before = node.mebibytes("RssAnon")
+    connection = node.connect(window=4096)
+    connection.socket.settimeout(2)
+    with pytest.raises(TimeoutError):
+        # This is far more than the kernel's buffers take.
+        for _ in range(1000):
+            connection.write(data * 1000)
+            assert node.mebibytes("RssAnon") - before < 16
+    assert node.mebibytes("RssAnon") - before < 16 and node.ask("GET /get").status == 200
+    if data != request(POLL):
+        assert all(connection.answer().status == 200 for _ in range(200))
+
+
+def test_a_machine_that_never_finishes_its_large_bodies_loses_them_and_others_keep_theirs(start):
+    node = start()
+    modest = node.connect(machine=2).write(LARGE[:-1])
+    greedy = [node.connect(machine=3).write(LARGE[:-1]) for _ in range(300)]
+    until(lambda: sum(map(has_input, greedy)) > 300 - 256)
+    assert all(connection.answer().status == 503 for connection in filter(has_input, greedy))
+    assert modest.write(LARGE[-1:]).answer().status == 200
+    # What is answered no longer counts.
+    assert all(node.connect(machine=4).write(LARGE).answer().status == 200 for _ in range(300))
+
+
+# The mebibytes of the shipped program and its libraries that become resident. A debug build has 37, but no manifest runs one.
+SHIPPED_CODE = 23
+PADDING = [f"X-{number}: " + "x" * 110 for number in range(95)]
+# What a client can make a node hold: the largest head, the largest body, and answers that it does not read with requests behind them.
+WORST = {
+    "heads": request("GET /get", *PADDING)[:-2],
+    "bodies": request(FLAG, *PADDING, body=" " * 65_536)[:-1],
+    "pipelines": request("GET /openapi.json") * 10 + request("GET /livez") * 1500,
+}
+
+
+def peak_with_all_connections_in_use(node, kind, connect):
+    """The most mebibytes of the node and its sockets, with the largest requests on watchers' connections, and this kind on others."""
+    metrics = node.metrics()
+    watchers, others = int(metrics["unum_http_watchers_limit"]), int(metrics["unum_http_connections_limit"]) + SPARE - 1
+    # A node may keep the fields of a request for as long as it answers it, and one read behind it.
+    watch = request("GET /watch?members&log&" + "_&" * 2000, *PADDING) + request("GET /get", *PADDING)
+    streams = [connect(machine=2 + number % 200).write(watch) for number in range(watchers)]
+    assert all(stream.head().status == 200 for stream in streams)
+    crowd = [connect(machine=2 + number % 200, window=2048) for number in range(others)]
+    for connection in crowd:
+        with contextlib.suppress(OSError):
+            connection.write(WORST[kind])
+    if kind == "pipelines":
+        for connection in crowd:
+            # The node closes most of them.
+            with contextlib.suppress(OSError):
+                connection.socket.recv(1)
+                socket.socket.shutdown(connection.socket, socket.SHUT_WR)
+    # The node reads its connections in turn, so it has read the others by the time that it answers this.
+    assert node.ask(FLAG, *PADDING, body=" " * 65_536).status in (200, 503)
+    assert node.ask("POST /notify/5/5").status == 200
+    assert all(any(event.get("id") == "5.5" for event in stream.events()) for stream in streams)
+    sockets = run(["ss", "--tcp", "--memory", f"sport = :{streams[0].socket.getpeername()[1]}"])
+    kernel = sum(int(read) + int(written) for read, written in re.findall(r"\(r(\d+),.*,w(\d+),", sockets)) / 2**20
+    own = node.mebibytes() - node.mebibytes("RssFile")
+    print(f"{kind}: {own:.0f} MiB of its own, and {kernel:.0f} MiB in sockets")
+    assert kernel > 0
+    return own + SHIPPED_CODE + kernel
+
+
+@pytest.mark.parametrize("kind", WORST)
+def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memory_limit(start, kind):
+    node = start()
+    assert peak_with_all_connections_in_use(node, kind, node.connect) < memory_limit() * 3 / 4
+
+
+# A hundred requests fit the node's receive buffer, so the close arrives while the first one still waits.
+@pytest.mark.parametrize("count", [100, 1500])
+def test_a_client_that_closes_its_sending_side_behind_many_requests_gets_every_answer(start, count):
+    node = start().writable()
+    connection = node.connect().write(request("POST /set/0?wait=2&timeout=1s") + request("POST /set/1") * count).finish()
+    assert [connection.answer().status for _ in range(1 + count)] == [504] + [200] * count
+    assert connection.rest() == b"" and node.stamp() == f"{2 + count}.1"
+
+
+def test_connections_are_given_back_however_they_end(start):
+    node = start()
+    for data in b"", b"GET /g", b"hello\r\n\r\n", request("POST /set", "Content-Length: 5"), request("GET /metrics") * 50:
+        node.connect().write(data).close()
+    until(lambda: node.metrics()["unum_http_connections"] == 1)
+
+
+def test_a_value_in_a_long_body_is_refused_and_not_written(start):
+    node = start().writable()
+    before = node.stamp()
+    assert node.ask("POST /set", body=" " * 200 + "5").status == 400
+    assert node.stamp() == before

@@ -1,0 +1,391 @@
+"""The page in a real browser, and the HTTP interface as a program uses it that knows nothing but `/openapi.json`.
+
+Tests of the page's states leave a screenshot of each in their temporary directories. `readme_picture` makes that of the README.
+"""
+
+import colorsys
+import contextlib
+import functools
+import http.server
+import re
+import signal
+import subprocess
+import sys
+
+import pytest
+from selenium import webdriver
+from selenium.webdriver.common.by import By
+from selenium.webdriver.common.keys import Keys
+from test_tls import TOKEN, files
+
+from unum_harness.hosts.loopback import ENVIRONMENT, PROGRAM, meanwhile, run, tool, until, write_secret
+
+
+@pytest.fixture
+def local():
+    """The pages and the gossip addresses of `unum local`: five nodes in one process."""
+    command = ["setpriv", "--pdeathsig", "KILL", PROGRAM, "local", "--http-port", "0"]
+    with subprocess.Popen(command, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True) as process:
+        found = filter(None, (re.search(r"node\d+ +(http://\S+) +gossip on (\S+)", line) for line in process.stdout))
+        yield list(zip(*(next(found).groups() for _ in range(5))))
+        process.kill()
+
+
+class Browser(webdriver.Chrome):
+    def __init__(self):
+        options = webdriver.ChromeOptions()
+        for option in "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--window-size=1100,1250":
+            options.add_argument(option)
+        options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
+        super().__init__(options=options, service=webdriver.ChromeService(tool("chromedriver")))
+
+    def __getitem__(self, name):
+        return self.find_element(By.ID, name)
+
+    def all(self, selector):
+        return self.find_elements(By.CSS_SELECTOR, selector)
+
+    def each(self, selector, expression):
+        """Asks in one step, because the page replaces its elements all the time."""
+        return self.execute_script(f"return [...document.querySelectorAll('{selector}')].map(it => {expression})")
+
+    def colours(self):
+        """What people would call the colours of the members in the ring."""
+        return [colour_name(text) for text in self.each("#ring path", "getComputedStyle(it).color")]
+
+
+def colour_name(text):
+    hue, _, saturation = colorsys.rgb_to_hls(*(int(part) / 255 for part in re.findall(r"\d+", text)[:3]))
+    return "grey" if saturation < 0.25 else {0: "red", 1: "amber", 4: "green", 5: "green"}.get(int(hue * 12), text)
+
+
+@pytest.fixture
+def browse():
+    """Opens an address in a new browser, after these commands of Chrome's protocol for emulation."""
+    with contextlib.ExitStack() as browsers:
+
+        def open_page(address, **emulation):
+            browser = browsers.enter_context(Browser())
+            for command, arguments in emulation.items():
+                browser.execute_cdp_cmd(f"Emulation.{command}", arguments)
+            browser.get(address)
+            return browser
+
+        yield open_page
+
+
+def test_the_page_can_force_a_write(start, browse):
+    node = start().writable()
+    page = browse(node.url)
+    until(lambda: page["force"].is_displayed())
+    assert page["force"].size["width"] < 30, "the box is far from its label"
+    page["force"].click()
+    page["new"].send_keys("7", Keys.ENTER)
+    until(lambda: page["number"].text == "7")
+    # The generation is the clock in milliseconds.
+    assert re.fullmatch(r"\d{13}\.7", node.stamp())
+
+
+def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, browse):
+    pages, addresses = local
+    victim = start("--cluster", "local", "--size", "5", "--join", addresses[0], name="victim")
+    first, last = browse(pages[0]), browse(pages[4])
+    until(lambda: "6 of 6 active members" in last["copies"].text)
+    # By keyboard alone: the first stop is the field.
+    first.switch_to.active_element.send_keys(Keys.TAB)
+    first.switch_to.active_element.send_keys("-12", Keys.ENTER)
+    until(lambda: first["number"].text == last["number"].text == "-12")
+    until(lambda: re.search(r"on 6 of 6 after [\d.]+ ms\.$", first["receipt"].text))
+    until(lambda: last.colours() == ["green"] * 6)
+
+    victim.kill()
+    until(lambda: last.all("td.dead") and "its port refuses connections" in last["tape"].text)
+    until(lambda: "5 of 5 active members" in last["copies"].text)
+    until(lambda: "–" not in last["datagrams"].text + last["unanswered"].text)
+    first["new"].send_keys("99999999999999999999", Keys.ENTER)
+    until(lambda: "is not" in first["receipt"].text)
+    # The browser itself notes that a request was answered with 400.
+    console = first.get_log("browser") + last.get_log("browser")
+    assert [entry for entry in console if "status of 400" not in entry["message"]] == []
+
+
+def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start, browse):
+    node = start().writable()
+    assert node.ask("POST /set/1?for=2h&then=-7").status == 200
+    assert re.search(r"Timer: (2h|1h 59m) .*left, then -7\.", node.ask("GET /", "Accept: text/html").text.partition("<script")[0])
+    page = browse(node.url)
+    until(lambda: page["origin"].text == "Generation 2, written here")
+    # From now on no answer of the node corrects the count.
+    page.execute_script("show = () => {}")
+    first = page["countdown"].text
+    until(lambda: page["countdown"].text != first)
+    assert re.fullmatch(r"Timer: 1h 5\dm \d+s left, then -7\.", page["countdown"].text)
+    assert node.ask("POST /set/2?for=1s").status == 200
+    until(lambda: (page["number"].text, page["countdown"].text) == ("-7", ""))
+    until(lambda: page["origin"].text == "Generation 5, the end of a timed write")
+    page.all("#history summary")[0].click()
+    until(lambda: "1 (for 2h, then -7)" in page["entries"].text and "the end of a timed write" in page["entries"].text)
+
+
+def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_has_a_readable_history(start, browse, tmp_path):
+    node = start("--cluster", "shop").writable()
+    page = browse(node.url, setDeviceMetricsOverride={"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": True})
+    for name, text in ("for", "1h30m"), ("then", "-2"), ("new", "1" + Keys.ENTER):
+        page[name].send_keys(text)
+    until(lambda: page.title == "shop: 1 · Unum" and page["new"].get_attribute("value") == "")
+    page["new"].send_keys("5")
+    for answer, stamp in ("dismiss", "2.1.5400000.-2"), ("accept", "4.5"):
+        page["new"].send_keys(Keys.ENTER)
+        assert "cancels that timer" in page.switch_to.alert.text
+        getattr(page.switch_to.alert, answer)()
+        until(lambda stamp=stamp: node.stamp() == stamp)
+    page.all("#history summary")[0].click()
+    until(lambda: "1 (for 1h 30m, then -2)" in page["entries"].text)
+    assert max(page.each("#entries td", "it.offsetHeight")) < 30 and page.each("html", "it.scrollWidth") == [360]
+    page.all("#past")[0].screenshot(str(tmp_path / "history.png"))
+    page.all("#value")[0].screenshot(str(tmp_path / "value.png"))
+
+
+def see(page, words, picture):
+    """Waits until the page's state begins with these words. Only "Live" may look well."""
+    until(lambda: page["link"].text.startswith(words))
+    assert page["link"].get_attribute("class") == ("live" if words == "Live" else "warning")
+    page.save_screenshot(picture)
+
+
+@pytest.mark.parametrize("size", [["--size", "4"], []], ids=["with a size", "without"])
+def test_the_page_is_live_only_with_a_majority_and_only_the_dead_are_red(start, browse, tmp_path, size):
+    node = start(*size, name="node10")
+    others = [start(*size, "--join", node.address, name=name) for name in ("Node9", "web", "node2")]
+    page = browse(node.writable().url)
+    names = ["node2", "Node9", "node10", "web"]
+    until(lambda: page.each("#rows td:first-child", "it.textContent") == page.each("#ring text", "it.textContent") == names)
+    for value in 1, 2, 3:
+        until(lambda value=value: node.ask(f"POST /set/{value}?wait=4").status == 200)
+        until(lambda value=value: page["number"].text == str(value) and page.colours() == ["green"] * 4)
+    see(page, "Live", tmp_path / "healthy.png")
+    others[0].kill()
+    until(lambda: page.colours() == ["green", "red", "green", "green"])
+    see(page, "Live", tmp_path / "dead.png")
+    others[1].kill()
+    see(page, "No majority: 2 of 4 members are active", tmp_path / "minority.png")
+    others[2].kill()
+    see(page, "Cut off", tmp_path / "alone.png")
+    assert "Cut off" in node.ask("GET /", "Accept: text/html").text.partition("<main>")[0]
+
+
+def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp_path):
+    node = start(name="a")
+    other = start("--join", node.address, name="b")
+    page = browse(node.writable().url)
+    until(lambda: page.colours() == ["green", "green"])
+    # A suspicion is soon over, so the page keeps the first one that it shows.
+    page.execute_script("const showAny = show; show = answer => document.querySelector('td.suspect') || showAny(answer)")
+    other.process.send_signal(signal.SIGSTOP)
+    until(lambda: page.colours() == ["green", "amber"])
+    page.save_screenshot(tmp_path / "suspect.png")
+    node.process.send_signal(signal.SIGSTOP)
+    see(page, "No connection since", tmp_path / "unreachable.png")
+
+
+def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(start, browse, tmp_path):
+    page = browse(start("--size", "3", "--join", "127.0.0.1:9").url)
+    see(page, "Not ready", tmp_path / "unready.png")
+    until(lambda: page["copies"].text == "This node does not know the value yet." and page.title == "unum: ? · Unum")
+    first = start("--voters", "a,b,c", name="a", disk=True)
+    others = [start("--voters", "a,b,c", "--join", first.address, name=name, disk=True) for name in "bc"]
+    page.get(first.writable().url)
+    see(page, "Live", tmp_path / "voters.png")
+    others[0].kill()
+    until(lambda: page["voters"].get_attribute("class") == "bad")
+    see(page, "Live", tmp_path / "voter-away.png")
+    others[1].kill()
+    see(page, "Writes fail: the voters have no quorum", tmp_path / "no-quorum.png")
+
+
+def test_the_script_makes_the_picture_of_the_readme(tmp_path):
+    tool("chromedriver")
+    run([sys.executable, "Tests/System/documents/readme_picture", tmp_path / "page.png"])
+    assert (tmp_path / "page.png").read_bytes().startswith(b"\x89PNG")
+
+
+def test_with_voters_the_page_adds_compares_and_asks_them(start, browse, tmp_path):
+    node = start("--voters", "a", "--data", tmp_path / "a", name="a")
+    page = browse(node.url)
+    until(page["add"].is_displayed)
+
+    def press(button, said):
+        page[button].click()
+        until(lambda: said in page["receipt"].text)
+
+    until(lambda: "a proposes" in page["voters"].text)
+    page["new"].send_keys("3")
+    press("add", "45 was known")
+    until(lambda: page["number"].text == "45")
+    page["new"].send_keys("7")
+    assert node.ask("POST /set/9").status == 200
+    until(lambda: page["number"].text == "9")
+    page["swap"].click()
+    until(lambda: page["receipt"].get_attribute("class") == "bad")
+    press("read", "The voters hold 9, in generation 2.")
+    press("swap", "7 was known")
+
+
+def test_the_page_fits_a_phone_and_is_dark_in_the_dark(local, browse):
+    phone = browse(
+        local[0][0], setDeviceMetricsOverride={"width": 390, "height": 844, "deviceScaleFactor": 2, "mobile": True},
+        setEmulatedMedia={"features": [{"name": "prefers-color-scheme", "value": "dark"}]})
+    until(lambda: "5 of 5 active members" in phone["copies"].text)
+    assert phone.execute_script("return document.documentElement.scrollWidth") <= 390
+    assert phone.execute_script("return getComputedStyle(document.body).backgroundColor") == "rgb(20, 25, 30)"
+
+
+def test_without_javascript_the_page_has_the_value_and_the_members(start, browse):
+    page = browse(start(name="lonely").writable().url, setScriptExecutionDisabled={"value": True})
+    assert page["number"].text == "42" and "lonely" in page["rows"].text
+
+
+def test_the_page_says_when_its_node_is_gone_and_is_live_again_when_it_returns(network, browse):
+    node = network.join("10.0.0.1/24").start()
+    page = browse("http://127.0.0.1:8080")
+    for _ in range(2):
+        until(lambda: page["link"].text == "Live" and page["number"].text == "42" and not page.all("body.stale"))
+        node.stop()
+        until(lambda: "this page is out of date" in page["link"].text and page.all("body.stale"))
+        node.start()
+
+
+def test_the_page_asks_for_the_token_that_it_needs(start, browse):
+    read, write = "0123456789abcdefghijkl", "zyxwvutsrqponmlkjihgfe"
+    page = browse(start(tokens=f"read {read}\nwrite {write}\n").writable(f"Authorization: Bearer {write}").url)
+    until(page["token"].is_displayed)
+    assert (page["number"].text, page["rows"].text) == ("?", "")
+    page["token"].send_keys(read, Keys.ENTER)
+    until(lambda: page["number"].text == "42" and page["link"].text == "Live")
+    page["new"].send_keys("7", Keys.ENTER)
+    until(lambda: "needs a token with the scope write" in page["receipt"].text)
+    page["token"].send_keys(write, Keys.ENTER)
+    page["new"].clear()
+    page["new"].send_keys("8", Keys.ENTER)
+    until(lambda: page["number"].text == "8" and not page["token"].is_displayed())
+
+
+def test_the_page_shows_who_wrote_to_an_admin(start, browse):
+    admin = "0123456789abcdefghijkl"
+    node = start(tokens=f"admin {admin} alice\n").writable(f"Authorization: Bearer {admin}")
+    page = browse(node.url)
+    page.all("summary")[0].click()
+    until(lambda: "scope admin" in page["history-note"].text)
+    page["token"].send_keys(admin, Keys.ENTER)
+    until(lambda: "written by 127.0.0.1 as alice" in page["entries"].text)
+    node.ask("POST /notify/43/1?notifier=%3Cb%3Ex", f"Authorization: Bearer {admin}")
+    until(lambda: re.search(r"43 brought by <b>x.*\n.* 42 written by .* overwritten by 1.43\n", page["entries"].text))
+
+
+def test_the_page_forgets_a_token_that_needs_tls_and_says_so(network, browse, tmp_path):
+    tokens = write_secret(tmp_path / "tokens", f"read {TOKEN}")
+    network.host("10.0.0.1/24").start("--https", "0.0.0.0", *files(tmp_path), "--token-file", tokens)
+    network.join("10.0.0.2/24")
+    page = browse("http://10.0.0.1:8080")
+    until(page["token"].is_displayed)
+    page["token"].send_keys(TOKEN, Keys.ENTER)
+    until(lambda: "https://" in page["token"].get_attribute("placeholder"))
+    assert page["token"].is_displayed() and page.execute_script("return sessionStorage.length") == 0
+
+
+HOSTILE_PAGE = """<!doctype html><title>evil</title><img src="NODE/set/666"><iframe src="NODE/set/667"></iframe>
+<form id=f method=post action="NODE/set/668" target=frame></form><iframe name=frame></iframe>
+<script>
+  const tries = [];
+  for (const path of ["/set/669", "/notify/670/99", "/get?seen=99.671", "/trace"])
+    for (const method of ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"])
+      for (const mode of ["cors", "no-cors"])
+        tries.push(fetch("NODE" + path, { method, mode }).then(a => a.type === "opaque" ? "" : "read", () => ""));
+  tries.push(fetch("NODE/get").then(a => a.text(), () => ""));
+  document.getElementById("f").submit();
+  Promise.all(tries).then(all => document.title = "tried " + all.join(""));
+</script>"""
+
+
+def test_a_page_of_another_site_neither_reads_nor_writes(start, browse, tmp_path):
+    node = start().writable()
+    (tmp_path / "index.html").write_text(HOSTILE_PAGE.replace("NODE", node.url))
+    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=tmp_path)
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as site:
+        site.timeout = 0.1
+        with meanwhile(site.handle_request):
+            page = browse(f"http://localhost:{site.server_port}/")
+            until(lambda: page.title.startswith("tried"))
+    assert (page.title, node.stamp()) == ("tried", "1.42")
+
+
+FRIEND = """<!doctype html><script type=module>
+  const headers = { Authorization: "Bearer TOKEN", "Content-Type": "application/json", traceparent: "00", baggage: "a=b", "X-Any": "1" };
+  const ask = (path, method, more) => fetch("NODE" + path, { method, headers: { ...headers, ...more } });
+  const flags = more => ask("/ofrep/v1/evaluate/flags", "POST", more);
+  const event = new Promise(done => new EventSource("NODE/watch?flags").onmessage = done);
+  document.title = [
+    "read", await (await ask("/get")).text(), (await flags({ "If-None-Match": (await flags()).headers.get("ETag") })).status,
+    JSON.parse((await event).data).type, await ask("/set/666", "POST").catch(() => "refused"), (await ask("/get?seen=9.666")).status,
+  ].join(" ");
+</script>"""
+
+
+def test_a_page_of_an_allowed_site_reads_and_does_not_write_even_with_a_token(start, browse, tmp_path):
+    token = "0123456789abcdefghijkl"
+    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=tmp_path)
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as site:
+        origin, site.timeout = f"http://localhost:{site.server_port}", 0.1
+        node = start("--allowed-origin", origin, tokens=f"write {token}").writable(f"Authorization: Bearer {token}")
+        (tmp_path / "index.html").write_text(FRIEND.replace("NODE", node.url).replace("TOKEN", token))
+        with meanwhile(site.handle_request):
+            page = browse(origin)
+            until(lambda: page.title.startswith("read"))
+    assert (page.title, node.stamp()) == ("read 42 304 refetchEvaluation refused 403", "1.42")
+
+
+# What a description cannot say: some parameters only make sense with another one, `cluster` has one right value, and stamps and
+# times have upper limits. And 503 and 504 say that a node does what it should: there are too many clients, or too few copies.
+SCHEMATHESIS = """
+[parameters]
+"query.cluster" = "local"
+"query.seen" = "0.42"
+"query.timeout" = "2s"
+"query.last" = "1s"
+[checks]
+not_a_server_error.expected-statuses = ["2xx", "3xx", "4xx", 503, 504]
+[[operations]]
+include-path-regex = "^/add"
+parameters = { "query.wait" = "majority", "header.If-Match" = "*" }
+[[operations]]
+include-path-regex = "^/check"
+parameters = { "query.else" = "403" }
+[[operations]]
+include-path = "/get"
+parameters = { "query.after" = "0.42", "query.wait" = "10ms", "query.linearizable" = "" }
+# Other programs send notifies too, so a node overlooks parameters that it does not need there.
+[[operations]]
+include-path-regex = "^/notify"
+parameters = { "query.format" = "json" }
+[[operations]]
+include-path-regex = "^/set"
+parameters = { "query.wait" = "majority", "header.If-Match" = "*", "query.for" = "1s" }
+"""
+
+
+@pytest.mark.parametrize("choice", [
+    # A stream has no end; test_waiting.py reads it.
+    "--exclude-path-regex ^/(watch|notify|set)",
+    # How high a generation may be depends on the clock, which no description can say.
+    "--include-path /notify/{value}/{generation} --exclude-checks positive_data_acceptance",
+    "--mode positive --include-path-regex ^/set",
+    "--mode negative --include-path-regex ^/set",
+], ids=["most", "notify", "valid writes", "invalid writes"])
+def test_answers_to_valid_and_invalid_requests_are_what_the_description_says(start, tmp_path, choice):
+    # Only with voters is all valid that the description allows, and only without them is a notify.
+    voters = ["--voters", "n1", "--data", str(tmp_path / "a")] if not choice.startswith("--include") else []
+    url = start("--cluster", "local", "--size", "1", *voters).writable().url
+    # A fixed parameter would replace the invalid one that should be refused.
+    (tmp_path / "schemathesis.toml").write_text("" if "negative" in choice else SCHEMATHESIS)
+    run([sys.executable, "-m", "schemathesis.cli", "--config-file", "schemathesis.toml", "run", f"{url}/openapi.json", "--url", url,
+         *f"--checks all --max-examples 40 --seed 1 --no-color {choice}".split()], cwd=tmp_path)

@@ -1,0 +1,144 @@
+"""A node that stops loses no answer: alone, and in a rolling restart behind nginx, HAProxy and a client with a pool of connections."""
+
+import collections
+import contextlib
+import functools
+import http.client
+import itertools
+import random
+import select
+import shutil
+import signal
+import socket
+import threading
+
+import pytest
+from test_proxy import MAIN, NAME, NGINX_CERTIFICATE
+
+from unum_harness.hosts.loopback import JSON, ROOT, Connection, meanwhile, request, run, tool, until
+
+
+def test_from_the_start_of_a_drain_each_answer_closes_its_connection(start):
+    node = start("--drain", "30").writable()
+    kept = node.connect()
+    assert "connection" not in kept.ask("POST /set/1").fields
+    node.process.terminate()
+    until(lambda: node.ask("GET /readyz").status == 503)
+    for connection in kept, node.connect():
+        answer = connection.ask("POST /set/2")
+        assert (answer.status, answer.fields["connection"], connection.rest()) == (200, "close", b"")
+
+
+def test_a_write_gets_its_copies_during_the_stop(start):
+    node = start()
+    other = start("--join", node.address).writable()
+    until(lambda: node.ask("POST /set/1?wait=2").status == 200)
+    other.process.send_signal(signal.SIGSTOP)
+    write, stream = node.connect().send("POST /set/2?wait=2&timeout=60s"), node.connect().send("GET /watch")
+    node.await_watchers(2)
+    node.process.terminate()
+    # The end of the stream shows that the stop has begun.
+    assert stream.answer().status == 200
+    other.process.send_signal(signal.SIGCONT)
+    assert write.answer().status == 200 and node.process.wait(10) == 0
+
+
+def test_requests_that_outlast_the_stop_are_told_whether_they_may_have_written(start):
+    voters = "--voters", "n1,n2,n3"
+    node = start(*voters, disk=True)
+    others = [start(*voters, "--join", node.address, disk=True) for _ in range(2)]
+    node.writable()
+    for other in others:
+        other.process.send_signal(signal.SIGSTOP)
+    write, read = node.connect().send("POST /add/1?timeout=60s", JSON), node.connect().write(request("GET /get") + b"GET /g")
+    assert read.answer().status == 200
+    node.process.terminate()
+    assert write.answer().problem == (504, "unknown") and read.answer().status == 503
+    assert node.process.wait(10) == 0
+
+
+def test_clients_that_connect_for_each_write_are_answered_or_refused(start):
+    def write(node, refusals):
+        with contextlib.suppress(ConnectionRefusedError), contextlib.closing(Connection(node.port)) as connection:
+            assert connection.ask("POST /set/5").status == 200
+            return
+        refusals.append(1)
+
+    for _ in range(3):
+        node, refusals = start().writable(), []
+        with meanwhile(*[lambda node=node, refusals=refusals: write(node, refusals)] * 16):
+            until(lambda node=node: int(node.stamp().split(".")[0]) > 200)
+            node.process.terminate()
+            assert node.process.wait(20) == 0
+            until(lambda refusals=refusals: refusals)
+
+
+ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
+HAPROXY = """
+defaults
+  mode http
+  timeout connect 5s
+  timeout client 30s
+  timeout server 30s
+  option redispatch
+  http-reuse always
+listen unum
+  bind 127.0.0.1:8080
+  option httpchk /readyz
+""" + "".join(f"  server {address} {address}:8080 check inter 200ms fall 1 rise 1\n" for address in ADDRESSES)
+
+
+def start_balancer(name, network, directory):
+    """The addresses that clients use."""
+    if name == "a pool":
+        return [(address, 8080) for address in ADDRESSES]
+    if name == "haproxy":
+        (directory / "haproxy.cfg").write_text(HAPROXY)
+        network.spawn([tool("haproxy"), "-db", "-f", directory / "haproxy.cfg"])
+    else:
+        # Our own file, with a port without TLS, and each client on another node.
+        shutil.copy(ROOT / "deploy/nginx/unum.conf", directory)
+        run("sed -i 's/listen 443 ssl/listen 8080/; s/hash $remote_addr/hash $remote_port/' unum.conf", cwd=directory)
+        run(NGINX_CERTIFICATE, cwd=directory)
+        (directory / "nginx.conf").write_text(MAIN)
+        network.spawn(["unshare", "--pid", "--kill-child", tool("nginx"), "-e", "stderr", "-p", directory, "-c", "nginx.conf"])
+    until(lambda: socket.socket().connect_ex(("127.0.0.1", 8080)) == 0)
+    return [("127.0.0.1", 8080)]
+
+
+class PooledClient:
+    """Keeps its connection until it is told otherwise, or sees it closed. A refused connection sends it to the next address."""
+
+    def __init__(self, addresses):
+        self.addresses, self.connection = itertools.cycle(random.sample(addresses, len(addresses))), None
+
+    def write(self):
+        while not (self.connection and self.connection.sock) or select.select([self.connection.sock], [], [], 0)[0]:
+            self.connection = http.client.HTTPConnection(*next(self.addresses), timeout=20)
+            with contextlib.suppress(ConnectionRefusedError):
+                self.connection.connect()
+        self.connection.request("POST", "/set/1", headers={"Host": NAME})
+        answer = self.connection.getresponse()
+        answer.read()
+        return answer.status
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("balancer", ["nginx", "haproxy", "a pool"])
+def test_a_rolling_restart_leaves_no_write_without_its_answer(network, tmp_path, balancer):
+    nodes = network.cluster(3, "--drain", "1")
+    network.join("10.0.0.100/24")
+    addresses, statuses, lock = start_balancer(balancer, network, tmp_path), collections.Counter(), threading.Lock()
+
+    def write(client):
+        status = client.write()
+        with lock:
+            statuses[status] += 1
+
+    until(lambda: PooledClient(addresses).write() == 200)
+    with meanwhile(*[functools.partial(write, PooledClient(addresses)) for _ in range(32)], pause=0.01):
+        for node in nodes:
+            until(lambda node=node: node.metrics()["unum_sets_total"] > 20 or balancer == "a pool" and statuses[200] > 100)
+            assert node.stop() == 0
+            until(node.start().is_ready)
+    assert set(statuses) == {200}, statuses

@@ -1,0 +1,305 @@
+"""Clients that carry a stamp, poll, watch or wait for copies, and what they see when a node stalls or stops."""
+
+import contextlib
+import json
+import pathlib
+import select
+import signal
+import socket
+import subprocess
+import time
+
+import pytest
+
+from unum_harness.hosts.loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, request, until
+
+# How a stamp may come back: as it is, as an ETag, and as proxies change an ETag.
+SPELLINGS = ["{}", '"{}"', 'W/"{}"', '"{}-gzip"']
+
+
+def ahead(node, value=9):
+    """A stamp that the node does not have yet."""
+    return f"{int(node.stamp().split('.')[0]) + 5}.{value}"
+
+
+def notify(node, stamp):
+    generation, value = stamp.split(".")
+    assert node.ask(f"POST /notify/{value}/{generation}").status == 200
+
+
+def in_query(spelling, stamp):
+    return spelling.format(stamp).replace('"', "%22")
+
+
+@pytest.mark.parametrize("spelling", SPELLINGS)
+def test_a_client_that_has_seen_more_than_the_node_brings_it_along(node, spelling):
+    seen = ahead(node, -9)
+    assert node.ask(f"GET /get?seen={in_query(spelling, seen)}").fields.get("etag") == f'"{seen}"'
+    assert node.ask(f"GET /get?seen={in_query(spelling, '0.1')}").stamp == seen
+    seen = ahead(node)
+    assert node.ask(f"POST /set/1?seen={in_query(spelling, seen)}").stamp == f"{int(seen.split('.')[0]) + 1}.1"
+
+
+def test_a_stream_begins_with_what_its_client_has_seen(node):
+    seen = ahead(node)
+    assert next(node.watch(f"?seen={seen}"))["id"] == seen
+
+
+@pytest.mark.parametrize("spelling", [*SPELLINGS[1:], '"0.1", "{}"'])
+def test_a_client_that_has_the_stamp_is_told_so(node, spelling):
+    stamp = node.ask("POST /set/-5").stamp
+    answer = node.ask("GET /get", f"If-None-Match: {spelling.format(stamp)}")
+    assert (answer.status, answer.stamp) == (304, stamp)
+
+
+@pytest.mark.parametrize("query, fields", [
+    *((f"?after={spelling}&wait=60s".replace('"', "%22"), []) for spelling in SPELLINGS),
+    *(("", [f"If-None-Match: {spelling}", "Prefer: wait=60"]) for spelling in SPELLINGS[1:])], ids=str)
+def test_a_poll_is_answered_at_the_change_and_its_connection_goes_on(start, query, fields):
+    node = start()
+    connection = node.connect().send("GET /get" + query.format("0.42"), *(field.format("0.42") for field in fields))
+    connection.send("GET /livez")
+    until(lambda: node.metrics()["unum_http_watchers"] == 1, within=5)
+    notify(node, "3.7")
+    assert connection.answer().text == "7" and connection.answer().status == 200
+    assert connection.ask("GET /get?after=0.42&wait=60s").stamp == "3.7"
+
+
+def test_a_poll_without_news_ends_with_204_and_never_sends_its_client_back(node):
+    for stamp in node.stamp(), ahead(node):
+        begun = time.monotonic()
+        answer = node.ask(f"GET /get?after={stamp}&wait=300ms")
+        assert (answer.status, answer.stamp) == (204, stamp) and time.monotonic() - begun >= 0.29
+
+
+def test_a_poll_with_a_condition_ends_with_304(node):
+    begun = time.monotonic()
+    assert node.ask("GET /get", f'If-None-Match: "{node.stamp()}"', "Prefer: wait=1").status == 304
+    assert time.monotonic() - begun >= 0.99
+
+
+def test_a_stream_begins_with_the_present_value_and_has_each_change(node):
+    stream = node.watch()
+    assert next(stream)["id"] == node.stamp()
+    for value in range(5):
+        answer = node.ask(f"POST /set/{value}", JSON)
+        assert next(stream) == {"id": answer.stamp, "event": "value", "data": answer.json}
+
+
+@pytest.mark.parametrize("spelling", SPELLINGS)
+def test_a_client_that_comes_back_gets_only_what_is_new_to_it_even_from_a_node_that_is_behind(node, spelling):
+    last = ahead(node, 5)
+    streams = node.watch(f"?after={in_query(spelling, last)}"), node.watch("", f"Last-Event-ID: {spelling.format(last)}")
+    for stamp in last[:-1] + "4", last, last[:-1] + "6":
+        notify(node, stamp)
+    assert [next(stream)["id"] for stream in streams] == [stamp] * 2
+
+
+def test_a_browser_that_reconnects_goes_on_from_its_last_event_and_not_from_the_target_that_it_repeats(node):
+    last = ahead(node, 5)
+    stream = node.watch("?after=0.1", f"Last-Event-ID: {last}")
+    notify(node, last)
+    notify(node, last[:-1] + "6")
+    assert next(stream)["id"] == last[:-1] + "6"
+
+
+@pytest.mark.parametrize("last", ["nonsense", f"{2**64 - 1}.5"])
+def test_an_id_that_no_node_can_have_given_does_not_silence_a_stream(node, last):
+    assert next(node.watch("", f"Last-Event-ID: {last}"))["id"] == node.stamp()
+
+
+def test_a_quiet_stream_shows_a_sign_of_life_every_four_seconds_and_no_block_lacks_data(start):
+    node = start()
+    connection = node.connect().send("GET /watch")
+    assert connection.head().fields["content-type"].startswith("text/event-stream")
+    # Clients such as httpx give up after five seconds.
+    connection.socket.settimeout(4.9)
+    chunks, text = connection.chunks(), b""
+    # The node's start may cause one heartbeat, so the second is the server's.
+    while text.split(b"\n").count(b":") < 2:
+        text += next(chunks)
+    notify(node, "1.5")
+    while not (b"id: 1.5" in text and text.endswith(b"\n\n")):
+        text += next(chunks)
+    # The page looks for these two lines in this order.
+    assert text.startswith(b"retry: 1000\n") and all(b"\nevent: value\ndata: " in block for block in text.split(b"\n\n")[:-1])
+
+
+def test_an_http_1_0_client_gets_a_stream_without_chunks_that_ends_with_the_connection(start):
+    node = start()
+    connection = node.connect().send("GET /watch", "Connection: keep-alive", version="1.0")
+    assert not {"transfer-encoding", "content-length"} & connection.head().fields.keys()
+    assert connection.input.readline() == b"retry: 1000\n"
+    lines = []
+    while lines.count(b":\n") < 2:
+        lines.append(connection.input.readline())
+        assert lines[-1].endswith(b"\n")
+    node.process.terminate()
+    assert b"\r" not in b"".join(lines) + connection.rest()
+
+
+def test_a_client_that_reads_slowly_skips_values_and_gets_the_newest(start):
+    node = start().writable()
+    stream, leaving = node.watch(window=1024), node.connect(window=1024).send("GET /watch")
+    node.write_often(50_000)
+    leaving.close()
+    node.await_watchers(1)
+    values = [next(stream)["data"]["generation"]]
+    while values[-1] < 50_001:
+        values.append(next(stream)["data"]["generation"])
+    assert values == sorted(set(values)) and len(values) < 1000
+
+
+def test_members_and_lines_of_the_log_come_to_those_who_ask(start):
+    one = start()
+    members, lines, plain = one.watch("?members"), one.watch("?log"), one.watch()
+    two = start("--join", one.address)
+    news = ((event["data"]["name"], event["data"]["status"]) for event in members if event["event"] == "member")
+    assert ("n1", "alive") in news and ("n2", "alive") in news
+    two.process.terminate()
+    assert ("n2", "left") in news
+    notify(one, "5.5")
+    line = next(event for event in lines if event["event"] == "log" and "NewVal: 5" in event["data"]["message"])
+    assert line["data"].keys() == {"time", "level", "message"} and "id" not in line
+    assert [next(plain)["id"] for _ in range(2)] == ["0.42", "5.5"]
+
+
+def test_a_watcher_hears_when_its_node_is_cut_off_and_when_it_is_back(start):
+    one = start()
+    two = start("--join", one.address).writable()
+    stream = two.watch("?state")
+    first = next(stream)
+    assert (first["event"], first["data"]) == ("state", {"state": "ready"})
+    states = (event["data"]["state"] for event in stream if event["event"] == "state")
+    one.process.send_signal(signal.SIGSTOP)
+    assert next(states) == "alone"
+    answer = two.ask("GET /readyz")
+    assert (answer.status, answer.fields["unum-state"]) == (200, "alone")
+    one.process.send_signal(signal.SIGCONT)
+    assert next(states) == "ready"
+
+
+@contextlib.contextmanager
+def watching(*options):
+    """Runs `unum watch`, and gives a function that waits for its first line."""
+    with subprocess.Popen([PROGRAM, "watch", *options], env=ENVIRONMENT, stdout=subprocess.PIPE) as watcher:
+        try:
+            yield lambda: select.select([watcher.stdout], [], [], 3 * PATIENCE)[0] and watcher.stdout.readline()
+        finally:
+            watcher.kill()
+
+
+def test_a_watcher_that_follows_a_reset_takes_its_session_back_too(start, tmp_path):
+    node, session = start().writable(), tmp_path / "session"
+    session.write_text(json.dumps({"cluster": "unum", "stamp": {"generation": 99, "value": 5}}))
+    with watching(node.url, "--session", session, "--follow-reset") as first_line:
+        assert first_line() == b"42\n"
+    # With the old session, this read would bring the old value into the new cluster.
+    assert subprocess.check_output([PROGRAM, "get", node.url, "--session", session], env=ENVIRONMENT) == b"42\n"
+
+
+def test_a_watcher_follows_a_stream_beyond_the_four_mebibytes_that_an_answer_may_have():
+    with socket.create_server(("127.0.0.1", 0)) as server, watching(f"127.0.0.1:{server.getsockname()[1]}") as first_line:
+        server.settimeout(PATIENCE)
+        with server.accept()[0] as stream:
+            stream.settimeout(3 * PATIENCE)
+            assert stream.recv(4096)
+            stream.sendall(b"HTTP/1.1 200 OK\r\nUnum-State: ready\r\nUnum-Cluster: unum\r\n\r\n" + (b":" * 1023 + b"\n") * 4300)
+            stream.sendall(b'event: value\ndata: {"generation":1,"value":5}\n\n')
+            assert first_line() == b"5\n"
+
+
+def test_a_write_that_waited_for_copies_gets_its_receipt(start):
+    one = start("--size", "2", disk=True)
+    start("--size", "2", "--join", one.address)
+    until(lambda: one.ask("POST /set/5?wait=2").status == 200)
+    for wait in "majority", "all", "2":
+        receipt = one.ask(f"POST /set/7?wait={wait}&timeout=20s", JSON).json
+        assert receipt.pop("waited_ms") >= 0 and f"{receipt.pop('generation')}.7" == one.stamp()
+        assert receipt == {"value": 7, "text": "7", "copies": 2, "wanted": 2, "of": 2, "on_disk": 1, "behind": [], "superseded": False}
+
+
+def test_a_write_with_too_few_copies_is_504_and_stays_written(node):
+    answer = node.ask("POST /set/7?wait=2&timeout=100ms", JSON)
+    assert answer.problem == (504, "too_few_copies") and (answer.json["copies"], answer.json["wanted"]) == (1, 2)
+    assert answer.stamp == node.stamp() and answer.json["value"] == 7
+
+
+@pytest.mark.parametrize("later, problem", [(0, (409, "overwritten")), (50, (504, "unknown"))])
+def test_a_write_that_is_replaced_while_it_waits_says_so(node, later, problem):
+    # This write cancels any timer of an earlier test, whose end would take a generation.
+    generation = node.ask("POST /set/6", JSON).json["generation"] + 1
+    connection = node.connect().send("POST /set/7?wait=2&timeout=2s", JSON)
+    until(lambda: node.stamp() == f"{generation}.7")
+    notify(node, f"{generation + later}.8")
+    assert connection.answer().problem == problem
+
+
+WAITS = ["GET /watch", "GET /get?after=99.9&wait=300s", "POST /set/7?wait=2&timeout=300s"]
+
+
+@pytest.mark.parametrize("leave", ["close", "finish"])
+def test_a_watcher_that_leaves_or_closes_its_sending_side_is_not_waited_for(start, leave):
+    node = start().writable()
+    connections = [node.connect().send(line) for line in WAITS[:2]]
+    node.await_watchers(2)
+    for connection in connections:
+        getattr(connection, leave)()
+    node.await_watchers(0)
+    until(lambda: node.metrics()["unum_http_connections"] == 1)
+
+
+def test_a_writer_that_closes_its_sending_side_gets_its_copies_unless_another_needs_its_slot(start):
+    node = start("--watchers", "2").writable()
+    first = node.connect().send(WAITS[2], JSON).finish()
+    node.await_watchers(1)
+    second = node.connect().send(WAITS[2]).finish()
+    node.await_watchers(2)
+    assert next(node.watch())["id"] == "3.7" and first.answer().problem == (504, "too_few_copies")
+    start("--join", node.address)
+    assert second.answer().status == 200
+
+
+def test_a_node_that_stops_ends_streams_and_answers_those_who_wait(start):
+    node = start().writable()
+    stream, poll, write = (node.connect().send(line, JSON) for line in WAITS)
+    node.await_watchers(3)
+    node.process.terminate()
+    assert stream.answer().status == 200 and poll.answer().status == 204
+    assert write.answer().problem == (504, "too_few_copies")
+    assert node.process.wait(10) == 0
+
+
+def test_a_node_that_stops_closes_idle_connections_and_finishes_and_spreads_what_clients_began(start):
+    one = start()
+    two = start("--join", one.address).writable()
+    idle, monitor, writer, silent = (two.connect() for _ in range(4))
+    # The answer to the first request shows that the beginning of the second has arrived too.
+    for connection, begun in (idle, b""), (monitor, b"GET /readyz HTTP/1.1\r\n"), (writer, b"POST /set/77 HTTP/1.1\r\n"), (silent, b"G"):
+        assert connection.write(request("GET /get") + begun).answer().status == 200
+    two.process.terminate()
+    assert idle.rest() == b""
+    assert [connection.write(b"Host: a\r\n\r\n").answer().status for connection in (monitor, writer)] == [503, 200]
+    assert writer.rest() == b""
+    until(lambda: one.ask("GET /get").text == "77")
+    # It does not wait for the request that never ends.
+    assert two.process.wait(8) == 0
+
+
+def test_a_write_that_waited_during_a_stall_is_applied_only_if_its_client_is_still_there(start):
+    node = start().writable()
+    kept, patient = node.connect(), node.connect()
+    assert kept.ask("GET /get").status == patient.ask("GET /get").status == 200
+    node.process.send_signal(signal.SIGSTOP)
+    until(lambda: ") T " in pathlib.Path(f"/proc/{node.process.pid}/stat").read_text())
+    kept.send("POST /set/5").close()
+    node.connect().send("POST /set/6").close()
+    finished = node.connect().send("POST /set/7").finish()
+    patient.send("POST /set/8")
+    # This is the stall. A node takes two seconds or more for one.
+    time.sleep(3.5)
+    node.process.send_signal(signal.SIGCONT)
+    assert finished.answer().status == 503 and patient.answer().status == 200
+    patient.close(), finished.close()
+    until(lambda: node.metrics()["unum_http_connections"] == 1)
+    assert node.stamp() == "2.8"

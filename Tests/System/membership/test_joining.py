@@ -1,0 +1,166 @@
+"""A node that cannot or must not join says why: a wrong address, cluster name, version or key, or a copied data directory."""
+
+import contextlib
+import re
+import socket
+
+import pytest
+
+from conftest import Host
+from unum_harness.hosts.loopback import JSON, PROGRAM, meanwhile, run, until, unum
+
+
+def await_refusal(node, reason):
+    until(lambda: reason in (answer := node.ask("GET /readyz")).text and answer.status == 503)
+    assert node.ask("POST /set/1").status == 503 and node.ask("GET /get").fields.get("etag") in (None, '"0.42"')
+
+
+def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
+    one = start()
+    lost = start("--join", one.address, "--advertise", "127.0.3.9:9")
+    await_refusal(lost, f"member {one.address} cannot reach this node")
+    until(lambda: len(re.findall("cannot reach us at our advertised address; .*; see --advertise", lost.log())) > 1, within=60)
+    metrics = lost.metrics()
+    assert metrics["unum_advertised_address_unreachable"] == 1 and metrics["unum_advertised_address_failures_total"] >= 2
+    assert one.statuses() == {"n1": "alive"} and one.ask("GET /readyz").status == 200
+
+
+def test_a_stream_gets_the_value_when_the_wait_ends_although_the_node_stays_unready(start):
+    waiting = start("--size", "5")
+    lost = start("--join", waiting.address, "--advertise", "127.0.3.11:9")
+    chunks = (connection := lost.connect().send("GET /watch")).chunks()
+    assert connection.head().status == 200
+    until(lambda: b"id: 0.42" in next(chunks))
+    assert "cannot reach this node" in lost.ask("GET /readyz").text
+
+
+def test_a_seed_that_nobody_reaches_says_so_when_somebody_joins(start):
+    lost = start("--advertise", "127.0.3.10:9")
+    until(lambda: lost.ask("GET /readyz").status == 200)
+    await_refusal(lost, f"member {start('--join', lost.address).address} cannot reach")
+
+
+def test_a_node_whose_only_seed_has_no_address_says_why(network):
+    node = network.host("10.0.0.1/24").start("--join", "nowhere.invalid")
+    until(lambda: re.search(r"No seed has answered \d+ attempts \(nowhere\.invalid does not resolve: \w", node.log()))
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "127.0.0.2"])
+def test_a_node_with_another_cluster_name_waits_even_if_its_seed_answers_from_another_address(start, host):
+    seed = start("--advertise", "127.0.0.1", bind="0.0.0.0:0").writable()
+    address = f"{host}:{seed.address.rpartition(':')[2]}"
+    node = start("--join", address, "--cluster", "mistyped")
+    await_refusal(node, f"seed {address} belongs to a cluster with another name, other voters, ")
+    assert "; see --cluster (CLUSTER_NAME), --voters (VOTERS), --initial" in node.ask("GET /readyz").text
+    assert node.metrics()["unum_seed_incompatible"] == 1 and f"error Not ready: seed {address} " in node.log() and len(seed.statuses()) == 1
+
+
+def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_tells_it_the_value(start):
+    with socket.socket(type=socket.SOCK_DGRAM) as seed:
+        seed.bind(("127.0.0.1", 0))
+        seed.settimeout(0.1)
+        address = f"127.0.0.1:{seed.getsockname()[1]}"
+
+        def answer_with_a_header_of_version_200():
+            with contextlib.suppress(TimeoutError):
+                datagram, sender = seed.recvfrom(2048)
+                seed.sendto(b"\xc8\0" + datagram[2:10], sender)
+
+        with meanwhile(answer_with_a_header_of_version_200):
+            node = start("--join", address)
+            await_refusal(node, f"seed {address} speaks version 200 of the protocol, and this node version ")
+            start("--join", f"{node.address},{address}", "--alone").writable()
+            until(lambda: node.ask("GET /get").fields.get("etag") == '"1.42"' and node.ask("POST /set/10").status == 200)
+
+
+def test_a_notify_reaches_a_node_of_its_own_cluster_and_no_other(start):
+    own, other = start("--cluster", "prod & ü+1"), start("--cluster", "staging")
+    start("--cluster", "prod & ü+1", "--notify", f"127.0.0.1:{own.port},127.0.0.1:{other.port}").ask("GET /notify/777/1")
+    until(lambda: own.stamp() == "1.777" and re.search(r'route="notify",\w+="409"', other.ask("GET /metrics").text))
+    assert other.stamp() == "0.42"
+
+
+def test_another_cluster_name_is_refused_before_a_token_is_asked_for_and_ours_stays_secret(start):
+    node, writer = start("--cluster", "staging", tokens=f"write {'w' * 24}\nread {'r' * 24}\n"), f"Authorization: Bearer {'w' * 24}"
+    for target in "/notify/7/7?", "/set/7?", "/get?", "/watch?", "/readyz?", "/get?cluster=staging&":
+        answer = node.ask(f"GET {target}cluster=production", JSON)
+        assert answer.problem == (409, "other_cluster") and "staging" not in answer.text
+    assert node.ask("GET /notify/7/7?cluster=staging").status == 401
+    assert [node.ask(f"GET /set/5?cluster={name}", writer).status for name in ("", "staging")] == [409, 200]
+
+
+def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_datagram(start):
+    first, second = run([PROGRAM, "keygen"]), run([PROGRAM, "keygen"])
+    one = start(keys=f"{first}\naccept\n", wrapper=["setsid"])
+    nodes = one, start("--join", one.address, keys=f"{first}\naccept\n", wrapper=["setsid"])
+
+    def common_key():
+        uses = {tuple(re.findall(r".* active member.*", unum(f"keys {node.url}").stdout)) for node in nodes}
+        return len(uses) == 1 and len(use := uses.pop()) == 1 and use[0].startswith("2 ") and use[0]
+
+    keys = [until(common_key)]
+    assert keys == ["2 active members use no key"] and "does not encrypt ours yet" in one.log()
+    for step, lines in enumerate([(first, "prefer"), (first,), (first, second), (second, first), (second,)], 1):
+        for node in nodes:
+            node.reload("keys", "\n".join(lines) + "\n")
+            until(lambda: node.log().count("Reloaded the keys") == step)
+        # Only the first and the fourth step begin to use another key.
+        keys.append(until(lambda: (key := common_key()) and (key != keys[-1]) == (step in (1, 4)) and key))
+        assert one.ask(f"POST /set/{step}?wait=all").status == 200 and nodes[1].stamp() == f"{step}.{step}"
+    for node in nodes:
+        metrics = node.metrics()
+        reasons = "encrypted", "unencrypted", "forged", "replayed"
+        assert not any(metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in reasons)
+        assert [count for name, count in metrics.items() if re.match(r'unum_members_keys{key="[0-9a-f]{16}"', name)] == [2]
+        assert " is dead" not in node.log() and node.ask("GET /notify/1/99").status == 401
+
+
+def test_a_killed_process_is_detected_by_its_closed_port(start):
+    one = start()
+    others = one, start("--join", one.address)
+
+    def is_detected():
+        name = f"v{len(one.statuses())}"
+        victim = start("--join", one.address, name=name)
+        until(lambda: all(name in node.statuses() for node in others) and victim.metrics()["unum_http_connections"] >= 3)
+        victim.kill()
+        until(lambda: all(node.statuses()[name] == "dead" for node in others))
+        return all(f"{victim.address} is dead (was suspect): its port refuses connections" in node.log() for node in others)
+
+    # On a busy machine the missing answers may decide first.
+    until(is_detected, within=60)
+
+
+def test_a_copied_directory_that_was_started_without_seeds_never_finds_the_original(start, tmp_path):
+    original = start()
+    keeper = start("--join", original.address, "--data", tmp_path / "data")
+    until((tmp_path / "data/members").exists)
+    run("cp -R data copy; cp -R data moved", cwd=tmp_path)
+    copy = start("--join", "none", "--data", tmp_path / "copy").writable()
+    assert "this node ignores the members of its last run (1)" in copy.log()
+    copy.kill()
+    again = start("--data", tmp_path / "copy").writable()
+    # Without the option the list is used. This node starts last, so the others had more time to find the original.
+    start("--data", tmp_path / "moved", name="moved")
+    until(lambda: "moved" in original.statuses())
+    assert (len(original.statuses()), len(again.statuses()), keeper.stamp()) == (3, 1, "0.42")
+
+
+
+def test_a_node_that_waits_for_its_network_stops_when_it_is_told_to(network):
+    node = Host(network, "alone").start("--join", "a.test", wait=False)
+    until(lambda: "This machine has no address yet at which others could reach it: waiting up to 30 s for one" in node.log())
+    assert node.stop() == 0 and node.log().endswith(" Stopped\n")
+
+
+@pytest.mark.parametrize("options", [(), ("--join", "127.0.0.1:9"), ("--join", "[::1]:9")])
+def test_a_node_that_needs_no_network_does_not_wait_for_one(network, options):
+    node = Host(network, "alone").start(*options, wait=False)
+    until(lambda: " at 127.0.0.1:" in node.log())
+    assert "This machine has no address" not in node.log()
+
+
+def test_a_node_that_cannot_send_a_datagram_to_itself_says_why_and_goes_on(spawn, network):
+    node = spawn("--advertise 10.0.0.9:7946", ["unshare", "--net"])
+    until(lambda: " Ready: " in node.output())
+    assert len(re.findall(r" error Cannot send a datagram to ourselves at .* \(Network is unreachable\): check ", node.output())) == 1

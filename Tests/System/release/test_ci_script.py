@@ -1,0 +1,50 @@
+"""The checks themselves: `.ci/run` must not pass when a step fails or is left out, and tests must not leave hosts behind."""
+
+import os
+import re
+import subprocess
+import sys
+
+import pytest
+
+from unum_harness.hosts.loopback import ROOT, run, until
+
+# As in real steps, the command that fails is neither the last one of its pipeline nor of its step.
+STEPS = "step_good() { echo it ran; }; step_bad() { false | cat; true; }"
+
+
+def run_list(body):
+    """Runs a list of our own. The script takes functions from its environment."""
+    script = f"{STEPS}; step_list() {{ {body}; }}; export -f step_good step_bad step_list; .ci/run list"
+    return subprocess.run(["bash", "-c", script], cwd=ROOT, capture_output=True, text=True, timeout=60)
+
+
+@pytest.mark.parametrize("body", ["run {} good", "start {} good; await", "start_idle {} good; await"])
+def test_a_failed_step_fails_its_list_but_the_next_step_still_runs(body):
+    good, bad = run_list(body.format("good")), run_list(body.format("bad"))
+    assert good.returncode == 0 and good.stdout.count("it ran") == 2 and "Passed: " in good.stdout, good
+    assert bad.returncode == 1 and "FAILED: bad " in bad.stderr and "it ran" in bad.stdout and "Passed" not in bad.stdout, bad
+
+
+def test_a_list_ends_when_its_tools_cannot_be_installed():
+    done = run_list("step_install() { false; }; start install; await; run good")
+    assert done.returncode == 1 and "it ran" not in done.stdout, done
+
+
+def test_each_list_waits_for_all_the_steps_that_its_table_names_and_every_step_is_in_a_list():
+    script, page = (ROOT / ".ci/run").read_text(), (ROOT / ".github/CONTRIBUTING.md").read_text()
+    rows = re.findall(r"(?m)^\| (`\w+`(?:, `\w+`)*) \| ((?:default|release|nightly|platforms)[\w, ]*) \|", page)
+    listed = set()
+    for name, body in re.findall(r"(?ms)^list_(\w+)\(\) \{(.*?)^\}", script):
+        steps = set(" ".join(re.findall(r"(?m)^  (?:run|start|start_idle) (.*)", body)).split())
+        assert steps == {step for names, lists in rows if name in lists for step in re.findall(r"\w+", names)}, name
+        assert "start" not in body.rpartition("await")[2], name
+        listed |= steps
+    assert listed == set(re.findall(r"(?m)^step_(\w+)\(", script))
+
+
+def test_a_host_ends_with_the_script_that_made_it():
+    if os.geteuid() != 0:
+        pytest.skip("network namespaces need root")
+    holder = run([sys.executable, "-Bc", "from unum_harness.hosts import namespaces; print(namespaces.Host().holder.pid)"], cwd=ROOT / "Tests/Harness", within=20)
+    until(lambda: not os.path.exists(f"/proc/{holder}/ns/net"))

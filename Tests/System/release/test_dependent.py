@@ -1,0 +1,67 @@
+"""An application in a folder of its own depends on a tagged copy of Unum, with the line that the README shows.
+
+SwiftPM treats a dependency by version more strictly than one by path, as `test_example.py` has it. The folder stays between runs, so
+that only what has changed is compiled again.
+"""
+
+import os
+import re
+import shutil
+import subprocess
+import time
+
+import pytest
+
+from unum_harness.hosts.loopback import ROOT, run, until
+
+FOLDER = ROOT / ".build-platforms/dependent"
+REPOSITORY, APPLICATION = FOLDER / "unum.git", FOLDER / "application"
+LINE, URL, SERIES = re.search(r'(?m)^(\.package\(url: "(.+?)", from: "(\d+\.\d+)\..*)', (ROOT / "README.md").read_text()).groups()
+
+
+def swift(command, *words):
+    """Runs SwiftPM as a user does, without UNUM_STRICT. Git finds the copy at the README's address, and no shared cache learns of it."""
+    variables = {name: value for name, value in os.environ.items() if name != "UNUM_STRICT"}
+    variables |= {"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": f"url.{REPOSITORY}.insteadOf", "GIT_CONFIG_VALUE_0": URL}
+    own_caches = ["--disable-dependency-cache", "--security-path", FOLDER / "security"]
+    return run(["swift", command, *own_caches, *words], within=None, cwd=APPLICATION, env=variables)
+
+
+def tag_working_tree():
+    """Returns the new version. Each run has a greater one, because SwiftPM refuses a tag that has moved."""
+    version = f"{SERIES}.{int(time.time())}"
+    run(["git", "init", "--quiet", "--bare", REPOSITORY])
+    git = ["git", "--git-dir", REPOSITORY, "--work-tree", ROOT, "-c", "user.name=test", "-c", "user.email=test@example.org"]
+    for words in ["add", "--all"], ["commit", "--allow-empty", "--message", version], ["tag", version]:
+        run([*git, *words])
+    return version
+
+
+@pytest.fixture(scope="module", autouse=True)
+def application():
+    """The example, with the README's line in place of its path."""
+    shutil.copytree(ROOT / "deploy/examples/Sources", APPLICATION / "Sources", dirs_exist_ok=True)
+    manifest = (ROOT / "deploy/examples/Package.swift").read_text()
+    (APPLICATION / "Package.swift").write_text(re.sub(r'\.package\(name: "unum", path: .*', LINE, manifest))
+    version = tag_working_tree()
+    swift("package", "update")
+    assert f'"{version}"' in (APPLICATION / "Package.resolved").read_text()
+
+
+def test_hummingbird_is_not_fetched():
+    fetched = {folder.name.rpartition("-")[0] for folder in (APPLICATION / ".build/repositories").iterdir()}
+    assert "swift-nio" in fetched and "hummingbird" not in fetched
+
+
+@pytest.mark.parametrize("builder", ["native", "swiftbuild"])
+def test_the_application_builds_and_its_node_takes_a_write(builder, tmp_path):
+    options = ["--build-system", builder, "-debug-info-format", "none", "--disable-index-store"]
+    swift("build", *options)
+    with (log := tmp_path / "log").open("w") as file:
+        example = subprocess.Popen([f"{swift('build', *options, '--show-bin-path')}/example"], stdout=file, stderr=file)
+    try:
+        until(lambda: "Now it is 5\n" in log.read_text())
+    finally:
+        example.kill()
+        example.wait()
+        print(log.read_text())

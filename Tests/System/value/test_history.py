@@ -1,0 +1,185 @@
+"""Where a cluster starts, and who wrote what since."""
+
+import datetime
+import json
+import re
+import subprocess
+
+from unum_harness.hosts.loopback import ENVIRONMENT, JSON, PROGRAM, run, tool, until, write_secret
+
+ALICE, NAMELESS, ADMIN = (f"Authorization: Bearer {letter * 24}" for letter in "lnx")
+TOKENS = f"write {'l' * 24} alice@ops\nwrite {'n' * 24}\nadmin {'x' * 24} root\n"
+
+
+def brief(entries, *keys):
+    return [(f"{entry['stamp']['generation']}.{entry['stamp']['value']}", *map(entry.get, keys)) for entry in entries]
+
+
+def history(node, *keys):
+    return brief(node.ask("GET /history", JSON, ADMIN).json["entries"], *keys)
+
+
+def unum(*words, **variables):
+    return subprocess.run([PROGRAM, *words], env=ENVIRONMENT | variables, capture_output=True, text=True, timeout=60)
+
+
+def test_a_forgotten_option_does_not_turn_0_into_42_and_both_nodes_say_so(start):
+    zero = start("--initial", "0", tokens=f"write {'l' * 24}")
+    forgetful = start("--join", zero.address)
+    until(lambda: re.search("Initial values differ: member n2 .* started with 42, and this node with 0", zero.log()))
+    until(lambda: re.search("Initial values differ: member n1 .* started with 0, and this node with 42", forgetful.log()))
+    for node in zero, forgetful:
+        until(lambda: "0 of 1 other is current, 1 is behind.\nInitial values differ" in node.ask("GET /members").text)
+    assert zero.ask("POST /notify/43/0", ALICE).status == 200
+    # A reader's session from the other node must not lock it out either.
+    assert [zero.ask("GET /get?seen=0.42", token).text for token in (ALICE, None)] == ["0", "0"]
+    assert (zero.stamp(), forgetful.stamp()) == ("0.0", "0.42")
+    assert zero.ask("POST /set/-7?wait=2&timeout=15s", ALICE).status == 200 and forgetful.stamp() == "1.-7"
+    assert zero.ask("GET /members").text.endswith("1 of 1 other is current.\n")
+
+
+def test_a_disk_keeps_a_write_and_not_an_initial_value(start, tmp_path):
+    data = ["--data", tmp_path / "data"]
+    for initial in "100", "-1":
+        node = start(*data, "--initial", initial)
+        assert node.stamp() == f"0.{initial}" and history(node, "origin") == [(f"0.{initial}", "initial")]
+        node.process.terminate()
+        node.process.wait()
+    start(*data).writable().kill()
+    node = start(*data, "--initial", "100")
+    assert node.stamp() == "1.42" and history(node, "origin") == [("1.42", "disk")]
+
+
+def test_the_history_names_the_client_and_its_token_whichever_way_a_write_takes(start):
+    began = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
+    node = start(tokens=TOKENS, disk=True).writable(NAMELESS)
+    node.ask("POST /set/2", ALICE, machine=2)
+    node.ask("POST /set/3", ALICE, machine=3)
+    node.ask("POST /set/4?wait=1", ADMIN, machine=4)
+    assert node.ask("POST /set/666").status == 401
+    node.ask("POST /notify/5/5?notifier=x%0Ay%1B", ALICE, machine=5)
+    node.ask("GET /get?seen=6.6", ADMIN, machine=6)
+    assert history(node, "origin", "from", "token") == [
+        ("0.42", "initial", None, None), ("1.42", "client", "127.0.0.1", None), ("2.2", "client", "127.0.0.2", "alice@ops"),
+        ("3.3", "client", "127.0.0.3", "alice@ops"), ("4.4", "client", "127.0.0.4", "root"), ("5.5", "notifier", "x\ny\x1b", "alice@ops"),
+        ("6.6", "notifier", "client", "root")]
+    assert history(node, "via")[-2:] == [("5.5", "127.0.0.5"), ("6.6", "127.0.0.6")]
+    times = [datetime.datetime.fromisoformat(time) for _, time in history(node, "time")]
+    assert times == sorted(times) and began <= times[0] < times[-1] <= datetime.datetime.now(datetime.UTC)
+    text = node.ask("GET /history", ADMIN).text
+    assert re.search(r" 2 +2 +n1 +written by 127.0.0.2 as alice@ops ", text) and text.count("\n") == 8 and "\x1b" not in text
+    assert " brought by client via 127.0.0.6 as root " in text
+    assert [node.ask("GET /history", token).status for token in (None, ALICE)] == [401, 403]
+
+
+def test_the_history_keeps_the_last_500_and_says_which_writes_are_lost_or_may_be(start):
+    node = start().writable()
+    node.write_often(600)
+    assert history(node) == [(f"{value + 1}.{value}",) for value in range(101, 601)]
+    assert node.ask("POST /notify/9999/601").status == 200
+    # That stamp did not say what it was written on top of, and neither does the next.
+    node.ask("POST /set/1")
+    node.ask("POST /notify/2/700")
+    node.ask("POST /set/3")
+    assert history(node, "outcome")[-7:] == [
+        ("599.598", "unknown"), ("600.599", "unknown"), ("601.600", "overwritten"), ("601.9999", None), ("602.1", "unknown"),
+        ("700.2", None), ("701.3", None)]
+
+
+def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwrote(start, tmp_path):
+    # Two nodes that know nothing of each other are the sides of a partition, until a third joins both.
+    one, two = (start(tokens=TOKENS) for _ in range(2))
+    until(lambda: one.ask("POST /set/5", ALICE).status == 200)
+    until(lambda: two.ask("POST /set/3", ADMIN, machine=2).status == 200)
+    two.ask("POST /set/4", NAMELESS, machine=3)
+    three = start("--join", f"{one.address},{two.address}", tokens=TOKENS)
+    until(lambda: one.stamp() == three.stamp() == "2.4" and three.ask("GET /members").text.count(" alive ") == 3)
+    variables = {"UNUM_TOKEN_FILE": str(write_secret(tmp_path / "tokens", TOKENS)), "UNUM_ADDR": three.url}
+
+    done = unum("history", **variables)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert [" ".join(line.split()[1:]) for line in done.stdout.splitlines()[1:]] == [
+        "0 42 n1 the initial value -", "1 3 n2 written by 127.0.0.2 as root -",
+        "1 5 n1 written by 127.0.0.1 as alice@ops overwritten by 2.4", "2 4 n2 written by 127.0.0.3 -"]
+    assert unum("history", three.url).returncode == 1
+    assert "Of 1 write to this node, 1 was overwritten." in one.ask("GET /members").text
+    opened = run(f"{tool('strace')} -f -e trace=%file {PROGRAM} history 2>&1", env=ENVIRONMENT | variables)
+    # Once, and not for each of the three members. A slow run checks it again.
+    assert opened.count(variables["UNUM_TOKEN_FILE"]) in (1, 2)
+
+    two.reload("tokens", f"admin {'y' * 24}")
+    until(lambda: two.ask("GET /history", ADMIN).status == 401)
+    done = unum("history", "--json", **variables)
+    assert done.returncode == 1 and "the list lacks what n2 knows: This node does not know the token" in done.stderr
+    assert brief(json.loads(done.stdout)["entries"], "origin")[-2:] == [("1.5", "client"), ("2.4", "notifier")]
+
+    # Whoever names an https address does not want the token to go anywhere else in clear.
+    done = unum("history", three.url, "https://127.0.0.1:9", **variables)
+    assert done.returncode == 1 and "written by" not in done.stdout and "what n1 knows: add its address" in done.stderr
+
+
+def test_commands_that_lack_a_token_say_how_a_command_gets_one(start, tmp_path):
+    node = start(tokens=f"read {'r' * 24}\n{TOKENS}")
+    for command in "members", "top", "trace", "history":
+        done = unum(command, node.url)
+        assert done.returncode == 1 and "UNUM_TOKEN_FILE" in done.stderr and "curl" not in done.stderr, command
+    done = unum("history", node.url, UNUM_TOKEN_FILE=str(write_secret(tmp_path / "token", f"read {'r' * 24}")))
+    assert (done.returncode, done.stderr) == (1, "unum: This needs a token with the scope admin.\n")
+
+
+def test_the_log_names_the_client_and_its_token_but_not_to_those_who_watch_it(start):
+    node = start(tokens=TOKENS).writable(NAMELESS)
+    lines = node.watch("?log", ADMIN)
+    node.ask("POST /set/5", ALICE, machine=7)
+    node.ask("POST /notify/6/9?notifier=far", ADMIN, machine=8)
+    until(lambda: "NewVal: 6" in node.log())
+    assert re.findall(r"NewVal: .*", node.log().replace('"', "")) == [
+        "NewVal: 42 Gen: 1 Notifier: self client=127.0.0.1", "NewVal: 5 Gen: 2 Notifier: self client=127.0.0.7 token_name=alice@ops",
+        "NewVal: 6 Gen: 9 Notifier: far client=127.0.0.8 token_name=root"]
+    shown = next(event["data"] for event in lines if "NewVal: 5" in event["data"].get("message", ""))
+    assert "alice" not in str(shown) and "127.0.0.7" not in str(shown)
+
+
+def test_the_last_value_of_a_burst_is_logged_with_its_client(start):
+    node = start().writable()
+    node.write_often(200)
+    node.ask("POST /set/7777", machine=7)
+    assert until(lambda: re.search(r"NewVal: 7777 .*", node.log()))[0].endswith("client=127.0.0.7")
+
+
+def test_with_voters_each_write_is_logged_with_its_client(start):
+    voter = start("--voters", "a", name="a", disk=True).writable()
+    follower = start("--voters", "a", "--join", voter.address).writable()
+    for machine in 5, 6, 7:
+        follower.ask("POST /add/1", machine=machine)
+        until(lambda: f"client=127.0.0.{machine}" in follower.log())
+
+
+def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logged_at_debug_level(start):
+    one = start("--log-level", "debug", tokens=TOKENS).writable(ADMIN)
+    two = start("--join", one.address, tokens=TOKENS)
+    until(lambda: len(one.statuses()) == 2)
+    writes = [(one, ALICE, "1h")] * 3 + [(two, ALICE, "1h")] * 2 + [(one, ADMIN, "1h")] * 2 + [(one, ADMIN, "2h")]
+    for node, token, time in writes:
+        assert node.ask(f"POST /set/1?for={time}&then=0&wait=2&timeout=15s", token).status == 200
+    tokens = one.directory / "tokens"
+    entries = json.loads(unum("history", "--json", "--token-file", tokens, one.url).stdout)["entries"][2:]
+    assert [(entry["stamp"]["generation"], entry["token"], entry.get("repeated_until", {}).get("generation")) for entry in entries] == [
+        (2, "alice@ops", 14), (12, "root", 14), (16, "root", None)]
+    assert "as alice@ops  repeated until 2" in unum("history", "--token-file", tokens, one.url).stdout
+    until(lambda: "NewVal: 1 Gen: 16" in one.log())
+    assert re.findall(r"(?i)(debug|info).* NewVal: 1 ", one.log()) == ["info", *["debug"] * 4, "info", "debug", "info"]
+
+
+def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request(start):
+    # Its name comes last, so its row moves when the table is folded.
+    node = start("--voters", "voter", name="voter", disk=True)
+    for number in range(20):
+        other = start("--join", node.address, "--voters", "voter", name=f"other{number}")
+        until(lambda: node.statuses().get(f"other{number}") == "alive")
+        other.process.terminate() if number else other.kill()
+        until(lambda: node.statuses()[f"other{number}"] == ("left" if number else "dead"))
+    table = unum("members", node.url).stdout
+    assert "\nNot shown: 1 dead, 19 left. " in table and "other0" not in table and ", 1 is dead.\n" in table
+    assert re.search(r"\nvoter .* (proposer|voter)\n", table)
+    assert unum("members", "--all", node.url).stdout.count("\nother") == 20
