@@ -10,10 +10,9 @@ import subprocess
 import sys
 import time
 
-import faults
 import peer
 import streams
-from cluster import Cluster, EncryptedNode, Failed, Node, prepare, until
+from cluster import Cluster, Failed, Node, prepare, until
 
 SETS = 100            # Enough for a 99th percentile that is not just the worst.
 KILLS = 8             # The simulation shows the tail; this checks that real processes agree with it.
@@ -91,8 +90,7 @@ def idle(cluster):
 
 def load(node, path):
     """Requests that wrk gets answered in a second, in the node's own namespace. An answer other than 2xx fails."""
-    command = [*node.enter, "wrk", "-t1", "-c64", f"-d{LOAD_SECONDS}s",
-               *(["-H", node.authorization.strip()] if node.authorization else []), f"http://127.0.0.1:8080{path}"]
+    command = [*node.enter, "wrk", "-t1", "-c64", f"-d{LOAD_SECONDS}s", f"http://127.0.0.1:8080{path}"]
     said = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     bad = re.search(r"Non-2xx or 3xx responses: (\d+)|Socket errors: (.*)", said)
     if bad:
@@ -133,8 +131,8 @@ def common(cluster, write, writes):
     yield ("kill -9 to dead on all", *seconds(detect(cluster)))
 
 
-def unum_figures(size, first_host, kind=Node):
-    cluster = Cluster(size, first_host, kind)
+def unum_figures(size, first_host):
+    cluster = Cluster(size, first_host)
     try:
         begun = time.monotonic()
         cluster.start()
@@ -156,23 +154,11 @@ def unum_figures(size, first_host, kind=Node):
         cluster.stop()
 
 
-def fault_figures(size, first_host, minutes):
+def vanish_figures(size, first_host):
     cluster = Cluster(size, first_host)
     try:
         cluster.start()
-        times = faults.heal(cluster)
-        yield "heal of two halves after 90 s", f"{times[0]:.2f} s", times
-        times = faults.pause(cluster)
-        yield "back on all after a pause of 3 s", *seconds(times)
         yield "machine vanishes to dead on all", *seconds(detect(cluster, 3 * KILLS, vanish=True))
-        cluster.lose(20)
-        yield ("/set to visible on all, 20 % loss", *milliseconds(converge(cluster)))
-        yield ("kill -9 to dead on all, 20 % loss", *seconds(detect(cluster)))
-        yield faults.false_alarms(cluster, minutes, "20 % loss")
-        cluster.lose(0)
-        with faults.busy_processes(4):
-            yield ("kill -9 to dead on all, beside 4 busy processes", *seconds(detect(cluster)))
-            yield faults.false_alarms(cluster, minutes, "beside 4 busy processes")
     finally:
         cluster.stop()
 
@@ -186,9 +172,9 @@ def serf_figures(size, first_host):
         cluster.stop()
 
 
-def one_node(first_host, kind=Node):
+def one_node(first_host):
     """What one node serves alone, and how soon."""
-    node = kind(first_host)
+    node = Node(first_host)
     try:
         times = []
         for _ in range(5):
@@ -205,9 +191,7 @@ def one_node(first_host, kind=Node):
 def arguments():
     parser = argparse.ArgumentParser(prog="Tests/Benchmarks/run")
     parser.add_argument("sizes", metavar="SIZE", nargs="*", type=int, help="cluster sizes; default 5 and 20")
-    parser.add_argument("--faults", action="store_true", help="also with loss, pauses, a partition and a busy machine")
-    parser.add_argument("--minutes", type=float, default=5, help="how long false alarms are waited for; default 5")
-    parser.add_argument("--encrypted", action="store_true", help="also with keys and a token")
+    parser.add_argument("--vanish", action="store_true", help="also how soon all detect a machine that vanishes")
     parser.add_argument("--serf", action="store_true", help="also Serf's agent (Debian: serf), on the same hosts")
     parser.add_argument("--json", metavar="FILE", help="where to keep all numbers, for plot.py")
     return parser.parse_args()
@@ -216,18 +200,12 @@ def arguments():
 def sources(options, first_host):
     """What to measure: the title of each column, and the source of its figures."""
     yield "one node", one_node(first_host)
-    if options.encrypted:
-        first_host += 1
-        yield "one node, encrypted", one_node(first_host, EncryptedNode)
     for size in options.sizes or [5, 20]:
         first_host += 1 + size
         yield f"{size} nodes", unum_figures(size, first_host)
-        if options.encrypted:
+        if options.vanish:
             first_host += size
-            yield f"{size} nodes, encrypted", unum_figures(size, first_host, EncryptedNode)
-        if options.faults:
-            first_host += size
-            yield f"{size} nodes, faults", fault_figures(size, first_host, options.minutes)
+            yield f"{size} nodes, one vanishes", vanish_figures(size, first_host)
         if options.serf:
             first_host += size
             yield f"{size} of Serf", serf_figures(size, first_host)
