@@ -10,9 +10,9 @@ import subprocess
 import sys
 import time
 
-import peer
-import streams
-from cluster import Cluster, Failed, Node, prepare, until
+from peers import serf
+from scenarios import streams
+from scenarios.cluster import Cluster, Failed, Node, prepare, until
 
 SETS = 100            # Enough for a 99th percentile that is not just the worst.
 KILLS = 8             # The simulation shows the tail; this checks that real processes agree with it.
@@ -164,10 +164,10 @@ def vanish_figures(size, first_host):
 
 
 def serf_figures(size, first_host):
-    cluster = Cluster(size, first_host, kind=peer.SerfNode)
+    cluster = Cluster(size, first_host, kind=serf.SerfNode)
     try:
         cluster.start()
-        yield from common(cluster, lambda cluster: peer.converge(cluster, 10), "event on all")
+        yield from common(cluster, lambda cluster: serf.converge(cluster, 10), "event on all")
     finally:
         cluster.stop()
 

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""Draws the pictures of README.md from kept numbers: `plot.py` (Debian: python3-matplotlib).
+"""Draws the pictures of README.md from the numbers in `results`: `plot.py` (Debian: python3-matplotlib).
 
-convergence.svg and kills.svg come from figures.json (`run --json figures.json`), detection.svg from detection.csv, which
-the simulation writes, size.svg from size.json (`size --json size.json`), and fleet.svg from fleet.jsonl, which has a line
+convergence.svg and kills.svg come from figures.json (`run --json FILE`), detection.svg from detection.csv, which
+the simulation writes, size.svg from size.json (`size --json FILE`), and fleet.svg from fleet.jsonl, which has a line
 of `unum-sim fleet --json` for each size.
 People who cannot tell red from green can tell these colours apart (Okabe and Ito's palette).
 """
@@ -20,7 +20,7 @@ matplotlib.rcParams.update({"svg.hashsalt": "unum", "svg.fonttype": "none", "fon
                             "axes.spines.top": False, "axes.spines.right": False})
 from matplotlib import pyplot  # noqa: E402 (the kind of output is chosen first)
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+RESULTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "results")
 BLUE, ORANGE, PURPLE, GREY = "#0072B2", "#D55E00", "#CC79A7", "#777777"
 
 # The Go tutorial's program on a machine of this kind: the fewest and the most seconds from a write to all nodes, by
@@ -45,12 +45,12 @@ def by_size(figures, title, name):
 
 def save(figure, name):
     figure.tight_layout()
-    figure.savefig(os.path.join(HERE, name), metadata={"Date": None})
+    figure.savefig(os.path.join(RESULTS, name), metadata={"Date": None})
     pyplot.close(figure)
 
 
 def convergence():
-    with open(os.path.join(HERE, "figures.json")) as file:
+    with open(os.path.join(RESULTS, "figures.json")) as file:
         figures = json.load(file)
     figure, axes = pyplot.subplots(figsize=(8, 4))
     unum = by_size(figures, "nodes", "/set to visible on all")
@@ -77,7 +77,7 @@ def convergence():
 
 def kills():
     """From `kill -9` to the last list that says dead: the median, and up to the worst."""
-    with open(os.path.join(HERE, "figures.json")) as file:
+    with open(os.path.join(RESULTS, "figures.json")) as file:
         figures = json.load(file)
     figure, axes = pyplot.subplots(figsize=(8, 4))
     for title, marker, colour, label in [("of Serf", "s-", ORANGE, "Serf"), ("nodes", "o-", BLUE, "Unum")]:
@@ -98,7 +98,7 @@ def kills():
 
 def detection():
     """One point for each value of a setting; a line joins those of one setting, through the defaults."""
-    with open(os.path.join(HERE, "detection.csv")) as file:
+    with open(os.path.join(RESULTS, "detection.csv")) as file:
         rows = list(csv.DictReader(file))
     figure, axes = pyplot.subplots(figsize=(8, 4.5))
     place = lambda row: (float(row["detection_99_s"]), float(row["false_suspicions_per_node_hour"]))
@@ -126,7 +126,7 @@ def detection():
 
 def size():
     """What each node spends to meet the others, and then while it is idle."""
-    with open(os.path.join(HERE, "size.json")) as file:
+    with open(os.path.join(RESULTS, "size.json")) as file:
         figures = json.load(file)
     figure, grid = pyplot.subplots(2, 2, figsize=(8, 5.5), sharex=True)
     panels = [("meet", "packets", "packets to meet"), ("meet", "processor", "processor seconds to start and meet"),
@@ -148,7 +148,7 @@ def size():
 
 def fleet():
     """How long it takes until all nodes agree again. The partition is left out, because it has 1,000 nodes at most."""
-    with open(os.path.join(HERE, "fleet.jsonl")) as file:
+    with open(os.path.join(RESULTS, "fleet.jsonl")) as file:
         runs = [json.loads(line) for line in file]
     figure, axes = pyplot.subplots(figsize=(8, 4))
     sizes = [run["nodes"] for run in runs]

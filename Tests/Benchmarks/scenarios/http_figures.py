@@ -11,7 +11,7 @@ import statistics
 import subprocess
 import time
 
-from real_requests import REQUESTS
+from scenarios.real_requests import REQUESTS
 
 ROUNDS = 7             # The machine does other things too: a median of seven survives three bad rounds.
 ROUND_SECONDS = 2      # Some 50,000 requests. A longer round is only more likely to be disturbed.

@@ -14,7 +14,7 @@ import subprocess
 import tempfile
 import time
 
-from http_figures import free_port
+from scenarios.http_figures import free_port
 
 WRITES = 30_000      # Enough to fill the trace several times.
 WATCHERS = 1000      # Nearly all that a node takes by default.

@@ -1,4 +1,4 @@
-"""A member of etcd on a host of `cluster.py`, and just enough of gRPC to ask it.
+"""A member of etcd on a host of `scenarios/cluster.py`, and just enough of gRPC to ask it.
 
 Rejected: etcd's JSON gateway, which costs it much of its speed; and a gRPC library for Python, which would be slower than etcd.
 """
@@ -7,7 +7,7 @@ import os
 import socket
 import struct
 
-from cluster import Host, address
+from scenarios.cluster import Host, address
 
 CLIENT_PORT, PEER_PORT = 2379, 2380
 PUT, RANGE, TXN, STATUS = (f"/etcdserverpb.{name}" for name in ("KV/Put", "KV/Range", "KV/Txn", "Maintenance/Status"))

@@ -19,7 +19,7 @@ import tempfile
 import time
 
 # At the end of the path, because both directories have a `faults.py`.
-sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../Harness"))
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Harness"))
 
 from unum_harness.hosts import namespaces  # noqa: E402
 

@@ -9,7 +9,7 @@ import random
 import re
 import time
 
-from cluster import Failed
+from scenarios.cluster import Failed
 
 WRITES_SECONDS = 20   # A thousand writes at 50 a second, so that one lost write in a thousand shows.
 TIMED_SECONDS = 13    # A hundred samples.

@@ -10,7 +10,7 @@ import subprocess
 import threading
 import time
 
-from cluster import Failed, Host, address, until
+from scenarios.cluster import Failed, Host, address, until
 
 
 class SerfNode(Host):
