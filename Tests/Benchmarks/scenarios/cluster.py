@@ -2,15 +2,12 @@
 
 It runs in namespaces of its own (see `prepare`). The bridge is in that network namespace and so is this
 script: its requests travel as if from another machine, and the bridge's ends of the cables count each node's traffic.
-Faults are between nodes, never between a node and this script.
 """
 
-import atexit
 import datetime
 import json
 import os
 import re
-import secrets
 import signal
 import socket
 import subprocess
@@ -18,7 +15,6 @@ import sys
 import tempfile
 import time
 
-# At the end of the path, because both directories have a `faults.py`.
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Harness"))
 
 from unum_harness.hosts import namespaces  # noqa: E402
@@ -80,21 +76,6 @@ class Host(namespaces.Host):
         """Takes the host's cable out, or puts it back."""
         subprocess.run(["ip", "link", "set", f"c{self.index}", "up" if is_in else "down"], check=True)
 
-    # What the network does to this host. It acts on incoming packets, so that each direction of a pair is lost by itself.
-
-    def filter_input(self, rule):
-        """Drops what comes from another host and matches the rule; None ends that."""
-        table = "" if rule is None else (
-            "table inet faults {\nchain input {\ntype filter hook input priority 0;\n"
-            f"iifname eth0 ip saddr != {OBSERVER} {rule} drop\n}}\n}}")
-        self.run("nft -f -", f"add table inet faults\ndelete table inet faults\n{table}\n")
-
-    def lose(self, percent):
-        self.filter_input(f"numgen random mod 100 < {percent}" if percent else None)
-
-    def cut_from(self, others):
-        self.filter_input("ip saddr { %s }" % ", ".join(address(other.index) for other in others))
-
 
 class Node(Host):
     """A host with Unum, and a connection to query it."""
@@ -103,10 +84,9 @@ class Node(Host):
 
     socket = None
 
-    # Another program than UNUM_BIN, further settings, and a header for requests.
+    # Another program than UNUM_BIN, and further settings.
     program = None
     settings = {}
-    authorization = ""
 
     def start(self, seeds):
         self.log = tempfile.TemporaryFile("w+")
@@ -124,7 +104,7 @@ class Node(Host):
         if not self.socket:
             self.socket = socket.create_connection((address(self.index), HTTP_PORT), timeout=5)
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.socket.sendall(f"GET {path} HTTP/1.1\r\nHost: {self.host}\r\n{self.authorization}\r\n".encode())
+        self.socket.sendall(f"GET {path} HTTP/1.1\r\nHost: {self.host}\r\n\r\n".encode())
 
     def answer(self):
         """Reads one answer: status and body."""
@@ -194,36 +174,6 @@ class Node(Host):
         datagrams = sum(map(int, counts))
         return datagrams, int(size.group(1)) + DATAGRAM_HEADERS * datagrams
 
-    def counter(self, name):
-        """A counter of /metrics."""
-        _, body = self.get("/metrics")
-        found = re.search(rf"(?m)^{name} (\d+)$", body)
-        if not found:
-            raise Failed(f"{self.name} has no {name}")
-        return int(found.group(1))
-
-
-class EncryptedNode(Node):
-    """The same, with a key that all such nodes share, and a token for writers."""
-
-    token = secrets.token_urlsafe(32)
-    authorization = f"Authorization: Bearer {token}\r\n"
-
-    def __init__(self, index):
-        super().__init__(index)
-        if not EncryptedNode.settings:
-            key = subprocess.run([os.environ["UNUM_BIN"], "keygen"], capture_output=True, text=True, check=True).stdout
-            EncryptedNode.settings = {"KEY_FILE": secret(key), "TOKEN_FILE": secret(f"write {self.token}\n")}
-
-
-def secret(text):
-    """A file that only its owner may read."""
-    descriptor, path = tempfile.mkstemp(prefix="unum-")
-    with os.fdopen(descriptor, "w") as file:
-        file.write(text)
-    atexit.register(os.remove, path)
-    return path
-
 
 class Cluster:
     """Nodes 0 to size - 1. All join the first two, so that either may be killed."""
@@ -246,10 +196,6 @@ class Cluster:
     def stop(self):
         for node in self.nodes:
             node.kill()
-
-    def lose(self, percent):
-        for node in self.nodes:
-            node.lose(percent)
 
     def traffic(self):
         """Ethernet bytes and packets that the nodes have sent so far, in all."""
