@@ -18,7 +18,8 @@ WORKDIR /src
 COPY Package.swift ./
 COPY Sources ./Sources
 COPY Tests ./Tests
-COPY deploy/build deploy/notices ./deploy/
+COPY deploy/build ./deploy/
+COPY deploy/packaging/notices ./deploy/packaging/
 SHELL ["/bin/bash", "-euo", "pipefail", "-c"]
 # Compiled files stay in the builder's cache, so a second build compiles only what changed. The same step copies the
 # program and its libraries' licences out, because a cache is not part of any layer; /unum keeps its symbols.
@@ -28,10 +29,10 @@ RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
     cp .build/release/unum /unum && \
     install -D --strip /unum /image/usr/bin/unum && \
     mkdir -p /image/usr/share/doc/unum && \
-    deploy/notices > /image/usr/share/doc/unum/NOTICES.txt
+    deploy/packaging/notices > /image/usr/share/doc/unum/NOTICES.txt
 # `deploy/package` takes the program and these files from the image.
 COPY LICENSE /image/usr/share/doc/unum/
-COPY deploy/unum.1 /image/usr/share/man/man1/
+COPY deploy/packaging/unum.1 /image/usr/share/man/man1/
 RUN share=/image/usr/share && \
     mkdir -p $share/bash-completion/completions $share/zsh/site-functions $share/fish/vendor_completions.d && \
     /image/usr/bin/unum --generate-completion-script bash > $share/bash-completion/completions/unum && \

@@ -1,4 +1,4 @@
-# Prometheus for the five nodes of ../compose.yaml, in the same network. Elsewhere, only the targets differ.
+# Prometheus for the five nodes of deploy/compose, in the same network. Elsewhere, only the targets differ.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s

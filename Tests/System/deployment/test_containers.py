@@ -61,7 +61,7 @@ def container():
 def compose():
     """Runs commands of compose. The project has a name of its own, because its volumes are removed at the end."""
 
-    def command(words, files="--file deploy/compose.yaml", **variables):
+    def command(words, files="--file deploy/compose/compose.yaml", **variables):
         return run(f"docker compose --project-name unum-test --progress quiet {files} {words}", env=os.environ | variables)
 
     yield command
@@ -80,7 +80,7 @@ def test_the_image_is_small_and_says_what_it_is():
 def test_the_image_has_the_manual_page_the_completions_and_certificates(container, tmp_path):
     name = container("--network none")
     run(f"docker cp {name}:/usr/share/. . && docker cp {name}:/etc/ssl/certs/ca-certificates.crt .", cwd=tmp_path)
-    assert (tmp_path / "man/man1/unum.1").read_text() == (ROOT / "deploy/unum.1").read_text()
+    assert (tmp_path / "man/man1/unum.1").read_text() == (ROOT / "deploy/packaging/unum.1").read_text()
     assert "BEGIN CERTIFICATE" in (tmp_path / "ca-certificates.crt").read_text()
     files = {"bash": "bash-completion/completions/unum", "zsh": "zsh/site-functions/_unum", "fish": "fish/vendor_completions.d/unum.fish"}
     for shell, file in files.items():
@@ -141,7 +141,7 @@ def test_compose_keeps_the_value_when_all_containers_are_killed_and_replaced_by_
 
 
 def test_compose_with_voters_counts_on_after_all_containers_are_killed(compose):
-    files = "--file deploy/compose.yaml --file deploy/compose.voters.yaml"
+    files = "--file deploy/compose/compose.yaml --file deploy/compose/compose.voters.yaml"
     for first in 42, 42 + len(PORTS):
         compose("up --detach --no-build --wait --wait-timeout 120", files)
         until(lambda: all(ask(port, "/get?linearizable") == str(first) for port in PORTS))
@@ -160,7 +160,8 @@ def test_the_prometheus_of_compose_sees_five_ready_nodes(compose):
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give keys to the containers' user")
 def test_encrypted_containers_change_their_key_and_are_still_restarted_after_a_crash(compose, tmp_path):
     # Copies, because somebody may have keys beside the originals.
-    files = " ".join(f"--file {shutil.copy(ROOT / 'deploy' / name, tmp_path)}" for name in ("compose.yaml", "compose.encrypted.yaml"))
+    files = " ".join(f"--file {shutil.copy(ROOT / 'deploy/compose' / name, tmp_path)}"
+                     for name in ("compose.yaml", "compose.encrypted.yaml"))
     run("docker run --rm unum keygen | install -D -o 10001 -m 400 /dev/stdin keys/keys", cwd=tmp_path)
     compose("up --detach --no-build --wait --wait-timeout 60 node1 node2 node3", files, CLUSTER_SIZE="3")
     share(PORTS[:3], 18)

@@ -71,7 +71,7 @@ def replacing(namespace, kind, count):
 
 def patch_pods(namespace, **fields):
     patch = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "unum"}, "spec": {"template": {"spec": fields}}}
-    namespace.edit("deploy/kubernetes/kustomization.yaml", patches=[{"patch": yaml.safe_dump(patch)}])
+    namespace.edit("deploy/kubernetes/base/kustomization.yaml", patches=[{"patch": yaml.safe_dump(patch)}])
 
 
 def sizes(namespace):
@@ -103,7 +103,7 @@ def test_voters_keep_their_counter_while_each_volume_is_replaced(namespace):
 
 def key_of_all(namespace):
     """The one key that is left in the file, which all members must use."""
-    (key,) = (namespace.directory / "deploy/kubernetes-encrypted/keys").read_text().split()
+    (key,) = (namespace.directory / "deploy/kubernetes/encrypted/keys").read_text().split()
     until(lambda: f"5 active members use {keys.name(key)}" in namespace.run("kubectl exec unum-0 -- unum keys"))
     return key
 

@@ -15,9 +15,9 @@ from conftest import is_whole
 from unum_harness.hosts.loopback import PROGRAM, ROOT, run, tool, until
 
 DEPLOY = ROOT / "deploy"
-ENCRYPTED = (DEPLOY / "kubernetes-encrypted/kustomization.yaml").read_text()
-VOTERS = (DEPLOY / "kubernetes-voters/kustomization.yaml").read_text()
-TLS = (DEPLOY / "kubernetes-tls/kustomization.yaml").read_text()
+ENCRYPTED = (DEPLOY / "kubernetes/encrypted/kustomization.yaml").read_text()
+VOTERS = (DEPLOY / "kubernetes/voters/kustomization.yaml").read_text()
+TLS = (DEPLOY / "kubernetes/tls/kustomization.yaml").read_text()
 # How long a node takes to leave once it has drained.
 LEAVING_SECONDS = 5
 
@@ -38,10 +38,10 @@ class Objects(dict):
 @pytest.fixture
 def build(tmp_path):
     """Builds an overlay, beside a copy of the base."""
-    shutil.copytree(DEPLOY / "kubernetes", tmp_path / "kubernetes")
+    shutil.copytree(DEPLOY / "kubernetes/base", tmp_path / "base")
     (overlay := tmp_path / "overlay").mkdir()
 
-    def build_overlay(text="resources: [../kubernetes]", keys="a key\n"):
+    def build_overlay(text="resources: [../base]", keys="a key\n"):
         (overlay / "kustomization.yaml").write_text(text)
         (overlay / "keys").write_text(keys)
         return Objects(run([tool("kubectl"), "kustomize", overlay]))
@@ -62,7 +62,7 @@ def test_the_manifests_fit_the_oldest_kubernetes_that_we_name_and_a_later_one(bu
 
 
 def test_the_base_has_every_manifest_and_the_image_of_this_version(base):
-    assert len(base) == len(list(DEPLOY.glob("kubernetes/*.yaml"))) - 1
+    assert len(base) == len(list(DEPLOY.glob("kubernetes/base/*.yaml"))) - 1
     assert base.container["image"] == f"unum:{run([PROGRAM, '--version'])}"
 
 
@@ -152,7 +152,7 @@ def test_two_pods_with_a_key_meet_over_ipv6(network, build):
 
 @pytest.fixture
 def services():
-    return yaml.safe_load((DEPLOY / "compose.yaml").read_text())["services"]
+    return yaml.safe_load((DEPLOY / "compose/compose.yaml").read_text())["services"]
 
 
 def test_each_node_of_compose_knows_the_size_gets_the_keys_and_has_a_volume_of_its_own_or_none(services):
@@ -166,11 +166,11 @@ def test_each_node_of_compose_knows_the_size_gets_the_keys_and_has_a_volume_of_i
         assert [volume.split(":")[1] for volume in node.get("volumes", [])] == [directory] * bool(directory)
     volumes = [volume for node in nodes.values() for volume in node.get("volumes", [])]
     assert len(set(volumes)) == len(volumes)
-    assert yaml.safe_load((DEPLOY / "compose.encrypted.yaml").read_text())["services"].keys() == nodes.keys()
+    assert yaml.safe_load((DEPLOY / "compose/compose.encrypted.yaml").read_text())["services"].keys() == nodes.keys()
 
 
 def test_each_node_of_compose_gets_the_same_voters_and_those_have_volumes(services):
-    variant = yaml.safe_load((DEPLOY / "compose.voters.yaml").read_text())["services"]
+    variant = yaml.safe_load((DEPLOY / "compose/compose.voters.yaml").read_text())["services"]
     assert variant.keys() == {name for name, service in services.items() if service["image"] == "unum"}
     (voters,) = {service["environment"]["VOTERS"] for service in variant.values()}
     assert set(voters.split(",")) <= {service.get("hostname") for service in services.values() if service.get("volumes")}
@@ -182,6 +182,6 @@ def test_only_this_machine_reaches_the_ports_of_compose_and_every_service_has_li
         assert all(service.get(limit) for limit in ("pids_limit", "mem_limit", "logging", "read_only", "cap_drop"))
 
 
-@pytest.mark.parametrize("path", ["deploy/keys", "deploy/kubernetes-encrypted/keys"])
+@pytest.mark.parametrize("path", ["deploy/compose/keys", "deploy/kubernetes/encrypted/keys"])
 def test_keys_are_neither_committed_nor_sent_to_the_builder_of_images(path):
     assert path in (ROOT / ".dockerignore").read_text().split() and f"/{path}" in (ROOT / ".gitignore").read_text().split()

@@ -104,7 +104,7 @@ def test_a_linked_package_without_a_licence_fails_the_build(tmp_path):
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True)
         (tmp_path / name).write_text(text)
-    done = subprocess.run([ROOT / "deploy/notices", tmp_path], capture_output=True, text=True)
+    done = subprocess.run([ROOT / "deploy/packaging/notices", tmp_path], capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (1, "") and "secret is linked in, but has no licence file" in done.stderr
 
 

@@ -33,7 +33,7 @@ def test_the_recipes_manifests_are_valid(version):
 def test_the_sidecars_pod_waits_for_the_value_follows_it_and_stops(network, tmp_path):
     pod = yaml.safe_load(MANIFEST.read_text())["spec"]["template"]["spec"]
     (sidecar, waiter), (application,) = pod["initContainers"], pod["containers"]
-    service = yaml.safe_load((ROOT / "deploy/kubernetes/service.yaml").read_text())
+    service = yaml.safe_load((ROOT / "deploy/kubernetes/base/service.yaml").read_text())
     port = service["spec"]["ports"][0]["port"]
     assert sidecar["image"] == f"unum:{run([PROGRAM, '--version'])}" and sidecar["restartPolicy"] == "Always"
     (directory,) = {mount["mountPath"] for one in (sidecar, waiter, application) for mount in one["volumeMounts"]}

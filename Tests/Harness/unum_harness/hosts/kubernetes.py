@@ -41,7 +41,7 @@ class Namespace:
         """Puts the image's name where the documents say, and gives the reader a `unum` that comes from the same image."""
         shutil.copytree(ROOT / "deploy", deploy := self.directory / "deploy", ignore=shutil.ignore_patterns("keys", ".build*"))
         name, _, tag = IMAGE.rpartition(":")
-        self.edit("deploy/kubernetes/kustomization.yaml", images=[{"name": "unum", "newName": name, "newTag": tag}])
+        self.edit("deploy/kubernetes/base/kustomization.yaml", images=[{"name": "unum", "newName": name, "newTag": tag}])
         for recipe in deploy.glob("examples/*/deployment.yaml"):
             recipe.write_text(re.sub(r"image: unum:\S+", f"image: {IMAGE}", recipe.read_text()))
         (program := self.directory / "unum").write_text(f'#!/bin/sh\nexec docker run --rm --network none {IMAGE} "$@"\n')

@@ -1,4 +1,4 @@
-# kubectl apply -k deploy/kubernetes
+# kubectl apply -k deploy/kubernetes/base
 #
 # A base for overlays; deploy/README.md shows one that changes the image's name, the number of nodes and the namespace.
 # A second cluster needs a namespace of its own: names, labels and the cluster's name are the same in all.

@@ -30,6 +30,6 @@ contents:
   - {src: files/share/fish/vendor_completions.d/unum.fish, dst: /usr/share/fish/vendor_completions.d/}
   - {src: files/share/zsh/site-functions/_unum, dst: /usr/share/zsh/vendor-completions/}
 scripts:
-  postinstall: deploy/package.d/postinst
-  preremove: deploy/package.d/prerm
-  postremove: deploy/package.d/postrm
+  postinstall: deploy/packaging/postinst
+  preremove: deploy/packaging/prerm
+  postremove: deploy/packaging/postrm

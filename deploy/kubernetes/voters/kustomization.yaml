@@ -1,17 +1,16 @@
-# The cluster of deploy/kubernetes with agreed writes: three pods, which all vote.
+# The cluster of deploy/kubernetes/base with agreed writes: three pods, which all vote.
 #
-#   kubectl apply -k deploy/kubernetes-voters
+#   kubectl apply -k deploy/kubernetes/voters
 #
 # A StatefulSet gives a voter what it needs: a name and a disk that outlive the pod. The probes stay as they are. A pod
 # is ready without a quorum of the voters, so the service still answers plain reads then. Only a pod with a new
 # disk is not ready until the others add it as a voter, so a rollout cannot replace two disks at once. The pods of
 # a new cluster still meet, because they start in parallel, and the seeds' name includes those that are not ready.
 #
-# For a key, name ../kubernetes-encrypted under `resources`. Without one, any member can impersonate a voter that is
-# down.
+# For a key, name ../encrypted under `resources`. Without one, any member can impersonate a voter that is down.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [../kubernetes]
+resources: [../base]
 # Kubernetes spreads all pods alike. With more pods than voters, two voters may share a zone or a machine.
 replicas:
   - name: unum

@@ -1,8 +1,8 @@
 # Gossip encryption for the nodes of compose.yaml: only nodes that have the key take part, and
 # nobody else can read their datagrams. As root:
 #
-#   docker run --rm unum keygen | install -D -o 10001 -m 400 /dev/stdin deploy/keys/keys
-#   docker compose -f deploy/compose.yaml -f deploy/compose.encrypted.yaml up --build --wait
+#   docker run --rm unum keygen | install -D -o 10001 -m 400 /dev/stdin deploy/compose/keys/keys
+#   docker compose -f deploy/compose/compose.yaml -f deploy/compose/compose.encrypted.yaml up --build --wait
 #
 # 10001 is the user of the image. A node refuses a file that everybody may read.
 

@@ -1,8 +1,9 @@
 # Agreed writes for the nodes of compose.yaml: the first three vote, and the others forward their writes to them.
 #
-#   docker compose -f deploy/compose.yaml -f deploy/compose.voters.yaml up --build --wait
+#   docker compose -f deploy/compose/compose.yaml -f deploy/compose/compose.voters.yaml up --build --wait
 #
-# Add `-f deploy/compose.encrypted.yaml` for a key. Without one, any member can impersonate a voter that is down.
+# Add `-f deploy/compose/compose.encrypted.yaml` for a key. Without one, any member can impersonate a voter that is
+# down.
 
 # A cluster with voters is another cluster, so it gets volumes of its own.
 name: unum-voters

@@ -1,15 +1,13 @@
-# The cluster of deploy/kubernetes with encrypted datagrams: only nodes that have the key take part, and nobody else can
-# read their datagrams.
+# The cluster of deploy/kubernetes/base with encrypted datagrams: only nodes that have the key take part, and nobody
+# else can read their datagrams.
 #
-#   unum keygen | install -m 600 /dev/stdin deploy/kubernetes-encrypted/keys
-#   kubectl apply -k deploy/kubernetes-encrypted
+#   unum keygen | install -m 600 /dev/stdin deploy/kubernetes/encrypted/keys
+#   kubectl apply -k deploy/kubernetes/encrypted
 #
 # Git ignores the file `keys`. deploy/README.md says how to change the key.
-#
-# This folder is next to its base, not in it, because kustomize refuses a base that contains the overlay.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [../kubernetes]
+resources: [../base]
 secretGenerator:
   # The Secret's name gets a hash of the keys. So new keys change the pods, and Kubernetes restarts them one by one.
   # With a fixed name, pods would follow the file without a restart, but `kubectl rollout status` could not tell when

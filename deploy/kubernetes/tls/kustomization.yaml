@@ -1,14 +1,14 @@
-# The cluster of deploy/kubernetes, whose service also speaks TLS, on port 443.
+# The cluster of deploy/kubernetes/base, whose service also speaks TLS, on port 443.
 #
 #   kubectl create secret tls unum-tls --cert tls.crt --key tls.key
-#   kubectl apply -k deploy/kubernetes-tls
+#   kubectl apply -k deploy/kubernetes/tls
 #
 # The Secret has a fixed name, so that cert-manager can write it too, and pods follow a renewal without a restart.
 #
-# For a key or for voters, name ../kubernetes-encrypted or ../kubernetes-voters under `resources`.
+# For a key or for voters, name ../encrypted or ../voters under `resources`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [../kubernetes]
+resources: [../base]
 patches:
   - patch: |
       kind: StatefulSet

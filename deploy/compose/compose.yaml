@@ -1,10 +1,11 @@
 # Five nodes of Unum on one network, on http://localhost:8080 to 8084, for this machine only: anyone who reaches a node
 # can write.
 #
-#   docker compose -f deploy/compose.yaml up --build --wait
-#   CLUSTER_SIZE=10 docker compose -f deploy/compose.yaml up --wait --scale more=5
-#                                                                     five more, without published ports
-#   docker compose -f deploy/compose.yaml down                        stops all; add --volumes to forget the value, too
+#   docker compose -f deploy/compose/compose.yaml up --build --wait
+#   CLUSTER_SIZE=10 docker compose -f deploy/compose/compose.yaml up --wait --scale more=5
+#   docker compose -f deploy/compose/compose.yaml down
+#
+# The second command adds five nodes without published ports. The third stops all; add --volumes to forget the value.
 #
 # With `--profile monitoring` before `up` and `down`, they also start and stop Prometheus, on http://localhost:9090.
 #
@@ -51,7 +52,7 @@ x-node: &node
 services:
   node1:
     <<: *node
-    build: ..
+    build: ../..
     hostname: node1
     ports: ["127.0.0.1:8080:8080"]
     volumes: ["node1:/data"]
@@ -95,7 +96,7 @@ services:
     # Without this it starts a thread for each processor, and large machines have more than 64.
     environment: {GOMAXPROCS: "2"}
     ports: ["127.0.0.1:9090:9090"]
-    volumes: ["./monitoring:/etc/prometheus:ro", "prometheus:/prometheus"]
+    volumes: ["../monitoring:/etc/prometheus:ro", "prometheus:/prometheus"]
     healthcheck:
       test: [CMD, wget, -q, -O, /dev/null, "http://localhost:9090/-/ready"]
       interval: 2s
