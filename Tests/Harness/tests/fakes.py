@@ -13,7 +13,7 @@ import threading
 import time
 
 from unum_harness.chaos import keys
-from unum_harness.chaos.engine import UDP_PORT, Engine
+from unum_harness.chaos.engines.base import UDP_PORT, Engine
 
 FIRST = (0, 42)
 # How long a node that is asked to stop still takes writes.

@@ -12,7 +12,7 @@ from unittest import mock
 import pytest
 
 import fakes
-from unum_harness.chaos import client
+from unum_harness.chaos import queries
 from unum_harness.chaos.bounds import Bounds
 from unum_harness.chaos.plan import Step
 from unum_harness.chaos.run import Run
@@ -135,12 +135,12 @@ def test_a_process_that_ends_by_itself_is_not_the_bug_that_was_asked_for(chaos):
 
 
 def test_watchers_that_never_get_through_are_no_success(chaos):
-    run, events = chaos(bounds=SMALL, patch={"client.watch": mock.Mock(side_effect=client.Refused)})
+    run, events = chaos(bounds=SMALL, patch={"queries.watch": mock.Mock(side_effect=queries.Refused)})
     assert verdict(run)[0] != HELD and "FAILURE only 0 events of the watcher that got fewest" in events
 
 
 @pytest.mark.parametrize("why, how", [
-    ("the thread of writer . died: .*no such thing", {"patch": {"client.write": mock.Mock(side_effect=RuntimeError("no such thing"))}}),
+    ("the thread of writer . died: .*no such thing", {"patch": {"queries.write": mock.Mock(side_effect=RuntimeError("no such thing"))}}),
     ("fewer than", {"patch": {"watch.READ_INTERVAL": 100}}),
     # The nodes still get the writes of the last restarts, which prove nothing about the faults.
     ("only 0 acknowledged writes", {"patch": {"watch.WRITE_INTERVAL": 100}}),

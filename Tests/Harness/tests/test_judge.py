@@ -8,10 +8,10 @@ from unittest import mock
 
 import pytest
 
-from unum_harness.chaos import client, plan
+from unum_harness.chaos import plan, queries
 from unum_harness.chaos.bounds import Bounds
-from unum_harness.chaos.docker_engine import DockerEngine
-from unum_harness.chaos.engine import SEEDS, Engine
+from unum_harness.chaos.engines.base import SEEDS, Engine
+from unum_harness.chaos.engines.docker import DockerEngine
 from unum_harness.chaos.judge import Judge, Observation, Streak
 from unum_harness.chaos.keys import Keys, name
 from unum_harness.chaos.truth import CHANGING, DOWN, NEVER, PAUSED, TOGETHER, UP, Truth
@@ -378,7 +378,7 @@ class TestJudge:
         self.truth.change(0, PAUSED, 5.0)
         self.truth.change(1, UP, 6.0)
         self.truth.change(0, UP, 20.0)
-        self.write(20.1, client.Refused())
+        self.write(20.1, queries.Refused())
         self.ask(25.9, 503, [self.PEER])
         assert self.found == []
         self.ask(26.1, 503, [self.PEER])
@@ -388,26 +388,26 @@ class TestJudge:
         self.judge.wrote(0, self.truth.view()[0], required, 5, answer, now, now)
 
     def test_a_node_with_a_value_on_its_disk_may_wait_for_a_majority_too(self):
-        self.write(20.0, client.Refused(), required=(7, 5))
+        self.write(20.0, queries.Refused(), required=(7, 5))
         assert self.found == []
 
     def test_a_process_that_has_had_a_majority_since_its_start_refuses_no_write(self):
         self.truth.change(1, UP, 0.0)
-        self.write(1.0, client.Refused())
+        self.write(1.0, queries.Refused())
         assert self.found == ["refused"]
 
     def test_a_process_that_was_ready_refuses_no_write_that_began_later(self):
         self.truth.change(1, UP, 5.0)
         self.ask(5.5, members=[self.PEER])
-        self.write(5.4, client.Refused())
+        self.write(5.4, queries.Refused())
         assert self.found == []
-        self.write(5.6, client.Refused())
+        self.write(5.6, queries.Refused())
         assert self.found == ["refused"]
 
     def test_a_new_process_may_wait_though_the_one_before_it_was_ready(self):
         self.ask(1.0)
         self.truth.change(0, UP, 2.0, new_process=True)
-        self.write(3.0, client.Refused())
+        self.write(3.0, queries.Refused())
         assert self.found == []
 
     def test_the_time_without_a_majority_does_not_count_after_a_heal(self):
@@ -423,27 +423,27 @@ class TestJudge:
     def test_a_new_process_that_has_missed_a_change_of_keys_may_wait_until_it_has_them(self):
         self.truth.change(1, UP, 0.0)
         self.truth.note_old_keys({0}, 1.0)
-        self.write(20.0, client.Refused())
+        self.write(20.0, queries.Refused())
         self.truth.note_old_keys(set(), 20.0)
-        self.write(25.9, client.Refused())
+        self.write(25.9, queries.Refused())
         assert self.found == []
-        self.write(26.2, client.Refused())
+        self.write(26.2, queries.Refused())
         assert self.found == ["refused"]
 
     def test_a_node_without_a_value_may_wait_for_a_majority_but_no_longer(self):
         self.ask(1.0, 503)
         self.ask(20.0, 503)
-        self.write(20.0, client.Refused())
+        self.write(20.0, queries.Refused())
         self.truth.change(1, UP, 20.0)
         self.ask(20.1, 503, [self.PEER])
-        self.write(25.9, client.Refused())
+        self.write(25.9, queries.Refused())
         assert self.found == []
         self.ask(26.2, 503, [self.PEER])
-        self.write(26.2, client.Refused())
+        self.write(26.2, queries.Refused())
         assert self.found == ["unready", "refused"]
 
     def fail_to_read(self, now, required=None, **others):
-        self.judge.observe(Observation(0, self.truth.view(), required, client.Refused(), ready=503, **others), now)
+        self.judge.observe(Observation(0, self.truth.view(), required, queries.Refused(), ready=503, **others), now)
 
     def test_a_node_without_a_value_may_refuse_reads_as_long_as_writes(self):
         self.fail_to_read(20.0)
@@ -466,15 +466,15 @@ class TestJudge:
 
     def test_a_node_without_a_value_answers_all_else(self):
         self.fail_to_read(1.0, live=503)
-        self.fail_to_read(2.0, failure=client.Unanswered())
-        self.fail_to_read(7.0, failure=client.Unanswered())
+        self.fail_to_read(2.0, failure=queries.Unanswered())
+        self.fail_to_read(7.0, failure=queries.Unanswered())
         assert self.found == ["unready", "silent"]
 
-    @pytest.mark.parametrize("members", [[[]], client.Unanswered])
+    @pytest.mark.parametrize("members", [[[]], queries.Unanswered])
     def test_a_node_that_waits_may_not_contradict_itself(self, members):
         watch = Watch(mock.Mock(count=2), self.truth, self.judge, mock.Mock(), seed=1)
         watch.reading_ends.wait = mock.Mock(side_effect=[False, True])
-        with mock.patch.multiple(client, stamp=mock.Mock(side_effect=client.Contradiction), members=mock.Mock(side_effect=members),
+        with mock.patch.multiple(queries, stamp=mock.Mock(side_effect=queries.Contradiction), members=mock.Mock(side_effect=members),
                                  ask=lambda *_: (200, {}, "")):
             watch._read(0)
         assert self.found == ["invented"]
@@ -509,7 +509,7 @@ class TestKeys:
     @pytest.fixture(autouse=True)
     def three_nodes_with_a_key(self, tmp_path, monkeypatch):
         self.engine = FilesEngine(tmp_path)
-        monkeypatch.setattr("client.ask", mock.Mock(return_value=(200, {}, "")))
+        monkeypatch.setattr("queries.ask", mock.Mock(return_value=(200, {}, "")))
         self.truth, self.report = Truth(3, BOUND, HANDOVER), mock.Mock()
         self.keys = Keys(self.engine, self.truth, self.report, BOUND, pace=100)
         self.keys.hand_out()
@@ -559,7 +559,7 @@ class TestKeys:
     ("ERROR: ld.so: object '/clock/libfaketime.so' cannot be preloaded: ignored.\nunum: HTTP_ADDR=none: this is not an address", False),
 ])
 def test_containers_get_a_wrong_clock_only_if_the_program_is_seen_to_run_with_the_library(tmp_path, said, has_clock):
-    with mock.patch("unum_harness.tools.clock.library", return_value=__file__), mock.patch("unum_harness.chaos.docker_engine.command", return_value=said):
+    with mock.patch("unum_harness.tools.clock.library", return_value=__file__), mock.patch("unum_harness.chaos.engines.docker.command", return_value=said):
         assert ("skew" not in DockerEngine(1, "unum", tmp_path).cannot()) == has_clock
 
 

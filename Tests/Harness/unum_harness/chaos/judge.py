@@ -12,8 +12,8 @@ import statistics
 import threading
 from dataclasses import dataclass
 
-from unum_harness.chaos import client
-from unum_harness.chaos.engine import UDP_PORT
+from unum_harness.chaos import queries
+from unum_harness.chaos.engines.base import UDP_PORT
 from unum_harness.chaos.truth import CHANGING, DOWN, NEVER, UP
 
 # The stamp that every cluster begins with.
@@ -29,7 +29,7 @@ class Observation:
     states: list
     required: tuple
     # The stamp, or why /get gave none.
-    stamp: tuple | client.Unanswered = FIRST
+    stamp: tuple | queries.Unanswered = FIRST
     members: tuple = ()
     live: int = 200
     ready: int = 200
@@ -122,11 +122,11 @@ class Judge:
     def wrote(self, node, before, required, value, answer, asked, now):
         """A write was answered with a stamp, or with an error. `before` is the node's state when it was asked."""
         is_settled = self.truth.view()[node].epoch == before.epoch
-        if isinstance(answer, client.Unanswered):
+        if isinstance(answer, queries.Unanswered):
             if self._may_wait(node, asked):
                 return
             # A process that starts or wakes up may need a moment until it answers. But once it does, it takes writes.
-            if is_settled and (isinstance(answer, client.Refused) or asked - before.since >= self.bounds.answer):
+            if is_settled and (isinstance(answer, queries.Refused) or asked - before.since >= self.bounds.answer):
                 self.violation("refused", f"n{node + 1} is {before} and took no write: {answer}")
             return
         if answer[1] != value or not self.written.can_be(answer):
@@ -155,7 +155,7 @@ class Judge:
             return
         check = lambda what, kind, since, is_right, text, bound: self._check(
             (node, what), kind, state.epoch, since, is_right, now, f"n{node + 1} {text}", bound)
-        if isinstance(observation.stamp, client.Contradiction):
+        if isinstance(observation.stamp, queries.Contradiction):
             self.observations[node] += 1
             return self._tell_once("invented", node, "contradiction", f"n{node + 1} contradicts itself: {observation.stamp}")
         has_stamp = isinstance(observation.stamp, tuple)

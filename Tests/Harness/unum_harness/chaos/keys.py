@@ -11,7 +11,7 @@ import re
 import threading
 import time
 
-from unum_harness.chaos import client
+from unum_harness.chaos import queries
 from unum_harness.chaos.truth import DOWN, PAUSED, UP
 
 # How often we check whether the nodes have loaded their keys.
@@ -82,6 +82,6 @@ class Keys:
     def _listens(self, node):
         """Whether the node is ready for SIGHUP, which would end a process that has only just started."""
         try:
-            return client.ask(self.engine.client_address(node), "/livez")[0] == 200
-        except client.Unanswered:
+            return queries.ask(self.engine.client_address(node), "/livez")[0] == 200
+        except queries.Unanswered:
             return False

@@ -7,8 +7,8 @@ import shutil
 import time
 import traceback
 
-from unum_harness.chaos import client, plan
-from unum_harness.chaos.engine import EngineError
+from unum_harness.chaos import plan, queries
+from unum_harness.chaos.engines.base import EngineError
 from unum_harness.chaos.faults import Faults
 from unum_harness.chaos.judge import FIRST, Judge
 from unum_harness.chaos.keys import Keys
@@ -206,8 +206,8 @@ class Run:
         """What these nodes hold; something less than any stamp for one that does not answer."""
         for node in nodes:
             try:
-                yield client.stamp(self.engine.client_address(node))
-            except client.Unanswered:
+                yield queries.stamp(self.engine.client_address(node))
+            except queries.Unanswered:
                 yield (-1, 0)
 
     def _is_agreed(self):
@@ -223,10 +223,10 @@ class Run:
         try:
             for node in range(self.engine.count):
                 address = self.engine.client_address(node)
-                alive = {it["address"] for it in client.members(address) if it["status"] == "alive"}
-                if not wanted <= alive or client.ask(address, "/readyz")[0] != 200:
+                alive = {it["address"] for it in queries.members(address) if it["status"] == "alive"}
+                if not wanted <= alive or queries.ask(address, "/readyz")[0] != 200:
                     return False
-        except client.Unanswered:
+        except queries.Unanswered:
             return False
         return True
 
@@ -235,9 +235,9 @@ class Run:
         wanted = {(address, self.final) for address in self.judge.by_address}
         try:
             return all(
-                wanted <= {(it["address"], (it["generation"], it["value"])) for it in client.members(address)}
+                wanted <= {(it["address"], (it["generation"], it["value"])) for it in queries.members(address)}
                 for address in map(self.engine.client_address, range(self.engine.count)))
-        except client.Unanswered:
+        except queries.Unanswered:
             return False
 
     def _check_logs(self):
@@ -270,8 +270,8 @@ class Run:
         for node in range(self.engine.count):
             try:
                 if not (path := self.engine.path(node, "trace")).exists():
-                    path.write_text(client.trace(self.engine.client_address(node)))
-            except client.Unanswered as error:
+                    path.write_text(queries.trace(self.engine.client_address(node)))
+            except queries.Unanswered as error:
                 self.report.say(f"no trace of n{node + 1}: {error}")
 
     def close(self, keep):

@@ -8,7 +8,7 @@ import contextlib
 import math
 import time
 
-from unum_harness.chaos import client, ledger, voters
+from unum_harness.chaos import ledger, queries, voters
 from unum_harness.chaos.bounds import Bounds
 from unum_harness.chaos.judge import Judge
 from unum_harness.chaos.report import Report
@@ -51,7 +51,7 @@ class ServiceJudge(Judge):
     outage_ends = -math.inf
 
     def wrote(self, node, before, required, value, answer, asked, now):
-        if not isinstance(answer, client.Unanswered) or asked > self.outage_ends:
+        if not isinstance(answer, queries.Unanswered) or asked > self.outage_ends:
             super().wrote(node, before, required, value, answer, asked, now)
 
     def observe(self, observation, now):
@@ -94,8 +94,8 @@ class Clients(contextlib.AbstractContextManager):
 
     def stamp(self, address):
         """None without an answer."""
-        with contextlib.suppress(client.Unanswered):
-            return self.namespace.as_client(client.stamp, address)
+        with contextlib.suppress(queries.Unanswered):
+            return self.namespace.as_client(queries.stamp, address)
 
     def await_writes(self):
         enough = self.acknowledged() + LEAST_WRITES
@@ -112,8 +112,8 @@ class Clients(contextlib.AbstractContextManager):
         addresses = set(self.namespace.pods().values())
 
         def alive(address):
-            with contextlib.suppress(client.Unanswered):
-                members = self.namespace.as_client(client.members, (address, 8080))
+            with contextlib.suppress(queries.Unanswered):
+                members = self.namespace.as_client(queries.members, (address, 8080))
                 return {member["address"].rpartition(":")[0] for member in members if member["status"] == "alive"}
 
         self._await("all pods know each other", lambda: all(alive(one) == addresses for one in addresses), BOUNDS.start)

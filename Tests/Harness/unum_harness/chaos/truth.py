@@ -21,7 +21,7 @@ import bisect
 import threading
 from dataclasses import dataclass, field, replace
 
-from unum_harness.chaos.engine import SEEDS
+from unum_harness.chaos.engines.base import SEEDS
 
 UP, DOWN, PAUSED, CHANGING = "up", "down", "paused", "changing"
 # The side of a node that no cut keeps from the others. Nodes that are cut off together share another number.

@@ -10,7 +10,7 @@ import random
 import threading
 import time
 
-from unum_harness.chaos import client, ledger, plan
+from unum_harness.chaos import ledger, plan, queries
 from unum_harness.chaos.faults import Faults
 from unum_harness.chaos.judge import FIRST
 from unum_harness.chaos.ledger import ADD, BIT, DONE, MISMATCH, NOT_APPLIED, PLAIN_READ, READ, SWAP, TIMED, UNKNOWN, Entry, has_timer
@@ -153,12 +153,12 @@ class Clients:
         path, method = _path(kind, argument), "GET" if kind in (READ, PLAIN_READ) else "POST"
         fields = expected and {"If-Match": f'"{".".join(map(str, expected))}"'}
         try:
-            status, headers, text = client.ask(self.engine.client_address(node), path, method, client.WRITE_TIMEOUT, fields=fields)
-        except client.Unanswered as error:
+            status, headers, text = queries.ask(self.engine.client_address(node), path, method, queries.WRITE_TIMEOUT, fields=fields)
+        except queries.Unanswered as error:
             return NOT_APPLIED if isinstance(error.__cause__, ConnectionRefusedError) else UNKNOWN, None
         if status in (503, 504):
             return NOT_APPLIED if status == 503 else UNKNOWN, None
-        tag = client.tag(headers)
+        tag = queries.tag(headers)
         said = f"n{node + 1} answered {method} {path} with {status}, {headers.get('ETag')}, {text[:80]!r}"
         if not tag or status not in (200, 412 if expected else 409 if kind in (ADD, BIT) and has_timer(tag) else 200):
             self.report.violation("refused", said)

@@ -4,7 +4,7 @@ import random
 import threading
 import time
 
-from unum_harness.chaos import client
+from unum_harness.chaos import queries
 from unum_harness.chaos.judge import FIRST, Observation
 from unum_harness.chaos.truth import UP
 
@@ -64,15 +64,15 @@ class Watch:
                 continue
             required = self.truth.required(node, time.monotonic())
             try:
-                stamp = client.stamp(address)
-            except client.Unanswered as error:
+                stamp = queries.stamp(address)
+            except queries.Unanswered as error:
                 stamp = error
             try:
-                members = client.members(address)
-                live, _, _ = client.ask(address, "/livez")
-                ready, _, why = client.ask(address, "/readyz")
+                members = queries.members(address)
+                live, _, _ = queries.ask(address, "/livez")
+                ready, _, why = queries.ask(address, "/readyz")
                 observation = Observation(node, states, required, stamp, members, live, ready, why.strip())
-            except client.Unanswered as error:
+            except queries.Unanswered as error:
                 observation = Observation(node, states, required, stamp, failure=error)
             self.judge.observe(observation, time.monotonic())
 
@@ -87,12 +87,12 @@ class Watch:
             leaves = time.monotonic() + rng.uniform(0, 2 * STAY) / self.pace
             stays = lambda: not self.reading_ends.is_set() and (self.writing_ends.is_set() or time.monotonic() < leaves)
             try:
-                for stamp in client.watch(self.engine.client_address(node), self.seen[number], stays):
+                for stamp in queries.watch(self.engine.client_address(node), self.seen[number], stays):
                     self.judge.sent(node, number, self.seen[number], stamp)
                     self.seen[number] = stamp
                     self.events[number] += 1
                 self.hops[number] += not self.writing_ends.is_set()
-            except client.Unanswered:
+            except queries.Unanswered:
                 pass
             living = [other for other, state in enumerate(self.truth.view()) if state.name == UP]
             node = rng.choice([other for other in living if other != node] or living or [node])
@@ -122,11 +122,11 @@ class Watch:
         required = self.truth.required(node, asked)
         self.judge.written.attempt(value)
         try:
-            answer = client.write(self.engine.client_address(node), value)
-        except client.Unanswered as error:
+            answer = queries.write(self.engine.client_address(node), value)
+        except queries.Unanswered as error:
             answer = error
         self.judge.wrote(node, before, required, value, answer, asked, time.monotonic())
-        return None if isinstance(answer, client.Unanswered) else answer
+        return None if isinstance(answer, queries.Unanswered) else answer
 
     def write_during(self, act, node):
         """Writes to a node before and while something is done to it; returns the last stamp that the node confirmed.
@@ -134,7 +134,7 @@ class Watch:
         A process that has only just started may not listen yet. Then it could not be asked to do anything either.
         """
         confirmed, is_done = [], threading.Event()
-        deadline = time.monotonic() + client.WRITE_TIMEOUT
+        deadline = time.monotonic() + queries.WRITE_TIMEOUT
         while not any(confirmed) and time.monotonic() < deadline:
             confirmed.append(self.write(node, _value(self.last_values)))
             time.sleep(LAST_WRITES_INTERVAL / self.pace)

@@ -7,7 +7,7 @@ import os
 import signal
 import subprocess
 
-from unum_harness.chaos.engine import HTTP_PORT, STOP_SECONDS, Engine, EngineError, command
+from unum_harness.chaos.engines.base import HTTP_PORT, STOP_SECONDS, Engine, EngineError, command
 from unum_harness.hosts import namespaces
 from unum_harness.tools import clock
 

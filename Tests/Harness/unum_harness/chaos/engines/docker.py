@@ -5,7 +5,7 @@ import json
 import socket
 import uuid
 
-from unum_harness.chaos.engine import HTTP_PORT, STOP_SECONDS, Engine, EngineError, command
+from unum_harness.chaos.engines.base import HTTP_PORT, STOP_SECONDS, Engine, EngineError, command
 from unum_harness.tools import clock
 
 # Networks of other runs may be in the way, so we try this many subnets.

@@ -1,0 +1,1 @@
+"""What runs the nodes of a run, and breaks them."""
