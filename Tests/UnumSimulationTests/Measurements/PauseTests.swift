@@ -1,5 +1,5 @@
 // A process is paused for three seconds, declared dead by all, and resumes: how soon is it back on all lists?
-// `Tests/Benchmarks/run --faults` measures that on real processes; here it is at the worst moment.
+// The pause comes at the worst moment.
 
 import Testing
 import UnumCore
