@@ -3,17 +3,17 @@
 import UnumCore
 import UnumSimulation
 
-enum DatagramPlants {
-  static let all: [Plant] = ofDatagrams + ofTime
+enum DatagramBugs {
+  static let all: [PlantedBug] = ofDatagrams + ofTime
 
-  private static let ofDatagrams: [Plant] = [
-    Plant("a datagram goes to port 0", .datagramSize, onlyIt: true) { bug in
+  private static let ofDatagrams: [PlantedBug] = [
+    PlantedBug("a datagram goes to port 0", .datagramSize, onlyIt: true) { bug in
       bug.plant { _, effects in
         guard effects.contains(where: \.isPublish) else { return effects }
         return effects + [.send([UInt8](repeating: 0, count: 64), to: Host.address(inSlot: 0).with(port: 0))]
       }
     },
-    Plant("the room for the encryption overhead is used", .datagramSize) { bug in
+    PlantedBug("the room for the encryption overhead is used", .datagramSize) { bug in
       bug.plant { _, effects in
         effects.map { effect in
           guard case .send(let bytes, let to) = effect else { return effect }
@@ -22,7 +22,7 @@ enum DatagramPlants {
         }
       }
     },
-    Plant("an unverified peer is answered at full length", .noAmplification, under: [.lies], onlyIt: true) { bug in
+    PlantedBug("an unverified peer is answered at full length", .noAmplification, under: [.lies], onlyIt: true) { bug in
       bug.plant { event, effects in
         guard let unverifiedPeer = event.unverifiedPeer else { return effects }
         return effects.map { effect in
@@ -32,7 +32,7 @@ enum DatagramPlants {
         }
       }
     },
-    Plant(
+    PlantedBug(
       "what decryption rejects is read all the same", .encryptionHolds, under: [.lies, .partition, .writes],
       for: .seconds(30),
       isEncrypted: true, onlyIt: true
@@ -40,26 +40,29 @@ enum DatagramPlants {
       var cookies = SeenCookies()
       var newest: Message?
       bug.event = { host, event in
-        if let message = event.message?.message, message.sender.address != Host.address(inSlot: Plant.place),
+        if let message = event.message?.message, message.sender.address != Host.address(inSlot: PlantedBug.place),
           newest.map({ $0.stamp < message.stamp }) ?? true
         {
           newest = message
         }
-        guard host == Plant.place, var told = newest else { return event }
+        guard host == PlantedBug.place, var told = newest else { return event }
         told.sender.cookie = cookies.cookie(of: told.sender.address, after: event)
         guard case .dropped = event, told.sender.cookie != 0 else { return event }
         (told.body, told.rumours, told.nonce, told.paddedSize) = (.gossip, [], 0, 0)
         return .received(Wire.encode(told, cluster: Hash.of(Settings().cluster)), from: told.sender.address)
       }
     },
-    Plant("any node that is mentioned gets the value at once", .reachedBeforeUsed, under: [.forgeries], onlyIt: true) {
+    PlantedBug(
+      "any node that is mentioned gets the value at once", .reachedBeforeUsed, under: [.forgeries], onlyIt: true
+    ) {
       bug in
       bug.plant { event, effects in
         let told = event.message?.message.rumours.map(\.address).filter { Host.slot(of: $0) == nil } ?? []
         return effects + told.map { .notify(.member($0, http: $0), .initial, .unknown) }
       }
     },
-    Plant("the address that an unverified peer claims gets a ping each time", .reachedBeforeUsed, under: [.flood]) {
+    PlantedBug("the address that an unverified peer claims gets a ping each time", .reachedBeforeUsed, under: [.flood])
+    {
       bug in
       bug.effects = { _, event, effects in
         guard let (message, from) = event.message, message.sender.address != from,
@@ -68,11 +71,11 @@ enum DatagramPlants {
         return effects + [.send([UInt8](repeating: 0, count: 90), to: message.sender.address)]
       }
     },
-    Plant("pushes go on for a second without a limit", .trafficIsBounded, onlyIt: true) { bug in
+    PlantedBug("pushes go on for a second without a limit", .trafficIsBounded, onlyIt: true) { bug in
       var began: [Int: Instant] = [:]
       var now = Instant(microseconds: 0)
       bug.clock = { host, clock in
-        if host == Plant.place { now = clock.monotonic }
+        if host == PlantedBug.place { now = clock.monotonic }
         return clock
       }
       bug.plant { _, effects in
@@ -82,17 +85,17 @@ enum DatagramPlants {
         return effects + Array(repeating: .send([UInt8](repeating: 0, count: 64), to: peer), count: 8)
       }
       bug.deadline = { host, deadline in
-        guard host == Plant.place, let start = began[0], now - start < .seconds(1) else { return deadline }
+        guard host == PlantedBug.place, let start = began[0], now - start < .seconds(1) else { return deadline }
         return min(deadline, now + .milliseconds(2))
       }
     },
-    Plant("every member pings the first one, 400 times a second", .loadIsBounded, onlyIt: true) { bug in
+    PlantedBug("every member pings the first one, 400 times a second", .loadIsBounded, onlyIt: true) { bug in
       bug.chatter(every: .microseconds(2500), kind: .ping(target: Host.address(inSlot: 0)), until: .seconds(8))
     },
-    Plant("gossip never falls silent", .stormsEnd, onlyIt: true) { bug in
+    PlantedBug("gossip never falls silent", .stormsEnd, onlyIt: true) { bug in
       bug.chatter(every: .milliseconds(100), kind: .gossip, until: .seconds(1000))
     },
-    Plant("each change writes a line for each of 300 entries", .effectsAreBounded, onlyIt: true) { bug in
+    PlantedBug("each change writes a line for each of 300 entries", .effectsAreBounded, onlyIt: true) { bug in
       bug.plant { _, effects in
         let lines = effects.contains(where: \.isPublish) ? 300 : 0
         return effects + Array(repeating: .report(.noSeedAnswered(attempts: 1)), count: lines)
@@ -100,49 +103,51 @@ enum DatagramPlants {
     },
   ]
 
-  private static let ofTime: [Plant] = [
-    Plant("a timer is not set again for thirty rounds", .deadlineMovesOn, onlyIt: true) { bug in
+  private static let ofTime: [PlantedBug] = [
+    PlantedBug("a timer is not set again for thirty rounds", .deadlineMovesOn, onlyIt: true) { bug in
       var calls = 0
       bug.deadline = { host, deadline in
-        guard host == Plant.place else { return deadline }
+        guard host == PlantedBug.place else { return deadline }
         calls += 1
         return (200..<260).contains(calls) ? Instant(microseconds: 0) : deadline
       }
     },
-    Plant("readiness is reported again with every change", .lifeIsOrdered, onlyIt: true) { bug in
+    PlantedBug("readiness is reported again with every change", .lifeIsOrdered, onlyIt: true) { bug in
       bug.plant { _, effects in
         effects + (effects.contains(where: \.isPublish) ? [.report(.ready(.alone))] : [])
       }
     },
-    Plant("the node stops without being asked", .lifeIsOrdered) { bug in
+    PlantedBug("the node stops without being asked", .lifeIsOrdered) { bug in
       bug.plant { event, effects in event == .timePassed ? effects + [.left(confirmed: 0)] : effects }
     },
-    Plant("a node that works never says that it is ready", .readyInTheEnd, onlyIt: true) { bug in
+    PlantedBug("a node that works never says that it is ready", .readyInTheEnd, onlyIt: true) { bug in
       bug.status = { host, status in
         var status = status
-        if host == Plant.place { status.readiness = nil }
+        if host == PlantedBug.place { status.readiness = nil }
         return status
       }
     },
-    Plant("only a ready peer makes a node ready, and there is none", .readyInTheEnd) { bug in
+    PlantedBug("only a ready peer makes a node ready, and there is none", .readyInTheEnd) { bug in
       bug.settings = { host, settings in
         var settings = settings
-        if host == Plant.place { (settings.joinTimeout, settings.lookUpTimeout) = (.seconds(3600), .seconds(3600)) }
+        if host == PlantedBug.place {
+          (settings.joinTimeout, settings.lookUpTimeout) = (.seconds(3600), .seconds(3600))
+        }
         return settings
       }
       bug.plant(hearing: { event in event.retold { $0.sender.isAuthoritative = false } })
     },
-    Plant("a leave never ends", .leaveEnds, onlyIt: true) { bug in
+    PlantedBug("a leave never ends", .leaveEnds, onlyIt: true) { bug in
       bug.effects = { _, _, effects in effects.filter { if case .left = $0 { false } else { true } } }
     },
-    Plant("a leave is not announced", .goodbyeIsHeard, onlyIt: true) { bug in
+    PlantedBug("a leave is not announced", .goodbyeIsHeard, onlyIt: true) { bug in
       var isLeaving: Set<Int> = []
       bug.effects = { host, event, effects in
         if event == .leaveRequested { isLeaving.insert(host) }
         return isLeaving.contains(host) ? effects.filter { !$0.isSend } : effects
       }
     },
-    Plant("a node closes its ports before it announces that it leaves", .goodbyeIsHeard, onlyIt: true) { bug in
+    PlantedBug("a node closes its ports before it announces that it leaves", .goodbyeIsHeard, onlyIt: true) { bug in
       var (now, closed) = ([Int: Instant](), [Int: Instant]())
       bug.closesBeforeLeaving = { _ in true }
       bug.clock = { host, clock in
@@ -155,7 +160,7 @@ enum DatagramPlants {
         return effects.filter { !$0.isSend }
       }
     },
-    Plant("a write is missing in what a node records", .replaysAreExact, onlyIt: true) { bug in
+    PlantedBug("a write is missing in what a node records", .replaysAreExact, onlyIt: true) { bug in
       bug.record = { _, event in if case .writeRequested = event { nil } else { event } }
     },
   ]

@@ -3,10 +3,11 @@
 import UnumCore
 import UnumSimulation
 
-enum DiskPlants {
-  static let all: [Plant] = [
-    Plant("a write is answered before the disk has it", .writesAreStored, under: [.writes], onDisk: true, onlyIt: true)
-    {
+enum DiskBugs {
+  static let all: [PlantedBug] = [
+    PlantedBug(
+      "a write is answered before the disk has it", .writesAreStored, under: [.writes], onDisk: true, onlyIt: true
+    ) {
       bug in
       var answered: [RequestID] = []
       bug.plant { event, effects in
@@ -22,7 +23,7 @@ enum DiskPlants {
         return late
       }
     },
-    Plant("a write is shown before the disk has it", .writesAreStored, under: [.writes], onDisk: true) { bug in
+    PlantedBug("a write is shown before the disk has it", .writesAreStored, under: [.writes], onDisk: true) { bug in
       bug.plant { event, effects in
         guard case .writeRequested = event else { return effects }
         return effects + effects.compactMap { if case .store(let stamp, _, _) = $0 { .publish(stamp) } else { nil } }
@@ -85,9 +86,9 @@ enum DiskPlants {
     _ name: String, _ rule: ViolationError.Rule = .writesAreStored, under kind: FaultKind,
     for duration: Duration = .seconds(40),
     _ plant: @escaping @Sendable (inout Mutation) -> Void
-  ) -> Plant {
-    var bug = Plant(name, rule, under: [kind, .writes], for: duration, plant)
-    bug.disks = Array(0..<Plant.hosts)
+  ) -> PlantedBug {
+    var bug = PlantedBug(name, rule, under: [kind, .writes], for: duration, plant)
+    bug.disks = Array(0..<PlantedBug.hosts)
     return bug
   }
 }

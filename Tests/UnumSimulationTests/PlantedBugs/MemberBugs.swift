@@ -6,11 +6,11 @@ import UnumSimulation
 /// Faults that make members suspect, so that their answers matter.
 private let suspicious: [FaultKind] = [.pause, .loss, .crash, .writes]
 
-enum MemberPlants {
-  static let all: [Plant] = ofMembers + ofConsensus
+enum MemberBugs {
+  static let all: [PlantedBug] = ofMembers + ofConsensus
 
-  private static let ofMembers: [Plant] = [
-    Plant(
+  private static let ofMembers: [PlantedBug] = [
+    PlantedBug(
       "a node that nothing reaches accuses the others", .deafAccuseNobody, under: [.outage], for: .seconds(30),
       onlyIt: true
     ) { bug in
@@ -29,14 +29,14 @@ enum MemberPlants {
         }
       }
     },
-    Plant("a newcomer is announced before it has answered", .membersExist, under: [.lies], onlyIt: true) { bug in
+    PlantedBug("a newcomer is announced before it has answered", .membersExist, under: [.lies], onlyIt: true) { bug in
       bug.plant { event, effects in
         guard let unverifiedPeer = event.unverifiedPeer else { return effects }
         let report = Report.memberChanged(name: "", unverifiedPeer.address, from: nil, to: .alive, because: .joined)
         return effects + [.report(report)]
       }
     },
-    Plant("another member's incarnation is raised, once", .incarnationsAreOwn, onlyIt: true) { bug in
+    PlantedBug("another member's incarnation is raised, once", .incarnationsAreOwn, onlyIt: true) { bug in
       var isDone = false
       bug.plant { _, effects in
         effects.retold { message, to in
@@ -49,7 +49,7 @@ enum MemberPlants {
         }
       }
     },
-    Plant(
+    PlantedBug(
       "whoever names a member's address is taken for it", .incarnationsAreOwn, under: [.duplicateAddress, .writes],
       for: .seconds(30)
     ) { bug in
@@ -61,7 +61,8 @@ enum MemberPlants {
         return event.retold(from: message.sender.address) { $0.sender.cookie = cookie }
       })
     },
-    Plant("an accusation is passed on in the seed's name", .accusationsAreOwn, under: suspicious, onlyIt: true) { bug in
+    PlantedBug("an accusation is passed on in the seed's name", .accusationsAreOwn, under: suspicious, onlyIt: true) {
+      bug in
       bug.plant { _, effects in
         effects.retold { message, _ in
           for index in message.rumours.indices where message.rumours[index].accuser != nil {
@@ -70,7 +71,7 @@ enum MemberPlants {
         }
       }
     },
-    Plant("a refutation counts only when it comes again", .ownWordCounts, under: suspicious, onlyIt: true) { bug in
+    PlantedBug("a refutation counts only when it comes again", .ownWordCounts, under: suspicious, onlyIt: true) { bug in
       var known: [Address: UInt64] = [:]
       bug.plant(hearing: { event in
         guard let (message, from) = event.message, from == message.sender.address else { return event }
@@ -80,7 +81,7 @@ enum MemberPlants {
         return event.retold { $0.rumours.removeAll { $0.address == from } }
       })
     },
-    Plant("every member that we hear is assumed to hold our stamp", .copiesAreShownTruly, onlyIt: true) { bug in
+    PlantedBug("every member that we hear is assumed to hold our stamp", .copiesAreShownTruly, onlyIt: true) { bug in
       var held = Stamp.initial
       bug.plant { _, effects in
         for case .publish(let stamp) in effects { held = stamp }
@@ -88,7 +89,7 @@ enum MemberPlants {
       }
       bug.plant(hearing: { event in event.retold { $0.stamp = max($0.stamp, held) } })
     },
-    Plant("one unanswered ping is a death", .deathIsProven, under: suspicious, onlyIt: true) { bug in
+    PlantedBug("one unanswered ping is a death", .deathIsProven, under: suspicious, onlyIt: true) { bug in
       bug.settings = { _, settings in
         var settings = settings
         settings.pingsBeforeDeath = 1
@@ -97,7 +98,7 @@ enum MemberPlants {
         return settings
       }
     },
-    Plant("a port that nobody tried is said to refuse", .deathIsProven, under: [.vanish], onlyIt: true) { bug in
+    PlantedBug("a port that nobody tried is said to refuse", .deathIsProven, under: [.vanish], onlyIt: true) { bug in
       bug.plant { _, effects in
         effects.map { effect in
           guard
@@ -108,7 +109,8 @@ enum MemberPlants {
         }
       }
     },
-    Plant("a port that refused is held against the next process", .deathIsProven, under: [.crash, .writes]) { bug in
+    PlantedBug("a port that refused is held against the next process", .deathIsProven, under: [.crash, .writes]) {
+      bug in
       var refused: Set<Address> = []
       bug.plant { event, effects in
         if case .portAnswered(let address, isOpen: false) = event { refused.insert(address) }
@@ -120,7 +122,7 @@ enum MemberPlants {
         return effects + [.report(.memberChanged(name: "", address, from: .suspect, to: .dead, because: reason))]
       }
     },
-    Plant(
+    PlantedBug(
       "what a suspect answers does not count", .deathIsProven, under: [.pause, .busyHost, .lossyLink, .burstLoss],
       for: .seconds(60)
     ) { bug in
@@ -137,11 +139,11 @@ enum MemberPlants {
         return suspects.contains(message.sender.address) ? nil : event
       })
     },
-    Plant("a death is accepted on hearsay", .deathIsProven, under: suspicious) { bug in
+    PlantedBug("a death is accepted on hearsay", .deathIsProven, under: suspicious) { bug in
       bug.plant { event, effects in
         guard let (message, from) = event.message, Host.slot(of: from) != nil,
           let record = message.rumours.first(where: {
-            $0.state == .dead && $0.address != Host.address(inSlot: Plant.place)
+            $0.state == .dead && $0.address != Host.address(inSlot: PlantedBug.place)
           })
         else { return effects }
         let reason = StatusChangeReason.told(by: from)
@@ -150,11 +152,11 @@ enum MemberPlants {
     },
   ]
 
-  private static let ofConsensus: [Plant] = [
-    Plant("nothing is read from the socket", .neverIsolated) { bug in
+  private static let ofConsensus: [PlantedBug] = [
+    PlantedBug("nothing is read from the socket", .neverIsolated) { bug in
       bug.plant(hearing: { event in event.isReceived ? nil : event })
     },
-    Plant(
+    PlantedBug(
       "an ack counts only from where it was asked", .ownWordCounts, under: [.portMapping, .writes], for: .seconds(60)
     ) { bug in
       bug.event = { _, event in
@@ -164,10 +166,10 @@ enum MemberPlants {
         return nil
       }
     },
-    Plant("the first of the others is left out of the list that is shown", .neverIsolated, onlyIt: true) { bug in
+    PlantedBug("the first of the others is left out of the list that is shown", .neverIsolated, onlyIt: true) { bug in
       bug.status = { host, status in
         var status = status
-        if host == Plant.place, let index = status.members.firstIndex(where: { !$0.isSelf }),
+        if host == PlantedBug.place, let index = status.members.firstIndex(where: { !$0.isSelf }),
           status.members[index].status == .alive
         {
           status.members.remove(at: index)
@@ -175,19 +177,20 @@ enum MemberPlants {
         return status
       }
     },
-    Plant("an accused member never refutes", .aliveIsAlive, under: suspicious) { bug in
+    PlantedBug("an accused member never refutes", .aliveIsAlive, under: suspicious) { bug in
       bug.plant(hearing: { event in
-        event.retold { $0.rumours.removeAll { $0.address == Host.address(inSlot: Plant.place) } }
+        event.retold { $0.rumours.removeAll { $0.address == Host.address(inSlot: PlantedBug.place) } }
       })
     },
-    Plant("what a later version adds is refused", .neverIsolated, under: [.upgrade]) { bug in
+    PlantedBug("what a later version adds is refused", .neverIsolated, under: [.upgrade]) { bug in
       bug.event = { _, event in
         guard case .received(let bytes, _) = event, bytes.count > Wire.foreignAnswerSize else { return event }
         return bytes[Wire.highestVersionOffset] > Wire.version ? nil : event
       }
     },
-    Plant("a member that was suspect once is shown as suspect for ever", .aliveIsAlive, under: suspicious, onlyIt: true)
-    { bug in
+    PlantedBug(
+      "a member that was suspect once is shown as suspect for ever", .aliveIsAlive, under: suspicious, onlyIt: true
+    ) { bug in
       var suspects: Set<Address> = []
       bug.plant { _, effects in
         for case .report(.memberChanged(_, let address, _, .suspect, _)) in effects { suspects.insert(address) }
@@ -196,23 +199,23 @@ enum MemberPlants {
       bug.status = { host, status in
         var status = status
         for index in status.members.indices
-        where host == Plant.place && suspects.contains(status.members[index].address) {
+        where host == PlantedBug.place && suspects.contains(status.members[index].address) {
           if status.members[index].status == .alive { status.members[index].status = .suspect }
         }
         return status
       }
     },
-    Plant("no number of unanswered pings is a death", .deadIsDead, under: [.crash, .move], onlyIt: true) { bug in
+    PlantedBug("no number of unanswered pings is a death", .deadIsDead, under: [.crash, .move], onlyIt: true) { bug in
       bug.settings = { _, settings in
         var settings = settings
         settings.pingsBeforeDeath = .max / 2
         return settings
       }
     },
-    Plant("the incarnation seen first is shown for ever", .newestLife, under: suspicious, onlyIt: true) { bug in
+    PlantedBug("the incarnation seen first is shown for ever", .newestLife, under: suspicious, onlyIt: true) { bug in
       var first: [Address: UInt64] = [:]
       bug.status = { host, status in
-        guard host == Plant.place else { return status }
+        guard host == PlantedBug.place else { return status }
         var status = status
         for index in status.members.indices {
           let member = status.members[index]
@@ -222,12 +225,12 @@ enum MemberPlants {
         return status
       }
     },
-    Plant(
+    PlantedBug(
       "who has gone is shown for ever", .deadAreForgotten, under: [.crash, .move, .writes], forgets: true, onlyIt: true
     ) { bug in
       var gone: [Address: Member] = [:]
       bug.status = { host, status in
-        guard host == Plant.place else { return status }
+        guard host == PlantedBug.place else { return status }
         var status = status
         for member in status.members where member.status == .dead { gone[member.address] = member }
         for (address, member) in gone where !status.members.contains(where: { $0.address == address }) {
@@ -236,7 +239,8 @@ enum MemberPlants {
         return status
       }
     },
-    Plant("the newest stamp is noted only for the first member that reports it", .allAreCurrent, onlyIt: true) { bug in
+    PlantedBug("the newest stamp is noted only for the first member that reports it", .allAreCurrent, onlyIt: true) {
+      bug in
       var greatest = Stamp.initial
       bug.plant(hearing: { event in
         guard let stamp = event.message?.message.stamp else { return event }
@@ -247,10 +251,10 @@ enum MemberPlants {
         return event.retold { $0.stamp = .initial }
       })
     },
-    Plant("a probe waits for less than a round trip", .quiescent, onlyIt: true) { bug in
+    PlantedBug("a probe waits for less than a round trip", .quiescent, onlyIt: true) { bug in
       bug.settings = { host, settings in
         var settings = settings
-        if host == Plant.place { settings.probeTimeout = .microseconds(200) }
+        if host == PlantedBug.place { settings.probeTimeout = .microseconds(200) }
         return settings
       }
     },

@@ -8,7 +8,7 @@ import UnumCore
 import UnumSimulation
 
 /// One bug.
-struct Plant: Sendable {
+struct PlantedBug: Sendable {
   /// The mistake in the code.
   var name: String
   /// The rule that finds it.
@@ -45,7 +45,7 @@ struct Plant: Sendable {
     self.forgets = forgets
     self.isEncrypted = isEncrypted
     self.hasSize = hasSize
-    disks = onDisk ? [Plant.place] : []
+    disks = onDisk ? [PlantedBug.place] : []
     isFoundByNoOther = onlyIt
     make = {
       var mutation = Mutation()
@@ -57,14 +57,14 @@ struct Plant: Sendable {
   /// The run of a seed. It is short, and so is its bound on settling, because a cluster that does not settle takes all
   /// of that.
   func trial(_ seed: UInt64) -> Trial {
-    var trial = Trial(seed: seed, hosts: Plant.hosts, kinds: kinds, faults: faults)
+    var trial = Trial(seed: seed, hosts: PlantedBug.hosts, kinds: kinds, faults: faults)
     trial.settings.pullBackoff = .seconds(3)
     trial.settings.contactInterval = .milliseconds(500)
     trial.settings.maximumLocalHealth = 2
     trial.disks = disks
     trial.roles = roles
     if isEncrypted { trial.keys = KeyRing([.first]) }
-    if hasSize { trial.settings.size = Plant.hosts }
+    if hasSize { trial.settings.size = PlantedBug.hosts }
     if forgets { trial.settings.tombstoneLifetime = .seconds(5) }
     return trial
   }
@@ -72,9 +72,9 @@ struct Plant: Sendable {
   static let hosts = 4
   /// The host that has the bug.
   static let place = 2
-  static let all: [Plant] =
-    ValuePlants.all + DiskPlants.all + DatagramPlants.all + MemberPlants.all + VoterPlants.all
-    + TimerPlants.all
+  static let all: [PlantedBug] =
+    ValueBugs.all + DiskBugs.all + DatagramBugs.all + MemberBugs.all + VoterBugs.all
+    + TimerBugs.all
 }
 
 // MARK: What bugs are made with
@@ -145,7 +145,7 @@ extension [Effect] {
 
 extension Mutation {
   /// What one host's effects become.
-  mutating func plant(on place: Int = Plant.place, _ change: @escaping (Event, [Effect]) -> [Effect]) {
+  mutating func plant(on place: Int = PlantedBug.place, _ change: @escaping (Event, [Effect]) -> [Effect]) {
     effects = { host, event, effects in host == place ? change(event, effects) : effects }
   }
 
@@ -190,7 +190,7 @@ extension Mutation {
   }
 
   /// Changes what one host receives.
-  mutating func plant(on place: Int = Plant.place, hearing change: @escaping (Event) -> Event?) {
+  mutating func plant(on place: Int = PlantedBug.place, hearing change: @escaping (Event) -> Event?) {
     event = { host, event in host == place ? change(event) : event }
   }
 }

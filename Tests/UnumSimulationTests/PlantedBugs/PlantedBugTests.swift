@@ -7,7 +7,7 @@ import UnumSimulation
 
 /// What became of one planted bug.
 private struct Finding: Sendable {
-  var plant: Plant
+  var plant: PlantedBug
   /// The number of seeds it took from each starting point; nil if the rule did not find it.
   var seeds: [Int?] = []
   /// What other rules said before it did.
@@ -28,7 +28,7 @@ private struct Finding: Sendable {
   private static let starts: [UInt64] = [1, 1001, 2001]
   private static let cap = 60
 
-  private static func look(for plant: Plant) -> Finding {
+  private static func look(for plant: PlantedBug) -> Finding {
     var finding = Finding(plant: plant)
     for start in starts {
       let seed = (0..<UInt64(cap)).first { offset in
@@ -51,7 +51,7 @@ private struct Finding: Sendable {
   }
 
   @Test func `each planted bug is found by its rule, and the same seeds without it break nothing`() async {
-    let findings = await Parallel.map(Plant.all) { PlantedBugTests.look(for: $0) }
+    let findings = await Parallel.map(PlantedBug.all) { PlantedBugTests.look(for: $0) }
     print(PlantedBugTests.table(of: findings))
     for finding in findings {
       let name = "\(finding.plant.name) (\(finding.plant.rule))"
@@ -76,10 +76,10 @@ private struct Finding: Sendable {
   }
 
   @Test func `there are thirty bugs and more, and for each rule one that no other rule finds`() {
-    #expect(Plant.all.count >= 30)
-    #expect(Set(Plant.all.map(\.name)).count == Plant.all.count)
+    #expect(PlantedBug.all.count >= 30)
+    #expect(Set(PlantedBug.all.map(\.name)).count == PlantedBug.all.count)
     for rule in ViolationError.Rule.allCases {
-      #expect(Plant.all.contains { $0.rule == rule && $0.isFoundByNoOther }, "\(rule)")
+      #expect(PlantedBug.all.contains { $0.rule == rule && $0.isFoundByNoOther }, "\(rule)")
     }
   }
 }

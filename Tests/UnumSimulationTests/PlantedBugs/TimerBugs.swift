@@ -3,13 +3,14 @@
 import UnumCore
 import UnumSimulation
 
-enum TimerPlants {
-  static let all: [Plant] = [
-    Plant("the time left is rounded down", .timersAreNeverEarly, under: [.timedWrites], onlyIt: true) { bug in
+enum TimerBugs {
+  static let all: [PlantedBug] = [
+    PlantedBug("the time left is rounded down", .timersAreNeverEarly, under: [.timedWrites], onlyIt: true) { bug in
       bug.event = { _, event in event.retold { $0.timeLeft = $0.timeLeft.map { $0 - .milliseconds(1) } } }
     },
-    Plant("timers count by the wall clock", .timersAreNeverEarly, under: [.timedWrites, .clockJump], for: .seconds(30))
-    {
+    PlantedBug(
+      "timers count by the wall clock", .timersAreNeverEarly, under: [.timedWrites, .clockJump], for: .seconds(30)
+    ) {
       bug in
       var last: [Int: Now] = [:]
       var skipped: [Int: Duration] = [:]
@@ -23,7 +24,7 @@ enum TimerPlants {
       }
       bug.deadline = { host, deadline in deadline - skipped[host, default: .zero] }
     },
-    Plant("the time left is taken from anyone", .timersAreNeverEarly, under: [.timedWrites, .lies]) { bug in
+    PlantedBug("the time left is taken from anyone", .timersAreNeverEarly, under: [.timedWrites, .lies]) { bug in
       var seen = SeenCookies()
       bug.plant(hearing: { event in
         guard let message = event.message?.message else { return event }
@@ -39,7 +40,8 @@ enum TimerPlants {
         }
       })
     },
-    Plant("a node wakes up late while a timer runs", .timersEndOnTime, under: [.timedWrites], onlyIt: true) { bug in
+    PlantedBug("a node wakes up late while a timer runs", .timersEndOnTime, under: [.timedWrites], onlyIt: true) {
+      bug in
       var isTimed: [Int: Bool] = [:]
       bug.effects = { host, _, effects in
         for case .publish(let stamp) in effects { isTimed[host] = stamp.timer != nil }
@@ -47,14 +49,18 @@ enum TimerPlants {
       }
       bug.deadline = { host, deadline in isTimed[host] == true ? deadline + .milliseconds(5) : deadline }
     },
-    Plant("the whole duration is sent as the time left", .timeLeftIsTrue, under: [.timedWrites], onlyIt: true) { bug in
+    PlantedBug("the whole duration is sent as the time left", .timeLeftIsTrue, under: [.timedWrites], onlyIt: true) {
+      bug in
       bug.plant { _, effects in effects.retold { message, _ in message.timeLeft = nil } }
     },
-    Plant("a restarted node ignores the time that members have left", .timeLeftIsTrue, under: [.timedWrites, .crash]) {
+    PlantedBug(
+      "a restarted node ignores the time that members have left", .timeLeftIsTrue, under: [.timedWrites, .crash]
+    ) {
       bug in
       bug.event = { _, event in event.retold { $0.timeLeft = nil } }
     },
-    Plant("a write on top takes the generation of the end", .endsUndoNoWrite, under: [.timedWrites], onlyIt: true) {
+    PlantedBug("a write on top takes the generation of the end", .endsUndoNoWrite, under: [.timedWrites], onlyIt: true)
+    {
       bug in
       var held = Stamp.initial
       bug.plant { _, effects in
@@ -68,7 +74,7 @@ enum TimerPlants {
         }
       }
     },
-    Plant("an end is reported as a lost write", .endsAreNoCollisions, under: [.timedWrites], onlyIt: true) { bug in
+    PlantedBug("an end is reported as a lost write", .endsAreNoCollisions, under: [.timedWrites], onlyIt: true) { bug in
       bug.plant { _, effects in
         effects.map { effect in
           guard case .report(.timerEnded(let stamp)) = effect, let end = stamp.end else { return effect }
@@ -76,8 +82,9 @@ enum TimerPlants {
         }
       }
     },
-    Plant("a forced write is a plain one", .forcedWritesWin, under: [.forcedWrites, .writes, .partition], onlyIt: true)
-    { bug in
+    PlantedBug(
+      "a forced write is a plain one", .forcedWritesWin, under: [.forcedWrites, .writes, .partition], onlyIt: true
+    ) { bug in
       bug.plant(hearing: { event in
         if case .writeRequested(let change, let request, true) = event {
           .writeRequested(change, request)
@@ -86,7 +93,7 @@ enum TimerPlants {
         }
       })
     },
-    Plant("0 follows by default", .answersAreTrue, under: [.timedWrites]) { bug in
+    PlantedBug("0 follows by default", .answersAreTrue, under: [.timedWrites]) { bug in
       bug.plant(hearing: { event in
         guard case .writeRequested(.setTimed(let value, let duration, nil), let request, _) = event else {
           return event

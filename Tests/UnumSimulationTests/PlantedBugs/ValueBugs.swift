@@ -3,9 +3,9 @@
 import UnumCore
 import UnumSimulation
 
-enum ValuePlants {
-  static let all: [Plant] = [
-    Plant("two threads publish in the wrong order", .stampsGrow, onlyIt: true) { bug in
+enum ValueBugs {
+  static let all: [PlantedBug] = [
+    PlantedBug("two threads publish in the wrong order", .stampsGrow, onlyIt: true) { bug in
       var last = Stamp.initial
       bug.plant { _, effects in
         effects.flatMap { effect in
@@ -15,13 +15,13 @@ enum ValuePlants {
         }
       }
     },
-    Plant("a stamp that the clock allows is given up", .stampsGrow) { bug in
+    PlantedBug("a stamp that the clock allows is given up", .stampsGrow) { bug in
       bug.plant { _, effects in effects.contains(where: \.isPublish) ? effects + [.retract(.initial)] : effects }
     },
-    Plant("a change that a member brought is not published", .publishedIsHeld, onlyIt: true) { bug in
+    PlantedBug("a change that a member brought is not published", .publishedIsHeld, onlyIt: true) { bug in
       bug.plant { event, effects in event.isReceived ? effects.filter { !$0.isPublish } : effects }
     },
-    Plant("a stamp is accepted from anyone", .stampsAreWritten, under: [.lies, .writes], onlyIt: true) { bug in
+    PlantedBug("a stamp is accepted from anyone", .stampsAreWritten, under: [.lies, .writes], onlyIt: true) { bug in
       var seen = SeenCookies()
       bug.plant(hearing: { event in
         guard let claimed = event.message?.message.sender.address else { return event }
@@ -34,38 +34,39 @@ enum ValuePlants {
         }
       })
     },
-    Plant("a client is told of one copy too many", .receiptsAreTrue, under: [.copies], onlyIt: true) { bug in
+    PlantedBug("a client is told of one copy too many", .receiptsAreTrue, under: [.copies], onlyIt: true) { bug in
       bug.plant(receipt: { $0.copies += 1 })
     },
-    Plant("a rival counts as a copy", .receiptsAreTrue, under: [.copies]) { bug in
-      bug.plant(receipt: { if $0.outcome == .overwritten { ($0.isSuperseded, $0.copies) = (false, Plant.hosts) } })
+    PlantedBug("a rival counts as a copy", .receiptsAreTrue, under: [.copies]) { bug in
+      bug.plant(receipt: { if $0.outcome == .overwritten { ($0.isSuperseded, $0.copies) = (false, PlantedBug.hosts) } })
     },
-    Plant("a write that is kept is called overwritten", .receiptsAreTrue, under: [.copies]) { bug in
+    PlantedBug("a write that is kept is called overwritten", .receiptsAreTrue, under: [.copies]) { bug in
       bug.plant(receipt: { $0.isSuperseded = true })
     },
-    Plant(
+    PlantedBug(
       "a majority is one of the members that a node knows", .majorityIsTrue, under: [.partition, .copies],
       for: .seconds(30), hasSize: true, onlyIt: true
     ) { $0.plant(setting: { $0.size = 1 }) },
-    Plant("members that are long gone count in a majority", .majorityIsReached, hasSize: true, onlyIt: true) { bug in
+    PlantedBug("members that are long gone count in a majority", .majorityIsReached, hasSize: true, onlyIt: true) {
+      bug in
       bug.plant(receipt: { $0.needed += 2 })
     },
-    Plant("an answer is given twice", .answeredOnce, onlyIt: true) { bug in
+    PlantedBug("an answer is given twice", .answeredOnce, onlyIt: true) { bug in
       bug.plant { _, effects in effects + effects.filter(\.isAnswer) }
     },
-    Plant("a notify is not answered", .answeredOnce, under: [.notifies]) { bug in
+    PlantedBug("a notify is not answered", .answeredOnce, under: [.notifies]) { bug in
       bug.plant { _, effects in effects.filter { !$0.isAnswer } }
     },
-    Plant("a write is answered with the generation before it", .answersAreTrue, onlyIt: true) { bug in
+    PlantedBug("a write is answered with the generation before it", .answersAreTrue, onlyIt: true) { bug in
       bug.plant { event, effects in answers(event, effects) { $0.generation -= 1 } }
     },
-    Plant("a lost write is silently forgotten", .lossIsTold, under: [.writes], onlyIt: true) { bug in
+    PlantedBug("a lost write is silently forgotten", .lossIsTold, under: [.writes], onlyIt: true) { bug in
       bug.show { ($0.overwrittenWrites, $0.unknownWrites) = (0, $0.overwrittenWrites + $0.unknownWrites) }
       bug.effects = { _, _, effects in
         effects.filter { if case .report(.writeOverwritten) = $0 { false } else { true } }
       }
     },
-    Plant("a lost write is reported the wrong way round", .lossIsTrue, under: [.writes], onlyIt: true) { bug in
+    PlantedBug("a lost write is reported the wrong way round", .lossIsTrue, under: [.writes], onlyIt: true) { bug in
       bug.effects = { _, _, effects in
         effects.map { effect in
           guard case .report(.writeOverwritten(let write, let winner)) = effect else { return effect }
@@ -73,55 +74,61 @@ enum ValuePlants {
         }
       }
     },
-    Plant("a write is reported as lost to whatever follows it", .lossIsTrue, under: [.writes]) { bug in
+    PlantedBug("a write is reported as lost to whatever follows it", .lossIsTrue, under: [.writes]) { bug in
       bug.tellLosses { own, other in other.generation > own.generation }
     },
-    Plant("a write is reported as lost to one that it won against", .lossIsTrue, under: [.writes]) { bug in
+    PlantedBug("a write is reported as lost to one that it won against", .lossIsTrue, under: [.writes]) { bug in
       bug.tellLosses { own, other in other.generation == own.generation && other.value < own.value }
     },
-    Plant("a lost write is counted twice", .lossesAreReal, under: [.writes], onlyIt: true) { bug in
+    PlantedBug("a lost write is counted twice", .lossesAreReal, under: [.writes], onlyIt: true) { bug in
       bug.show { $0.overwrittenWrites *= 2 }
     },
-    Plant("a lost write is reported, and not counted", .lossesAreCounted, under: [.writes], onlyIt: true) { bug in
+    PlantedBug("a lost write is reported, and not counted", .lossesAreCounted, under: [.writes], onlyIt: true) { bug in
       bug.show { $0.overwrittenWrites = 0 }
     },
-    Plant("lineages are forgotten on their way", .lossesAreCounted, under: [.partition, .writes], for: .seconds(30)) {
+    PlantedBug(
+      "lineages are forgotten on their way", .lossesAreCounted, under: [.partition, .writes], for: .seconds(30)
+    ) {
       bug in
       bug.event = { _, event in event.retold { $0.lineage = .unknown } }
       bug.show { $0.unknownWrites = 0 }
     },
-    Plant("a node is authoritative from its first moment", .authorityIsEarned, under: [.writes], onlyIt: true) { bug in
+    PlantedBug("a node is authoritative from its first moment", .authorityIsEarned, under: [.writes], onlyIt: true) {
+      bug in
       bug.plant { _, effects in effects.retold { message, _ in message.sender.isAuthoritative = true } }
     },
-    Plant("a restarted node writes at once", .authorityIsEarned, under: [.crash, .writes]) { bug in
+    PlantedBug("a restarted node writes at once", .authorityIsEarned, under: [.crash, .writes]) { bug in
       bug.plant(setting: { $0.joinTimeout = .zero })
     },
-    Plant(
+    PlantedBug(
       "a node stops waiting before its first look-up has ended", .authorityIsEarned,
       under: [.slowNames, .restartOfAll], for: .seconds(30)
     ) { $0.plant(setting: { $0.lookUpTimeout = $0.joinTimeout }) },
-    Plant(
+    PlantedBug(
       "a node that has met no majority goes on with 42", .authorityIsEarned, under: [.outage, .crash],
       for: .seconds(30), hasSize: true
     ) { $0.plant(setting: { $0.startsAlone = true }) },
-    Plant("of two writes in one generation each node keeps its own", .oneValue, under: [.writes], onlyIt: true) { bug in
+    PlantedBug("of two writes in one generation each node keeps its own", .oneValue, under: [.writes], onlyIt: true) {
+      bug in
       bug.hide { stamp, held in stamp.generation == held.generation && stamp.value != held.value }
     },
-    Plant("what members bring is looked at after a while", .writesAreOnTop, for: .seconds(20), onlyIt: true) {
+    PlantedBug("what members bring is looked at after a while", .writesAreOnTop, for: .seconds(20), onlyIt: true) {
       $0.hearLate()
     },
-    Plant("a node with a disk looks after a while", .writesAreOnTop, for: .seconds(20), onDisk: true) { $0.hearLate() },
-    Plant(
+    PlantedBug("a node with a disk looks after a while", .writesAreOnTop, for: .seconds(20), onDisk: true) {
+      $0.hearLate()
+    },
+    PlantedBug(
       "a node is deaf in its first four seconds", .writesAreOnTop, under: [.crash, .writes], for: .seconds(90)
     ) { bug in
       var now = Instant(microseconds: 0)
       var started: Instant?
       bug.settings = { host, settings in
-        if host == Plant.place { started = nil }
+        if host == PlantedBug.place { started = nil }
         return settings
       }
       bug.clock = { host, clock in
-        guard host == Plant.place else { return clock }
+        guard host == PlantedBug.place else { return clock }
         now = clock.monotonic
         started = started ?? now
         return clock
@@ -131,7 +138,7 @@ enum ValuePlants {
         return isYoung && event.isReceived ? nil : event
       })
     },
-    Plant("a ceiling from a wrong clock refuses all writes", .writable, onlyIt: true) { bug in
+    PlantedBug("a ceiling from a wrong clock refuses all writes", .writable, onlyIt: true) { bug in
       bug.plant(hearing: { event in if case .writeRequested = event { nil } else { event } })
       bug.plant { event, effects in
         guard case .writeRequested(_, let request, _) = event else { return effects }
@@ -161,7 +168,7 @@ extension Mutation {
     var now = Instant(microseconds: 0)
     var first: [Stamp: Instant] = [:]
     clock = { host, clock in
-      if host == Plant.place { now = clock.monotonic }
+      if host == PlantedBug.place { now = clock.monotonic }
       return clock
     }
     plant(hearing: { event in

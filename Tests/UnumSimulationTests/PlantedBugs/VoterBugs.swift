@@ -3,8 +3,8 @@
 import UnumCore
 import UnumSimulation
 
-enum VoterPlants {
-  static let all: [Plant] = [
+enum VoterBugs {
+  static let all: [PlantedBug] = [
     plant("a stamp is sent when it is accepted", .onlyCommittedIsShown) { bug in
       bug.effects = { _, _, effects in
         effects + effects.compactMap { $0.votes.map { .notify(.peer(0), max($0.state.stamp, .initial), .unknown) } }
@@ -147,7 +147,7 @@ enum VoterPlants {
   }
 
   /// The last host does not vote.
-  private static let roles = ConsensusRoles(voters: [0, 1, 2], hosts: Plant.hosts)
+  private static let roles = ConsensusRoles(voters: [0, 1, 2], hosts: PlantedBug.hosts)
 
   private static let cluster = {
     var settings = Settings()
@@ -158,8 +158,8 @@ enum VoterPlants {
   private static func plant(
     _ name: String, _ rule: ViolationError.Rule, under kinds: [FaultKind] = [.operations], onlyIt: Bool = true,
     _ plant: @escaping @Sendable (inout Mutation) -> Void
-  ) -> Plant {
-    var bug = Plant(name, rule, under: kinds, onlyIt: onlyIt, plant)
+  ) -> PlantedBug {
+    var bug = PlantedBug(name, rule, under: kinds, onlyIt: onlyIt, plant)
     bug.roles = roles
     return bug
   }

@@ -34,9 +34,9 @@ import UnumSimulation
 
   @Test(arguments: 1...4 as ClosedRange<UInt64>)
   func `clones of one directory bootstrap and replace voters, but only with identities of their own`(seed: UInt64) {
-    let trial = VoterPlants.keptIdentity.trial(seed)
+    let trial = VoterBugs.keptIdentity.trial(seed)
     expectHolds(trial)
-    #expect(trial.run(mutation: VoterPlants.keptIdentity.make()).violation != nil)
+    #expect(trial.run(mutation: VoterBugs.keptIdentity.make()).violation != nil)
   }
 
   @Test func `the goodbye of the only voter is no lost majority`() {
