@@ -106,13 +106,9 @@ def judge(number, tests, trials, count, file=None):
     return Verdict("trials", why) if why else Verdict("", "", came_to)
 
 
-def judge_all(mutants, tests, trials, count, tell):
-    """Judges all mutants, and reports each when it is done; returns the verdicts by number."""
-    verdicts = {}
+def judge_all(mutants, tests, trials, count):
+    """Judges all mutants, and yields each with its verdict when it is done."""
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count() or 2) as workers:
         pending = {workers.submit(judge, mutant.number, tests, trials, count, mutant.file): mutant for mutant in mutants}
         for done in concurrent.futures.as_completed(pending):
-            mutant = pending[done]
-            verdicts[mutant.number] = done.result()
-            tell(mutant, verdicts[mutant.number], len(verdicts))
-    return verdicts
+            yield pending[done], done.result()

@@ -14,7 +14,6 @@ from schemata import Copy
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = ROOT / ".build-mutation"
-INVALID = BUILD / "invalid.txt"
 ORIGINAL = ROOT / "Sources" / "UnumCore"
 CORE = BUILD / "UnumCore"
 NUMBER = BUILD / "MutantNumber"
@@ -76,32 +75,30 @@ def compile_errors():
     return [(str(pathlib.Path(path).relative_to(CORE)), int(line), int(at), text) for path, line, at, text in found]
 
 
-def valid(mutants, wanted, say):
-    """A copy with the first of these mutants that compile, and those mutants. Remembers those that do not."""
+def invalid_in(copy, suspects):
+    """Writes the copy, and returns the numbers of the suspects that keep it from compiling."""
+    write_core(copy)
+    invalid = set()
+    for path, line, column, text in compile_errors():
+        blamed = copy.blamed(path, line, column, suspects)
+        if not blamed:
+            raise SystemExit(f"{CORE / path}:{line}:{column}: {text}; the core or a required mutant does not compile")
+        invalid |= blamed
+    return invalid
+
+
+def write_valid(required, mutants, say):
+    """Writes the core with the required mutants and those of the others that compile. Returns the latter."""
     # The core imports `UnumTypes`.
     debug_build("--target", "UnumTypes")
-    texts, chosen, keys = sources(), [], {mutant.number: mutant.key for mutant in mutants}
-    known = set(INVALID.read_text().split("\n")) if INVALID.exists() else set()
-    left_out = {mutant.number for mutant in mutants if mutant.key in known}
     while True:
-        chosen = [mutant for mutant in mutants if mutant.number not in left_out][: wanted + wanted // 6]
-        copy = Copy(texts, chosen)
-        if overlapping := copy.overlapping() - left_out:
-            left_out |= overlapping
-            continue
-        write_core(copy)
-        errors = compile_errors()
-        if not errors:
-            break
-        before = len(left_out)
-        for path, line, column, text in errors:
-            blamed = copy.blamed(path, line, column)
-            left_out |= blamed
-            if not blamed:
-                raise SystemExit(f"{path}:{line}:{column}: {text}, without a mutant near it")
-        say(f"{len(left_out) - before} more do not compile, {len(left_out)} so far")
-        write(INVALID, "\n".join(sorted(known | {keys[number] for number in left_out})))
-    return copy, chosen[:wanted]
+        copy = Copy(sources(), required + mutants)
+        suspects = {mutant.number for mutant in mutants}
+        invalid = (copy.overlapping() & suspects) or invalid_in(copy, suspects)
+        if not invalid:
+            return mutants
+        say(f"{len(invalid)} of {len(mutants)} mutants do not compile, and are left out")
+        mutants = [mutant for mutant in mutants if mutant.number not in invalid]
 
 
 def run(command, folder=ROOT):

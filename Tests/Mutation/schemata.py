@@ -211,15 +211,16 @@ class Copy:
         """Mutants that could not be written."""
         return {m.number for spots in self.spots.values() for start, _, mutants in spots if start < 0 for m in mutants}
 
-    def blamed(self, path, line, column):
-        """The mutants to leave out because of an error in the copy: the nearest on its line, or all on it."""
+    def blamed(self, path, line, column, suspects):
+        """The numbers of the suspects nearest to an error in the copy. It is a guess: if it is wrong, the error comes again."""
+        spots = [(start, numbers) for start, _, mutants in self.spots[path] if (numbers := suspects & {m.number for m in mutants})]
         lines = self.texts[path].split("\n")
         begin = sum(len(text) + 1 for text in lines[: line - 1])
         end = begin + len(lines[line - 1])
         # The compiler counts columns in bytes.
         position = begin + len(lines[line - 1].encode()[: column - 1].decode(errors="ignore"))
-        near = [(abs(start - position), mutants) for start, _, mutants in self.spots[path] if begin <= start <= end]
+        near = [(abs(start - position), numbers) for start, numbers in spots if begin <= start <= end]
         if not near:
             # The line belongs to something that began further up.
-            near = [(position - start, mutants) for start, _, mutants in self.spots[path] if 0 <= start <= position]
-        return {mutant.number for mutant in min(near, key=lambda pair: pair[0])[1]} if near else set()
+            near = [(position - start, numbers) for start, numbers in spots if 0 <= start <= position]
+        return min(near, key=lambda pair: pair[0])[1] if near else set()
