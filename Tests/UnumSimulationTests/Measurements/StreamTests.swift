@@ -1,7 +1,7 @@
 // Writes in a stream: how many are lost, how long they take, and what they cost.
 //
-// The budget of pushes was chosen from a curve (`Tests/Benchmarks/results/streams.csv`). This prints it, in some minutes of one
-// core: `CURVE=1 swift test -c release -Xswiftc -enable-testing --filter StreamTests`.
+// The budget of pushes was chosen from a curve (`Tests/Benchmarks/results/streams.csv`). This prints it,
+// in some minutes of one core: `CURVE=1 swift test -c release -Xswiftc -enable-testing --filter StreamTests`.
 
 import Foundation
 import Testing
