@@ -67,7 +67,7 @@ extension Cluster {
     for number in 0..<count {
       let address = hosts[number].address
       nodes[number].preload(members, cookies: hosts.indices.map { nodes[$0].cookie(for: address) })
-      invariants.acquaint(number, with: records)
+      invariants.acquaint(number, at: address, with: records)
     }
   }
 

@@ -110,8 +110,11 @@ struct Invariants {
   }
 
   /// Notes that the host's process knows these members from the start.
-  mutating func acquaint(_ host: Int, with members: [Record]) {
-    if followsPairs { processes[host].reached.acquaint(with: members.map(\.address)) }
+  mutating func acquaint(_ host: Int, at address: Address, with members: [Record]) {
+    guard followsPairs else { return }
+    let addresses = members.map(\.address)
+    processes[host].reached.acquaint(with: addresses)
+    processes[host].authority.acquaint(with: addresses.filter { $0 != address })
   }
 
   /// Notes an outside action that may have blocked or cleared a path.

@@ -82,8 +82,12 @@ import UnumCore
     var settings = Experiment(hosts: 100).settings
     settings.size = 100
     var cluster = acquainted(100, settings, quiet: .zero)
-    // These rules know nothing of fakes, which miss their pings many at a time, nor of members that are listed from the start.
-    cluster.invariants.ignored = [.membersExist, .incarnationsAreOwn, .deafAccuseNobody, .authorityIsEarned]
+    cluster.invariants.ignored = [
+      // A large cluster lists a newcomer on the word of two members, so two liars get fakes listed. We bound that below.
+      .membersExist,
+      // A listed fake has the incarnation that the liars made up, and no process that could have chosen it.
+      .incarnationsAreOwn,
+    ]
     cluster.run(for: .seconds(11))
     var kinds: Set<Message.Kind?> = []
     cluster.mutation = Mutation()

@@ -21,6 +21,8 @@ struct AccusationRules {
   private var suspects: Set<Address> = []
   /// How many probes have failed since the last datagram arrived. Nothing at all arrived during the second one.
   private var failuresInSilence = 0
+  /// The node's count of failed probes after the last step.
+  private var failedProbes: UInt64 = 0
 
   init(_ settings: Settings = Settings()) { cluster = Hash.of(settings.clusterIdentity) }
 
@@ -30,12 +32,18 @@ struct AccusationRules {
     if case .received = step.event { failuresInSilence = 0 }
     // Datagrams of this step may have left before its probe failed.
     let isIsolated = failuresInSilence > 1
+    // A seconded member that misses its verification is reported as `probeFailed` too, but no probe has ended then.
+    var hasNewFailure = node.counters.failedProbes > failedProbes
+    failedProbes = node.counters.failedProbes
     var suspectsSomebody = !suspects.isEmpty
     let ourselves = node.identity.address
     for case .report(.memberChanged(_, let address, _, let to, let reason)) in step.effects {
       if to == .suspect { suspects.insert(address) } else { suspects.remove(address) }
       suspectsSomebody = suspectsSomebody || to == .suspect
-      if reason == .probeFailed { failuresInSilence += 1 }
+      if reason == .probeFailed, hasNewFailure {
+        failuresInSilence += 1
+        hasNewFailure = false
+      }
       switch reason {
       case .probeFailed, .suspicionExpired, .connectionLost, .portRefused:
         if let held = node.claim(about: address) {

@@ -31,6 +31,9 @@ struct ReadinessRule {
   /// Shortens a timeout, because machines' clocks run up to a thousandth too fast.
   private static func early(_ time: Duration) -> Duration { time * 99 / 100 }
 
+  /// Notes the other members that the process lists from its start, which no report announces.
+  mutating func acquaint(with others: [Address]) { heard.formUnion(others) }
+
   /// Checks every datagram and accepted write of a process until it may be authoritative.
   mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     guard !mayBeAuthoritative else { return }
