@@ -71,14 +71,12 @@ package struct Trial: Sendable {
     var cluster = Cluster(configuration, tracing: tracing, mutation: mutation, ignoring: ignored)
     let start = cluster.time + grace
     if isIntroduced { cluster.schedule(.leave(hosts - 1), at: start - .seconds(1)) }
-    let schedule = Schedule(
-      seed: seed, hosts: staying, kinds: kinds, start: start, duration: faults, drawsRates: drawsRates,
-      roles: roles, isWantedInTheEnd: isWantedInTheEnd)
+    let schedule = schedule(from: start)
     for (time, action) in schedule.planned { cluster.schedule(action, at: time) }
     cluster.run(until: schedule.end + .microseconds(1))
     // A sync that hangs is a fault until it ends.
     cluster.run(until: cluster.lastSync)
-    let settling = settle(&cluster, after: schedule)
+    let settling = settle(&cluster, lastStart: schedule.lastStart)
     // The checks let a node leave, which may be the only voter.
     let hasMajority = ConvergedVotersCheck.canDecide(cluster)
     ConvergedVotersCheck.checkEnd(on: cluster.running, &cluster)
@@ -91,14 +89,21 @@ package struct Trial: Sendable {
       time: cluster.time, faults: schedule.counts, tally: VotingTally(of: cluster, hasMajority: hasMajority))
   }
 
+  /// The trial's faults, and the repairs after them.
+  func schedule(from start: Instant) -> Schedule {
+    Schedule(
+      seed: seed, hosts: staying, kinds: kinds, start: start, duration: faults, drawsRates: drawsRates,
+      roles: roles, isWantedInTheEnd: isWantedInTheEnd)
+  }
+
   /// Waits until the cluster has converged and the faults' late effects are over. Returns the time to converge.
-  private func settle(_ cluster: inout Cluster, after schedule: Schedule) -> Duration? {
+  func settle(_ cluster: inout Cluster, lastStart: Instant) -> Duration? {
     // A datagram that the network held up is a fault until it arrives: it may bring the greatest stamp, even if every
     // holder of that stamp has gone.
     let stragglers = cluster.lastArrival + .seconds(1)
     let bound = settings.settlingTime(hosts: hosts)
     let settling = cluster.settle(within: bound)
-    cluster.run(until: max(cluster.faultEffectsEnd, stragglers, schedule.lastStart))
+    cluster.run(until: max(cluster.faultEffectsEnd, stragglers, lastStart))
     // All may have agreed for a moment while the last news of the faults was still on its way to them, or before a
     // process that had just left started again.
     cluster.settle(within: bound)

@@ -28,6 +28,17 @@ import Testing
     #expect(fixture.node.outbox.counters.stalls == 0)
   }
 
+  @Test func `a busy node whose timer stays due from event to event has not stalled`() {
+    var fixture = NodeFixture.settled(2)
+    let due = fixture.node.nextDeadline
+    for event in 1...3 {
+      let now = Now(monotonic: due + .milliseconds(150) * event, wall: NodeFixture.wall)
+      _ = fixture.node.handle(.timePassed, at: now, moreFollow: true)
+    }
+    #expect(fixture.node.nextDeadline == due)
+    #expect(fixture.node.outbox.counters.stalls == 0)
+  }
+
   @Test func `a suspect gets its full time to refute, counted from the end of our stall`() {
     var fixture = NodeFixture.settled(5)
     fixture.answering.removeFirst()

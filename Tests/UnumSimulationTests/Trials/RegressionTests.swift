@@ -1,124 +1,210 @@
-// Every seed that ever broke a rule, with what it found. Each has its list of kinds of fault, because a later kind
-// would change the run.
+// Situations in which a trial once broke a rule, most of them because the rule or the trial was wrong. Each is scripted
+// and asserts that it arose, because a seed leads elsewhere as soon as the protocol changes.
 
 import Testing
 import UnumCore
-import UnumSimulation
 
-/// The first kinds.
-private let first: [FaultKind] = [
-  .loss, .burstLoss, .slowNetwork, .heavyTail, .duplication, .reordering, .corruption, .truncation, .replay,
-  .oneWayCut, .partition, .manyWayPartition, .partialPartition, .lossyLink, .outage, .crash, .crashOfMany,
-  .restartInThePast, .move, .leave, .pause, .longPause, .busyHost, .clockJump, .clockDrift, .lostNames, .noise, .lies,
-  .writes, .notifies,
-]
-/// The kinds at later stages.
-private let second = first + [.forgeries, .highNotifies]
-private let third = second + [.firewall, .flappingLink, .restartOfAll]
-private let fourth = third + [.oddNames, .falseNames]
+@testable import UnumSimulation
 
 @Suite(.simulationThreads) struct RegressionTests {
-  @Test func `a probe that began in a partition accuses nobody after the heal`() {
-    expectHolds(Trial(seed: 11))
+  // MARK: Lost writes
+
+  /// A node that started within a partition must go on following a write that all of its members hold.
+  @Test func `no write is lost in silence`() throws {
+    var cluster = Cluster(ClusterConfiguration(seed: 1, seeds: [[], [[0]], [[0]]]))
+    cluster.partition([0, 1], [2])
+    cluster.run(for: .seconds(5))
+    cluster.perform(.set(0, 1))
+    // The winner's lineage does not reach back to the first write.
+    for _ in 0..<2 * Lineage.reach { cluster.perform(.set(2, 2)) }
+    cluster.run(for: .seconds(5))
+    try #require(cluster.status(of: 0).members.map(\.stamp?.value) == [1, 1])
+    cluster.heal()
+    cluster.settle(within: .seconds(60))
+    #expect(cluster.losses(of: 0) == 1)
+    #expect(cluster.status(of: 0).unknownWrites == 1)
+    try cluster.check()
   }
 
-  /// A bug: nodes that started within a partition stopped following writes that all of their members held.
-  @Test(arguments: [2337, 3192] as [UInt64]) func `no write is lost in silence`(seed: UInt64) {
-    expectHolds(TrialTotals.trial(seed).untimed)
+  /// The rules must not take the write's answer for the notify's.
+  @Test func `a write that is accepted in the step of a notify counts`() throws {
+    var cluster = Cluster(ClusterConfiguration(seed: 1, hosts: 1))
+    cluster.run(for: Settings().firstStampTimeout - .milliseconds(1))
+    cluster.perform(.set(0, 1))
+    cluster.perform(.pause(0))
+    cluster.run(for: .milliseconds(2))
+    cluster.perform(.resume(0))
+    try #require(cluster.stamp(of: 0) == .initial)
+    cluster.perform(.notify(0, ahead: 0, 0))
+    try #require(cluster.stamp(of: 0) == Stamp(generation: 1, value: 1))
+    cluster.perform(.notify(0, ahead: 0, 2))
+    #expect(cluster.losses(of: 0) == 1)
+    try cluster.check()
   }
 
-  /// Not a bug in the protocol: one step answered both a notify and a waiting write, and the rule mixed the two answers
-  /// up.
-  @Test func `a write that is accepted in the step of a notify counts`() {
-    expectHolds(TrialTotals.trial(6566).untimed)
+  @Test func `a write that was lost before the disk had it is not the base of the next`() throws {
+    var cluster = Cluster.settled(2, disks: [0])
+    cluster.perform(.slowDisk(0, .milliseconds(500)))
+    cluster.perform(.set(0, 1))
+    cluster.perform(.set(1, 2))
+    cluster.run(for: .milliseconds(100))
+    try #require(cluster.stamp(of: 0).value == 2 && cluster.invariants.owesAnswer(0))
+    cluster.perform(.set(0, 3))
+    cluster.run(for: .seconds(3))
+    #expect(cluster.stamp(of: 1) == Stamp(generation: 2, value: 3))
+    #expect([0, 1].map(cluster.losses) == [1, 0])
+    #expect(cluster.status(of: 0).overwrittenWrites == 1)
+    try cluster.check()
   }
 
-  /// Not a bug in the protocol: the trial blamed accusations that were still due to the faults on the quiet time.
-  @Test(arguments: [6, 94, 101] as [UInt64])
-  func `an accusation that began under faults is not blamed on the quiet time`(seed: UInt64) {
-    expectHolds(Trial(seed: seed, hosts: 3 + Int(seed % 5), kinds: first))
+  // MARK: The end of the faults
+
+  /// Probes take seconds, as a slow network and poor local health can make them.
+  private var slowProbes: Settings {
+    var settings = Settings()
+    settings.period = .seconds(6)
+    settings.probeTimeout = .seconds(5)
+    return settings
   }
 
-  /// Not a bug in the protocol: a datagram that was held up for seconds brought a stamp that all its other holders had
-  /// lost, and that was the greatest then. The trial thought that the write it replaced was lost in the quiet time.
-  @Test func `a stamp that the network held up for seconds still counts`() {
-    expectHolds(Trial(seed: 243, hosts: 6, kinds: second))
+  /// Waits as a trial does after its faults, in a cluster that agrees for the moment.
+  private func awaitLateEffects(_ cluster: inout Cluster) throws {
+    try #require(cluster.disagreement() == nil)
+    _ = Trial(seed: 1, hosts: cluster.hosts.count).settle(&cluster, lastStart: cluster.time)
+    try cluster.check()
   }
 
-  /// Not a bug in the protocol: a liar spoke in a dead member's name, and its next process took the incarnation that
-  /// the liar had given itself.
-  @Test func `a process that takes a liar's incarnation did not hold what the liar did`() {
-    expectHolds(TrialTotals.trial(100_822, faults: .seconds(10)).untimed)
+  @Test func `a trial waits for the accusation of a probe that began under faults`() throws {
+    var cluster = Cluster.settled(3, slowProbes)
+    // A partition would fail the others' probes too, and sooner.
+    cluster.drop([.ping, .pingRequest, .join], from: 0)
+    cluster.run(until: cluster.time + slowProbes.period) { $0.nodes[0].probeEnd != nil }
+    cluster.run(for: .seconds(1))
+    // The node checks its address with a join now and then, and the answer would end the probe.
+    cluster.drop([.join], from: 0)
+    try #require(cluster.membershipLog.falseAlarms.suspicions == 0)
+    try awaitLateEffects(&cluster)
+    #expect(cluster.membershipLog.falseAlarms.suspicions > 0)
+    cluster.drop([], from: 0)
+    QuiescenceCheck.run(on: &cluster)
+    try cluster.check()
   }
 
-  /// The same with a notify.
-  @Test func `a notify that the network held up for seconds still counts`() {
-    expectHolds(Trial(seed: 4354, hosts: 7, kinds: third))
+  @Test(arguments: [false, true])
+  func `a trial waits for a delayed stamp whose only holder is gone`(isNotify: Bool) throws {
+    var cluster = Cluster.settled(3)
+    cluster.partition([0, 1], [2])
+    cluster.perform(.set(2, 7))
+    cluster.heal()
+    let stamp = cluster.stamp(of: 2)
+    let receiver = cluster.hosts[0].address
+    let notify = Effect.notify(.member(receiver, http: receiver.with(port: DefaultPort.http)), stamp, .unknown)
+    let datagram = Effect.send(cluster.gossip(cluster.ownRecord(of: 2), stamp: stamp, from: 2, to: 0), to: receiver)
+    cluster.send(isNotify ? notify : datagram, from: 2, delay: .seconds(10))
+    cluster.perform(.crash(2))
+    cluster.settle(within: .seconds(5))
+    try #require(cluster.stamp(of: 0) < stamp)
+    try awaitLateEffects(&cluster)
+    #expect([0, 1].map(cluster.stamp) == [stamp, stamp])
   }
 
-  /// Not a bug in the protocol: a liar with a member's cookie said that the member knows of no write, to a node that
-  /// had not heard from it yet.
-  @Test func `what a liar says of a member's copy is not the member's word`() {
-    expectHolds(TrialTotals.trial(1152, faults: .seconds(60)).untimed)
+  /// The delayed refutation of a dead member brings it back, until the others find it dead again.
+  @Test func `a moment of agreement with news on its way is not quiet yet`() throws {
+    var cluster = Cluster.settled(3, slowProbes)
+    cluster.partition([0, 1], [2])
+    cluster.accuse(2, by: 1)
+    cluster.heal()
+    let refutation = cluster.gossip(cluster.ownRecord(of: 2), stamp: .initial, from: 2, to: 0)
+    cluster.send(.send(refutation, to: cluster.hosts[0].address), from: 2, delay: .seconds(60))
+    cluster.perform(.vanish(2))
+    cluster.settle(within: .seconds(50))
+    let agreed = cluster.time
+    try awaitLateEffects(&cluster)
+    try #require(cluster.membershipLog.changes.contains { $0.time > agreed && $0.to == .alive })
+    #expect(cluster.disagreement() == nil)
   }
 
-  /// Not a bug in the protocol: a node does not accept from others an incarnation more than a day ahead of its clock,
-  /// and a member that has left can no longer say it itself; so the node finds it dead instead.
-  @Test(arguments: [69, 79, 83] as [UInt64])
-  func `a goodbye at an incarnation beyond a clock's reach is not accepted`(seed: UInt64) {
-    expectHolds(Trial(seed: seed, hosts: 3 + Int(seed % 5), kinds: second))
-  }
-
-  /// Not a bug in the protocol: the only seed of a node was leaving when the faults ended, and never returned, and all
-  /// others that had known the node had been restarted.
-  @Test func `a node whose only seed returns finds the others`() {
-    expectHolds(Trial(seed: 4459, hosts: 7, kinds: second))
-  }
-
-  /// Rare luck: within two milliseconds, every packet that could have carried the goodbye went to others.
-  @Test func `a goodbye that one of six misses is still heard by the others`() {
-    expectHolds(Trial(seed: 6334, hosts: 7, kinds: second))
-  }
-
-  /// Not a bug in the protocol: a probe that a slow network had stretched over 18 s ended in the quiet time, later
-  /// after the faults than any bound allowed for.
-  @Test(arguments: [2196, 3071, 3316, 3778, 4271] as [UInt64])
-  func `a stretched probe that began under faults is waited for`(seed: UInt64) {
-    expectHolds(Trial(seed: seed, hosts: 3 + Int(seed % 5), kinds: second))
-  }
-
-  /// Not a bug in the protocol: all agreed for a moment, while news of a member that had moved was still in flight.
-  /// Nodes that doubted themselves then found it dead slowly.
-  @Test(arguments: [4103, 4839, 7871, 16453] as [UInt64])
-  func `a moment of agreement with news on its way is not quiet yet`(seed: UInt64) {
-    expectHolds(Trial(seed: seed, hosts: 3 + Int(seed % 5), kinds: second))
-  }
-
-  /// Not a bug in the protocol: a node that slept for longer than others remember forgets everybody when it wakes up,
-  /// and then it treats each member as an unverified peer.
-  @Test func `a sleeper that has forgotten everybody hears unverified peers`() {
-    var trial = Trial(seed: 4521, hosts: 4, kinds: fourth)
-    trial.drawsRates = true
-    trial.settings.tombstoneLifetime = .seconds(7)
-    trial.settings.longGoneAfter = .seconds(20)
-    trial.isIntroduced = true
-    expectHolds(trial)
-  }
-
-  /// A bug: a node took the time since a timer was due for a stall, though it had run since then and the timer had
-  /// stayed due. Its clock stood still for as long, so that a member that was heard meanwhile was shown as unheard.
-  @Test func `a busy node's clock does not stand still`() {
-    expectHolds(TrialTotals.trial(596).untimed)
-  }
-
-  /// A wrong rule: after a write that others had replaced before the disk had it, it took the next write for one on top
-  /// of that. So it missed losses, and invented others.
-  @Test(arguments: [9, 73, 103, 116, 273] as [UInt64]) func `a write that was lost before the disk had it`(seed: UInt64)
-  {
-    for (kind, disks) in [(.crash, [2]), (.crash, [0, 1, 2, 3]), (.brokenDisk, [2])] as [(FaultKind, [Int])] {
-      var trial = Trial(seed: seed, hosts: 4, kinds: [.writes, kind], faults: .seconds(40))
-      trial.disks = disks
-      expectHolds(trial)
+  /// Each of the first three hosts is the only seed of another, which no protocol could bring back without it.
+  @Test func `a node's only seed returns after the faults, even if it was leaving then`() {
+    let absent = (1...100 as ClosedRange<UInt64>).flatMap { seed in
+      let schedule = Trial(seed: seed, hosts: 7, kinds: []).schedule(from: Instant(microseconds: 0))
+      let late = schedule.planned.filter { $0.time > schedule.end + Settings().leaveTimeout }.map(\.action)
+      return (0..<7).filter { !late.contains(.start($0)) }
     }
+    #expect(Set(absent) == [3, 4, 5, 6])
+  }
+
+  // MARK: Members
+
+  /// A rumour is sent a bounded number of times, and a node whose clock is a day behind does not believe it.
+  @Test func `a goodbye that one of six misses breaks no rule`() throws {
+    var cluster = Cluster.settled(7)
+    cluster.mutation = Mutation()
+    cluster.mutation?.event = { host, event in
+      guard host == 0, case .received(let bytes, _) = event else { return event }
+      let message = try! Wire.decode(bytes, cluster: Hash.of(Settings().clusterIdentity))
+      return message.rumours.contains { $0.state == .left } ? .timePassed : event
+    }
+    QuiescenceCheck.run(on: &cluster)
+    #expect(Set(cluster.membershipLog.changes.filter { $0.to == .left }.map(\.observer)).subtracting([6]) == Set(1...5))
+    try cluster.check()
+  }
+
+  @Test func `a sleeper that has forgotten everybody need not accept a member's newer record`() throws {
+    var settings = Settings()
+    settings.tombstoneLifetime = .seconds(7)
+    var cluster = Cluster.settled(3, settings)
+    cluster.perform(.pause(0))
+    cluster.run(for: .seconds(10))
+    cluster.accuse(1, by: 2)
+    let record = cluster.ownRecord(of: 1)
+    let bytes = cluster.gossip(record, stamp: .initial, from: 1, to: 0)
+    try #require(IncarnationRules.claimInQuestion(.received(bytes, from: record.address), cluster.nodes[0]) != nil)
+    cluster.hosts[0].socket = [(bytes, record.address, cluster.time)]
+    cluster.perform(.resume(0))
+    #expect(cluster.nodes[0].claim(about: record.address) == nil)
+    try cluster.check()
+  }
+
+  // MARK: Liars
+
+  /// A cluster in which host 1 has a process that never held the initial stamp, and no longer reaches host 0.
+  private func clusterWithRestoredMember() -> Cluster {
+    var cluster = Cluster.settled(3, disks: [1])
+    cluster.perform(.set(1, 7))
+    cluster.run(for: .seconds(1))
+    cluster.perform(.crash(1))
+    cluster.perform(.start(1))
+    cluster.run(for: .seconds(5))
+    cluster.partition([0], [1])
+    return cluster
+  }
+
+  /// Expects that host 0 shows host 1's present incarnation with the initial stamp, and that no rule blames it.
+  private func expectLieIsExcused(_ cluster: inout Cluster) throws {
+    cluster.run(for: .seconds(1))
+    let shown = try #require(cluster.nodes[0].copy(of: cluster.hosts[1].address))
+    #expect(shown.incarnation == cluster.ownRecord(of: 1).incarnation)
+    #expect(shown.stamp == .initial)
+    try cluster.check()
+  }
+
+  @Test func `a process that takes a liar's incarnation did not hold what the liar did`() throws {
+    var cluster = clusterWithRestoredMember()
+    var lie = cluster.ownRecord(of: 1)
+    lie.incarnation += 1
+    cluster.invariants.note(Adversary.Claim(address: lie.address, incarnation: lie.incarnation, source: lie.address))
+    cluster.take(cluster.gossip(lie, stamp: .initial, from: 1, to: 0), from: lie.address, on: 0)
+    cluster.accuse(1, by: 2)
+    try expectLieIsExcused(&cluster)
+  }
+
+  /// The node knows the member's new incarnation only from others, so the liar is the first to name its stamp.
+  @Test func `what a liar says of a member's copy is not the member's word`() throws {
+    var cluster = clusterWithRestoredMember()
+    cluster.accuse(1, by: 2)
+    cluster.run(for: .seconds(1))
+    cluster.perform(.forge(0, as: 1))
+    try expectLieIsExcused(&cluster)
   }
 }
