@@ -1,4 +1,4 @@
-"""A member of etcd on a host of `scenarios/cluster.py`, and just enough of gRPC to ask it.
+"""A member of etcd, and just enough of gRPC to ask it.
 
 Rejected: etcd's JSON gateway, which costs it much of its speed; and a gRPC library for Python, which would be slower than etcd.
 """
@@ -6,9 +6,11 @@ Rejected: etcd's JSON gateway, which costs it much of its speed; and a gRPC libr
 import os
 import socket
 import struct
+import subprocess
 
-from scenarios.cluster import Host, address
+from unum_harness.commands import tool
 
+PROGRAM = os.environ.get("ETCD", "etcd")
 CLIENT_PORT, PEER_PORT = 2379, 2380
 PUT, RANGE, TXN, STATUS = (f"/etcdserverpb.{name}" for name in ("KV/Put", "KV/Range", "KV/Txn", "Maintenance/Status"))
 # Kinds of frames in HTTP/2, and their flags.
@@ -72,7 +74,7 @@ class Calls:
     """A connection for any number of calls of one method at once."""
 
     def __init__(self, member, method, timeout=5):
-        self.socket = socket.create_connection((address(member.index), CLIENT_PORT), timeout)
+        self.socket = socket.create_connection((member.address, CLIENT_PORT), timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.stream, self.input, self.bodies = -1, b"", {}
         self.output = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0) + frame(WINDOW, 0, 0, struct.pack(">I", 1 << 30))
@@ -117,16 +119,23 @@ class Calls:
         self.socket.close()
 
 
-class Member(Host):
-    """It has etcd's defaults."""
+class Member:
+    """A member on one of these hosts, with etcd's defaults."""
 
-    def start(self, members, directory):
-        url = lambda host, port: f"http://{address(host.index)}:{port}"
-        self.spawn([
-            os.environ.get("ETCD", "etcd"), "--name", self.name, "--data-dir", os.path.join(directory, self.name),
+    def __init__(self, host, hosts):
+        self.host, self.hosts, self.name, self.address, self.process = host, hosts, host.name, host.address, None
+
+    def start(self):
+        url = lambda host, port: f"http://{host.address}:{port}"
+        self.process = self.host.spawn([
+            os.path.abspath(tool(PROGRAM)), "--name", self.name, "--data-dir", self.host.sandbox.directory / self.name,
             "--listen-client-urls", url(self, CLIENT_PORT), "--advertise-client-urls", url(self, CLIENT_PORT),
             "--listen-peer-urls", url(self, PEER_PORT), "--initial-advertise-peer-urls", url(self, PEER_PORT),
-            "--initial-cluster", ",".join(f"{member.name}={url(member, PEER_PORT)}" for member in members)], {})
+            "--initial-cluster", ",".join(f"{host.name}={url(host, PEER_PORT)}" for host in self.hosts)], stderr=subprocess.DEVNULL)
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
 
     def call(self, method, message=b""):
         """The answer; empty if there is none."""

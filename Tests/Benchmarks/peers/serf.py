@@ -1,4 +1,4 @@
-"""Serf's agent as a node of such a cluster, to measure a known peer on the same machine in the same run.
+"""Serf's agent in the place of a node, to measure a known peer on the same machine in the same run.
 
 Serf logs what it sees, one line per event, and the time of the line is the time of the event. Asking it for its members
 starts a process each time, so this script only does that where a second more or less does not matter.
@@ -10,26 +10,35 @@ import subprocess
 import threading
 import time
 
-from scenarios.cluster import Failed, Host, address, until
+from unum_harness.commands import tool
+from unum_harness.waiting import until
+
+EVENTS = 10  # Enough for a median, and each takes up to a second.
 
 
-class SerfNode(Host):
-    """A host with Serf's agent, with its defaults for a local network."""
+def agent_command(name, address, seeds):
+    """An agent with its defaults for a local network."""
+    joins = [f"-retry-join={seed}" for seed in seeds if seed != address]
+    return [tool("serf"), "agent", f"-node={name}", f"-bind={address}", f"-rpc-addr={address}:7373", "-retry-interval=1s", *joins]
 
-    options = []
 
-    def __init__(self, index):
-        super().__init__(index)
-        self.failures, self.events = {}, {}
+class Agent:
+    """It has those methods of a `Node` that the scenarios use."""
 
-    def start(self, seeds):
-        self.failures, self.events = {}, {}
-        joins = [f"-join={seed}" for seed in seeds.split(",") if seed != address(self.index)]
-        here = address(self.index)
-        self.spawn(["serf", "agent", f"-node={self.name}", f"-bind={here}", f"-rpc-addr={here}:7373", "-profile=lan",
-                    "-retry-interval=1s", *self.options] + [join.replace("-join", "-retry-join") for join in joins], {},
-                   subprocess.PIPE)
+    def __init__(self, host, seeds):
+        self.host, self.name, self.seeds = host, host.name, seeds
+        self.process, self.failures, self.events = None, {}, {}
+
+    def start(self, wait):
+        command = agent_command(self.name, self.host.address, self.seeds)
+        self.process = self.host.spawn(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
         threading.Thread(target=self.watch, args=(self.process.stdout,), daemon=True).start()
+        if wait:
+            until(self.statuses, what=f"{self.name} answers")
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
 
     def watch(self, lines):
         """Records when each member was last called failed, and when each event arrived."""
@@ -42,29 +51,22 @@ class SerfNode(Host):
                 self.events.setdefault(event.group(1), time.monotonic())
 
     def command(self, *words):
-        return subprocess.run(["serf", words[0], f"-rpc-addr={address(self.index)}:7373", *words[1:]],
+        return subprocess.run(["serf", words[0], f"-rpc-addr={self.host.address}:7373", *words[1:]],
                               capture_output=True, text=True)
 
     def statuses(self):
         said = self.command("members", "-format=json")
         return {m["name"]: m["status"] for m in json.loads(said.stdout)["members"]} if said.returncode == 0 else {}
 
-    def declares_dead(self, name):
-        return name in self.failures
-
-    def declared_dead(self, name, since):
-        until(lambda: self.failures.get(name, 0) > since, 60, f"{self.name} logs that {name} has failed")
-        return self.failures[name]
+    def logged_death(self, name):
+        return self.failures.get(name, 0)
 
 
-def converge(cluster, sets):
+def converge(agents):
     """Milliseconds from just before an event is sent, without coalescing, until the last log has it."""
-    times = []
-    for number in range(sets):
-        name = f"event{number}"
-        start = time.monotonic()
-        if cluster.nodes[number % len(cluster.nodes)].command("event", "-coalesce=false", name).returncode:
-            raise Failed(f"serf event {name}")
-        until(lambda: all(name in node.events for node in cluster.nodes), 30, f"{name} on all nodes")
-        times.append((max(node.events[name] for node in cluster.nodes) - start) * 1000)
-    return times
+    for number in range(EVENTS):
+        name, start = f"event{number}", time.monotonic()
+        done = agents[number % len(agents)].command("event", "-coalesce=false", name)
+        assert done.returncode == 0, done
+        until(lambda: all(name in agent.events for agent in agents), 30, f"{name} on all nodes", pause=0.01)
+        yield (max(agent.events[name] for agent in agents) - start) * 1000

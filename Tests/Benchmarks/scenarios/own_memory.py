@@ -1,20 +1,19 @@
 """The situations in which `counters` measures a process's own memory: the part that no file backs, and no process shares.
 
-Each situation is a function that starts its processes, and returns the one to measure.
+Each situation is a function that starts its processes on a host, and returns the one to measure.
 """
 
-import contextlib
 import ctypes
-import http.client
-import os
+import pathlib
 import re
-import resource
-import socket
-import subprocess
 import tempfile
 import time
 
-from scenarios.http_figures import free_port
+from scenarios.measuring import skim
+from unum_harness.commands import run
+from unum_harness.hosts.loopback import Loopback
+from unum_harness.processes import Sandbox
+from unum_harness.waiting import until
 
 WRITES = 30_000      # Enough to fill the trace several times.
 WATCHERS = 1000      # Nearly all that a node takes by default.
@@ -23,107 +22,74 @@ SETTLE_SECONDS = 12  # A node returns free memory every ten seconds, and reads i
 PR_SET_THP_DISABLE = 41
 
 
-class Processes(contextlib.ExitStack):
-    """The processes and connections of one situation, which end with it."""
-
-    def __init__(self, program):
-        super().__init__()
-        self.program, self.directory = program, self.enter_context(tempfile.TemporaryDirectory())
-        self.port = free_port(socket.SOCK_STREAM)
-
-    def run(self, *command):
-        subprocess.run(command, cwd=self.directory, capture_output=True, check=True)
-
-    def start(self, *arguments):
-        process = self.enter_context(subprocess.Popen(
-            [self.program, *arguments], cwd=self.directory, env={"PATH": os.defpath}, stderr=subprocess.DEVNULL))
-        self.callback(process.terminate)
-        return process
-
-    def serve(self, *options):
-        node = self.start("serve", "--bind=127.0.0.1:0", f"--http=127.0.0.1:{self.port}", *options)
-        while subprocess.run([self.program, "health", f"--http=127.0.0.1:{self.port}"], capture_output=True).returncode:
-            if node.poll() is not None:
-                raise ChildProcessError(f"the node ended with {node.returncode}")
-            time.sleep(0.1)
-        return node
-
-    def serve_as_voter(self, secure_port):
-        self.run(self.program, "keygen", "secrets")
-        self.run(*"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=unum -addext subjectAltName=IP:127.0.0.1".split(),
-                 "-keyout", "secrets/tls.key", "-out", "secrets/tls.crt")
-        return self.serve(
-            "--name=a", "--voters=a", "--data=data", "--initial=0", "--secrets-dir=secrets", f"--https=127.0.0.1:{secure_port}")
-
-    def connect(self):
-        return self.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)))
-
-    def watch(self):
-        connections = [self.connect() for _ in range(WATCHERS)]
-        for connection in connections:
-            ask(connection, "GET", "/watch")
-        return connections
+def serve(host, program, *options, **settings):
+    node = host.start(*options, program=program, **settings)
+    until(node.is_ready, what=f"{node.name} is ready")
+    return node
 
 
-def ask(connection, method, path):
-    connection.request(method, path)
-    if (answer := connection.getresponse()).status != 200:
-        raise ConnectionError(f"the answer to {path} is {answer.status}")
-    return answer
+def serve_as_voter(host, program):
+    """A voter with keys, tokens and a certificate; and the option that names these secrets."""
+    secrets = pathlib.Path(tempfile.mkdtemp(dir=host.sandbox.directory), "secrets")
+    run([program, "keygen", secrets])
+    run("openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=unum -addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt",
+        cwd=secrets)
+    option = f"--secrets-dir={secrets}"
+    return serve(host, program, "--voters=a", "--initial=0", "--https=127.0.0.1:0", option, name="a", disk=True), option
 
 
-def after_writes(processes):
-    node, connection = processes.serve(), processes.connect()
+def serve_watchers(host, program):
+    node = serve(host, program)
+    for _ in range(WATCHERS):
+        node.watch()
+    return node
+
+
+def after_writes(host, program):
+    node = serve(host, program)
+    connection = node.connect()
     for value in range(WRITES):
-        ask(connection, "POST", f"/set/{value}").read()
-    return node
+        status, body = skim(connection.send(f"POST /set/{value}"))
+        assert status == 200, body
+    return node.process
 
 
-def with_watchers(processes):
-    node = processes.serve()
-    processes.watch()
-    return node
+def after_watchers(host, program):
+    node = serve_watchers(host, program)
+    node.disconnect()
+    return node.process
 
 
-def after_watchers(processes):
-    node = processes.serve()
-    for connection in processes.watch():
-        connection.close()
-    return node
-
-
-def lock_with_tls(processes):
-    processes.serve_as_voter(port := free_port(socket.SOCK_STREAM))
-    return processes.start("lock", "--secrets-dir=secrets", f"https://127.0.0.1:{port}", "--", "sleep", "600")
+def lock_with_tls(host, program):
+    node, secrets = serve_as_voter(host, program)
+    command = [program, "lock", secrets, f"https://127.0.0.1:{node.secure_port}", "--", "sleep", "600"]
+    return host.spawn(command, log=node.directory / "lock.log")
 
 
 SITUATIONS = {
-    "idle-node": Processes.serve,
+    "idle-node": lambda host, program: serve(host, program).process,
     "after-writes": after_writes,
-    "with-watchers": with_watchers,
+    "with-watchers": lambda host, program: serve_watchers(host, program).process,
     "after-watchers": after_watchers,
-    "voter-with-tls": lambda processes: processes.serve_as_voter(free_port(socket.SOCK_STREAM)),
+    "voter-with-tls": lambda host, program: serve_as_voter(host, program)[0].process,
     "lock-with-tls": lock_with_tls,
 }
-# The situations that are measured in several processes, of which the smallest counts. One in five keeps up to 2 MiB more after its
-# watchers than the others, whereas a leak would show in all.
+# The situations that are measured in several processes, because one node in five keeps up to 2.5 MiB more after its watchers than
+# the others. The smallest shows a small leak in all processes, and the largest a large leak in some.
 COPIES = {"after-watchers": 5}
 
 
 def measure(program, names):
-    """The kibibytes of own memory in each of these situations, once all have settled."""
-    # Some systems give each thread's stack a huge page, of 2 MiB. Children inherit both settings.
+    """The kibibytes of own memory of the processes in each of these situations, once all have settled."""
+    # Some systems give each thread's stack a huge page, of 2 MiB. Children inherit the setting.
     ctypes.CDLL(None).prctl(PR_SET_THP_DISABLE, *map(ctypes.c_ulong, (1, 0, 0, 0)))
-    resource.setrlimit(resource.RLIMIT_NOFILE, (4 * WATCHERS, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
-    with contextlib.ExitStack() as stack:
-        measured = {
-            name: [SITUATIONS[name](stack.enter_context(Processes(program))) for _ in range(COPIES.get(name, 1))] for name in names}
+    with tempfile.TemporaryDirectory() as directory, Sandbox(directory) as sandbox:
+        measured = {name: [SITUATIONS[name](Loopback(sandbox), program) for _ in range(COPIES.get(name, 1))] for name in names}
         time.sleep(SETTLE_SECONDS)
-        return {name: min(map(kibibytes, processes)) for name, processes in measured.items()}
+        return {name: list(map(kibibytes, processes)) for name, processes in measured.items()}
 
 
 def kibibytes(process):
-    if process.poll() is not None:
-        raise ChildProcessError(f"{process.args} ended with {process.returncode}")
-    with open(f"/proc/{process.pid}/smaps_rollup") as sums:
-        return int(re.search(r"^Anonymous:\s+(\d+) kB", sums.read(), re.M)[1])
+    """This counts the pages. The kernel's running total, which `Process.mebibytes` reads, may lag by more than a limit's headroom."""
+    assert process.poll() is None, process.output()
+    return int(re.search(r"(?m)^Anonymous:\s+(\d+) kB", pathlib.Path(f"/proc/{process.pid}/smaps_rollup").read_text())[1])

@@ -22,7 +22,7 @@ DRAINING = 0.05
 POLL_INTERVAL = 0.01
 
 
-class Node:
+class Honest:
     """An honest node. Liars replace one of its answers."""
 
     def __init__(self, engine, number):
@@ -76,7 +76,7 @@ class Node:
         return ring
 
 
-class Inventor(Node):
+class InventsValues(Honest):
     """Every fifth time it has a value that nobody wrote."""
 
     gets = 0
@@ -86,21 +86,28 @@ class Inventor(Node):
         return (self.stamp[0] + 1, 7) if self.gets % 5 == 0 else self.stamp
 
 
-class Rumourmonger(Node):
+class InventsTimers(Honest):
+    """Its stamps have a timer that nobody set."""
+
+    def get(self):
+        return (*self.stamp, 1000, 7)
+
+
+class InventsMemberStamps(Honest):
     """It says of others that they hold what nobody wrote."""
 
     def told(self, address):
         return (3, 7)
 
 
-class Doubletongue(Node):
+class BodyContradictsHeader(Honest):
     """The text of its answers has a different value from their header."""
 
     def text(self):
         return "7"
 
 
-class Leaper(Node):
+class SkipsGenerations(Honest):
     """It raises the generation by a thousand with each write."""
 
     def set(self, value):
@@ -109,7 +116,7 @@ class Leaper(Node):
         return stamp
 
 
-class Stutterer(Node):
+class DropsReads(Honest):
     """It answers one read of ten."""
 
     gets = 0
@@ -121,14 +128,14 @@ class Stutterer(Node):
         return self.stamp
 
 
-class Ignorant(Node):
+class IgnoresMemberStamps(Honest):
     """It never learns what the others hold."""
 
     def told(self, address):
         return FIRST
 
 
-class Backdater(Node):
+class ConfirmsOldGenerations(Honest):
     """It confirms writes with a stamp below the one that it holds, and forgets them."""
 
     def set(self, value):
@@ -137,7 +144,7 @@ class Backdater(Node):
         return (self.stamp[0] - 3, value)
 
 
-class Overwriter(Node):
+class ReusesGenerations(Honest):
     """It confirms greater values without a new generation, in place of the write that it held."""
 
     def set(self, value):
@@ -148,7 +155,7 @@ class Overwriter(Node):
         return stamp
 
 
-class Refuser(Node):
+class RefusesWrites(Honest):
     """It takes only every other write."""
 
     refuses = False
@@ -158,7 +165,7 @@ class Refuser(Node):
         return None if self.refuses else super().set(value)
 
 
-class Mute(Refuser):
+class DropsWrites(RefusesWrites):
     """It closes the connection instead of answering every other write."""
 
     def set(self, value):
@@ -167,7 +174,7 @@ class Mute(Refuser):
         return stamp
 
 
-class Waverer(Node):
+class FlapsMembers(Honest):
     """For four of every five moments it lists its live peers as dead: too briefly for any bound."""
 
     MOMENT = 0.1
@@ -178,14 +185,14 @@ class Waverer(Node):
                 for address, status in super().members()]
 
 
-class Seer(Node):
+class InventsMembers(Honest):
     """It lists fifty members that do not exist."""
 
     def members(self):
         return super().members() + [(f"10.77.0.{number}", "alive") for number in range(200, 250)]
 
 
-class Doubter(Node):
+class KeepsMembersDead(Honest):
     """It never learns that a dead member is alive again."""
 
     buried = frozenset()
@@ -196,7 +203,7 @@ class Doubter(Node):
         return [(address, "dead" if address in self.buried else status) for address, status in listed]
 
 
-class Deserter(Node):
+class SkipsHandover(Honest):
     """It keeps to itself what it takes after it was asked to stop."""
 
     def set(self, value):
@@ -206,7 +213,7 @@ class Deserter(Node):
         return self.stamp
 
 
-class Latecomer(Node):
+class AnswersLate(Honest):
     """It answers what is true, but later than it may."""
 
     def get(self):
@@ -214,7 +221,7 @@ class Latecomer(Node):
         return self.stamp
 
 
-class Forgetter(Node):
+class ForgetsValue(Honest):
     """Every fifth time it is back at the value that it began with."""
 
     gets = 0
@@ -224,35 +231,35 @@ class Forgetter(Node):
         return FIRST if self.gets % 5 == 0 else self.stamp
 
 
-class Rewinder(Node):
+class SendsOldEvents(Honest):
     """It sends watchers whatever they do not have, even if it is older."""
 
     def event(self, seen):
         return self.stamp if self.stamp != seen else None
 
 
-class Dozer(Node):
+class StopsSendingEvents(Honest):
     """It sends a watcher the first new value, and none after that."""
 
     def event(self, seen):
         return super().event(seen) if seen == FIRST else None
 
 
-class Dreamer(Node):
+class InventsEvents(Honest):
     """It sends watchers what nobody wrote."""
 
     def event(self, seen):
         return (seen[0] + 1, 7)
 
 
-class Amnesiac(Node):
+class IgnoresDisk(Honest):
     """It never looks at its disk."""
 
     def on_disk(self):
         return FIRST
 
 
-class Hasty(Node):
+class ConfirmsBeforeSync(Honest):
     """It confirms a write before that is on its disk, and so the last one is missing there."""
 
     stored = FIRST
@@ -265,7 +272,7 @@ class Hasty(Node):
         return self.stored
 
 
-class Conservative(Node):
+class KeepsOldKeys(Honest):
     """It keeps the keys that it began with."""
 
     first = None
@@ -275,13 +282,13 @@ class Conservative(Node):
         return self.first
 
 
-class Unready(Node):
+class NeverReady(Honest):
     """It takes part in everything and calls itself unready."""
 
     ready = 503
 
 
-class Waiter(Node):
+class RarelyReady(Honest):
     """It is ready for a tenth of each second: often enough for any bound."""
 
     @property
@@ -296,10 +303,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return
         if path == "/get":
             try:
-                generation, value = node.get()
+                stamp = node.get()
             except ConnectionAbortedError:
                 return
-            self.answer(200, node.text() or str(value), ETag=f'"{generation}.{value}"')
+            self.answer(200, node.text() or str(stamp[1]), ETag=f'"{".".join(map(str, stamp))}"')
         elif path == "/members":
             listed = [(address, status, *node.told(address)) for address, status in node.members()]
             self.answer(200, json.dumps({"members": [
@@ -313,10 +320,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def send_events(self, node, seen):
         """Goes on until the client closes the connection, which makes it readable."""
         with contextlib.suppress(ConnectionError):
-            self.answer(200, "retry: 1000\n")
+            self.answer(200, "", **{"Transfer-Encoding": "chunked"})
             while node.runs and not select.select([self.connection], [], [], POLL_INTERVAL)[0]:
                 if not node.paused and (stamp := node.event(seen)):
-                    self.wfile.write(f"id: {stamp[0]}.{stamp[1]}\nevent: value\ndata: {{}}\n\n".encode())
+                    event = f"id: {stamp[0]}.{stamp[1]}\nevent: value\ndata: {{}}\n\n"
+                    self.wfile.write(f"{len(event):x}\r\n{event}\r\n".encode())
                     seen = stamp
 
     def do_POST(self):
@@ -354,7 +362,7 @@ class FakeEngine(Engine):
 
     def __init__(self, kind, directory, count=3, keeps=False, encrypts=False):
         super().__init__(count, directory, keeps, encrypts)
-        self.nodes = [(kind if number == 0 else Node)(self, number) for number in range(count)]
+        self.nodes = [(kind if number == 0 else Honest)(self, number) for number in range(count)]
         self.sides = [0] * count
         self.servers = []
         self.writing = threading.Lock()

@@ -11,12 +11,12 @@ from unittest import mock
 
 import pytest
 
-import fakes
+from tests import fakes  # noqa: TID251
 from unum_harness.chaos import queries
 from unum_harness.chaos.bounds import Bounds
 from unum_harness.chaos.plan import Step
+from unum_harness.chaos.report import BROKEN, HELD, RUN_FAILED, verdict
 from unum_harness.chaos.run import Run
-from unum_harness.chaos.verdict import BROKEN, HELD, RUN_FAILED, verdict
 
 # On a machine that is too busy, fakes answer late and look guilty of more than they do.
 pytestmark = pytest.mark.slow
@@ -37,9 +37,9 @@ BLACKOUT = Step(0.8, (0, 1, 2), "blackout")
 def chaos(tmp_path, monkeypatch):
     """The run of a cluster whose first node is of this kind, and its events. `patch` replaces parts of the script."""
 
-    def attempt(kind=fakes.Node, steps=(), seconds=1, bounds=USUAL, before=lambda engine: None, patch=None, **settings):
+    def attempt(kind=fakes.Honest, steps=(), seconds=1, bounds=USUAL, before=lambda engine: None, patch=None, **settings):
         for name, value in (patch or {}).items():
-            monkeypatch.setattr(name, value)
+            monkeypatch.setattr(f"unum_harness.chaos.{name}", value)
         engine = fakes.FakeEngine(kind, tmp_path, **settings)
         run = Run(engine, 1, seconds, bounds, tmp_path, steps, PACE)
         try:
@@ -66,7 +66,7 @@ def test_an_honest_cluster_with_disks_holds_when_all_nodes_end_at_once(chaos):
 
 
 def test_without_disks_a_node_may_forget(chaos):
-    assert verdict(chaos(fakes.Amnesiac, [Step(0.5, (0,), "kill"), Step(0.8, (0,), "start")])[0])[0] == HELD
+    assert verdict(chaos(fakes.IgnoresDisk, [Step(0.5, (0,), "kill"), Step(0.8, (0,), "start")])[0])[0] == HELD
 
 
 def lie(kind, violation, words="", **how):
@@ -74,39 +74,40 @@ def lie(kind, violation, words="", **how):
 
 
 @pytest.mark.parametrize("kind, violation, words, how", [
-    lie(fakes.Inventor, "invented"),
-    lie(fakes.Rumourmonger, "invented"),
-    lie(fakes.Doubletongue, "invented", r"\A(?!.*VIOLATION silent)"),
-    lie(fakes.Leaper, "invented"),
-    lie(fakes.Dreamer, "invented"),
-    lie(fakes.Backdater, "behind"),
-    lie(fakes.Overwriter, "behind"),
-    lie(fakes.Forgetter, "lost"),
+    lie(fakes.InventsValues, "invented"),
+    lie(fakes.InventsMemberStamps, "invented"),
+    lie(fakes.BodyContradictsHeader, "invented", r"\A(?!.*VIOLATION silent)"),
+    lie(fakes.SkipsGenerations, "invented"),
+    lie(fakes.InventsTimers, "invented"),
+    lie(fakes.InventsEvents, "invented"),
+    lie(fakes.ConfirmsOldGenerations, "behind"),
+    lie(fakes.ReusesGenerations, "behind"),
+    lie(fakes.ForgetsValue, "lost"),
     # The others still hold the value, and bring it back soon.
-    lie(fakes.Amnesiac, "lost", "each node, still alone, holds what it acknowledged", steps=[BLACKOUT], keeps=True),
-    lie(fakes.Hasty, "lost", steps=[BLACKOUT], keeps=True),
-    lie(fakes.Deserter, "lost", "VIOLATION lost: not within 0.2 s: n1 stopped, and the others hold its last"),
+    lie(fakes.IgnoresDisk, "lost", "each node, still alone, holds what it acknowledged", steps=[BLACKOUT], keeps=True),
+    lie(fakes.ConfirmsBeforeSync, "lost", steps=[BLACKOUT], keeps=True),
+    lie(fakes.SkipsHandover, "lost", "VIOLATION lost: not within 0.2 s: n1 stopped, and the others hold its last"),
     # The same long before the end. Nobody else writes: a later write would hide the loss.
-    lie(fakes.Deserter, "lost", "VIOLATION lost: n[23] holds.* healed", steps=[Step(0.8, (0,), "stop"), Step(1.5, (0,), "start")],
+    lie(fakes.SkipsHandover, "lost", "VIOLATION lost: n[23] holds.* healed", steps=[Step(0.8, (0,), "stop"), Step(1.5, (0,), "start")],
         seconds=2, bounds=replace(SMALL, writes=0), patch={"watch.WRITE_INTERVAL": 1000}),
     # No time after a change excuses a refusal.
-    lie(fakes.Refuser, "refused", bounds=USUAL),
-    lie(fakes.Mute, "refused"),
+    lie(fakes.RefusesWrites, "refused", bounds=USUAL),
+    lie(fakes.DropsWrites, "refused"),
     # On a busy machine every read in half a second may meet a lie, and a small bound would report that as another violation.
-    lie(fakes.Waverer, "mistaken", seconds=3, bounds=replace(USUAL, answers=SMALL.answers)),
-    lie(fakes.Stutterer, "silent", seconds=2, bounds=USUAL),
-    lie(fakes.Waiter, "unready", seconds=2, bounds=USUAL),
-    lie(fakes.Unready, "unready"),
-    lie(fakes.Seer, "phantom", "10.77.0.249"),
-    lie(fakes.Doubter, "unaware", steps=FAULTS[:2]),
-    lie(fakes.Latecomer, "late"),
-    lie(fakes.Ignorant, "late", r"VIOLATION late: not within \S+ s: all nodes know that all hold it"),
-    lie(fakes.Conservative, "late", "n1 uses its new keys", steps=[Step(0.3, (), "rotate")], encrypts=True),
+    lie(fakes.FlapsMembers, "mistaken", seconds=3, bounds=replace(USUAL, answers=SMALL.answers)),
+    lie(fakes.DropsReads, "silent", seconds=2, bounds=USUAL),
+    lie(fakes.RarelyReady, "unready", seconds=2, bounds=USUAL),
+    lie(fakes.NeverReady, "unready"),
+    lie(fakes.InventsMembers, "phantom", "10.77.0.249"),
+    lie(fakes.KeepsMembersDead, "unaware", steps=FAULTS[:2]),
+    lie(fakes.AnswersLate, "late"),
+    lie(fakes.IgnoresMemberStamps, "late", r"VIOLATION late: not within \S+ s: all nodes know that all hold it"),
+    lie(fakes.KeepsOldKeys, "late", "n1 uses its new keys", steps=[Step(0.3, (), "rotate")], encrypts=True),
     # Watchers that do not hop are with this node when the last value comes.
-    lie(fakes.Dozer, "late", r"VIOLATION late: not within \S+ s: all watchers have the last value",
+    lie(fakes.StopsSendingEvents, "late", r"VIOLATION late: not within \S+ s: all watchers have the last value",
         bounds=replace(SMALL, watched_each=0), patch={"watch.STAY": 1000}),
     # While it is cut off, the others have newer values.
-    lie(fakes.Rewinder, "backwards", steps=[Step(0.3, (0,), "disconnect"), Step(0.9, (0,), "connect")]),
+    lie(fakes.SendsOldEvents, "backwards", steps=[Step(0.3, (0,), "disconnect"), Step(0.9, (0,), "connect")]),
 ])
 def test_a_lie_is_found(chaos, kind, violation, words, how):
     run, events = chaos(kind, **how)

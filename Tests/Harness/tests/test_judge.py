@@ -10,12 +10,13 @@ import pytest
 
 from unum_harness.chaos import plan, queries
 from unum_harness.chaos.bounds import Bounds
+from unum_harness.chaos.engines import docker
 from unum_harness.chaos.engines.base import SEEDS, Engine
-from unum_harness.chaos.engines.docker import DockerEngine
 from unum_harness.chaos.judge import Judge, Observation, Streak
 from unum_harness.chaos.keys import Keys, name
 from unum_harness.chaos.truth import CHANGING, DOWN, NEVER, PAUSED, TOGETHER, UP, Truth
 from unum_harness.chaos.watch import Watch
+from unum_harness.client import Answer
 from unum_harness.tools import clock
 
 BOUND, HANDOVER = 5.0, 2.0
@@ -475,7 +476,7 @@ class TestJudge:
         watch = Watch(mock.Mock(count=2), self.truth, self.judge, mock.Mock(), seed=1)
         watch.reading_ends.wait = mock.Mock(side_effect=[False, True])
         with mock.patch.multiple(queries, stamp=mock.Mock(side_effect=queries.Contradiction), members=mock.Mock(side_effect=members),
-                                 ask=lambda *_: (200, {}, "")):
+                                 ask=lambda *_: Answer(200, {})):
             watch._read(0)
         assert self.found == ["invented"]
 
@@ -509,7 +510,7 @@ class TestKeys:
     @pytest.fixture(autouse=True)
     def three_nodes_with_a_key(self, tmp_path, monkeypatch):
         self.engine = FilesEngine(tmp_path)
-        monkeypatch.setattr("queries.ask", mock.Mock(return_value=(200, {}, "")))
+        monkeypatch.setattr(queries, "ask", mock.Mock(return_value=Answer(200, {})))
         self.truth, self.report = Truth(3, BOUND, HANDOVER), mock.Mock()
         self.keys = Keys(self.engine, self.truth, self.report, BOUND, pace=100)
         self.keys.hand_out()
@@ -559,8 +560,8 @@ class TestKeys:
     ("ERROR: ld.so: object '/clock/libfaketime.so' cannot be preloaded: ignored.\nunum: HTTP_ADDR=none: this is not an address", False),
 ])
 def test_containers_get_a_wrong_clock_only_if_the_program_is_seen_to_run_with_the_library(tmp_path, said, has_clock):
-    with mock.patch("unum_harness.tools.clock.library", return_value=__file__), mock.patch("unum_harness.chaos.engines.docker.command", return_value=said):
-        assert ("skew" not in DockerEngine(1, "unum", tmp_path).cannot()) == has_clock
+    with mock.patch.object(clock, "library", return_value=__file__), mock.patch.object(docker, "output_of", return_value=said):
+        assert ("skew" not in docker.DockerEngine(1, "unum", tmp_path).cannot()) == has_clock
 
 
 @pytest.mark.skipif(not clock.library(), reason="libfaketime is not installed")

@@ -9,13 +9,14 @@ import re
 import select
 import signal
 import socket
-import subprocess
 import termios
 import threading
 
 import pytest
 
-from unum_harness.hosts.loopback import ENVIRONMENT, PATIENCE, PROGRAM, complaint, run, shell, until, unum, write_secret
+from unum_harness.commands import complaint, run, shell, unum, write_secret
+from unum_harness.project import PROGRAM
+from unum_harness.waiting import PATIENCE, until
 
 NOBODY = "127.0.0.1:1"
 
@@ -116,7 +117,7 @@ def test_a_watcher_that_changes_nodes_does_not_go_back(start, spawn):
 
 def test_trace_says_what_a_node_did_and_starts_no_pool_of_threads(start):
     # Only NIO's shared pools would start a thread for each processor. These variables simulate 64.
-    node = start(wrapper=["env", "NIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=64", "NIO_SINGLETON_GROUP_LOOP_COUNT=64"]).writable()
+    node = start(NIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=64, NIO_SINGLETON_GROUP_LOOP_COUNT=64).writable()
     whole = unum(f"trace {node.url}").stdout
     assert ": set 42\n" in whole and "Nothing in this time" not in whole
     assert unum(f"trace {node.url} --about n1 --last 4s").stdout.endswith("the replay ended in the node's own state.\n")
@@ -160,7 +161,7 @@ def test_a_command_needs_twelve_files_however_many_processors_there_are(node, co
 
 def test_the_status_of_an_agreed_write_says_whether_it_was_applied(start):
     node = start("--voters", "n1", "--initial", "7.10", disk=True)
-    until(lambda: node.ask("GET /get?linearizable").status == 200)
+    until(lambda: node.read().status == 200)
     for line, status, output in [
             ("add -3", 0, "7\n"), ("get --etag", 0, "8.7\n"), ("set 1 --if 7.10", 4, ""), ("add 1 --if 8.6", 4, ""),
             (f"add {2**63 - 1}", 4, ""), ("set -1 --if 8.7", 0, "-1\n"), ("add 3 --if 9.-1 --wait all", 0, "2\n"),
@@ -177,7 +178,7 @@ def test_the_status_of_an_agreed_write_says_whether_it_was_applied(start):
 @pytest.mark.parametrize("options, missing", [((), "--voters"), (("--voters", "n1,bert,carl"), "bert")])
 def test_a_write_that_cannot_be_agreed_says_what_is_missing(start, options, missing):
     node = start(*options, disk=True)
-    until(lambda: node.ask("GET /readyz").status == 200)
+    until(node.is_ready)
     for line in "add 1", "set 1 --timeout 1s", "set 1 --if 0.42", "get --linearizable":
         assert missing in complaint(unum(f"{line} {node.url}"), 1)
     assert node.stamp() == "0.42"
@@ -196,7 +197,7 @@ def test_top_fits_a_small_terminal_and_leaves_it_as_it_was(start, end):
     ours, its = pty.openpty()
     termios.tcsetwinsize(its, (24, 80))
     before, seen = termios.tcgetattr(its), bytearray()
-    top = subprocess.Popen([PROGRAM, "top", second.url], env=ENVIRONMENT, stdin=its, stdout=its, stderr=its, start_new_session=True)
+    top = second.host.spawn([PROGRAM, "top", second.url], stdin=its, stdout=its, stderr=its, start_new_session=True)
 
     def picture():
         while select.select([ours], [], [], 0)[0]:

@@ -6,7 +6,9 @@ import re
 
 import pytest
 
-from unum_harness.hosts.loopback import PROGRAM, run, until, unum
+from unum_harness.commands import run, unum
+from unum_harness.project import PROGRAM
+from unum_harness.waiting import until
 
 
 @pytest.mark.parametrize("options", [(), ("--http-port", 9000)])
@@ -15,7 +17,7 @@ def test_the_commands_in_the_greeting_of_a_local_cluster_find_it(network, option
     until(lambda: "Ctrl-C" in local.log())
     get, members = (line.split()[1:] for line in local.log().splitlines() if line.startswith("  unum "))
     assert options or get == ["get"]
-    until(lambda: unum(" ".join(get), before=local.host.enter).stdout == "42\n")
+    until(lambda: unum(get, before=local.host.enter).stdout == "42\n")
     assert "node1" in run([*local.host.enter, PROGRAM, *members])
 
 
@@ -56,7 +58,7 @@ def test_a_port_number_is_not_taken_for_a_variable_of_kubernetes(node):
 
 def test_a_node_warns_in_its_log_and_names_its_own_variables(start):
     variables = NO_MISTAKES | dict.fromkeys(["UNUM_ADDR", "UNUM_JOIN", "UNUM_LOG_LEVEL", "UNUM_SEEDS", "UNUM_TOKEN_FILE"], "x")
-    node = start("--log-format", "json", wrapper=["env", *map("=".join, variables.items())])
+    node = start("--log-format", "json", **variables)
     words = [json.loads(line)["message"].split() for line in node.log().splitlines() if "UNUM_" in line]
     assert [(line[0], line[-1]) for line in words] == [
         ("UNUM_JOIN", "CLUSTER_ADDR?"), ("UNUM_LOG_LEVEL", "LOG_LEVEL?"), ("UNUM_SEEDS", "CLUSTER_ADDR?"),

@@ -3,9 +3,11 @@
 import re
 
 import pytest
-from test_tls import GOOD, ROOT
 
-from unum_harness.hosts.loopback import PROGRAM, complaint, until, unum, write_secret
+from unum_harness.certificates import AUTHORITY, GOOD
+from unum_harness.commands import complaint, unum, write_secret
+from unum_harness.project import PROGRAM
+from unum_harness.waiting import until
 
 NOBODY = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]
 
@@ -106,7 +108,7 @@ def test_advice_about_tls_proposes_no_port(host):
 
 def test_the_history_trusts_other_members_by_the_nodes_certificates_and_broken_ones_stop_no_write(network, tmp_path):
     unum(f"keygen {tmp_path}/secrets")
-    for name, text in ("ca.crt", ROOT.chain), ("tls.crt", GOOD.chain), ("tls.key", GOOD.key_text()):
+    for name, text in ("ca.crt", AUTHORITY.chain), ("tls.crt", GOOD.chain), ("tls.key", GOOD.key_text()):
         write_secret(tmp_path / "secrets" / name, text)
     far, near = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
     nodes = [each.start("--secrets-dir", tmp_path / "secrets", "--https", ":8443", "--join", "10.0.0.1") for each in (far, near)]

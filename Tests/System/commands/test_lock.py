@@ -20,10 +20,13 @@ import time
 
 import pytest
 
-from unum_harness.hosts.loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, ROOT, complaint, run, tool, until, unum, write_secret
+from unum_harness.commands import LOST, NOT_ACQUIRED, NOT_STARTED, UNAVAILABLE, USAGE, complaint, run, shell, tool, unum, write_secret
+from unum_harness.processes import Process, children_of, is_running, parent_of
+from unum_harness.project import PROGRAM, ROOT
+from unum_harness.waiting import PATIENCE, until
 
-USAGE, UNAVAILABLE, NOT_ACQUIRED, LOST, NOT_STARTED = 64, 69, 75, 76, 127
 RECIPE = ROOT / "deploy/examples/single-active-service"
+PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
 # It prints the number of a child that only SIGKILL ends, and a line for each SIGTERM.
 STUBBORN = "trap '' TERM; sleep 100 & trap 'echo notice' TERM; echo $!; while :; do wait; done"
 # It starts a daemon, which prints its number.
@@ -59,41 +62,20 @@ def voter(shared_voter):
 
 
 @pytest.fixture
-def lock(voter):
+def lock(voter, loopback):
     """Starts a script under the lock, with pipes for all three streams."""
-    started = []
 
     def start(script, *options, before=(), shell="sh"):
-        started.append(subprocess.Popen(
-            [PROGRAM, "lock", *options, voter.url, "--", *before, shell, "-c", script], env=ENVIRONMENT, text=True,
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE))
-        return started[-1]
+        return loopback.spawn([PROGRAM, "lock", *options, voter.url, "--", *before, shell, "-c", script], **PIPES)
 
-    yield start
-    for process in started:
-        with process:
-            process.kill()
-
-
-def runs(process):
-    with contextlib.suppress(OSError):
-        return ") Z" not in pathlib.Path(f"/proc/{process}/stat").read_text()
-    return False
-
-
-def parent(process):
-    return int(pathlib.Path(f"/proc/{process}/stat").read_text().rpartition(") ")[2].split()[1])
+    return start
 
 
 def kill_with_children(process):
     """As circus does it. The process is stopped first, so that it cannot notice the end of a child."""
     os.kill(process, signal.SIGSTOP)
-    for victim in [*" ".join(file.read_text() for file in pathlib.Path(f"/proc/{process}/task").glob("*/children")).split(), process]:
-        os.kill(int(victim), signal.SIGKILL)
-
-
-def state(voter):
-    return voter.ask("GET /get?linearizable", JSON).json
+    for victim in [*children_of(process), process]:
+        os.kill(victim, signal.SIGKILL)
 
 
 def test_the_command_gets_input_and_a_rising_token_and_its_status_is_passed_on(lock, voter):
@@ -101,7 +83,7 @@ def test_the_command_gets_input_and_a_rising_token_and_its_status_is_passed_on(l
     for end, status in ("exit 0", 0), ("exit 7", 7), ("exit 130", 130), ("kill -9 $$", 137):
         process = lock(f"read word; echo $word $UNUM_FENCING_TOKEN; {end}")
         output, errors = process.communicate("hello\n", PATIENCE)
-        assert (process.returncode, output.split()[0], errors, state(voter)["value"]) == (status, "hello", "", 0)
+        assert (process.returncode, output.split()[0], errors, voter.read().json["value"]) == (status, "hello", "", 0)
         tokens.append(int(output.split()[1]))
     assert tokens == sorted(set(tokens))
     assert unum(["lock", voter.url, "--", "sh", "-c", "echo $# $UNUM_FENCING_TOKEN", *"x" * 50_001], UNUM_FENCING_TOKEN="0").stdout == \
@@ -115,7 +97,7 @@ def test_each_reason_not_to_run_has_its_status(voter, node):
     assert "needs voters" in complaint(unum(f"lock {node.url} -- echo ran"), UNAVAILABLE)
     assert "nobody listens" in complaint(unum("lock 127.0.0.1:1 -- echo ran"), UNAVAILABLE)
     assert "no such program" in complaint(unum(f"lock --at-least 1h {voter.url} -- missing"), NOT_STARTED)
-    assert state(voter)["value"] == 0
+    assert voter.read().json["value"] == 0
     for write, words in ("5", "has no timer"), ("5?for=1h&then=6", "ends in 6"), ("5?for=1h&then=0", "holds the lock"):
         voter.ask(f"POST /set/{write}")
         for option in "--no-wait", "--timeout 1s", "--no-wait --quiet", "--timeout 1s --quiet":
@@ -137,8 +119,7 @@ def test_a_command_sees_what_it_would_under_flock(voter, tmp_path, caller):
     (tmp_path / "script").chmod(0o755)
 
     def seen(*wrapper):
-        with subprocess.Popen(["bash", "-c", caller, "bash", *wrapper], env=ENVIRONMENT, cwd=tmp_path, stdin=subprocess.DEVNULL,
-                              stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+        with Process([*shell(caller), *wrapper], cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
             view = json.loads(process.stdout.readline())
             if "watch" in wrapper:
                 process.terminate()
@@ -172,12 +153,12 @@ def test_after_sigterm_the_lock_is_kept_until_the_group_is_empty_or_another_sign
     holder.stdout.readline()
     holder.terminate()
     assert holder.stdout.readline() == "stopping\n" and "setsid" not in holder.stderr.readline()
-    assert "another SIGTERM" in holder.stderr.readline() and state(voter)["value"] != 0
+    assert "another SIGTERM" in holder.stderr.readline() and voter.read().json["value"] != 0
     if second:
         holder.send_signal(second)
         holder.wait(PATIENCE)
     assert holder.communicate("\n", PATIENCE)[0] == ("" if second else "clean\n")
-    assert (holder.returncode, state(voter)["value"]) == (143, 0)
+    assert (holder.returncode, voter.read().json["value"]) == (143, 0)
 
 
 def test_a_signal_ends_a_wait_and_reaches_a_command_and_the_next_waiter_follows(lock):
@@ -196,9 +177,9 @@ def test_a_killed_supervisor_takes_the_whole_run_along(lock, before):
     holder = lock(STUBBORN, before=before)
     child = int(holder.stdout.readline())
     holder.terminate()
-    assert holder.stdout.readline() == "notice\n" and runs(child)
+    assert holder.stdout.readline() == "notice\n" and is_running(child)
     kill_with_children(holder.pid)
-    until(lambda: not runs(child))
+    until(lambda: not is_running(child))
 
 
 def wrappers(address):
@@ -214,10 +195,10 @@ def test_a_run_ends_with_all_its_descendants_in_whichever_group(lock, voter, wra
     children = [int(holder.stdout.readline()) for _ in range(2)]
     if end == "lost":
         voter.ask("POST /set/7")
-        assert holder.wait(PATIENCE) == LOST and not any(map(runs, children))
+        assert holder.wait(PATIENCE) == LOST and not any(map(is_running, children))
     else:
         holder.kill() if end == "killed" else kill_with_children(holder.pid)
-        until(lambda: not any(map(runs, children)))
+        until(lambda: not any(map(is_running, children)))
 
 
 def test_a_killed_supervisor_takes_orphans_in_other_sessions_along_but_no_other_run(lock):
@@ -227,8 +208,8 @@ def test_a_killed_supervisor_takes_orphans_in_other_sessions_along_but_no_other_
     holder = lock(f"echo $({DAEMON}); read end")
     orphan = int(holder.stdout.readline())
     holder.kill()
-    until(lambda: not runs(orphan))
-    assert runs(spared) and "(stopped)" not in pathlib.Path(f"/proc/{spared}/status").read_text()
+    until(lambda: not is_running(orphan))
+    assert is_running(spared) and "(stopped)" not in pathlib.Path(f"/proc/{spared}/status").read_text()
     os.kill(spared, signal.SIGKILL)
 
 
@@ -241,26 +222,26 @@ def test_only_a_run_that_ends_by_itself_leaves_a_daemon(lock):
     daemon = f"{DAEMON}; read end"
     finished = lock(daemon)
     spared = int(finished.stdout.readline())
-    assert finished.communicate("\n", PATIENCE)[1] == "" and finished.returncode == 0 and runs(spared)
+    assert finished.communicate("\n", PATIENCE)[1] == "" and finished.returncode == 0 and is_running(spared)
     os.kill(spared, signal.SIGKILL)
     stopped = lock(daemon)
     ended = int(stopped.stdout.readline())
     stopped.terminate()
-    assert stopped.wait(PATIENCE) == 143 and not runs(ended)
+    assert stopped.wait(PATIENCE) == 143 and not is_running(ended)
 
 
 def test_a_command_that_exits_with_0_at_sigterm_leaves_no_daemon(lock):
     holder = lock(f"trap 'exit 0' TERM; {DAEMON}; read end")
     daemon = int(holder.stdout.readline())
     holder.terminate()
-    assert holder.wait(PATIENCE) == 0 and not runs(daemon)
+    assert holder.wait(PATIENCE) == 0 and not is_running(daemon)
 
 
 def test_a_shell_that_reports_a_signal_in_its_status_leaves_no_daemon(lock):
     holder = lock(f"{DAEMON}; read end; sh -c 'kill $$'; exit $?")
     daemon = int(holder.stdout.readline())
     holder.communicate("\n", PATIENCE)
-    assert holder.returncode == 143 and not runs(daemon)
+    assert holder.returncode == 143 and not is_running(daemon)
 
 
 def test_a_supervisor_that_is_killed_after_the_commands_end_takes_what_is_left_along(lock):
@@ -269,38 +250,38 @@ def test_a_supervisor_that_is_killed_after_the_commands_end_takes_what_is_left_a
     child = int(holder.stdout.readline())
     assert "sending SIGTERM" in holder.stderr.readline()
     holder.kill()
-    until(lambda: not runs(child))
+    until(lambda: not is_running(child))
 
 
 def test_what_is_left_after_timeout_has_ended_su_is_no_daemon(lock):
     su = wrappers("")["su"]
     holder = lock("trap '' TERM; echo $$ $PPID; exec sleep 100", before=["timeout", "1000", *su])
     job, shell = map(int, holder.stdout.readline().split())
-    timeout = parent(parent(shell))
+    timeout = parent_of(parent_of(shell))
     os.kill(timeout, signal.SIGALRM)
-    assert holder.wait(PATIENCE) == 124 and not runs(job)
+    assert holder.wait(PATIENCE) == 124 and not is_running(job)
 
 
 def test_a_watchdog_spares_a_stranger_with_a_line_break_in_its_name(lock):
     naming = "open('/proc/self/comm', 'w').write('a\\nb'); print(flush=True); print(input())"
-    with subprocess.Popen([sys.executable, "-c", naming], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as stranger:
+    with Process([sys.executable, "-c", naming], **PIPES) as stranger:
         stranger.stdout.readline()
         holder = lock(STUBBORN)
         child = int(holder.stdout.readline())
         holder.kill()
-        until(lambda: not runs(child))
+        until(lambda: not is_running(child))
         assert stranger.communicate("alive\n", PATIENCE)[0] == "alive\n"
 
 
 def test_the_daemon_of_a_finished_run_outlives_a_later_run_that_is_ended(node):
     node.ask("POST /set/1")
     script = "setsid -f sh -c 'echo $$; exec sleep 100 > /dev/null' | cat; [ $UNUM_VALUE = 1 ] || sleep 100"
-    with subprocess.Popen([PROGRAM, "watch", node.url, "--exec", "sh", "-c", script], stdout=subprocess.PIPE, env=ENVIRONMENT) as watch:
+    with Process([PROGRAM, "watch", node.url, "--exec", "sh", "-c", script], stdout=subprocess.PIPE) as watch:
         first = int(watch.stdout.readline())
         node.ask("POST /set/2")
         second = int(watch.stdout.readline())
         watch.terminate()
-    assert runs(first) and not runs(second)
+    assert is_running(first) and not is_running(second)
     os.kill(first, signal.SIGKILL)
 
 
@@ -311,12 +292,12 @@ def test_a_process_that_an_earlier_runs_daemon_starts_is_no_part_of_a_later_run(
     (tmp_path / "daemon").write_text("echo started; read line < reload; echo $(sleep 100 > /dev/null & echo $!)")
     script = "if [ $UNUM_VALUE = 1 ]; then setsid -f sh daemon; else echo > reload; sleep 100; fi"
     command = [PROGRAM, "watch", node.url, "--exec", "sh", "-c", script]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, env=ENVIRONMENT, cwd=tmp_path) as watch:
+    with Process(command, stdout=subprocess.PIPE, cwd=tmp_path) as watch:
         watch.stdout.readline()
         node.ask("POST /set/2")
         worker = int(watch.stdout.readline())
         watch.terminate()
-    assert runs(worker)
+    assert is_running(worker)
     os.kill(worker, signal.SIGKILL)
 
 
@@ -324,15 +305,15 @@ def test_a_run_leaves_no_zombie_where_the_first_process_reaps_nothing(voter):
     script = f"""import glob, subprocess
 subprocess.run([{PROGRAM!r}, "lock", {voter.url!r}, "--", "sh", "-c", "true &"], check=True)
 print(glob.glob("/proc/[0-9]*"))"""
-    assert run(["unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-c", script]).strip() == "['/proc/1']"
+    assert run(["unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-c", script]) == "['/proc/1']"
 
 
 def test_a_holder_that_did_not_run_says_so(lock, voter):
     holder = lock("echo; sleep 100", "--for", "1s")
     holder.stdout.readline()
-    holder.send_signal(signal.SIGSTOP)
-    until(lambda: state(voter)["value"] == 0)
-    holder.send_signal(signal.SIGCONT)
+    holder.pause()
+    until(lambda: voter.read().json["value"] == 0)
+    holder.resume()
     assert holder.wait(PATIENCE) == LOST and "this machine slept, or this process was stopped" in holder.stderr.read()
 
 
@@ -345,11 +326,11 @@ def test_a_watchdog_that_was_killed_during_the_wait_is_replaced(lock, voter):
         with contextlib.suppress(OSError):
             if os.readlink(file) in pipes and (file.parents[1] / "comm").read_text() == "sh\n":
                 os.kill(watchdog := int(file.parts[2]), signal.SIGKILL)
-    until(lambda: not runs(watchdog))
+    until(lambda: not is_running(watchdog))
     voter.ask("POST /set/0")
     child = int(holder.stdout.readline())
     holder.kill()
-    until(lambda: not runs(child))
+    until(lambda: not is_running(child))
 
 
 def test_what_a_command_leaves_behind_is_ended_before_the_release(lock):
@@ -364,24 +345,24 @@ def test_without_answers_the_group_gets_notice_and_is_gone_before_nine_tenths_ev
     child = int(holder.stdout.readline())
     holder.terminate()
     assert holder.stdout.readline() == "notice\n"
-    first = state(voter)["generation"]
-    until(lambda: state(voter)["generation"] > first)
+    first = voter.read().json["generation"]
+    until(lambda: voter.read().json["generation"] > first)
     renewed = time.monotonic()
-    voter.process.send_signal(signal.SIGSTOP)
+    voter.process.pause()
     try:
-        assert holder.stdout.readline() == "notice\n" and runs(child)
-        until(lambda: not runs(child))
+        assert holder.stdout.readline() == "notice\n" and is_running(child)
+        until(lambda: not is_running(child))
         assert time.monotonic() - renewed < 3.6
         assert holder.wait(PATIENCE) == LOST and "not renewed in time" in holder.stderr.read()
     finally:
-        voter.process.send_signal(signal.SIGCONT)
+        voter.process.resume()
 
 
 def test_a_holder_whose_value_is_replaced_ends_its_command_and_leaves_the_value(lock, voter):
     holder = lock("echo; sleep 100", "--for", "5s")
     holder.stdout.readline()
     voter.ask("POST /set/7")
-    assert (holder.wait(PATIENCE), state(voter)["value"]) == (LOST, 7)
+    assert (holder.wait(PATIENCE), voter.read().json["value"]) == (LOST, 7)
 
 
 def test_a_lock_that_is_broken_just_before_the_command_ends_counts_as_lost(lock, voter):
@@ -421,26 +402,26 @@ def test_a_missing_command_is_named_although_it_looks_like_a_token(voter, comman
 
 def test_addresses_in_two_clusters_need_the_name_of_one(voter, start):
     other = start("--cluster", "other", "--voters", "a", "--initial", "0", name="a", disk=True)
-    until(lambda: other.ask("GET /get?linearizable").status == 200)
+    until(lambda: other.read().status == 200)
     assert "with --cluster" in complaint(unum(f"lock {other.url} {voter.url} -- echo ran"), UNAVAILABLE)
     # A first address that is slow still decides.
-    voter.process.send_signal(signal.SIGSTOP)
-    with subprocess.Popen([PROGRAM, "lock", voter.url, other.url, "--", "true"], stderr=subprocess.PIPE, text=True) as slow:
+    voter.process.pause()
+    with Process([PROGRAM, "lock", voter.url, other.url, "--", "true"], stderr=subprocess.PIPE, text=True) as slow:
         until(lambda: other.metrics().get('unum_http_requests_total{route="readyz",status="200"}') == 2)
         with contextlib.suppress(subprocess.TimeoutExpired):
             slow.wait(0.8)
-        voter.process.send_signal(signal.SIGCONT)
+        voter.process.resume()
         assert "another cluster than 'unum'" in slow.stderr.read()
     assert unum(f"lock --cluster unum {other.url} {voter.url} -- echo ran").stdout == "ran\n" and other.stamp() == "0.0"
 
 
 def test_a_waiter_takes_the_lock_of_a_cluster_that_has_started_over(network, tmp_path):
     # Its watch gets no answer, so only the answers of the voters count.
-    node = network.host("10.0.0.1/24").start("--voters", "h1", INITIAL_VALUE="50.1", DATA_DIR=str(tmp_path / "old"))
+    node = network.host("10.0.0.1/24").start("--voters", "h1", INITIAL_VALUE="50.1", DATA_DIR=tmp_path / "old")
     node.host.drop(f"tcp dport 8080 @ih,0,80 0x{b'GET /watch'.hex()}")
-    waiter = network.spawn([*node.host.enter, PROGRAM, "lock", "--", "true"], stderr=subprocess.PIPE, text=True)
+    waiter = node.host.spawn([PROGRAM, "lock", "--", "true"], stderr=subprocess.PIPE, text=True)
     until(lambda: "waiting" in waiter.stderr.readline())
-    node.start(INITIAL_VALUE="0", DATA_DIR=str(tmp_path / "new"))
+    node.start(INITIAL_VALUE="0", DATA_DIR=tmp_path / "new")
     assert waiter.wait(15) == 0
 
 
@@ -448,8 +429,7 @@ def test_a_waiter_takes_the_lock_of_a_cluster_that_has_started_over(network, tmp
 def at_a_terminal(script):
     """Runs a script. Yields its shell, and a function that waits for a text and then types."""
     ours, its = pty.openpty()
-    shell = subprocess.Popen(["setsid", "--ctty", "env", "--default-signal", "bash", "-c", script], env=ENVIRONMENT,
-                             stdin=its, stdout=its, stderr=its)
+    shell = Process(["setsid", "--ctty", "env", "--default-signal", "bash", "-c", script], stdin=its, stdout=its, stderr=its)
     seen = bytearray()
 
     def shows(text):
@@ -495,7 +475,7 @@ def test_ctrl_c_ends_the_script_around_it_too(voter, first):
     with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh -c '{first}; echo runs; exec sleep 100'; exit 0") as (shell, expect):
         expect(b"", b"\n")
         expect(b"runs", b"\x03")
-        assert (shell.wait(PATIENCE), state(voter)["value"]) == (-signal.SIGINT, 0)
+        assert (shell.wait(PATIENCE), voter.read().json["value"]) == (-signal.SIGINT, 0)
 
 
 @pytest.mark.parametrize("first, status", [("read a", 130), ("true", 1), ("read a", 0)])
@@ -504,7 +484,7 @@ def test_ctrl_c_ends_the_script_although_the_command_has_caught_it(voter, first,
     with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh -c '{command}'; echo goes on; exit 0") as (shell, expect):
         expect(b"", b"\n")
         expect(b"runs", b"\x03")
-        assert (shell.wait(PATIENCE), state(voter)["value"]) == (-signal.SIGINT, 0)
+        assert (shell.wait(PATIENCE), voter.read().json["value"]) == (-signal.SIGINT, 0)
 
 
 def test_a_command_that_exits_with_0_at_ctrl_c_leaves_no_daemon(voter, tmp_path):
@@ -514,7 +494,7 @@ def test_a_command_that_exits_with_0_at_ctrl_c_leaves_no_daemon(voter, tmp_path)
         expect(b"", b"\n")
         expect(b"runs", b"\x03")
         shell.wait(PATIENCE)
-        assert not runs(int((tmp_path / "daemon").read_text()))
+        assert not is_running(int((tmp_path / "daemon").read_text()))
 
 
 def test_a_command_that_asks_in_the_background_is_reported_and_gets_its_answer_in_the_foreground(voter):
@@ -553,7 +533,7 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
     for host in nodes:
         host.resolver.write_text("nameserver 10.0.0.54\n")
     nodes = [host.start("--join", "nodes", "--voters", "h3,h4,h5", "--initial", "0", "--data", tmp_path / host.name,
-                        LD_PRELOAD=str(tmp_path / "disk.so")) for host in nodes]
+                        LD_PRELOAD=tmp_path / "disk.so") for host in nodes]
     hosts = [network.host(f"10.0.0.{number}/24") for number in range(11, 16)]
     (file := tmp_path / "turns").touch()
     # A child writes, and ignores SIGTERM. It goes on until the test asks for a clean end.
@@ -563,7 +543,7 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
         host.resolver.write_text("nameserver 10.0.0.53\noptions timeout:1 attempts:1\n")
         command = ["sh", "-c", 'export SUPERVISOR=$PPID WRAPPER=$$; exec "$@"', "sh", *wrapper, "sh", "-c", script, str(index)]
         line = shlex.join([PROGRAM, "lock", "--for", f"{lease}s", "nodes", "--", *command])
-        network.spawn([*host.enter, "sh", "-c", f"while :; do setpriv --pdeathsig KILL {line}; sleep 0.1; done"])
+        host.spawn(["sh", "-c", f"while :; do setpriv --pdeathsig KILL {line}; sleep 0.1; done"])
 
     def lines():
         return [tuple(map(int, line.split())) for line in file.read_text().split("\n")[:-1]]
@@ -575,14 +555,14 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
 
     def await_renewals(count):
         def generation():
-            return max((node.stamp() or (0,))[0] for node in nodes)
+            return max((node.try_ask("GET /get").numbers or (0,))[0] for node in nodes)
 
         last = generation() + count
         until(lambda: generation() >= last)
 
     def restart(node):
         node.start()
-        until(lambda: node.ask("/get?linearizable").status == 200)
+        until(lambda: node.try_ask("GET /get?linearizable").status == 200)
 
     # A holder keeps its lock through silent name servers, nodes at new addresses, and slow disks.
     first = holder()
@@ -627,11 +607,11 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
 def test_the_guides_crontab_line_runs_a_job_once_on_three_hosts_and_mails_nothing(network, tmp_path):
     line = re.search(r"^(?:[\d*/]+ ){5}unum (lock .*) -- ", (ROOT / "deploy/docs/Locks.md").read_text(), re.M)[1]
     nodes = network.cluster(3, "--cluster", re.search(r"--cluster (\S+)", line)[1], "--voters", "h1,h2,h3", "--initial", "0", disks=True)
-    until(lambda: all(node.ask("/get?linearizable").status == 200 for node in nodes))
+    until(lambda: all(node.try_ask("GET /get?linearizable").status == 200 for node in nodes))
     jobs = []
     for node in nodes:
         script = f"sleep {len(jobs)}; {PROGRAM} {line} -- echo ran 2>&1"
-        jobs.append(network.spawn([*node.host.enter, "sh", "-c", script], stdout=subprocess.PIPE, text=True))
+        jobs.append(node.host.spawn(["sh", "-c", script], stdout=subprocess.PIPE, text=True))
     assert sorted((job.communicate(timeout=PATIENCE)[0], job.returncode) for job in jobs) == [("", 75), ("", 75), ("ran\n", 0)]
 
 
@@ -651,20 +631,19 @@ def test_the_recipes_service_is_active_on_one_machine_and_moves_when_it_is_stopp
     for name, (address,) in names.items():
         host = network.host(f"{address}/24")
         host.names(names)
-        nodes[name] = host.start(NODE_NAME=name, DATA_DIR=str(tmp_path / name), **settings)
+        nodes[name] = host.start(name=name, DATA_DIR=tmp_path / name, **settings)
     for name, node in nodes.items():
-        with (tmp_path / f"{name}.out").open("w") as output:
-            services[name] = network.spawn([*node.host.enter, "env", unit["Environment"], *command], stdout=output)
+        services[name] = node.host.spawn(["env", unit["Environment"], *command], log=tmp_path / f"{name}.out")
 
     def active():
-        return [name for name in services if "Active" in (tmp_path / f"{name}.out").read_text()]
+        return [name for name in services if "Active" in services[name].output()]
 
     (first,) = until(active)
     # Two renewals, at other nodes, show that the service does not depend on its own.
     nodes.pop(first).kill()
     other = next(iter(nodes.values()))
-    generation, _ = other.stamp()
-    until(lambda: other.stamp()[0] >= generation + 2)
+    generation = other.ask("GET /get").numbers[0]
+    until(lambda: other.ask("GET /get").numbers[0] >= generation + 2)
     assert active() == [first] and services[first].poll() is None
     services[first].terminate()
     assert services.pop(first).wait(PATIENCE) == int(unit["SuccessExitStatus"])

@@ -2,50 +2,44 @@
 
 import contextlib
 import socket
-import subprocess
 import threading
 
 import pytest
-from test_tls import ROOT, Certificate, files
 
-from conftest import is_whole, until
-from unum_harness.hosts.loopback import ENVIRONMENT, PATIENCE, PROGRAM, run, unum
+from unum_harness.certificates import AUTHORITY, Certificate, tls_options
+from unum_harness.cluster import is_whole
+from unum_harness.commands import run, unum
+from unum_harness.project import ENVIRONMENT, PROGRAM
+from unum_harness.waiting import PATIENCE, until
 
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 
 
-def cut_off(node, others):
+def cut_off(network, node, others):
     """Parts the first node from the others, but not from clients. It then holds 5, and they hold 6."""
-    until(lambda: others[0].ask("/set/5?wait=3", "POST").status == 200)
-    node.host.drop("ip saddr { 10.0.0.2, 10.0.0.3 }")
-    until(lambda: "no other member is active" in node.ask("/readyz").text, within=60)
-    until(lambda: others[0].ask("/set/6?wait=2", "POST").status == 200)
+    until(lambda: others[0].try_ask("POST /set/5?wait=3").status == 200)
+    network.partition([node], others)
+    until(lambda: "no other member is active" in node.ask("GET /readyz").text, within=60)
+    until(lambda: others[0].try_ask("POST /set/6?wait=2").status == 200)
 
 
-def spawn(host, file, *arguments):
-    """Starts a command, and returns a function that reads all that it has printed."""
-    with open(file, "w") as output:
-        host.network.spawn([*host.enter, PROGRAM, *arguments], stdout=output, stderr=output)
-    return file.read_text
-
-
-def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, tmp_path):
-    certificate = Certificate("peers", issuer=ROOT)
-    alone, *others = network.cluster(3, "--https", "0.0.0.0", *files(tmp_path, certificate.chain, certificate.key_text()))
+def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, spawn, tmp_path):
+    certificate = Certificate("peers", issuer=AUTHORITY)
+    alone, *others = network.cluster(3, "--https", "0.0.0.0", *tls_options(tmp_path, certificate.chain, certificate.key_text()))
     client = network.host("10.0.0.9/24")
     client.names({"peers": ADDRESSES, "moving": ADDRESSES[:1]})
 
     def ask(*arguments):
-        done = subprocess.run([*client.enter, PROGRAM, *arguments], env=ENVIRONMENT, capture_output=True, text=True, timeout=PATIENCE)
+        done = unum(arguments, before=["timeout", str(PATIENCE), *client.enter])
         assert done.returncode == 0, done.stderr
         return done.stdout.strip(), done.stderr
 
-    watched = spawn(client, tmp_path / "watched", "watch", "peers")
-    moved = spawn(client, tmp_path / "moved", "watch", "moving")
-    members = spawn(client, tmp_path / "members", "members", "--watch", *ADDRESSES)
+    watched = spawn("watch peers", client.enter).output
+    moved = spawn("watch moving", client.enter).output
+    members = spawn(["members", "--watch", *ADDRESSES], client.enter).output
     until(lambda: watched() and moved() and members())
     until(lambda: sum(node.metrics()["unum_http_watchers"] for node in [alone, *others]) == 2 + 1 + 1)
-    cut_off(alone, others)
+    cut_off(network, alone, others)
 
     # Names come in random order, so one try would prove little.
     for addresses in [ADDRESSES] + [["peers"], ["--ca-file", tmp_path / "root.pem", "https://peers:8443"]] * 4:
@@ -59,7 +53,7 @@ def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, 
     until(lambda: moved().endswith("\n6\n"))
 
 
-def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, tmp_path):
+def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, spawn):
     alone, *others = nodes = network.cluster(3)
     client, target = network.join("10.0.0.9/24"), ADDRESSES[:1]
 
@@ -78,23 +72,23 @@ def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, t
 
     with socket.create_server(("127.0.0.1", 8080)) as listener:
         threading.Thread(target=balance, daemon=True).start()
-        watched = spawn(client, tmp_path / "watched", "watch")
+        watched = spawn("watch", client.enter).output
         until(lambda: watched() and is_whole(nodes))
-        cut_off(alone, others)
+        cut_off(network, alone, others)
         until(lambda: "cut off" in watched())
         target[0] = ADDRESSES[1]
         until(lambda: watched().endswith("\n6\n"))
         listener.shutdown(socket.SHUT_RDWR)
 
 
-def test_a_command_that_keeps_running_follows_a_name_to_other_addresses(network, tmp_path):
+def test_a_command_that_keeps_running_follows_a_name_to_other_addresses(network, spawn):
     old, _ = (network.host(f"{address}/24").start() for address in ADDRESSES[:2])
     client = network.host("10.0.0.9/24")
     client.names({"moving": ["10.0.0.1"]})
-    members = spawn(client, tmp_path / "members", "members", "--watch", "moving")
+    members = spawn("members --watch moving", client.enter).output
     until(lambda: "h1 10.0.0.1:7946" in members())
     client.names({"moving": ["10.0.0.2"]})
-    old.process.kill()
+    old.kill()
     until(lambda: "h2 10.0.0.2:7946" in members())
 
 

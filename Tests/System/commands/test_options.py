@@ -7,7 +7,9 @@ import subprocess
 
 import pytest
 
-from unum_harness.hosts.loopback import ENVIRONMENT, PROGRAM, ROOT, complaint, shell, tool, until, unum, write_secret
+from unum_harness.commands import complaint, shell, tool, unum, write_secret
+from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT
+from unum_harness.waiting import until
 
 TWICE = "given more than once; give it only once"
 
@@ -106,9 +108,9 @@ def test_a_reader_of_the_help_that_went_away_is_no_crash(tmp_path):
 
 
 def test_the_manual_page_has_every_command_and_option_in_the_present_words():
-    page = (ROOT / "deploy/unum.1").read_text().replace("\n", " ").replace("\\%", "")
+    page = (ROOT / "deploy/packaging/unum.1").read_text().replace("\n", " ").replace("\\%", "")
     texts = [json.loads(text) for text in re.findall(r'"abstract" : (".*")', unum("--experimental-dump-help").stdout)]
-    assert len(texts) > 50 and not [text for text in texts if text not in page], "run deploy/manual"
+    assert len(texts) > 50 and not [text for text in texts if text not in page], "run deploy/packaging/manual"
 
 
 # Each script gets the program and some lines, and prints what Tab makes of each line's last word.

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import pathlib
 import pty
 import re
 import resource
@@ -12,9 +11,11 @@ import time
 
 import pytest
 
-from unum_harness.hosts.loopback import PATIENCE, PROGRAM, Connection, parse_metrics, request, run, shell, until, unum, write_secret
-
-LOOPBACK = "--bind 127.0.0.1:0 --http 127.0.0.1:0"
+from unum_harness.client import request
+from unum_harness.commands import run, shell, unum
+from unum_harness.hosts.loopback import ANY_PORTS
+from unum_harness.project import PROGRAM
+from unum_harness.waiting import PATIENCE, until
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
@@ -52,8 +53,7 @@ def test_a_node_that_drains_serves_on_until_a_second_signal(start):
 
 def test_a_drain_may_last_longer_than_a_stop_without_it(start):
     node, begun = start("--drain", "7"), time.monotonic()
-    node.process.terminate()
-    assert node.process.wait(PATIENCE) == 0 and time.monotonic() - begun >= 7
+    assert node.stop() == 0 and time.monotonic() - begun >= 7
     assert "Leaving: not ready any more, but serving for another 7 s\n" in node.log()
 
 
@@ -102,17 +102,16 @@ def test_a_process_ends_although_nobody_reads_its_log(network, is_blocking, line
                 os.write(writer, b"x" * 4096)
         os.set_blocking(writer, is_blocking)
         host = network.host("10.0.0.1/24")
-        process = network.spawn([*host.enter, PROGRAM, *line.split()], stderr=writer)
+        process = host.spawn([PROGRAM, *line.split()], stderr=writer)
         until(lambda: not signals or unum("get", before=host.enter).returncode == 0)
         for number in signals:
             process.send_signal(number)
         assert process.wait(10) in statuses
 
 
-def test_lines_of_the_log_that_get_lost_are_counted(spawn):
-    node = spawn(f"{LOOPBACK} --report-interval 1", shell('exec "$@" 2> >(read -r line; echo "$line")'))
-    client = Connection(int(until(lambda: re.search(r"HTTP 127.0.0.1:(\d+)", node.output()))[1]))
-    until(lambda: parse_metrics(client.ask("GET /metrics").text)["unum_log_lines_dropped_total"])
+def test_lines_of_the_log_that_get_lost_are_counted(start):
+    node = start("--report-interval", "1", wrapper=shell('exec "$@" 2> >(read -r line; echo "$line")'))
+    until(lambda: node.metrics()["unum_log_lines_dropped_total"])
 
 
 OWN_STREAM = "$(stat --dereference --format %d:%i /proc/self/fd/2)"
@@ -122,7 +121,7 @@ OWN_STREAM = "$(stat --dereference --format %d:%i /proc/self/fd/2)"
     (OWN_STREAM, "", r"<6>info .*|<5>notice .*|<4>warning .*"), (OWN_STREAM, "--log-format json", "{.*"),
     (OWN_STREAM, "--size x", "<3>unum: .*"), ("1:2", "", r"\d.*"), ("", "", r"\d.*"), ("x", "", r"\d.*")])
 def test_only_the_journal_gets_priorities(spawn, stream, options, form):
-    node = spawn(f"{LOOPBACK} {options}", shell(f'JOURNAL_STREAM={stream} exec "$@"'))
+    node = spawn(f"{ANY_PORTS} {options}", shell(f'JOURNAL_STREAM={stream} exec "$@"'))
     until(lambda: "Ready: " in node.output() or node.poll())
     node.terminate()
     node.wait(PATIENCE)
@@ -134,7 +133,7 @@ def test_the_service_manager_hears_of_the_start_the_state_and_the_stop(start, tm
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"{prefix}{tmp_path}/s".replace("@", "\0"))
         manager.settimeout(PATIENCE)
-        node = start("--drain", "1", wrapper=["env", f"NOTIFY_SOCKET={prefix}{tmp_path}/s", "WATCHDOG_USEC=200000"])
+        node = start("--drain", "1", NOTIFY_SOCKET=f"{prefix}{tmp_path}/s", WATCHDOG_USEC=200_000)
 
         def hears(text):
             until(lambda: manager.recv(4096).decode().replace("\n", " ") == text)
@@ -151,7 +150,7 @@ def test_the_service_manager_hears_of_the_start_the_state_and_the_stop(start, tm
 
 
 def test_a_node_runs_although_the_service_managers_socket_does_not_exist(start):
-    node = start(wrapper=["env", "NOTIFY_SOCKET=/nowhere/socket"]).writable()
+    node = start(NOTIFY_SOCKET="/nowhere/socket").writable()
     until(lambda: "Cannot tell the service manager at /nowhere/socket: No such file or directory\n" in node.log())
 
 
@@ -160,9 +159,9 @@ def test_a_node_runs_although_the_service_managers_socket_does_not_exist(start):
     ("127.0.0.1", "0.0.0.0", False, "HTTP.* require a token"),
     ("0.0.0.0", "127.0.0.1", False, "UDP.* require a key"), ("0.0.0.0", "0.0.0.0", True, "UDP.* require a key"),
     ("127.0.0.1", "0.0.0.0", True, None), ("127.0.0.1", "127.0.0.1", False, None)])
-def test_the_start_says_what_keys_and_tokens_do_not_cover(network, tmp_path, bind, http, has_tokens, advice):
-    tokens = ["--token-file", write_secret(tmp_path / "tokens", f"write {'w' * 24}\n")] * has_tokens
-    node = network.host("10.0.0.1/24").start("--bind", bind, "--http", f"{http}:8080", "--join", "none", *tokens)
+def test_the_start_says_what_keys_and_tokens_do_not_cover(network, bind, http, has_tokens, advice):
+    tokens = f"write {'w' * 24}\n" if has_tokens else None
+    node = network.host("10.0.0.1/24").start("--bind", bind, "--http", f"{http}:8080", "--join", "none", tokens=tokens)
     until(lambda: " Ready: " in node.log())
     said = re.findall("Anyone who can reach (.*)", node.log())
     assert len(said) == bool(advice) and all(re.match(rf"{advice}, or keep.*; see --(key|token)-file", line) for line in said)
@@ -178,30 +177,25 @@ def test_a_node_raises_its_soft_limit_of_files_and_needs_64(start):
 
 def test_a_node_without_a_free_file_idles_until_it_has_one(start):
     node = start()
-
-    def ticks():
-        return sum(map(int, pathlib.Path(f"/proc/{node.process.pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]))
-
     limits = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
-    client, before = node.connect().send("GET /get"), ticks()
+    client, before = node.connect().send("GET /get"), node.process.processor_seconds()
     time.sleep(2)
-    assert ticks() - before < 0.2 * os.sysconf("SC_CLK_TCK")
+    assert node.process.processor_seconds() - before < 0.2
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
     assert client.answer().status == 200
 
 
 def test_a_crowd_shuts_out_no_probe_and_its_memory_is_released(start):
     node = start().writable()
-    before = node.mebibytes("VmRSS")
+    before = node.process.mebibytes("VmRSS")
     for number in range(1500):
         with contextlib.suppress(OSError):
             node.connect(machine=2 + number % 8).write(request("GET /get", "X: " + "x" * 15000)[:-4])
     assert all(node.ask(f"GET {path}").status == 200 for path in ("/livez", "/readyz", "/get"))
-    until(lambda: node.mebibytes() > before + 14)
-    for client in node.connections:
-        client.close()
-    until(lambda: node.mebibytes("VmRSS") < (before + node.mebibytes()) / 2, within=120)
+    until(lambda: node.process.mebibytes() > before + 14)
+    node.disconnect()
+    until(lambda: node.process.mebibytes("VmRSS") < (before + node.process.mebibytes()) / 2, within=120)
 
 
 def test_the_share_of_connections_that_one_machine_may_have_is_a_setting(start):

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from unum_harness.hosts.loopback import SIMULATOR
+from unum_harness.project import SIMULATOR
 
 
 @pytest.mark.parametrize("line, status, words", [

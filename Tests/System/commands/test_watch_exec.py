@@ -11,27 +11,27 @@ import sys
 import threading
 
 import pytest
-from test_voter_faults import strace
 
-from unum_harness.hosts.loopback import ENVIRONMENT, PATIENCE, PROGRAM, meanwhile, until
+from unum_harness.processes import Process, children_of, is_running, parent_of
+from unum_harness.project import PROGRAM
+from unum_harness.tools.strace import strace
+from unum_harness.waiting import PATIENCE, meanwhile, until
 
 # Says what it got, and then ends with the status that the test writes into the pipe `gate`.
 GATED = 'exec 3<> gate; echo "$UNUM_VALUE after [$UNUM_PREVIOUS]"; read status <&3; exit $status'
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="it needs root, to mount and to give files away")
 
 
-class Watch:
+class Watch(Process):
     """A running `unum watch`. It and its command print into one queue of lines."""
 
     def __init__(self, command, directory):
         self.directory, self.lines, self.successes = directory, queue.Queue(), queue.Queue()
-        self.process = subprocess.Popen(
-            ["setpriv", "--pdeathsig", "KILL", *command], cwd=directory, env=ENVIRONMENT | {"INHERITED": "yes"},
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        super().__init__(command, {"INHERITED": "yes"}, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         threading.Thread(target=self.read, daemon=True).start()
 
     def read(self):
-        for line in self.process.stdout:
+        for line in self.stdout:
             (self.successes if " succeeded, for " in line else self.lines).put(line.strip())
 
     def line(self):
@@ -58,15 +58,8 @@ def watch(node, tmp_path):
 
     yield start
     for one in started:
-        one.process.terminate()
-        one.process.wait(PATIENCE)
-
-
-def is_running(process):
-    try:
-        return pathlib.Path(f"/proc/{process}/stat").read_text().rpartition(") ")[2][0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):
-        return False
+        one.terminate()
+        one.wait(PATIENCE)
 
 
 def test_the_command_runs_at_the_start_and_for_each_other_value_after_the_file_has_it(node, watch, tmp_path):
@@ -106,7 +99,7 @@ def test_the_nodes_metrics_show_that_a_watch_has_stopped(node, watch):
     node.await_watchers(0)
     one = watch("--file", "value")
     node.await_watchers(1)
-    one.process.kill()
+    one.kill()
     node.await_watchers(0)
 
 
@@ -162,8 +155,8 @@ def test_a_signal_reaches_the_command_and_nothing_is_left_behind(watch, name):
     stubborn = "sh -c 'trap \"\" TERM INT HUP QUIT; echo $$; exec sleep 100'"
     one = watch(script=f"trap 'sleep 0.2; echo cleaned up after {name}; exit' {name}; {stubborn} & wait")
     child = one.line()
-    one.process.send_signal(signal.Signals[f"SIG{name}"])
-    assert one.line() == f"cleaned up after {name}" and one.process.wait(PATIENCE) == 0
+    one.send_signal(signal.Signals[f"SIG{name}"])
+    assert one.line() == f"cleaned up after {name}" and one.wait(PATIENCE) == 0
     until(lambda: not is_running(child))
     if name != "TERM":
         assert one.line() == f"unum: sending SIGTERM to sleep ({child}), which sh left running"
@@ -199,7 +192,7 @@ def test_as_a_subreaper_it_collects_orphans_during_a_run_and_still_gets_the_comm
     subreaper = [sys.executable, "-c", "import ctypes, os, sys; ctypes.CDLL(None).prctl(36, 1); os.execv(sys.argv[1], sys.argv[1:])"]
     one = watch(script=f"[ -e once ] || (touch once; setsid sleep 100 & echo $!); {GATED}", before=subreaper)
     orphan = pathlib.Path("/proc", one.line())
-    assert one.line() == "1 after []" and f"PPid:\t{one.process.pid}\n" in (orphan / "status").read_text()
+    assert one.line() == "1 after []" and parent_of(orphan.name) == one.pid
     os.kill(int(orphan.name), signal.SIGKILL)
     until(lambda: not orphan.exists())
     one.end_run(3)
@@ -217,13 +210,13 @@ def test_a_node_that_lacks_the_initial_value_does_not_decide_it(start):
     assert one.line() == "0"
     forgetful.writable()
     assert one.line() == "42" and forgetful.stamp() == "1.42"
-    one.process.terminate()
+    one.terminate()
 
 
 def test_under_nohup_it_outlives_its_terminal(node, watch):
     one = watch(script="echo $UNUM_VALUE", before=["nohup"])
     assert one.line() == "1"
-    one.process.send_signal(signal.SIGHUP)
+    one.send_signal(signal.SIGHUP)
     for value in 2, 3:
         node.ask(f"POST /set/{value}")
         assert one.line() == str(value)
@@ -253,8 +246,8 @@ def test_readers_always_find_a_whole_value_and_the_last_one_stays(node, watch, t
             node.ask(f"POST /set/{value}")
         one.await_file(299)
     assert seen <= {f"{value}\n" for value in range(300)}
-    one.process.terminate()
-    assert one.process.wait(PATIENCE) == 0 and one.lines.empty()
+    one.terminate()
+    assert one.wait(PATIENCE) == 0 and one.lines.empty()
     assert sorted(os.listdir(tmp_path)) == ["gate", "value"]
 
 
@@ -378,8 +371,9 @@ def test_a_file_of_the_same_user_keeps_its_group(watch, tmp_path):
 def test_a_watch_that_only_prints_stops_at_sigterm_as_a_containers_first_process(watch):
     one = watch(before=["unshare", "--pid", "--fork", "--kill-child"])
     assert one.line() == "1"
-    os.kill(int(pathlib.Path(f"/proc/{one.process.pid}/task/{one.process.pid}/children").read_text()), signal.SIGTERM)
-    assert one.process.wait(PATIENCE) == 0
+    (first,) = children_of(one.pid)
+    os.kill(first, signal.SIGTERM)
+    assert one.wait(PATIENCE) == 0
 
 
 # Root may do anything, except without these.
@@ -407,7 +401,7 @@ def test_a_file_that_cannot_be_written_in_place_either_changes_its_owner_or_is_e
     (file := tmp_path / "value").touch(0o644)
     os.chown(file, 33, 33)
     mounted = watch("--file", "value", before=["unshare", "--mount", "sh", "-c", 'mount -o bind,ro value value && exec "$@"', "sh"])
-    assert "it is a mount that this user may not write to" in mounted.line() and mounted.process.wait(PATIENCE) == 1
+    assert "it is a mount that this user may not write to" in mounted.line() and mounted.wait(PATIENCE) == 1
     assert "it now belongs to this user" in watch("--file", "value", before=ORDINARY).line()
     assert (file.read_text(), access(file)) == ("1\n", (0, 0, 0o644))
 
@@ -420,7 +414,7 @@ def test_a_file_that_cannot_be_written_in_place_either_changes_its_owner_or_is_e
     (["--file", "."], "--file .: is not a regular file"), (["--file", "a", "--file", "b"], "--file: given more than once")])
 def test_a_mistake_is_one_line(watch, options, complaint):
     one = watch(*options)
-    assert complaint in one.line() and one.process.wait(PATIENCE) == 64 and one.lines.empty()
+    assert complaint in one.line() and one.wait(PATIENCE) == 64 and one.lines.empty()
 
 
 @pytest.mark.parametrize("name, text, mode, complaint", [

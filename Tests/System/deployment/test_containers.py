@@ -1,6 +1,5 @@
 """The image, and the documents' commands for Docker and compose. They use the ports 8080 to 8084 of this machine."""
 
-import contextlib
 import json
 import os
 import re
@@ -9,34 +8,29 @@ import signal
 import socket
 import subprocess
 
-import httpx
 import pytest
 
-from unum_harness.hosts.loopback import ROOT, parse_metrics, run, until, write_secret
+from unum_harness.client import Client
+from unum_harness.commands import run, write_secret
+from unum_harness.project import ROOT
+from unum_harness.waiting import until
 
 pytestmark = pytest.mark.usefixtures("image")
 
-PORTS = range(8080, 8085)
+NODES = [Client(("127.0.0.1", port)) for port in range(8080, 8085)]
 
 
-def ask(port, path):
-    """The text of an answer; empty if there is none."""
-    with contextlib.suppress(httpx.TransportError):
-        return httpx.get(f"http://localhost:{port}{path}", trust_env=False, verify=False).text.strip()
-    return ""
+def await_members(nodes, count):
+    until(lambda: all(len(node.alive()) == count for node in nodes), within=60)
 
 
-def await_members(ports, count):
-    until(lambda: all(ask(port, "/members").count(" alive ") == count for port in ports), within=60)
+def await_value(nodes, value):
+    until(lambda: all(node.value() == str(value) for node in nodes))
 
 
-def await_value(ports, value):
-    until(lambda: all(ask(port, "/get") == str(value) for port in ports))
-
-
-def share(ports, value):
-    assert ask(ports[0], f"/set/{value}") == str(value)
-    await_value(ports, value)
+def share(nodes, value):
+    assert nodes[0].ask(f"GET /set/{value}").brief == (200, str(value))
+    await_value(nodes, value)
 
 
 def inspect(name):
@@ -100,9 +94,9 @@ def test_the_first_pages_commands_make_a_cluster():
     try:
         for line in re.findall(r"(?m)^docker (?:network create|run -d) .*", (ROOT / "README.md").read_text()):
             run(line)
-        await_members(PORTS[:3], 3)
-        share(PORTS[:3], 5)
-        until(lambda: "Value 5, generation 1: 2 of 2 others are current" in ask(8082, "/members"))
+        await_members(NODES[:3], 3)
+        share(NODES[:3], 5)
+        until(lambda: "Value 5, generation 1: 2 of 2 others are current" in NODES[2].ask("GET /members").text)
     finally:
         run("docker rm --force node1 node2 node3; docker network rm unum")
 
@@ -121,8 +115,8 @@ def test_the_commands_of_the_tutorial_that_this_api_comes_from(empty_bridge, con
     container("-e ADVERTISE_ADDR=172.17.0.4 -e CLUSTER_ADDR=172.17.0.3 -p 8082:8080")
     # And one node that finds its own address.
     container("-e CLUSTER_ADDR=172.17.0.4 -p 8083:8080")
-    await_members(PORTS[:4], 4)
-    share(PORTS[:4], 5)
+    await_members(NODES[:4], 4)
+    share(NODES[:4], 5)
 
 
 def test_compose_keeps_the_value_when_all_containers_are_killed_and_replaced_by_more(compose):
@@ -131,22 +125,21 @@ def test_compose_keeps_the_value_when_all_containers_are_killed_and_replaced_by_
         limits = inspect(name)["HostConfig"]
         assert (limits["PidsLimit"], limits["Memory"]) == (64, 256 << 20)
         assert limits["LogConfig"]["Config"] == {"max-file": "3", "max-size": "10m"}
-    await_members(PORTS, 5)
-    share(PORTS, 17)
+    await_members(NODES, 5)
+    share(NODES, 17)
     compose("kill")
     compose("down")
     compose("up --detach --wait --wait-timeout 120 --scale more=3", CLUSTER_SIZE="8")
-    await_members(PORTS, 8)
-    await_value(PORTS, 17)
+    await_members(NODES, 8)
+    await_value(NODES, 17)
 
 
 def test_compose_with_voters_counts_on_after_all_containers_are_killed(compose):
     files = "--file deploy/compose/compose.yaml --file deploy/compose/compose.voters.yaml"
-    for first in 42, 42 + len(PORTS):
+    for first in 42, 42 + len(NODES):
         compose("up --detach --no-build --wait --wait-timeout 120", files)
-        until(lambda: all(ask(port, "/get?linearizable") == str(first) for port in PORTS))
-        sums = [httpx.post(f"http://localhost:{port}/add/1", trust_env=False, verify=False).text for port in PORTS]
-        assert list(map(int, sums)) == [first + 1 + index for index in range(len(PORTS))]
+        until(lambda: all(node.try_ask("GET /get?linearizable").brief == (200, str(first)) for node in NODES))
+        assert [int(node.ask("POST /add/1").text) for node in NODES] == [first + 1 + index for index in range(len(NODES))]
         compose("kill")
 
 
@@ -154,7 +147,7 @@ def test_the_prometheus_of_compose_sees_five_ready_nodes(compose):
     if compose("--profile monitoring pull --quiet prometheus > /dev/null 2>&1 || echo failed"):
         pytest.skip("no registry has the image of Prometheus for us; test_monitoring.py runs its files all the same")
     compose("--profile monitoring up --detach --wait --wait-timeout 120")
-    until(lambda: '"5"' in ask(9090, "/api/v1/query?query=sum(unum_ready)"), within=60)
+    until(lambda: '"5"' in Client(("127.0.0.1", 9090)).try_ask("GET /api/v1/query?query=sum(unum_ready)").text, within=60)
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give keys to the containers' user")
@@ -164,12 +157,12 @@ def test_encrypted_containers_change_their_key_and_are_still_restarted_after_a_c
                      for name in ("compose.yaml", "compose.encrypted.yaml"))
     run("docker run --rm unum keygen | install -D -o 10001 -m 400 /dev/stdin keys/keys", cwd=tmp_path)
     compose("up --detach --no-build --wait --wait-timeout 60 node1 node2 node3", files, CLUSTER_SIZE="3")
-    share(PORTS[:3], 18)
+    share(NODES[:3], 18)
     node = inspect("unum-test-node1-1")
     (network,) = node["NetworkSettings"]["Networks"].values()
     with socket.socket(type=socket.SOCK_DGRAM) as outsider:
         outsider.sendto(b"a plain datagram", (network["IPAddress"], 7946))
-    until(lambda: parse_metrics(ask(8080, "/metrics"))['unum_messages_dropped_total{reason="unencrypted"}'] == 1)
+    until(lambda: NODES[0].metrics()['unum_messages_dropped_total{reason="unencrypted"}'] == 1)
 
     old, new = (tmp_path / "keys/keys").read_text().strip(), run("docker run --rm unum keygen")
     for step, keys in enumerate([(old, new), (new, old), (new,)], 2):
@@ -177,6 +170,6 @@ def test_encrypted_containers_change_their_key_and_are_still_restarted_after_a_c
         compose("kill --signal HUP", files)
         until(lambda: compose("logs --no-color").count(" encrypts all datagrams") == 3 * step)
     until(lambda: re.search("(?m)^3 active members use ", compose("exec -T node2 unum keys || true")))
-    share(PORTS[:3], 19)
+    share(NODES[:3], 19)
     os.kill(node["State"]["Pid"], signal.SIGKILL)
     until(lambda: inspect(node["Id"])["RestartCount"] == 1)

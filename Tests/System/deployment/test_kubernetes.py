@@ -12,7 +12,6 @@ import dataclasses
 import os
 import re
 import secrets
-import socket
 import ssl
 
 import dns.exception
@@ -20,13 +19,15 @@ import dns.message
 import dns.query
 import pytest
 import yaml
-from test_documents import blocks
 
-from unum_harness.chaos import client, keys
+from unum_harness.chaos import keys
 from unum_harness.chaos.judge import FIRST
 from unum_harness.chaos.service_clients import CounterClients, ValueClients
+from unum_harness.client import Client, Connection
+from unum_harness.documents import blocks
 from unum_harness.hosts.kubernetes import IMAGE, KUBECONFIG, NODES, PATIENCE, Namespace
-from unum_harness.hosts.loopback import ROOT, meanwhile, until
+from unum_harness.project import ROOT
+from unum_harness.waiting import meanwhile, until
 
 # Every block of the document that has a `kubectl`, in its order. A new block needs a name here, and a test.
 (
@@ -37,6 +38,8 @@ AWAIT_ROLLOUT = DEPLOY[-1]
 # Longer than the usual 30 s, so that even on a busy machine the new pods start while the cache has the old addresses.
 CACHE_SECONDS = 45
 
+# The longest procedures have four rollouts.
+pytestmark = pytest.mark.timeout(4 * PATIENCE)
 nightly = pytest.mark.nightly
 
 
@@ -85,7 +88,7 @@ def test_five_pods_are_deployed_and_a_forwarded_port_reaches_them(deployed):
         assert sizes(deployed) == (5, {5})
         output = deployed.start(PORT_FORWARD.line)
         port = until(lambda: re.search(r"Forwarding from 127.0.0.1:(\d+)", output()), PATIENCE)[1]
-        assert clients.judge.written.can_be(client.stamp(("127.0.0.1", int(port))))
+        assert clients.judge.written.can_be(Client(("127.0.0.1", int(port))).ask("GET /get").numbers)
 
 
 def test_the_service_takes_every_write_during_a_restart(deployed):
@@ -218,17 +221,16 @@ def test_pods_serve_a_renewed_certificate_without_a_restart(namespace):
 
     def issue():
         """Each has a subject of its own, by which the client finds it among those that it trusts."""
-        name = f"-subj /CN={secrets.token_hex(4)} -addext subjectAltName=DNS:unum"
+        name = f"-subj /CN={secrets.token_hex(4)} -addext subjectAltName=DNS:unum,DNS:localhost"
         namespace.run(f"openssl req -x509 -newkey rsa:2048 -nodes {name} -keyout tls.key -out tls.crt")
         trust.load_verify_locations(file := namespace.directory / "tls.crt")
         return ssl.PEM_cert_to_DER_cert(file.read_text())
 
     def served(address, port):
         """The certificate of a connection that has answered a read."""
-        with trust.wrap_socket(socket.create_connection((address, port), 20), server_hostname="unum") as connection:
-            connection.sendall(b"GET /get HTTP/1.1\r\nHost: unum\r\n\r\n")
-            assert connection.recv(100).startswith(b"HTTP/1.1 200 ")
-            return connection.getpeercert(binary_form=True)
+        with contextlib.closing(Connection((address, port), tls=trust)) as connection:
+            assert connection.ask("GET /get", host="unum").status == 200
+            return connection.socket.getpeercert(binary_form=True)
 
     old = issue()
     namespace.follow(DEPLOY_TLS)

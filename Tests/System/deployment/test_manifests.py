@@ -11,8 +11,10 @@ import shutil
 import pytest
 import yaml
 
-from conftest import is_whole
-from unum_harness.hosts.loopback import PROGRAM, ROOT, run, tool, until
+from unum_harness.cluster import is_whole
+from unum_harness.commands import run, tool
+from unum_harness.project import PROGRAM, ROOT
+from unum_harness.waiting import until
 
 DEPLOY = ROOT / "deploy"
 ENCRYPTED = (DEPLOY / "kubernetes/encrypted/kustomization.yaml").read_text()
@@ -121,7 +123,7 @@ def test_the_overlay_of_the_document_works(build, base):
 
 def start_pod(host, address, objects):
     """Does what the kubelet does: mounts the disk and the secrets, fills in the variables, and starts the program."""
-    root = host.network.directory / host.name
+    root = host.sandbox.directory / host.name
     for volume in objects.pod.get("volumes", []):
         (place := root / objects.mounts[volume["name"]]["mountPath"][1:] / "..data").mkdir(parents=True)
         for name, content in objects["Secret", volume["secret"]["secretName"]]["data"].items():
@@ -144,7 +146,7 @@ def test_two_pods_with_a_key_meet_over_ipv6(network, build):
         host.names({objects.variables["CLUSTER_ADDR"]: list(hosts)})
     one, _ = pods = [start_pod(host, address, objects) for address, host in hosts.items()]
     until(lambda: is_whole(pods))
-    assert one.ask("/set/5?wait=2", "POST").status == 200
+    assert one.ask("POST /set/5?wait=2").status == 200
     assert all("key" in member for member in one.members())
     assert "cluster a-namespace," in one.log()
     run([*one.host.enter, PROGRAM, "health"], env=one.variables | {"PATH": "/usr/bin"})

@@ -4,7 +4,6 @@ import contextlib
 import itertools
 import json
 import re
-import resource
 import shutil
 import socket
 
@@ -12,8 +11,11 @@ import httpx
 import pytest
 import yaml
 
-from unum_harness.hosts.loopback import ROOT, meanwhile, run, tool, until, write_secret
+from unum_harness.commands import run, tool, write_secret
+from unum_harness.project import ROOT
 from unum_harness.tools import clock
+from unum_harness.tools.strace import attached, strace
+from unum_harness.waiting import meanwhile, until
 
 MONITORING = ROOT / "deploy/monitoring"
 ALERTS = set(re.findall(r"- alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
@@ -68,9 +70,10 @@ def faster(text):
 
 
 class Prometheus:
-    """It has the project's own files. Only the targets differ, and the times."""
+    """It has the project's own files. Only the targets differ, and the times. The test moves to its host."""
 
     def __init__(self, network, count):
+        network.join("10.0.0.100/24")
         targets = json.dumps([f"10.0.0.{number}:8080" for number in range(1, count + 1)])
         for name in "prometheus.yaml", "alerts.yaml":
             text = re.sub(r"targets: \[.*\]", f"targets: {targets}", (MONITORING / name).read_text())
@@ -115,31 +118,19 @@ class Prometheus:
             print(f"of {names}, these did not fire: {missing}")
 
 
-@contextlib.contextmanager
-def sick_disk(node, how):
-    """Lets the node's syncs fail or take long."""
-    tracer = node.host.network.spawn([tool("strace"), *f"-f -qq -o /dev/null -e trace=fdatasync -e inject=fdatasync:{how}".split(),
-                                      "-p", str(node.process.pid)])
-    yield
-    # It lets go of the node when it is asked to end, not when it is killed.
-    tracer.terminate()
-    tracer.wait()
-
-
-def break_one_after_the_other(prometheus, nodes, directory):
+def break_one_after_the_other(prometheus, nodes, network):
     nodes[4].kill()
-    for number, node in enumerate(nodes[:4]):
-        node.host.drop("ip saddr 10.0.0.3-10.0.0.4" if number < 2 else "ip saddr 10.0.0.1-10.0.0.2")
+    network.partition(nodes[:2], nodes[2:4])
     prometheus.expect("UnumDown", "UnumMembersDiffer")
     # Each half takes a write, and then they meet again.
     assert nodes[0].write(1) and nodes[2].write(2)
-    for node in nodes:
-        node.host.drop()
+    network.heal()
     prometheus.expect("UnumWritesOverwritten")
     nodes[4].start(ADVERTISE_ADDR="10.0.0.99")
     prometheus.expect("UnumAddressRefused", "UnumNotReady")
     # A clock that is more than two days ahead is reported, and this one stays that far ahead for only 15 s.
-    nodes[4].start(**clock.variables(LD_PRELOAD=clock.copy_library(directory / "faketime.so"), FAKETIME=f"+{2 * 86_400 + 15}s"))
+    library = clock.copy_library(network.directory / "faketime.so")
+    nodes[4].start(**clock.variables(LD_PRELOAD=library, FAKETIME=f"+{2 * 86_400 + 15}s"))
     prometheus.expect("UnumClocksDiffer")
 
 
@@ -156,34 +147,31 @@ def broken_all_at_once(nodes):
         if second == 0:
             nodes[4].write(3)
 
-    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with contextlib.ExitStack() as faults:
         outsider = faults.enter_context(socket.socket(type=socket.SOCK_DGRAM))
         faults.enter_context(meanwhile(lambda: outsider.sendto(b"hello", ("10.0.0.1", 7946)), pause=0.1))
         # Nineteen of every twenty that a node may have.
         for _ in range(1024 * 19 // 20):
             faults.enter_context(socket.create_connection(("10.0.0.2", 8080)))
-        faults.enter_context(sick_disk(nodes[2], "delay_enter=100000"))
-        faults.enter_context(sick_disk(nodes[3], "error=EIO"))
+        faults.enter_context(attached(strace("fdatasync", "delay_enter=100000"), [nodes[2]]))
+        faults.enter_context(attached(strace("fdatasync", "error=EIO"), [nodes[3]]))
         faults.enter_context(meanwhile(lambda: nodes[3].write(4), be_unheard_at_times, pause=1))
         yield
-    for node in nodes:
-        node.host.drop()
 
 
 @pytest.mark.slow
 @pytest.mark.skipif(not clock.library(), reason="libfaketime is not installed")
-def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has_data(network, tmp_path):
+def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has_data(network):
     nodes = network.cluster(5, "--size", 5, disks=True)
-    network.join("10.0.0.100/24")
     prometheus = Prometheus(network, len(nodes))
-    break_one_after_the_other(prometheus, nodes, tmp_path)
+    break_one_after_the_other(prometheus, nodes, network)
     with broken_all_at_once(nodes):
         prometheus.expect("UnumDatagramsRefused", "UnumConnectionsNearLimit", "UnumDiskSlow", "UnumDiskFailed", "UnumNotReady",
                           "UnumSuspicions", "UnumCopiesBehind")
         for graph in GRAPHS:
             print(graph["expr"])
             until(lambda: prometheus.shows(graph), within=60)
+    network.heal()
     # A disk that has reported an error is used again only after a restart.
     nodes[3].start()
     until(lambda: not prometheus.firing(), within=90)
@@ -195,7 +183,6 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
 def test_an_outgrown_size_and_a_refused_file_raise_their_alerts(network, tmp_path):
     tokens = write_secret(tmp_path / "tokens", f"write {'w' * 24}")
     nodes = network.cluster(2, "--size", 1, "--token-file", tokens)
-    network.join("10.0.0.100/24")
     prometheus = Prometheus(network, len(nodes))
     write_secret(tokens, "write short")
     prometheus.expect(*SETTINGS_ALERTS)
@@ -204,7 +191,6 @@ def test_an_outgrown_size_and_a_refused_file_raise_their_alerts(network, tmp_pat
 @pytest.mark.slow
 def test_the_alerts_of_voters_fire_when_two_of_three_are_killed_and_when_they_return_with_old_disks(network, tmp_path):
     one, two, three, follower = nodes = network.cluster(4, "--voters", "h1,h2,h3", disks=True)
-    network.join("10.0.0.100/24")
     until(lambda: all(node.write(1) and node.is_ready() for node in nodes))
     prometheus = Prometheus(network, len(nodes))
     prometheus.expected |= {"UnumMembersDiffer", "UnumDown", "UnumMajorityLost", "UnumVoterCannotVote"}

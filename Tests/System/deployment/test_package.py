@@ -10,12 +10,15 @@ import shutil
 import subprocess
 
 import pytest
-from test_documents import GUIDE, blocks, recipe_for_instance
 
-from unum_harness.hosts.loopback import IMAGE_FILES, PROGRAM, ROOT, run, tool, until
+from unum_harness.commands import run, tool
+from unum_harness.documents import GUIDE, blocks, recipe_for_instance
 from unum_harness.hosts.systemd import booted
+from unum_harness.project import IMAGE_FILES, PROGRAM, ROOT
+from unum_harness.waiting import until
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("package")]
+# The first test on a clean system also waits for mmdebstrap, for up to 900 s.
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("package"), pytest.mark.timeout(1500)]
 
 # Two instances join the node of unum.service. The ports are for gossip and for HTTP.
 INSTANCES = {"b": (7947, 8081), "c": (7948, 8082)}
@@ -284,7 +287,7 @@ def scrape(network, host, token, folder):
         "global: {scrape_interval: 1s}\n" + re.search(r"(?s)```yaml\n(.*?)```", (GUIDE / "Production.md").read_text())[1])
     (folder / "unum.token").write_text(host.run(token[0].line))
     run(f"cp {ROOT}/deploy/monitoring/alerts.yaml setup/secrets/ca.crt .", cwd=folder)
-    network.spawn([*client.enter, tool("prometheus"), f"--config.file={folder}/prometheus.yaml", f"--storage.tsdb.path={folder}/data"])
+    client.spawn([tool("prometheus"), f"--config.file={folder}/prometheus.yaml", f"--storage.tsdb.path={folder}/data"])
     query = "curl -s localhost:9090/api/v1/query -d 'query=unum_cluster_size==3' || echo {}"
     until(lambda: len(json.loads(client.run(query).replace("Service Unavailable", "{}")).get("data", {}).get("result", [])) == 3, 60)
 

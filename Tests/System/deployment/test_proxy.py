@@ -13,63 +13,38 @@ import httpx
 import httpx_sse
 import pytest
 
-from unum_harness.hosts.loopback import ROOT, meanwhile, run, tool, until, write_secret
+from unum_harness.commands import run
+from unum_harness.project import ROOT
+from unum_harness.tools.nginx import NAME, NGINX_CERTIFICATE, start_nginx
+from unum_harness.waiting import meanwhile, until
 
 pytestmark = pytest.mark.slow
 
-NAME = "value.example.org"
 TOKEN = "canary-7d1fe0c2b9-of-the-proxy"
 # After this many seconds nginx gives up on a node that hangs.
 GIVEN_UP = 3
-# Debian's own file, as far as it matters here. The last lines keep nginx inside its directory.
-MAIN = """
-user root;
-daemon off;
-worker_processes 2;
-pid nginx.pid;
-error_log error.log;
-events { worker_connections 768; }
-http {
-  gzip on;
-  access_log access.log;
-  include unum.conf;
-  client_body_temp_path body;
-  proxy_temp_path proxy;
-  fastcgi_temp_path fastcgi;
-  uwsgi_temp_path uwsgi;
-  scgi_temp_path scgi;
-}
-"""
-NGINX_CERTIFICATE = (
-    f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN={NAME} -addext "
-    "subjectAltName=IP:127.0.0.1 -addext keyUsage=digitalSignature,keyCertSign -keyout unum.key -out unum.crt")
 # nginx has other rules for POST than for GET and PUT.
 both_methods = pytest.mark.parametrize("method", ["GET", "POST"])
 
 
 @pytest.fixture
-def nodes(network, tmp_path):
-    tokens = write_secret(tmp_path / "tokens", f"admin {TOKEN}\n")
-    nodes = network.cluster(3, "--allowed-host", NAME, "--token-file", tokens, "--trace-from", "any")
-    until(lambda: nodes[0].ask("/set/0?wait=3", headers={"Authorization": f"Bearer {TOKEN}"}).status == 200)
+def nodes(network):
+    nodes = network.cluster(3, "--allowed-host", NAME, "--trace-from", "any", tokens=f"admin {TOKEN}\n")
+    until(lambda: nodes[0].ask("GET /set/0?wait=3", f"Authorization: Bearer {TOKEN}").status == 200)
     return nodes
 
 
 @pytest.fixture
 def client(network, nodes, tmp_path):
     """A client with the token, on the machine of a new nginx."""
-    network.join("10.0.0.100/24")
     shutil.copy(ROOT / "deploy/nginx/unum.conf", tmp_path)
-    (tmp_path / "nginx.conf").write_text(MAIN)
     run(NGINX_CERTIFICATE, cwd=tmp_path)
-    # In a namespace for processes, so that its workers end with it.
-    network.spawn(["unshare", "--pid", "--kill-child", tool("nginx"), "-e", "stderr", "-p", tmp_path, "-c", tmp_path / "nginx.conf"])
-    until((tmp_path / "nginx.pid").exists)
+    start_nginx(network.join("10.0.0.100/24"), tmp_path)
     with httpx.Client(
             base_url="https://127.0.0.1", headers={"Host": NAME, "Authorization": f"Bearer {TOKEN}"}, timeout=20, trust_env=False,
             verify=ssl.create_default_context(cafile=tmp_path / "unum.crt")) as client:
         yield client
-    assert not [log.name for log in tmp_path.glob("*.log") if TOKEN in log.read_text()]
+    assert not [log for log in [*tmp_path.glob("*.log"), *(node.process.log for node in nodes)] if TOKEN in log.read_text()]
 
 
 def said(answer):
@@ -78,8 +53,7 @@ def said(answer):
 
 def serving(client, nodes):
     """The node that answers this client."""
-    name = next(member["name"] for member in client.get("/members?format=json").json()["members"] if member["self"])
-    return next(node for node in nodes if node.host.name == name)
+    return nodes[next(member["name"] for member in client.get("/members?format=json").json()["members"] if member["self"])]
 
 
 def test_a_client_stays_with_one_node_and_reaches_only_what_is_for_clients(client, nodes):
@@ -112,7 +86,7 @@ def test_streams_and_long_polls_pass(client):
 
 def test_a_write_that_its_node_refuses_goes_to_another(client, nodes):
     node = serving(client, nodes).start(CLUSTER_NAME="another")
-    until(lambda: node.ask("/set/1", headers={"Authorization": f"Bearer {TOKEN}"}).status == 503)
+    until(lambda: node.ask("GET /set/1", f"Authorization: Bearer {TOKEN}").status == 503)
     assert said(client.post("/set/10")) == said(client.post("/set/10?wait=2")) == (200, "10")
 
 
@@ -120,14 +94,14 @@ def test_a_write_that_its_node_refuses_goes_to_another(client, nodes):
 def test_a_write_whose_node_is_killed_while_it_waits_for_copies_is_not_repeated(client, nodes, method):
     node = serving(client, nodes)
     witness, hangs = (other for other in nodes if other is not node)
-    stamp = node.stamp()[0] + 1, 11
+    stamp = node.ask("GET /get").numbers[0] + 1, 11
     hangs.process.send_signal(signal.SIGSTOP)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         answer = pool.submit(client.request, method, "/set/11?wait=3&timeout=7s")
-        until(lambda: witness.stamp() == stamp)
+        until(lambda: witness.ask("GET /get").numbers == stamp)
         node.kill()
         hangs.process.send_signal(signal.SIGCONT)
-    assert (answer.result().status_code, witness.stamp()) == (504, stamp)
+    assert (answer.result().status_code, witness.ask("GET /get").numbers) == (504, stamp)
 
 
 @both_methods
@@ -153,10 +127,10 @@ def test_a_write_that_gets_no_answer_is_not_repeated(client, nodes, method):
 @both_methods
 def test_a_write_that_cannot_be_sent_goes_to_another_node_once(client, nodes, method):
     node = serving(client, nodes)
-    generation = node.stamp()[0]
+    generation = node.ask("GET /get").numbers[0]
     node.kill()
     assert said(client.request(method, "/set/13")) == (200, "13")
-    assert serving(client, nodes).stamp() == (generation + 1, 13)
+    assert serving(client, nodes).ask("GET /get").numbers == (generation + 1, 13)
 
 
 def test_busy_clients_see_no_error_when_one_node_is_killed_and_the_next_one_hangs(client, nodes):

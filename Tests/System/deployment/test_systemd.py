@@ -4,10 +4,12 @@ import re
 import time
 
 import pytest
-from test_documents import recipe_for_instance
 
-from unum_harness.hosts.loopback import PROGRAM, ROOT, run, tool, until
+from unum_harness.commands import run, tool
+from unum_harness.documents import recipe_for_instance
 from unum_harness.hosts.systemd import booted
+from unum_harness.project import PROGRAM, ROOT
+from unum_harness.waiting import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.release]
 
@@ -46,11 +48,11 @@ def test_systemd_understands_every_line_and_finds_the_unit_confined(tmp_path, pa
 
 
 def test_a_node_has_started_when_it_is_ready_and_logs_to_the_journal(machine):
-    assert machine.ask("/get") == "42 200"
+    assert machine.ask("GET /get").brief == (200, "42")
     assert machine["StatusText"].startswith("Value 42, generation 0; 1 of 1 members active. Cut off")
     assert (machine["WatchdogUSec"], machine.run("stat -Lc %a /var/lib/unum")) == ("30s", "700")
     # Threads are counted, because `TasksMax` may have no effect in these namespaces.
-    assert machine.ask("/trace").endswith(" 200")
+    assert machine.ask("GET /trace").status == 200
     assert len(machine.run(f"ls /proc/{machine['MainPID']}/task").split()) < int(machine["TasksMax"])
     warnings = until(lambda: machine.journal("--priority warning _COMM=unum"))
     assert "\nwarning Ready, alone: " in warnings and "\ninfo " not in warnings and "Members:" not in machine.journal()
@@ -59,7 +61,7 @@ def test_a_node_has_started_when_it_is_ready_and_logs_to_the_journal(machine):
 
 
 def test_a_node_keeps_its_value_through_a_stop_and_any_number_of_kills(machine):
-    assert machine.ask("/set/5") == "5 200"
+    assert machine.ask("GET /set/5").brief == (200, "5")
     machine.run("systemctl stop unum")
     assert (machine["Result"], machine["ExecMainStatus"]) == ("success", "0")
     until(lambda: "Stopping: SIGTERM" in machine.journal())
@@ -67,7 +69,7 @@ def test_a_node_keeps_its_value_through_a_stop_and_any_number_of_kills(machine):
     # systemd gives up on other units at the sixth start in ten seconds.
     for _ in range(6):
         machine.replaces("KILL")
-    until(lambda: machine.ask("/get") == "5 200")
+    until(lambda: machine.try_ask("GET /get").brief == (200, "5"))
 
 
 def test_the_watchdog_replaces_a_node_that_hangs_and_no_other(machine):
@@ -75,7 +77,7 @@ def test_the_watchdog_replaces_a_node_that_hangs_and_no_other(machine):
     machine.restart_with("WatchdogSec=4")
     process = machine["MainPID"]
     machine.run("systemctl reload unum")
-    assert machine.ask("/set/6?wait=2") == "6 200"
+    assert machine.ask("GET /set/6?wait=2").brief == (200, "6")
     until(lambda: machine["StatusText"] == "Value 6, generation 1; 2 of 2 members active")
     # Longer than the watchdog waits.
     time.sleep(5)

@@ -1,27 +1,18 @@
 """The documents are true: their commands print what they show, their links lead somewhere, and the guide names what the program has.
 
 Each document runs from top to bottom, as its reader would type it, on a host of its own, so that its ports are free.
-
-- An `sh` block has commands. A `text` block right after it shows what the last one prints.
-- A `console` block has commands after `$ `, each followed by its output. `…` stands for anything.
-- A command that starts nodes goes on in the background, until a later block starts others.
-
-Rejected: doctest-like tools for the shell. They know neither servers nor output that takes a moment to become true.
 """
 
-import dataclasses
-import functools
 import json
 import re
 import shlex
-import subprocess
 
 import pytest
-from markdown_it import MarkdownIt
 
-from unum_harness.hosts.loopback import ENVIRONMENT, PROGRAM, ROOT, SIMULATOR, until
+from unum_harness.commands import run
+from unum_harness.documents import GUIDE, Reader, blocks, parse
+from unum_harness.project import PROGRAM, ROOT
 
-GUIDE = ROOT / "deploy/docs"
 DOCUMENTS = sorted(
     path for pattern in ("*.md", ".github/*.md", "deploy/**/*.md", "findings/*.md", "Sources/**/*.md", "Tests/**/*.md")
     for path in ROOT.glob(pattern) if not {".pytest_cache", ".build"} & set(path.relative_to(ROOT).parts))
@@ -42,66 +33,10 @@ ELSEWHERE = {
     r".* /etc/default/unum|systemctl enable --now unum": "test_systemd.py and test_package.py",
     r"systemd-sysusers|.*(unum[@-]rollout|rollout\.tar|--cluster rollout)": "test_systemd.py and test_package.py",
 }
-# What runs in place of the reader's words: the program under test, and an end for a stream.
-STAND_INS = {r"^(swift run (-c release )?|\.build/release/)unum": "unum", r"^curl -N .*": r"\g<0> --max-time 1 || true"}
-STAND_INS[r"^unum watch .*"] = r"timeout 2 \g<0> || [ $? = 124 ]"
-STARTS_NODES = r"unum (local|serve|--(?!version|help))"
-# What differs from run to run: times of day, free ports, incarnations and names of keys, and measured times.
-VARYING = (
-    r"\d{4}-\d\d-\d\dT[\d:.]+Z|(?<=\d:)\d{5}\b|(?<!Hash )\b[0-9a-f]{16}\b"
-    r'|[\d.]+ ms(?= current)|(?<="waited_ms":)[\d.]+|(?<=Speed )\d+')
 
 
-@dataclasses.dataclass
-class Command:
-    line: str
-    shown: str | None = None
-
-    @property
-    def is_elsewhere(self):
-        return any(re.match(rf"(\w+=\S+ )*({pattern})", self.line) for pattern in ELSEWHERE)
-
-    @property
-    def script(self):
-        return functools.reduce(lambda line, change: re.sub(*change, line), STAND_INS.items(), self.line)
-
-    @property
-    def starts_nodes(self):
-        return re.match(STARTS_NODES, self.script)
-
-    def fits(self, output):
-        """Whether the document shows this output, apart from spaces and from what varies."""
-        shown, output = (re.sub(VARYING, "#", " ".join(text.split())) for text in (self.shown or "", output))
-        return self.shown is None or re.fullmatch(".*".join(re.escape(part.strip()) for part in shown.split("…")), output)
-
-
-@functools.cache
-def parse(path):
-    return MarkdownIt().enable("table").parse(path.read_text())
-
-
-def blocks(path):
-    """The commands of each block."""
-    tokens = parse(path)
-    for token, following in zip(tokens, [*tokens[1:], tokens[-1]]):
-        if token.info == "sh":
-            commands = [Command(re.sub(r"\s+# .*", "", line)) for line in token.content.splitlines()]
-            commands[-1].shown = following.content if following.info == "text" else None
-            yield commands
-        elif token.info == "console":
-            yield [Command(*part.split("\n", 1)) for part in re.split(r"^\$ ", token.content, flags=re.M)[1:]]
-        elif token.type in ("fence", "code_block"):
-            assert token.info in ("text", "swift", "yaml", "ini", "promql", "crontab", "nginx", "caddy", "mermaid"), token.content
-
-
-def recipe_for_instance(name="rollout", number=0, variables=""):
-    """The blocks that prepare, start and try a further cluster, with this name, ports that are higher by `number`, and more variables."""
-    def adapt(line):
-        line = re.sub("7947|8081|8444", lambda port: str(int(port[0]) + number), line)
-        return line.replace("rollout", name).replace("INITIAL_VALUE", f"{variables} INITIAL_VALUE")
-
-    found = [commands for commands in blocks(ROOT / "deploy/README.md") if re.search("(unum.|cluster )rollout", commands[0].line)]
-    return [[Command(adapt(command.line), command.shown) for command in commands] for commands in found]
+def is_elsewhere(command):
+    return any(re.match(rf"(\w+=\S+ )*({pattern})", command.line) for pattern in ELSEWHERE)
 
 
 def spans(path, kind):
@@ -133,77 +68,20 @@ def swift(folder):
     return "".join(path.read_text() for path in (ROOT / folder).rglob("*.swift"))
 
 
-def unum(*arguments):
-    return subprocess.check_output([PROGRAM, *arguments], env=ENVIRONMENT, text=True)
-
-
-class Reader:
-    """Somebody who has installed the program, and types commands in an empty directory."""
-
-    def __init__(self, network, directory):
-        self.network, self.host, self.directory = network, network.host("10.0.0.1/24"), directory
-        self.nodes = []
-        (directory / "unum").symlink_to(PROGRAM)
-        (directory / "unum-sim").symlink_to(SIMULATOR)
-
-    def shell(self, script):
-        return [*self.host.enter, "sh", "-ec", f"cd {self.directory}; PATH=$PWD:$PATH; export TMPDIR=$PWD; {script}"]
-
-    def follow(self, commands):
-        if any(command.starts_nodes for command in commands):
-            self.stop_nodes()
-        for command in commands:
-            print("$", command.line)
-            (self.start if command.starts_nodes else self.run)(command)
-        # A write to a node that has just started might wait for too long on a busy machine.
-        for _, log in self.nodes:
-            until(lambda: re.search("Ready|Not ready|Ctrl-C", log.read_text()))
-
-    def start(self, command):
-        log = self.directory / f"node{len(self.nodes)}.log"
-        with log.open("w") as output:
-            # Warnings of a busy machine would get into the output that the document shows.
-            process = self.network.spawn(
-                self.shell(f"exec {command.script}"), stdout=output, stderr=None if command.shown else output)
-        self.nodes.append((process, log))
-        until(lambda: process.poll() is not None or re.search("HTTP|Ctrl-C", log.read_text()))
-        assert process.poll() is None and command.fits(log.read_text()), log.read_text()
-
-    def run(self, command):
-        """Repeats the command until it prints what is shown, because the reader is slower than the nodes, and we are not."""
-        attempts = []
-
-        def works():
-            attempts.append(subprocess.run(self.shell(command.script), env=ENVIRONMENT, capture_output=True, text=True, timeout=600))
-            return attempts[-1].returncode == 0 and command.fits(attempts[-1].stdout)
-
-        try:
-            until(works)
-        except AssertionError:
-            pytest.fail(f"$ {command.line}\n{attempts[0].stdout}{attempts[0].stderr}\nThe document shows:\n{command.shown}", False)
-
-    def stop_nodes(self):
-        while self.nodes:
-            process, log = self.nodes.pop()
-            assert process.poll() is None, log.read_text()
-            process.kill()
-            process.wait()
-
-
 @each_document
 def test_commands_print_what_is_shown(path, network, tmp_path):
     if path.name == "Production.md":
         return  # test_package.py types it, on three machines.
     reader = Reader(network, tmp_path)
     for commands in blocks(path):
-        reader.follow([command for command in commands if not command.is_elsewhere])
+        reader.follow([command for command in commands if not is_elsewhere(command)])
     reader.stop_nodes()
 
 
 @each_document
 def test_commands_that_run_elsewhere_name_what_exists(path):
     """A filter that finds no test would pass in silence, and so would a variable that nobody reads."""
-    for line in (command.line for commands in blocks(path) for command in commands if command.is_elsewhere):
+    for line in (command.line for commands in blocks(path) for command in commands if is_elsewhere(command)):
         words = shlex.split(line)
         # Files of keys are made by the command that names them.
         files = [word for word in words if re.match(r"(deploy|Tests|\.ci)/", word) and not word.endswith("/keys")]
@@ -215,6 +93,13 @@ def test_commands_that_run_elsewhere_name_what_exists(path):
         elif words[0] in files:
             scripts = "".join(file.read_text() for file in [ROOT / words[0], *(ROOT / words[0]).parent.glob("*.py")])
             assert all(word in scripts for word in words if re.fullmatch("[a-z-]+", word)), line
+
+
+def test_the_system_test_that_contributors_start_from_passes(network):
+    (example,) = (token.content for token in parse(ROOT / ".github/CONTRIBUTING.md") if token.info == "python")
+    exec(example, names := {})
+    (test,) = (function for name, function in names.items() if name.startswith("test_"))
+    test(network=network)
 
 
 @each_document
@@ -240,15 +125,16 @@ def test_pages_that_are_named_where_no_link_works_exist():
 
 
 def test_the_guide_has_every_option_with_its_variable_and_default():
-    entries = "\n".join(" ".join(entry.split()) for entry in re.split(r"\n(?=  -)", unum("serve", "--help"))[1:])
+    entries = "\n".join(" ".join(entry.split()) for entry in re.split(r"\n(?=  -)", run([PROGRAM, "serve", "--help"]))[1:])
     options = re.findall(r"^(--[\w-]+) .*\[([A-Z_]+); default: (.*?)\]", entries, re.M)
     assert {tuple(cell.strip("`") for cell in row[:3]) for row in rows("Options.md", "option")} == set(options)
 
 
 def test_the_guide_has_every_command_and_invents_no_option():
-    commands = re.findall(r"^  ([a-z]+) ", unum("--help").partition("SUBCOMMANDS:")[2], re.M)
+    commands = re.findall(r"^  ([a-z]+) ", run([PROGRAM, "--help"]).partition("SUBCOMMANDS:")[2], re.M)
     assert listed("CommandLine.md", "command") == {f"unum {command}" for command in commands}
-    known = set(re.findall(r"--[\w-]+", "".join(unum("help", command) for command in commands))) | {"--generate-completion-script"}
+    helps = "\n".join(run([PROGRAM, "help", command]) for command in commands)
+    known = set(re.findall(r"--[\w-]+", helps)) | {"--generate-completion-script"}
     code = [span.content for path in GUIDE.glob("*.md") for span in spans(path, "code_inline")]
     assert {option for text in code if text.startswith(("--", "unum ")) for option in re.findall(r"--[\w-]+", text)} <= known
 
@@ -260,7 +146,7 @@ def test_the_guide_has_every_route_and_status(node):
 
 
 def test_the_guide_has_every_metric_and_reason_for_a_drop(start):
-    page = start("--size", "1", disk=True, keys=unum("keygen")).writable().ask("GET /metrics").text
+    page = start("--size", "1", disk=True, keys=run([PROGRAM, "keygen"])).writable().ask("GET /metrics").text
     voter = start("--voters", "a", name="a", disk=True).writable()
     assert voter.ask("POST /set/1?for=1h").status == 200
     page += voter.ask("GET /metrics").text
@@ -299,6 +185,6 @@ def test_the_guide_and_openapi_have_every_state_of_a_voter(start):
 
 
 def test_the_changelog_and_the_image_have_the_version():
-    version = unum("--version").strip()
+    version = run([PROGRAM, "--version"])
     assert f"## {version}" in (ROOT / "CHANGELOG.md").read_text()
     assert f"ARG VERSION={version}" in (ROOT / "Dockerfile").read_text()

@@ -1,11 +1,12 @@
 """The application of deploy/examples, which depends on the library as any other package would."""
 
 import re
-import subprocess
 
 import pytest
 
-from unum_harness.hosts.loopback import ROOT, run, tool, until
+from unum_harness.commands import run, tool
+from unum_harness.project import ROOT
+from unum_harness.waiting import PATIENCE, until
 
 
 def test_the_first_page_shows_lines_of_the_example():
@@ -16,21 +17,16 @@ def test_the_first_page_shows_lines_of_the_example():
 
 
 @pytest.mark.builds
-def test_the_example_and_the_program_see_each_others_writes(start, tmp_path):
+def test_the_example_and_the_program_see_each_others_writes(loopback, tmp_path):
     tool("swift")
     run("swift build --package-path deploy/examples --scratch-path .build-example $UNUM_BUILD_FLAGS", within=None)
-    node, log = start("--cluster", "demo").writable(), tmp_path / "example.log"
+    node = loopback.start("--cluster", "demo").writable()
     node.ask("POST /set/7")
-    with log.open("w") as file:
-        example = subprocess.Popen([ROOT / ".build-example/debug/example", node.address], stdout=file, stderr=file)
-    try:
-        until(lambda: "The value is 7\n" in log.read_text() and "2 of 2 members hold 5\n" in log.read_text())
-        assert node.ask("GET /get").text.strip() == "5"
-        node.ask("POST /set/6")
-        until(lambda: "Now it is 6\n" in log.read_text())
-        example.terminate()
-        assert example.wait(20) == 0
-        until(lambda: " is left (was " in node.log())
-    finally:
-        example.kill()
-        print(log.read_text())
+    example = loopback.spawn([ROOT / ".build-example/debug/example", node.address], log=tmp_path / "example.log")
+    until(lambda: "The value is 7\n" in example.output() and "2 of 2 members hold 5\n" in example.output())
+    assert node.value() == "5"
+    node.ask("POST /set/6")
+    until(lambda: "Now it is 6\n" in example.output())
+    example.terminate()
+    assert example.wait(PATIENCE) == 0
+    until(lambda: " is left (was " in node.log())

@@ -8,9 +8,11 @@ import subprocess
 
 import pytest
 import yaml
-from test_documents import blocks
 
-from unum_harness.hosts.loopback import PATIENCE, PROGRAM, ROOT, run, tool, until
+from unum_harness.commands import run, tool
+from unum_harness.documents import blocks
+from unum_harness.project import PROGRAM, ROOT
+from unum_harness.waiting import PATIENCE, until
 
 SIDECAR = ROOT / "deploy/examples/kubernetes-sidecar"
 MANIFEST = SIDECAR / "deployment.yaml"
@@ -45,7 +47,7 @@ def test_the_sidecars_pod_waits_for_the_value_follows_it_and_stops(network, tmp_
     def contain(command, **streams):
         """As in a container, it is process 1, and not root."""
         user = ["setpriv", f"--reuid={pod['securityContext']['runAsUser']}", "--pdeathsig", "KILL"]
-        return network.spawn([*host.enter, "unshare", "--pid", "--kill-child", "--mount-proc", *user, *command], **streams)
+        return host.spawn(["unshare", "--pid", "--kill-child", "--mount-proc", *user, *command], **streams)
 
     def stop(container):
         """Sends SIGTERM until it ends, because process 1 ignores a signal that comes before its handler."""

@@ -3,9 +3,12 @@
 import re
 
 import pytest
-from test_proxy import MAIN
 
-from unum_harness.hosts.loopback import JSON, ROOT, tool, until
+from unum_harness.client import JSON
+from unum_harness.commands import tool
+from unum_harness.project import ROOT
+from unum_harness.tools.nginx import MAIN, start_nginx
+from unum_harness.waiting import until
 
 
 def test_the_status_says_whether_the_value_is_so(node):
@@ -41,10 +44,11 @@ def test_a_proxy_serves_its_site_only_while_the_value_is_0(network, tmp_path, se
     node.host.names({"unum.internal": ["10.0.0.1"]})
     lines = lines.replace("127.0.0.1:8080", "unum.internal:8080")
     (tmp_path / "page").write_text("Welcome.")
-    (tmp_path / "nginx.conf").write_text(MAIN.replace("include unum.conf;", f"server {{ root {tmp_path};\n{lines}}}"))
-    (tmp_path / "Caddyfile").write_text(f"{{\nadmin off\n}}\n:80 {{\nroot * {tmp_path}\n{lines}file_server\n}}\n")
-    options = ["-e", "stderr", "-p", tmp_path, "-c", "nginx.conf"] if server == "nginx" else ["run", "--config", tmp_path / "Caddyfile"]
-    network.spawn([*node.host.enter, "unshare", "--pid", "--kill-child", tool(server), *options], {"HOME": str(tmp_path)})
+    if server == "nginx":
+        start_nginx(node.host, tmp_path, MAIN.replace("include unum.conf;", f"server {{ root {tmp_path};\n{lines}}}"))
+    else:
+        (tmp_path / "Caddyfile").write_text(f"{{\nadmin off\n}}\n:80 {{\nroot * {tmp_path}\n{lines}file_server\n}}\n")
+        node.host.spawn([tool("caddy"), "run", "--config", tmp_path / "Caddyfile"], {"HOME": tmp_path})
 
     def status():
         """A browser's request, with a query and fields that are not meant for the node."""
@@ -54,5 +58,5 @@ def test_a_proxy_serves_its_site_only_while_the_value_is_0(network, tmp_path, se
 
     until(lambda: status() == "200")
     for value, expected in (1, closed), (0, "200"):
-        until(lambda value=value: node.write(value))
+        until(lambda: node.write(value))
         assert status() == expected

@@ -10,9 +10,11 @@ from openfeature import api
 from openfeature.contrib.provider.ofrep import OFREPProvider
 from openfeature.evaluation_context import EvaluationContext
 from openfeature.exception import ErrorCode
-from test_documents import Command, Reader, blocks
 
-from unum_harness.hosts.loopback import ROOT, request, until
+from unum_harness.client import request
+from unum_harness.documents import Command, Reader, blocks
+from unum_harness.project import ROOT
+from unum_harness.waiting import until
 
 FLAGS = "/ofrep/v1/evaluate/flags"
 READ = "r" * 24
@@ -33,7 +35,7 @@ def sdk(monkeypatch):
 
 
 def ready(node):
-    until(lambda: node.ask("GET /readyz").status == 200)
+    until(node.is_ready)
     return node
 
 

@@ -4,21 +4,18 @@ A low limit of open files lowers the limits of connections and watchers, so that
 """
 
 import contextlib
-import pathlib
-import re
 import select
-import signal
-import socket
 import time
 
 import pytest
 
-from unum_harness.hosts.loopback import JSON, memory_limit, request, run, until
+from unum_harness.client import JSON, parse_metrics, request
+from unum_harness.project import memory_limit
+from unum_harness.tools.crowds import FLAG, SPARE, WORST, peak_with_all_connections_in_use
+from unum_harness.waiting import until
 
 FEW_FILES = 300
-SPARE = 64
 POLL = "GET /get?after=99.9&wait=300s"
-FLAG = "POST /ofrep/v1/evaluate/flags/on"
 LARGE = request(FLAG, body=" " * 65_536)
 
 
@@ -32,8 +29,7 @@ def has_input(connection):
 def fill(node, begun=b"", machines=range(2, 200), spare=SPARE):
     """Takes all connections, from many machines. Each is answered once, so the node has them in this order."""
     connections = [node.connect(machine=machines[0])]
-    text = connections[0].ask("GET /metrics").text
-    limit = int(text.split("\nunum_http_connections_limit ")[1].split()[0])
+    limit = int(parse_metrics(connections[0].ask("GET /metrics").text)["unum_http_connections_limit"])
     connections[0].write(request("GET /livez") + begun).answer()
     for number in range(1, limit + spare):
         connections.append(node.connect(machine=machines[number % len(machines)]))
@@ -66,10 +62,9 @@ def test_a_request_must_arrive_within_ten_seconds_however_it_drips(start):
 
 def test_a_connection_is_closed_silently_after_a_minute_of_silence(start):
     node = start()
-    unused, used, poll = node.connect(), node.connect(), node.connect().send(POLL)
+    unused, used, poll = node.connect(), node.connect(within=70), node.connect().send(POLL)
     used.ask("GET /get")
     begun = time.monotonic()
-    used.socket.settimeout(70)
     assert used.rest() == b"" and time.monotonic() - begun > 58 and unused.rest() == b""
     assert not has_input(poll)
 
@@ -87,14 +82,12 @@ def test_the_connection_that_has_been_idle_longest_is_closed_silently_to_make_ro
 def test_a_write_that_has_taken_effect_is_answered_although_its_connection_is_evicted_in_the_same_turn(start):
     node = start(files=FEW_FILES).writable()
     writers = fill(node, machines=[2], spare=0)
-    node.process.send_signal(signal.SIGSTOP)
-    # This state is reached a moment after the signal.
-    until(lambda: ") T " in pathlib.Path(f"/proc/{node.process.pid}/stat").read_text())
+    node.process.pause()
     # The oldest connection is evicted first, so its request must arrive just before the new ones.
     for writer in reversed(writers):
         writer.send("POST /set/5")
     newcomers = [node.connect(machine=number) for number in range(3, 10)]
-    node.process.send_signal(signal.SIGCONT)
+    node.process.resume()
     answered = sum(writer.socket.recv(99).startswith(b"HTTP/1.1 200") for writer in writers)
     assert newcomers[-1].ask("GET /get").stamp == f"{1 + answered}.5"
 
@@ -158,15 +151,14 @@ def test_watchers_have_a_limit_of_their_own_and_a_greedy_machine_makes_way(start
                          ids=["on the event loop", "long answers", "behind a poll"])
 def test_a_client_that_pipelines_without_reading_is_made_to_wait_and_costs_little_memory(start, data):
     node = start()
-    before = node.mebibytes("RssAnon")
-    connection = node.connect(window=4096)
-    connection.socket.settimeout(2)
+    before = node.process.mebibytes("RssAnon")
+    connection = node.connect(window=4096, within=2)
     with pytest.raises(TimeoutError):
         # This is far more than the kernel's buffers take.
         for _ in range(1000):
             connection.write(data * 1000)
-            assert node.mebibytes("RssAnon") - before < 16
-    assert node.mebibytes("RssAnon") - before < 16 and node.ask("GET /get").status == 200
+            assert node.process.mebibytes("RssAnon") - before < 16
+    assert node.process.mebibytes("RssAnon") - before < 16 and node.ask("GET /get").status == 200
     if data != request(POLL):
         assert all(connection.answer().status == 200 for _ in range(200))
 
@@ -180,47 +172,6 @@ def test_a_machine_that_never_finishes_its_large_bodies_loses_them_and_others_ke
     assert modest.write(LARGE[-1:]).answer().status == 200
     # What is answered no longer counts.
     assert all(node.connect(machine=4).write(LARGE).answer().status == 200 for _ in range(300))
-
-
-# The mebibytes of the shipped program and its libraries that become resident. A debug build has 37, but no manifest runs one.
-SHIPPED_CODE = 23
-PADDING = [f"X-{number}: " + "x" * 110 for number in range(95)]
-# What a client can make a node hold: the largest head, the largest body, and answers that it does not read with requests behind them.
-WORST = {
-    "heads": request("GET /get", *PADDING)[:-2],
-    "bodies": request(FLAG, *PADDING, body=" " * 65_536)[:-1],
-    "pipelines": request("GET /openapi.json") * 10 + request("GET /livez") * 1500,
-}
-
-
-def peak_with_all_connections_in_use(node, kind, connect):
-    """The most mebibytes of the node and its sockets, with the largest requests on watchers' connections, and this kind on others."""
-    metrics = node.metrics()
-    watchers, others = int(metrics["unum_http_watchers_limit"]), int(metrics["unum_http_connections_limit"]) + SPARE - 1
-    # A node may keep the fields of a request for as long as it answers it, and one read behind it.
-    watch = request("GET /watch?members&log&" + "_&" * 2000, *PADDING) + request("GET /get", *PADDING)
-    streams = [connect(machine=2 + number % 200).write(watch) for number in range(watchers)]
-    assert all(stream.head().status == 200 for stream in streams)
-    crowd = [connect(machine=2 + number % 200, window=2048) for number in range(others)]
-    for connection in crowd:
-        with contextlib.suppress(OSError):
-            connection.write(WORST[kind])
-    if kind == "pipelines":
-        for connection in crowd:
-            # The node closes most of them.
-            with contextlib.suppress(OSError):
-                connection.socket.recv(1)
-                socket.socket.shutdown(connection.socket, socket.SHUT_WR)
-    # The node reads its connections in turn, so it has read the others by the time that it answers this.
-    assert node.ask(FLAG, *PADDING, body=" " * 65_536).status in (200, 503)
-    assert node.ask("POST /notify/5/5").status == 200
-    assert all(any(event.get("id") == "5.5" for event in stream.events()) for stream in streams)
-    sockets = run(["ss", "--tcp", "--memory", f"sport = :{streams[0].socket.getpeername()[1]}"])
-    kernel = sum(int(read) + int(written) for read, written in re.findall(r"\(r(\d+),.*,w(\d+),", sockets)) / 2**20
-    own = node.mebibytes() - node.mebibytes("RssFile")
-    print(f"{kind}: {own:.0f} MiB of its own, and {kernel:.0f} MiB in sockets")
-    assert kernel > 0
-    return own + SHIPPED_CODE + kernel
 
 
 @pytest.mark.parametrize("kind", WORST)

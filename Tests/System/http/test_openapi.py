@@ -1,17 +1,16 @@
 """The OpenAPI document against the node's answers, and clients that other people wrote."""
 
 import importlib
-import os
 import re
-import subprocess
-import sys
 
 import httpx
 import httpx_sse
 import jsonschema
 import pytest
 
-from unum_harness.hosts.loopback import JSON, until
+from unum_harness.client import JSON
+from unum_harness.commands import run
+from unum_harness.waiting import until
 
 METHODS = {"get", "post", "put"}
 
@@ -111,10 +110,7 @@ def test_httpx_sse_follows_a_stream_through_a_silence_longer_than_its_timeout(st
 def test_a_client_that_openapi_python_client_generates_reads_writes_and_polls(start, tmp_path, monkeypatch):
     node = start()
     (tmp_path / "openapi.json").write_text(node.ask("GET /openapi.json").text)
-    # The generator formats its code with ruff, which is installed beside it.
-    monkeypatch.setenv("PATH", os.path.dirname(sys.executable), prepend=os.pathsep)
-    subprocess.run([sys.executable, "-m", "openapi_python_client", "generate", "--path", "openapi.json", "--meta", "none",
-                    "--output-path", "generated"], cwd=tmp_path, check=True)
+    run("openapi-python-client generate --path openapi.json --meta none --output-path generated", cwd=tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     client = importlib.import_module("generated").Client(node.url, httpx_args={"trust_env": False})
 

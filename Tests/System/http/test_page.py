@@ -3,60 +3,40 @@
 Tests of the page's states leave a screenshot of each in their temporary directories. `readme_picture` makes that of the README.
 """
 
-import colorsys
 import contextlib
 import functools
 import http.server
 import re
-import signal
-import subprocess
 import sys
 
 import pytest
-from selenium import webdriver
-from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
-from test_tls import TOKEN, files
 
-from unum_harness.hosts.loopback import ENVIRONMENT, PROGRAM, meanwhile, run, tool, until, write_secret
+from unum_harness.certificates import tls_options
+from unum_harness.commands import run, tool
+from unum_harness.tools.browser import Browser
+from unum_harness.waiting import meanwhile, until
+
+TOKEN = "0123456789abcdefghijkl"
+BEARER = f"Authorization: Bearer {TOKEN}"
 
 
 @pytest.fixture
-def local():
+def local(spawn):
     """The pages and the gossip addresses of `unum local`: five nodes in one process."""
-    command = ["setpriv", "--pdeathsig", "KILL", PROGRAM, "local", "--http-port", "0"]
-    with subprocess.Popen(command, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True) as process:
-        found = filter(None, (re.search(r"node\d+ +(http://\S+) +gossip on (\S+)", line) for line in process.stdout))
-        yield list(zip(*(next(found).groups() for _ in range(5))))
-        process.kill()
+    process, row = spawn("local --http-port 0"), re.compile(r"node\d+ +(http://\S+) +gossip on (\S+)\s")
+    until(lambda: len(row.findall(process.output())) == 5)
+    return list(zip(*row.findall(process.output())))
 
 
-class Browser(webdriver.Chrome):
-    def __init__(self):
-        options = webdriver.ChromeOptions()
-        for option in "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--window-size=1100,1250":
-            options.add_argument(option)
-        options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
-        super().__init__(options=options, service=webdriver.ChromeService(tool("chromedriver")))
-
-    def __getitem__(self, name):
-        return self.find_element(By.ID, name)
-
-    def all(self, selector):
-        return self.find_elements(By.CSS_SELECTOR, selector)
-
-    def each(self, selector, expression):
-        """Asks in one step, because the page replaces its elements all the time."""
-        return self.execute_script(f"return [...document.querySelectorAll('{selector}')].map(it => {expression})")
-
-    def colours(self):
-        """What people would call the colours of the members in the ring."""
-        return [colour_name(text) for text in self.each("#ring path", "getComputedStyle(it).color")]
-
-
-def colour_name(text):
-    hue, _, saturation = colorsys.rgb_to_hls(*(int(part) / 255 for part in re.findall(r"\d+", text)[:3]))
-    return "grey" if saturation < 0.25 else {0: "red", 1: "amber", 4: "green", 5: "green"}.get(int(hue * 12), text)
+@pytest.fixture
+def site(tmp_path):
+    """The origin of another site, which serves the test's directory."""
+    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=tmp_path)
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        server.timeout = 0.1
+        with meanwhile(server.handle_request):
+            yield f"http://localhost:{server.server_port}"
 
 
 @pytest.fixture
@@ -138,7 +118,7 @@ def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_
         page["new"].send_keys(Keys.ENTER)
         assert "cancels that timer" in page.switch_to.alert.text
         getattr(page.switch_to.alert, answer)()
-        until(lambda stamp=stamp: node.stamp() == stamp)
+        until(lambda: node.stamp() == stamp)
     page.all("#history summary")[0].click()
     until(lambda: "1 (for 1h 30m, then -2)" in page["entries"].text)
     assert max(page.each("#entries td", "it.offsetHeight")) < 30 and page.each("html", "it.scrollWidth") == [360]
@@ -161,8 +141,8 @@ def test_the_page_is_live_only_with_a_majority_and_only_the_dead_are_red(start, 
     names = ["node2", "Node9", "node10", "web"]
     until(lambda: page.each("#rows td:first-child", "it.textContent") == page.each("#ring text", "it.textContent") == names)
     for value in 1, 2, 3:
-        until(lambda value=value: node.ask(f"POST /set/{value}?wait=4").status == 200)
-        until(lambda value=value: page["number"].text == str(value) and page.colours() == ["green"] * 4)
+        until(lambda: node.ask(f"POST /set/{value}?wait=4").status == 200)
+        until(lambda: page["number"].text == str(value) and page.colours() == ["green"] * 4)
     see(page, "Live", tmp_path / "healthy.png")
     others[0].kill()
     until(lambda: page.colours() == ["green", "red", "green", "green"])
@@ -181,19 +161,18 @@ def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp
     until(lambda: page.colours() == ["green", "green"])
     # A suspicion is soon over, so the page keeps the first one that it shows.
     page.execute_script("const showAny = show; show = answer => document.querySelector('td.suspect') || showAny(answer)")
-    other.process.send_signal(signal.SIGSTOP)
+    other.process.pause()
     until(lambda: page.colours() == ["green", "amber"])
     page.save_screenshot(tmp_path / "suspect.png")
-    node.process.send_signal(signal.SIGSTOP)
+    node.process.pause()
     see(page, "No connection since", tmp_path / "unreachable.png")
 
 
-def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(start, browse, tmp_path):
+def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(loopback, start, browse, tmp_path):
     page = browse(start("--size", "3", "--join", "127.0.0.1:9").url)
     see(page, "Not ready", tmp_path / "unready.png")
     until(lambda: page["copies"].text == "This node does not know the value yet." and page.title == "unum: ? · Unum")
-    first = start("--voters", "a,b,c", name="a", disk=True)
-    others = [start("--voters", "a,b,c", "--join", first.address, name=name, disk=True) for name in "bc"]
+    first, *others = loopback.voters("abc")
     page.get(first.writable().url)
     see(page, "Live", tmp_path / "voters.png")
     others[0].kill()
@@ -271,20 +250,18 @@ def test_the_page_asks_for_the_token_that_it_needs(start, browse):
 
 
 def test_the_page_shows_who_wrote_to_an_admin(start, browse):
-    admin = "0123456789abcdefghijkl"
-    node = start(tokens=f"admin {admin} alice\n").writable(f"Authorization: Bearer {admin}")
+    node = start(tokens=f"admin {TOKEN} alice\n").writable(BEARER)
     page = browse(node.url)
     page.all("summary")[0].click()
     until(lambda: "scope admin" in page["history-note"].text)
-    page["token"].send_keys(admin, Keys.ENTER)
+    page["token"].send_keys(TOKEN, Keys.ENTER)
     until(lambda: "written by 127.0.0.1 as alice" in page["entries"].text)
-    node.ask("POST /notify/43/1?notifier=%3Cb%3Ex", f"Authorization: Bearer {admin}")
+    node.ask("POST /notify/43/1?notifier=%3Cb%3Ex", BEARER)
     until(lambda: re.search(r"43 brought by <b>x.*\n.* 42 written by .* overwritten by 1.43\n", page["entries"].text))
 
 
 def test_the_page_forgets_a_token_that_needs_tls_and_says_so(network, browse, tmp_path):
-    tokens = write_secret(tmp_path / "tokens", f"read {TOKEN}")
-    network.host("10.0.0.1/24").start("--https", "0.0.0.0", *files(tmp_path), "--token-file", tokens)
+    network.host("10.0.0.1/24").start("--https", "0.0.0.0", *tls_options(tmp_path), tokens=f"read {TOKEN}")
     network.join("10.0.0.2/24")
     page = browse("http://10.0.0.1:8080")
     until(page["token"].is_displayed)
@@ -307,15 +284,11 @@ HOSTILE_PAGE = """<!doctype html><title>evil</title><img src="NODE/set/666"><ifr
 </script>"""
 
 
-def test_a_page_of_another_site_neither_reads_nor_writes(start, browse, tmp_path):
+def test_a_page_of_another_site_neither_reads_nor_writes(start, site, browse, tmp_path):
     node = start().writable()
     (tmp_path / "index.html").write_text(HOSTILE_PAGE.replace("NODE", node.url))
-    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=tmp_path)
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as site:
-        site.timeout = 0.1
-        with meanwhile(site.handle_request):
-            page = browse(f"http://localhost:{site.server_port}/")
-            until(lambda: page.title.startswith("tried"))
+    page = browse(site)
+    until(lambda: page.title.startswith("tried"))
     assert (page.title, node.stamp()) == ("tried", "1.42")
 
 
@@ -331,16 +304,11 @@ FRIEND = """<!doctype html><script type=module>
 </script>"""
 
 
-def test_a_page_of_an_allowed_site_reads_and_does_not_write_even_with_a_token(start, browse, tmp_path):
-    token = "0123456789abcdefghijkl"
-    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=tmp_path)
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as site:
-        origin, site.timeout = f"http://localhost:{site.server_port}", 0.1
-        node = start("--allowed-origin", origin, tokens=f"write {token}").writable(f"Authorization: Bearer {token}")
-        (tmp_path / "index.html").write_text(FRIEND.replace("NODE", node.url).replace("TOKEN", token))
-        with meanwhile(site.handle_request):
-            page = browse(origin)
-            until(lambda: page.title.startswith("read"))
+def test_a_page_of_an_allowed_site_reads_and_does_not_write_even_with_a_token(start, site, browse, tmp_path):
+    node = start("--allowed-origin", site, tokens=f"write {TOKEN}").writable(BEARER)
+    (tmp_path / "index.html").write_text(FRIEND.replace("NODE", node.url).replace("TOKEN", TOKEN))
+    page = browse(site)
+    until(lambda: page.title.startswith("read"))
     assert (page.title, node.stamp()) == ("read 42 304 refetchEvaluation refused 403", "1.42")
 
 

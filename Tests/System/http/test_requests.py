@@ -8,7 +8,8 @@ import time
 
 import pytest
 
-from unum_harness.hosts.loopback import JSON, request, until
+from unum_harness.client import JSON, request
+from unum_harness.waiting import until
 
 
 def rows():

@@ -6,7 +6,8 @@ import urllib.parse
 
 import pytest
 
-from unum_harness.hosts.loopback import JSON, until
+from unum_harness.client import JSON
+from unum_harness.waiting import until
 
 LARGEST = 2**63 - 1
 
@@ -147,7 +148,7 @@ def test_a_stamp_comes_with_the_name_of_its_cluster_which_can_be_passed_back(sta
 def test_a_read_shows_a_new_state_at_once_although_the_value_is_the_same_and_draining_is_none(start):
     node = start("--drain", "600").writable()
     other = start("--join", node.address)
-    until(lambda: other.stamp() == "1.42" and node.ask("GET /members").text.count(" alive ") == 2)
+    until(lambda: other.stamp() == "1.42" and len(node.alive()) == 2)
     node.process.terminate()
     until(lambda: node.ask("GET /readyz").status == 503)
     assert node.ask("GET /get").fields["unum-state"] == "ready"

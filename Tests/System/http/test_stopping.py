@@ -8,14 +8,16 @@ import itertools
 import random
 import select
 import shutil
-import signal
 import socket
 import threading
 
 import pytest
-from test_proxy import MAIN, NAME, NGINX_CERTIFICATE
 
-from unum_harness.hosts.loopback import JSON, ROOT, Connection, meanwhile, request, run, tool, until
+from unum_harness.client import JSON, request
+from unum_harness.commands import run, tool
+from unum_harness.project import ROOT
+from unum_harness.tools.nginx import NAME, NGINX_CERTIFICATE, start_nginx
+from unum_harness.waiting import meanwhile, until
 
 
 def test_from_the_start_of_a_drain_each_answer_closes_its_connection(start):
@@ -33,23 +35,21 @@ def test_a_write_gets_its_copies_during_the_stop(start):
     node = start()
     other = start("--join", node.address).writable()
     until(lambda: node.ask("POST /set/1?wait=2").status == 200)
-    other.process.send_signal(signal.SIGSTOP)
+    other.process.pause()
     write, stream = node.connect().send("POST /set/2?wait=2&timeout=60s"), node.connect().send("GET /watch")
     node.await_watchers(2)
     node.process.terminate()
     # The end of the stream shows that the stop has begun.
     assert stream.answer().status == 200
-    other.process.send_signal(signal.SIGCONT)
+    other.process.resume()
     assert write.answer().status == 200 and node.process.wait(10) == 0
 
 
-def test_requests_that_outlast_the_stop_are_told_whether_they_may_have_written(start):
-    voters = "--voters", "n1,n2,n3"
-    node = start(*voters, disk=True)
-    others = [start(*voters, "--join", node.address, disk=True) for _ in range(2)]
+def test_requests_that_outlast_the_stop_are_told_whether_they_may_have_written(loopback):
+    node, *others = loopback.voters("abc")
     node.writable()
     for other in others:
-        other.process.send_signal(signal.SIGSTOP)
+        other.process.pause()
     write, read = node.connect().send("POST /add/1?timeout=60s", JSON), node.connect().write(request("GET /get") + b"GET /g")
     assert read.answer().status == 200
     node.process.terminate()
@@ -59,18 +59,17 @@ def test_requests_that_outlast_the_stop_are_told_whether_they_may_have_written(s
 
 def test_clients_that_connect_for_each_write_are_answered_or_refused(start):
     def write(node, refusals):
-        with contextlib.suppress(ConnectionRefusedError), contextlib.closing(Connection(node.port)) as connection:
-            assert connection.ask("POST /set/5").status == 200
-            return
-        refusals.append(1)
+        try:
+            assert node.ask("POST /set/5").status == 200
+        except ConnectionRefusedError:
+            refusals.append(1)
 
     for _ in range(3):
         node, refusals = start().writable(), []
-        with meanwhile(*[lambda node=node, refusals=refusals: write(node, refusals)] * 16):
-            until(lambda node=node: int(node.stamp().split(".")[0]) > 200)
-            node.process.terminate()
-            assert node.process.wait(20) == 0
-            until(lambda refusals=refusals: refusals)
+        with meanwhile(*[lambda: write(node, refusals)] * 16):
+            until(lambda: int(node.stamp().split(".")[0]) > 200)
+            assert node.stop() == 0
+            until(lambda: refusals)
 
 
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
@@ -88,20 +87,19 @@ listen unum
 """ + "".join(f"  server {address} {address}:8080 check inter 200ms fall 1 rise 1\n" for address in ADDRESSES)
 
 
-def start_balancer(name, network, directory):
+def start_balancer(name, host, directory):
     """The addresses that clients use."""
     if name == "a pool":
         return [(address, 8080) for address in ADDRESSES]
     if name == "haproxy":
         (directory / "haproxy.cfg").write_text(HAPROXY)
-        network.spawn([tool("haproxy"), "-db", "-f", directory / "haproxy.cfg"])
+        host.spawn([tool("haproxy"), "-db", "-f", directory / "haproxy.cfg"])
     else:
         # Our own file, with a port without TLS, and each client on another node.
         shutil.copy(ROOT / "deploy/nginx/unum.conf", directory)
         run("sed -i 's/listen 443 ssl/listen 8080/; s/hash $remote_addr/hash $remote_port/' unum.conf", cwd=directory)
         run(NGINX_CERTIFICATE, cwd=directory)
-        (directory / "nginx.conf").write_text(MAIN)
-        network.spawn(["unshare", "--pid", "--kill-child", tool("nginx"), "-e", "stderr", "-p", directory, "-c", "nginx.conf"])
+        start_nginx(host, directory)
     until(lambda: socket.socket().connect_ex(("127.0.0.1", 8080)) == 0)
     return [("127.0.0.1", 8080)]
 
@@ -127,8 +125,8 @@ class PooledClient:
 @pytest.mark.parametrize("balancer", ["nginx", "haproxy", "a pool"])
 def test_a_rolling_restart_leaves_no_write_without_its_answer(network, tmp_path, balancer):
     nodes = network.cluster(3, "--drain", "1")
-    network.join("10.0.0.100/24")
-    addresses, statuses, lock = start_balancer(balancer, network, tmp_path), collections.Counter(), threading.Lock()
+    host = network.join("10.0.0.100/24")
+    addresses, statuses, lock = start_balancer(balancer, host, tmp_path), collections.Counter(), threading.Lock()
 
     def write(client):
         status = client.write()
@@ -138,7 +136,7 @@ def test_a_rolling_restart_leaves_no_write_without_its_answer(network, tmp_path,
     until(lambda: PooledClient(addresses).write() == 200)
     with meanwhile(*[functools.partial(write, PooledClient(addresses)) for _ in range(32)], pause=0.01):
         for node in nodes:
-            until(lambda node=node: node.metrics()["unum_sets_total"] > 20 or balancer == "a pool" and statuses[200] > 100)
+            until(lambda: node.metrics()["unum_sets_total"] > 20 or balancer == "a pool" and statuses[200] > 100)
             assert node.stop() == 0
             until(node.start().is_ready)
     assert set(statuses) == {200}, statuses

@@ -1,10 +1,11 @@
 """/trace: what a node did lately, for its own machine only."""
 
-import sys
 
 import pytest
 
-from unum_harness.hosts.loopback import JSON, memory_limit, until
+from unum_harness.client import JSON, Client
+from unum_harness.project import memory_limit
+from unum_harness.waiting import until
 
 
 def test_a_trace_tells_what_the_node_did_as_text_and_as_json(start):
@@ -27,9 +28,9 @@ def test_a_proxy_on_the_same_machine_does_not_open_the_trace(start, field):
 @pytest.mark.parametrize("options, status", [([], 403), (["--trace-from", "any"], 200)])
 def test_another_machine_gets_a_trace_only_if_the_node_allows_it(network, options, status):
     node = network.host("10.0.0.1/24").start(*options)
-    until(lambda: node.ask("/trace").status == 200)
-    script = "import http.client as h; c = h.HTTPConnection('10.0.0.1:8080'); c.request('GET', '/trace'); print(c.getresponse().status)"
-    assert int(network.host("10.0.0.2/24").run(f"{sys.executable} -", script)) == status
+    until(lambda: node.ask("GET /trace").status == 200)
+    outsider = Client(("10.0.0.1", 8080), network.host("10.0.0.2/24").socket)
+    assert outsider.ask("GET /trace", host="10.0.0.1:8080").status == status
 
 
 def test_a_node_that_records_nothing_says_so(start):
@@ -45,4 +46,4 @@ def test_traces_of_a_busy_node_are_streamed_one_at_a_time_and_fit_the_manifests_
     assert node.ask("POST /set/5").status == 200
     assert b"".join(stuck.chunks()).endswith(b"the node's own state.\n")
     assert len(stuck.ask("GET /trace", JSON).json["lines"]) > 10_000
-    assert node.mebibytes() < memory_limit()
+    assert node.process.mebibytes() < memory_limit()

@@ -1,17 +1,17 @@
 """Clients that carry a stamp, poll, watch or wait for copies, and what they see when a node stalls or stops."""
 
-import contextlib
 import json
-import pathlib
 import select
-import signal
 import socket
 import subprocess
 import time
 
 import pytest
 
-from unum_harness.hosts.loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, request, until
+from unum_harness.client import JSON, request
+from unum_harness.commands import outcome, unum
+from unum_harness.project import PROGRAM
+from unum_harness.waiting import PATIENCE, until
 
 # How a stamp may come back: as it is, as an ETag, and as proxies change an ETag.
 SPELLINGS = ["{}", '"{}"', 'W/"{}"', '"{}-gzip"']
@@ -171,42 +171,39 @@ def test_a_watcher_hears_when_its_node_is_cut_off_and_when_it_is_back(start):
     first = next(stream)
     assert (first["event"], first["data"]) == ("state", {"state": "ready"})
     states = (event["data"]["state"] for event in stream if event["event"] == "state")
-    one.process.send_signal(signal.SIGSTOP)
+    one.process.pause()
     assert next(states) == "alone"
     answer = two.ask("GET /readyz")
     assert (answer.status, answer.fields["unum-state"]) == (200, "alone")
-    one.process.send_signal(signal.SIGCONT)
+    one.process.resume()
     assert next(states) == "ready"
 
 
-@contextlib.contextmanager
-def watching(*options):
-    """Runs `unum watch`, and gives a function that waits for its first line."""
-    with subprocess.Popen([PROGRAM, "watch", *options], env=ENVIRONMENT, stdout=subprocess.PIPE) as watcher:
-        try:
-            yield lambda: select.select([watcher.stdout], [], [], 3 * PATIENCE)[0] and watcher.stdout.readline()
-        finally:
-            watcher.kill()
+def first_line(watcher):
+    return select.select([watcher.stdout], [], [], 3 * PATIENCE)[0] and watcher.stdout.readline()
 
 
-def test_a_watcher_that_follows_a_reset_takes_its_session_back_too(start, tmp_path):
+def test_a_watcher_that_follows_a_reset_takes_its_session_back_too(loopback, start, tmp_path):
     node, session = start().writable(), tmp_path / "session"
     session.write_text(json.dumps({"cluster": "unum", "stamp": {"generation": 99, "value": 5}}))
-    with watching(node.url, "--session", session, "--follow-reset") as first_line:
-        assert first_line() == b"42\n"
+    watcher = loopback.spawn([PROGRAM, "watch", node.url, "--session", session, "--follow-reset"], stdout=subprocess.PIPE)
+    assert first_line(watcher) == b"42\n"
+    watcher.kill()
+    watcher.wait()
     # With the old session, this read would bring the old value into the new cluster.
-    assert subprocess.check_output([PROGRAM, "get", node.url, "--session", session], env=ENVIRONMENT) == b"42\n"
+    assert outcome(unum(["get", node.url, "--session", session]))[:2] == (0, "42")
 
 
-def test_a_watcher_follows_a_stream_beyond_the_four_mebibytes_that_an_answer_may_have():
-    with socket.create_server(("127.0.0.1", 0)) as server, watching(f"127.0.0.1:{server.getsockname()[1]}") as first_line:
+def test_a_watcher_follows_a_stream_beyond_the_four_mebibytes_that_an_answer_may_have(loopback):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        watcher = loopback.spawn([PROGRAM, "watch", f"127.0.0.1:{server.getsockname()[1]}"], stdout=subprocess.PIPE)
         server.settimeout(PATIENCE)
         with server.accept()[0] as stream:
             stream.settimeout(3 * PATIENCE)
             assert stream.recv(4096)
             stream.sendall(b"HTTP/1.1 200 OK\r\nUnum-State: ready\r\nUnum-Cluster: unum\r\n\r\n" + (b":" * 1023 + b"\n") * 4300)
             stream.sendall(b'event: value\ndata: {"generation":1,"value":5}\n\n')
-            assert first_line() == b"5\n"
+            assert first_line(watcher) == b"5\n"
 
 
 def test_a_write_that_waited_for_copies_gets_its_receipt(start):
@@ -290,15 +287,14 @@ def test_a_write_that_waited_during_a_stall_is_applied_only_if_its_client_is_sti
     node = start().writable()
     kept, patient = node.connect(), node.connect()
     assert kept.ask("GET /get").status == patient.ask("GET /get").status == 200
-    node.process.send_signal(signal.SIGSTOP)
-    until(lambda: ") T " in pathlib.Path(f"/proc/{node.process.pid}/stat").read_text())
+    node.process.pause()
     kept.send("POST /set/5").close()
     node.connect().send("POST /set/6").close()
     finished = node.connect().send("POST /set/7").finish()
     patient.send("POST /set/8")
     # This is the stall. A node takes two seconds or more for one.
     time.sleep(3.5)
-    node.process.send_signal(signal.SIGCONT)
+    node.process.resume()
     assert finished.answer().status == 503 and patient.answer().status == 200
     patient.close(), finished.close()
     until(lambda: node.metrics()["unum_http_connections"] == 1)

@@ -1,11 +1,12 @@
 """Which address a node advertises, what it does when the machine's addresses change, and seeds behind address translation."""
 
 import re
-import subprocess
 
 import pytest
 
-from conftest import PROGRAM, until
+from unum_harness.commands import run
+from unum_harness.project import PROGRAM
+from unum_harness.waiting import until
 
 
 def test_a_node_advertises_the_address_that_leads_to_its_seed(network):
@@ -54,14 +55,14 @@ def test_http_may_listen_on_the_loopback_of_the_other_family(network, own, loopb
     address = f"[{loopback}]:8080" if ":" in loopback else f"{loopback}:8080"
     node = host.start("--http", address, wait=False)
     until(lambda: f"HTTP {address}" in node.log())
-    assert host.run(f"curl --silent --globoff http://{address}/get").strip() == "42"
+    assert host.run(f"curl --silent --globoff http://{address}/get") == "42"
 
 
 def test_a_temporary_address_is_not_advertised(network):
     host = network.host()
     host.run("echo 2 > /proc/sys/net/ipv6/conf/eth0/use_tempaddr; ip address add fd00::2/64 dev eth0 mngtmpaddr")
     until(lambda: " src fd00::2 " not in host.run("ip route get fd00::1"))
-    assert host.start("--bind", "[::]:7946", "--join", "fd00::1").address() == "[fd00::2]:7946"
+    assert host.start("--bind", "[::]:7946", "--join", "fd00::1").advertised() == "[fd00::2]:7946"
 
 
 @pytest.mark.parametrize("given, address", [
@@ -70,7 +71,7 @@ def test_an_interface_a_network_or_a_name_can_be_advertised(network, given, addr
     host = network.host("10.0.0.2/24", "fd00::2/64")
     host.plug("10.1.0.2/24", interface="eth1")
     host.names({"gateway": ["192.0.2.1"]})
-    assert host.start("--bind", "[::]:7946", "--advertise", given).address() == address
+    assert host.start("--bind", "[::]:7946", "--advertise", given).advertised() == address
 
 
 @pytest.mark.parametrize("given, words", [
@@ -105,7 +106,7 @@ def test_a_node_follows_its_machine_to_a_new_address_and_keeps_its_value(network
     node = network.host("10.0.0.2/24").start("--join", "10.0.0.1", *options)
     until(lambda: len(seed.alive()) == 2)
     renumber(node.host, "10.0.0.3/24")
-    assert node.ask("/set/7").text == "7"
+    assert node.ask("GET /set/7").brief == (200, "7")
     until(lambda: seed.alive() == node.alive() == {"10.0.0.1:7946", "10.0.0.3:7946"})
     until(lambda: seed.value() == "7" and node.is_ready())
     assert node.log().count("Moving from") == 1
@@ -129,7 +130,7 @@ def test_a_node_leaves_the_default_route_when_its_seed_resolves_late(network):
     busy_bridge(host)
     host.run("ip route add default via 172.17.0.2")
     node = host.start("--join", "seed")
-    assert node.address() == "172.17.0.1:7946"
+    assert node.advertised() == "172.17.0.1:7946"
     host.names({"seed": ["10.0.0.1"]})
     # It takes three seconds to learn that and two to move. It takes fifteen if the seed's notices get lost.
     until(lambda: "10.0.0.2:7946" in seed.alive() and node.is_ready(), within=10)
@@ -141,10 +142,10 @@ def test_a_node_on_loopback_takes_the_first_real_address_but_a_literal_one_stays
     fixed = host.start("--advertise", "10.0.0.9", "--bind", ":7000", "--http", ":8000", port=8000)
     host.run("ip -4 address flush dev eth0")
     node = host.start()
-    assert node.address() == "127.0.0.1:7946"
+    assert node.advertised() == "127.0.0.1:7946"
     renumber(host, "10.0.0.2/24")
-    until(lambda: node.address() == "10.0.0.2:7946")
-    assert fixed.address() == "10.0.0.9:7000"
+    until(lambda: node.advertised() == "10.0.0.2:7946")
+    assert fixed.advertised() == "10.0.0.9:7000"
 
 
 # Behind address translation
@@ -172,16 +173,12 @@ def test_a_node_joins_a_late_seed_through_a_firewall_that_opens_only_its_own_por
 
 def test_a_node_with_a_wrong_key_still_recognises_the_seed_that_it_cannot_read(network):
     def start(address):
-        key = subprocess.run([PROGRAM, "keygen"], capture_output=True, text=True, check=True).stdout
-        file = network.directory / address
-        file.touch(0o600)
-        file.write_text(key)
-        return network.host(f"{address}/24").start("--join", "10.0.0.1,10.0.0.2", "--key-file", file)
+        return network.host(f"{address}/24").start("--join", "10.0.0.1,10.0.0.2", keys=run([PROGRAM, "keygen"]))
 
     first = start("10.0.0.1")
-    assert first.ask("/set/7").text == "7"
+    assert first.ask("GET /set/7").brief == (200, "7")
     second = start("10.0.0.2")
-    until(lambda: "a key that this node does not have" in second.ask("/readyz").text)
+    until(lambda: "a key that this node does not have" in second.ask("GET /readyz").text)
     assert "Ready" not in second.log()
 
 
@@ -203,4 +200,4 @@ def test_the_cure_that_the_log_names_for_a_stale_port_mapping_works(network):
     node.kill()
     node = start_behind_mapping(new, "10.1.0.4")
     gateway.run(until(lambda: re.search(r"run (conntrack .*) there", node.log()))[1])
-    until(lambda: re.search(rf"(?m)^{new.name} .* alive ", seed.ask("/members").text) and node.is_ready())
+    until(lambda: re.search(rf"(?m)^{new.name} .* alive ", seed.ask("GET /members").text) and node.is_ready())

@@ -8,7 +8,8 @@ import re
 
 import pytest
 
-from unum_harness.hosts.loopback import CHANGES, PROGRAM, ROOT, run
+from unum_harness.commands import run
+from unum_harness.project import PLANTED_BUGS, PROGRAM, ROOT
 from unum_harness.tools import clock
 
 
@@ -57,7 +58,7 @@ def test_containers_with_voters_hold(image, chaos):
     assert verdict.startswith("OK ") and all(fault in verdict for fault in ("kill", "pause", "split", "wipe", "blackout"))
 
 
-@pytest.mark.parametrize("bug", sorted(CHANGES.glob("*.swift")), ids=lambda path: path.stem)
+@pytest.mark.parametrize("bug", sorted(PLANTED_BUGS.glob("*.swift")), ids=lambda path: path.stem)
 def test_a_planted_bug_is_found(chaos, patched, bug):
     # Any other violation, such as a program that ends at once, would not show that the check for this bug works.
     kind = re.search(r"// Violation: (\w+)", bug.read_text())[1]

@@ -1,14 +1,16 @@
 """Nodes that could go their own way: without a name server, without UDP, or at an address that leads elsewhere."""
 
 import socket
-import subprocess
 
-from conftest import PROGRAM, is_whole, until
+from unum_harness.cluster import is_whole
+from unum_harness.commands import run, write_secret
+from unum_harness.project import PROGRAM
+from unum_harness.waiting import until
 
 
 def seed_with(network, value, *options):
     seed = network.host("10.0.0.1/24").start(*options)
-    assert seed.ask(f"/set/{value}", "POST").status == 200
+    assert seed.ask(f"POST /set/{value}").status == 200
     return seed
 
 
@@ -22,18 +24,18 @@ def test_a_node_waits_for_a_look_up_that_hangs(network):
     with host.socket(kind=socket.SOCK_DGRAM) as server:
         server.bind(("127.0.0.1", 53))
         node = host.start("--join", "peers", "--advertise", "10.0.0.2", RES_OPTIONS="timeout:8 attempts:1")
-        assert node.ask("/set/9", "POST").status == 503
+        assert node.ask("POST /set/9").status == 503
         until(node.is_ready)
     assert node.value() == "3"
 
 
 def test_readyz_gives_the_present_reason(network):
     node = network.host("10.0.0.2/24").start("--join", "10.0.0.1")
-    until(lambda: node.ask("/readyz") == (200, "ready: no other member is active, so it goes on with its own copy"))
+    until(lambda: node.ask("GET /readyz").brief == (200, "ready: no other member is active, so it goes on with its own copy"))
     seed = network.host("10.0.0.1/24").start()
-    until(lambda: node.ask("/readyz") == (200, "ready: has the cluster's value"))
+    until(lambda: node.ask("GET /readyz").brief == (200, "ready: has the cluster's value"))
     seed.kill()
-    until(lambda: "no other member is active" in node.ask("/readyz").text)
+    until(lambda: "no other member is active" in node.ask("GET /readyz").text)
 
 
 def test_writes_cross_a_firewall_that_blocks_udp_and_the_log_says_so(network):
@@ -43,7 +45,7 @@ def test_writes_cross_a_firewall_that_blocks_udp_and_the_log_says_so(network):
     for one in (seed, node):
         one.host.drop("iif eth0 meta l4proto udp")
     until(lambda: len(seed.alive()) == len(node.alive()) == 1)
-    assert seed.ask("/set/7", "POST").status == 200
+    assert seed.ask("POST /set/7").status == 200
     until(lambda: node.value() == "7")
     until(lambda: "TCP answers, UDP does not: member h2" in seed.log())
 
@@ -59,12 +61,12 @@ def test_nodes_that_all_restart_behind_a_stale_name_take_no_write_before_they_ha
                 for index, host in enumerate(hosts)]
 
     nodes = start(old)
-    until(lambda: nodes[0].ask("/set/5?wait=2", "POST").status == 200)
+    until(lambda: nodes[0].ask("POST /set/5?wait=2").status == 200)
     for node in nodes:
         node.kill()
     for node in (nodes := start(new)):
-        until(lambda: "has met 1 of the 2 nodes" in node.ask("/readyz").text)
-        assert node.ask("/set/9", "POST").status == 503
+        until(lambda: "has met 1 of the 2 nodes" in node.ask("GET /readyz").text)
+        assert node.ask("POST /set/9").status == 503
     nodes[0].host.names({"peers": new})
     until(lambda: is_whole(nodes))
     assert [node.value() for node in nodes] == ["5", "5"]
@@ -72,12 +74,10 @@ def test_nodes_that_all_restart_behind_a_stale_name_take_no_write_before_they_ha
 
 def test_a_node_that_restarts_with_a_key_that_the_others_lack_stays_unready_and_names_the_three_steps(network):
     nodes = network.cluster(3, "--size", 3, disks=True)
-    assert nodes[0].ask("/set/5?wait=3", "POST").status == 200
-    (keys := network.directory / "keys").touch(0o600)
-    keys.write_text(subprocess.run([PROGRAM, "keygen"], capture_output=True, text=True, check=True).stdout)
-    nodes[2].start(KEY_FILE=str(keys))
+    assert nodes[0].ask("POST /set/5?wait=3").status == 200
+    nodes[2].start(KEY_FILE=write_secret(network.directory / "keys", run([PROGRAM, "keygen"])))
     until(lambda: "three steps" in nodes[2].log() and "'accept'" in nodes[2].log())
-    assert "does not encrypt" in nodes[2].ask("/readyz").text and nodes[2].ask("/set/9", "POST").status == 503
+    assert "does not encrypt" in nodes[2].ask("GET /readyz").text and nodes[2].ask("POST /set/9").status == 503
 
 
 def test_a_node_warns_when_a_lost_members_address_brings_in_another_cluster(network):

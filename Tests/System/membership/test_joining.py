@@ -6,8 +6,11 @@ import socket
 
 import pytest
 
-from conftest import Host
-from unum_harness.hosts.loopback import JSON, PROGRAM, meanwhile, run, until, unum
+from unum_harness.client import JSON
+from unum_harness.commands import run, unum
+from unum_harness.hosts.namespaces import Host
+from unum_harness.project import PROGRAM
+from unum_harness.waiting import meanwhile, until
 
 
 def await_refusal(node, reason):
@@ -22,7 +25,7 @@ def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
     until(lambda: len(re.findall("cannot reach us at our advertised address; .*; see --advertise", lost.log())) > 1, within=60)
     metrics = lost.metrics()
     assert metrics["unum_advertised_address_unreachable"] == 1 and metrics["unum_advertised_address_failures_total"] >= 2
-    assert one.statuses() == {"n1": "alive"} and one.ask("GET /readyz").status == 200
+    assert one.statuses() == {"n1": "alive"} and one.is_ready()
 
 
 def test_a_stream_gets_the_value_when_the_wait_ends_although_the_node_stays_unready(start):
@@ -36,7 +39,7 @@ def test_a_stream_gets_the_value_when_the_wait_ends_although_the_node_stays_unre
 
 def test_a_seed_that_nobody_reaches_says_so_when_somebody_joins(start):
     lost = start("--advertise", "127.0.3.10:9")
-    until(lambda: lost.ask("GET /readyz").status == 200)
+    until(lost.is_ready)
     await_refusal(lost, f"member {start('--join', lost.address).address} cannot reach")
 
 
@@ -144,7 +147,6 @@ def test_a_copied_directory_that_was_started_without_seeds_never_finds_the_origi
     start("--data", tmp_path / "moved", name="moved")
     until(lambda: "moved" in original.statuses())
     assert (len(original.statuses()), len(again.statuses()), keeper.stamp()) == (3, 1, "0.42")
-
 
 
 def test_a_node_that_waits_for_its_network_stops_when_it_is_told_to(network):

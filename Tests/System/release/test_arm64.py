@@ -7,10 +7,10 @@ import concurrent.futures
 import subprocess
 
 import pytest
-from test_lock import NOT_ACQUIRED
-from test_voters import Cluster, add, read
 
-from unum_harness.hosts.loopback import ENVIRONMENT, PATIENCE, PROGRAM, ROOT, until, unum
+from unum_harness.commands import NOT_ACQUIRED, unum
+from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT
+from unum_harness.waiting import PATIENCE, until
 
 ARM64 = ROOT / ".build-platforms/bin/unum"
 # Its bytes all differ, and it is negative.
@@ -22,11 +22,11 @@ def start_mixed(cluster, one, other):
     """Two voters run the first program. The third voter and a node that does not vote run the other."""
     for name, program in zip("abcd", [one, one, other, other]):
         cluster.start(name, program=program)
-    return list(cluster.settle().values())
+    return list(cluster.settle())
 
 
 def agreed_value(node):
-    return until(lambda: (answer := read(node)).status == 200 and answer).json["value"]
+    return until(lambda: (answer := node.read()).status == 200 and answer).json["value"]
 
 
 def add_concurrently(nodes, before):
@@ -34,7 +34,7 @@ def add_concurrently(nodes, before):
     answers = []
 
     def confirms(node):
-        answers.append(answer := add(node))
+        answers.append(answer := node.add())
         return answer.status == 200
 
     with concurrent.futures.ThreadPoolExecutor(len(nodes)) as pool:
@@ -48,8 +48,8 @@ def add_concurrently(nodes, before):
     return after
 
 
-def test_a_mixed_cluster_counts_each_addition_once_and_its_voters_keep_their_seats_on_the_other_processor(start, tmp_path):
-    cluster = Cluster(start, tmp_path, names="", keys=unum("keygen").stdout)
+def test_a_mixed_cluster_counts_each_addition_once_and_its_voters_keep_their_seats_on_the_other_processor(loopback):
+    cluster = loopback.voters(names="", keys=unum("keygen").stdout)
     nodes = start_mixed(cluster, PROGRAM, ARM64)
     until(lambda: nodes[0].ask(f"POST /set/{VALUE}").status == 200)
     before = add_concurrently(nodes, VALUE)

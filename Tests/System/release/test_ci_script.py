@@ -7,7 +7,9 @@ import sys
 
 import pytest
 
-from unum_harness.hosts.loopback import ROOT, run, until
+from unum_harness.commands import run
+from unum_harness.project import ROOT
+from unum_harness.waiting import until
 
 # As in real steps, the command that fails is neither the last one of its pipeline nor of its step.
 STEPS = "step_good() { echo it ran; }; step_bad() { false | cat; true; }"
@@ -43,8 +45,9 @@ def test_each_list_waits_for_all_the_steps_that_its_table_names_and_every_step_i
     assert listed == set(re.findall(r"(?m)^step_(\w+)\(", script))
 
 
-def test_a_host_ends_with_the_script_that_made_it():
+def test_a_host_ends_with_the_script_that_made_it(tmp_path):
     if os.geteuid() != 0:
         pytest.skip("network namespaces need root")
-    holder = run([sys.executable, "-Bc", "from unum_harness.hosts import namespaces; print(namespaces.Host().holder.pid)"], cwd=ROOT / "Tests/Harness", within=20)
+    script = f"from unum_harness.hosts.namespaces import Network; print(Network('{tmp_path}').host().holder.pid)"
+    holder = int(run([sys.executable, "-Bc", script], cwd=ROOT / "Tests/Harness", within=20))
     until(lambda: not os.path.exists(f"/proc/{holder}/ns/net"))

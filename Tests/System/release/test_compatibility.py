@@ -5,9 +5,9 @@ Dashboards and scripts know them. The lists may grow, but a name leaves them onl
 
 import re
 
-from test_tls import files
-
-from unum_harness.hosts.loopback import JSON, until, unum
+from unum_harness.certificates import tls_options
+from unum_harness.commands import unum
+from unum_harness.waiting import until
 
 
 def labelled(name, label, words):
@@ -93,7 +93,7 @@ def test_metrics_have_their_published_names(node):
 
 
 def test_the_metrics_of_voters_disks_keys_and_tls_have_their_published_names(start, tmp_path):
-    voter = start("--voters", "a", "--https", "127.0.0.1:0", *files(tmp_path), name="a", disk=True, keys=unum("keygen").stdout)
+    voter = start("--voters", "a", "--https", "127.0.0.1:0", *tls_options(tmp_path), name="a", disk=True, keys=unum("keygen").stdout)
     assert voter.writable().ask("POST /set/1?for=1h").status == 200
     assert set(MORE_METRICS) - set(re.findall(r"^# TYPE unum_(\w+)", voter.ask("GET /metrics").text, re.M)) == set()
 
@@ -121,6 +121,6 @@ def test_each_members_version_is_in_the_table_the_json_the_page_and_a_metric(sta
     version = unum("--version").stdout.strip()
     node = start("--join", start().address)
     until(lambda: node.metrics().get(f'unum_members_versions{{version="{version}"}}') == 2)
-    assert [member["version"] for member in node.ask("GET /members", JSON).json["members"]] == [version] * 2
+    assert [member["version"] for member in node.members()] == [version] * 2
     assert unum(["members", node.url]).stdout.count(f"alive   {version} ") == 2
     assert node.ask("GET /", "Accept: text/html").text.count(f'<td class="more">{version}<') == 2

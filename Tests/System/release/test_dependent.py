@@ -7,12 +7,16 @@ that only what has changed is compiled again.
 import os
 import re
 import shutil
-import subprocess
 import time
 
 import pytest
 
-from unum_harness.hosts.loopback import ROOT, run, until
+from unum_harness.commands import run
+from unum_harness.processes import Sandbox
+from unum_harness.project import ROOT
+from unum_harness.waiting import until
+
+pytestmark = pytest.mark.builds
 
 FOLDER = ROOT / ".build-platforms/dependent"
 REPOSITORY, APPLICATION = FOLDER / "unum.git", FOLDER / "application"
@@ -57,11 +61,7 @@ def test_hummingbird_is_not_fetched():
 def test_the_application_builds_and_its_node_takes_a_write(builder, tmp_path):
     options = ["--build-system", builder, "-debug-info-format", "none", "--disable-index-store"]
     swift("build", *options)
-    with (log := tmp_path / "log").open("w") as file:
-        example = subprocess.Popen([f"{swift('build', *options, '--show-bin-path')}/example"], stdout=file, stderr=file)
-    try:
-        until(lambda: "Now it is 5\n" in log.read_text())
-    finally:
-        example.kill()
-        example.wait()
-        print(log.read_text())
+    with Sandbox(tmp_path) as sandbox:
+        example = sandbox.spawn([f"{swift('build', *options, '--show-bin-path')}/example"], log=tmp_path / "log")
+        until(lambda: "Now it is 5\n" in example.output() or example.poll() is not None)
+        assert "Now it is 5\n" in example.output()

@@ -11,7 +11,9 @@ import subprocess
 
 import pytest
 
-from unum_harness.hosts.loopback import PROGRAM, ROOT, run, tool, until
+from unum_harness.commands import run, tool
+from unum_harness.project import PROGRAM, ROOT
+from unum_harness.waiting import until
 
 GITHUB = {"GITHUB_REPOSITORY": "Some/Unum", "GITHUB_SERVER_URL": "https://example.org", "GITHUB_SHA": "abc", "REGISTRY": "127.0.0.1:1"}
 GH = """#!/bin/sh
@@ -46,15 +48,12 @@ def test_a_program_that_the_system_tests_have_not_run_is_not_packaged(image, tmp
 
 
 @pytest.fixture
-def registry(image, tmp_path):
+def registry(image, loopback, tmp_path):
     """Its address. The engine forgets the images of that name afterwards."""
     (settings := tmp_path / "registry.yaml").write_text("{version: 0.1, storage: {inmemory: {}}, http: {addr: '127.0.0.1:0'}}")
-    with (log := tmp_path / "registry.log").open("w") as output:
-        server = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", tool("docker-registry"), "serve", settings], stderr=output)
-    address = until(lambda: re.search(r"listening on ([\d.:]+)", log.read_text()))[1]
+    server = loopback.spawn([tool("docker-registry"), "serve", settings], log=tmp_path / "registry.log")
+    address = until(lambda: re.search(r"listening on ([\d.:]+)", server.output()))[1]
     yield address
-    server.kill()
-    server.wait()
     run(f"docker images --format '{{{{.Repository}}}}:{{{{.Tag}}}}' '{address}/*/*' | xargs -r docker rmi")
 
 

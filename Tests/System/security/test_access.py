@@ -1,11 +1,13 @@
 """Who may ask what: tokens and their scopes, and browsers."""
 
 import re
-import subprocess
 
 import pytest
 
-from unum_harness.hosts.loopback import JSON, PROGRAM, request, until
+from unum_harness.client import JSON, request
+from unum_harness.commands import run
+from unum_harness.project import PROGRAM
+from unum_harness.waiting import until
 
 TOKENS = {scope: scope.ljust(24, "x") for scope in ("read", "write", "admin")}
 READER, WRITER, ADMIN = (f"Authorization: Bearer {token}" for token in TOKENS.values())
@@ -172,7 +174,7 @@ def test_a_reload_of_tokens_warns_only_if_it_opens_what_was_closed(start):
 
 
 def test_a_reload_of_keys_that_lets_plain_datagrams_in_warns(start):
-    key = subprocess.check_output([PROGRAM, "keygen"], text=True)
+    key = run([PROGRAM, "keygen"]) + "\n"
     node = start(keys=key)
     assert node.ask("POST /notify/5/1").status == 401 and not warns_of_opening(node)
     node.reload("keys", key + "accept\n")

@@ -22,8 +22,11 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from conftest import is_whole
-from unum_harness.hosts.loopback import ROOT, meanwhile, until, write_secret
+from unum_harness.cluster import Cluster, is_whole
+from unum_harness.commands import write_secret
+from unum_harness.project import ROOT
+from unum_harness.waiting import meanwhile, until
+from unum_harness.wire import cluster_hash
 
 # Version, flags, cluster; name of the key, boot id, counter, salt.
 CLEAR = struct.Struct(">BBQ8s16sQI")
@@ -44,16 +47,6 @@ ETH_P_IP, SO_RCVBUFFORCE, SOL_PACKET, PACKET_STATISTICS = 0x0800, 33, 263, 6
 Datagram = collections.namedtuple("Datagram", "source target bytes")
 
 
-def cluster_hash(name):
-    """`Hash.of` in the core: FNV-1a, then the finaliser of SplitMix64."""
-    number, mask = 0xCBF29CE484222325, (1 << 64) - 1
-    for byte in name.encode():
-        number = (number ^ byte) * 0x100000001B3 & mask
-    for shift, factor in ((30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB)):
-        number = (number ^ number >> shift) * factor & mask
-    return number ^ number >> 31
-
-
 class Key:
     def __init__(self, secret=None):
         self.secret = secret or secrets.token_bytes(32)
@@ -70,15 +63,16 @@ class Key:
             return AESGCM(self.of_process(datagram)).decrypt(datagram[NONCE], datagram[CLEAR.size:], datagram[:CLEAR.size])
 
 
-class Cluster:
+class RecordedCluster(Cluster):
     """Three nodes that share a file of keys, and all that they have sent."""
 
     def __init__(self, network):
+        super().__init__(RecordedCluster.start_at, names=[])
         self.host, self.file = network.join(*(f"{it}/24" for it in (*NODES, NEIGHBOUR, ATTACKER))), network.directory / "keys"
         # With all protocols, each packet would come twice: as it leaves, and as it arrives.
         self.tap = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(ETH_P_IP))
         self.tap.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 1 << 26)
-        self.key, self.nodes, self.sent = Key(), {}, []
+        self.key, self.sent = Key(), []
         self.use(self.key)
 
     def record(self):
@@ -99,19 +93,17 @@ class Cluster:
 
         return until(some, within=60)
 
-    def start(self, address, *options):
-        port = 8080 + len(self.nodes)
-        self.nodes[address] = self.host.start(
-            "--name", address, "--advertise", address, "--bind", f"{address}:7946", "--http", f"0.0.0.0:{port}",
-            "--key-file", self.file, *options, port=port)
-        return self.nodes[address]
+    def start_at(self, address, *options):
+        port = 8080 + len(self)
+        addresses = "--advertise", address, "--bind", f"{address}:7946", "--http", f"0.0.0.0:{port}"
+        return self.host.start(*addresses, "--key-file", self.file, *options, name=address, port=port)
 
     def restart(self, address):
-        self.nodes[address].start()
+        self[address].start()
         until(lambda: is_whole(self.running()))
 
     def running(self):
-        return [node for node in self.nodes.values() if node.process.poll() is None]
+        return [node for node in self if node.is_running()]
 
     def use(self, *keys):
         """Gives all nodes these keys, and waits until each hears the first one from all."""
@@ -132,19 +124,18 @@ class Cluster:
 
     def write(self, value):
         """Waits until every node has sent the value in a datagram that we can decrypt."""
-        stamp = self.nodes[FIRST].write(value)
+        stamp = self[FIRST].write(value)
         until(lambda: set(NODES) == {
             it.source for it in self.sent if (body := self.key.decrypt(it.bytes)) and BODY.unpack_from(body)[-2:] == stamp})
 
 
 @pytest.fixture
 def cluster(network):
-    made = Cluster(network)
+    made = RecordedCluster(network)
     with made.tap, meanwhile(made.record):
         for address in NODES:
             made.start(address, "--join", ",".join(NODES))
-        until(lambda: is_whole(made.running()))
-        yield made
+        yield made.await_whole()
 
 
 def test_the_known_datagram_of_the_swift_tests_can_be_decrypted():
@@ -198,7 +189,7 @@ class Attacker:
         self.socket.bind((ATTACKER, 7946))
 
     def refused(self, target):
-        metrics = self.cluster.nodes[target].metrics()
+        metrics = self.cluster[target].metrics()
         return collections.Counter({reason: metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in self.REASONS})
 
     def states(self):
@@ -269,7 +260,7 @@ def test_datagrams_change_nothing_after_a_restart_in_another_cluster_or_when_the
     neighbour.kill()
 
     gone = recorded(source=THIRD, target=TARGET)
-    cluster.nodes[THIRD].kill()
+    cluster[THIRD].kill()
     cluster.restart(TARGET)
     until(lambda: [[member["status"] for member in node.members()] for node in cluster.running()] == [
         ["alive", "alive", "dead"], ["alive", "alive"]])

@@ -4,9 +4,10 @@ import re
 import stat
 
 import pytest
-from test_tls import GOOD, ROOT
 
-from unum_harness.hosts.loopback import complaint, shell, until, unum, write_secret
+from unum_harness.certificates import AUTHORITY, GOOD
+from unum_harness.commands import complaint, shell, unum, write_secret
+from unum_harness.waiting import until
 
 
 @pytest.fixture
@@ -62,18 +63,17 @@ def test_each_token_has_its_scope_and_gossip_is_encrypted(start, secrets):
 
 def test_an_option_for_one_file_wins_and_a_variable_does_not_win_over_the_option(start, secrets, tmp_path):
     wrong = str(write_secret(tmp_path / "wrong", "admin abcdefghijklmnopqrstuvwxyz\n"))
-    node = start("--secrets-dir", secrets, wrapper=["env", f"TOKEN_FILE={wrong}"])
+    node = start("--secrets-dir", secrets, TOKEN_FILE=wrong)
     assert unum(["members", node.url, "--secrets-dir", secrets], UNUM_TOKEN_FILE=wrong).returncode == 0
     assert unum(["members", node.url, "--secrets-dir", secrets, "--token-file", wrong]).returncode == 1
     assert unum(["members", node.url], UNUM_SECRETS_DIR=str(secrets), UNUM_TOKEN_FILE=wrong).returncode == 1
 
 
 def test_a_client_trusts_the_authority(start, secrets):
-    for name, text in ("tls.crt", GOOD.chain), ("tls.key", GOOD.key_text()), ("ca.crt", ROOT.chain):
+    for name, text in ("tls.crt", GOOD.chain), ("tls.key", GOOD.key_text()), ("ca.crt", AUTHORITY.chain):
         write_secret(secrets / name, text)
     node = start("--secrets-dir", secrets, "--https", "127.0.0.1:0")
-    port = until(lambda: re.search(r"HTTPS 127.0.0.1:(\d+)", node.log()))[1]
-    assert unum(["members", f"https://localhost:{port}", "--secrets-dir", secrets]).returncode == 0
+    assert unum(["members", f"https://localhost:{node.secure_port}", "--secrets-dir", secrets]).returncode == 0
     until(lambda: unum(["health", "--http", node.url.removeprefix("http://"), "--secrets-dir", secrets]).returncode == 0)
 
 

@@ -8,11 +8,11 @@ import base64
 import pathlib
 import re
 import secrets
-import subprocess
 
 import pytest
 
-from unum_harness.hosts.loopback import ENVIRONMENT, PROGRAM, until, write_secret
+from unum_harness.commands import unum, write_secret
+from unum_harness.waiting import until
 
 CANARY = "canary-7d1fe0c2b9"
 WRITE, ADMIN = (f"{scope}-{CANARY}-{scope}" for scope in ("write", "admin"))
@@ -50,9 +50,9 @@ def assert_nodes_are_clean(nodes):
             assert_clean(file, file.read_bytes())
 
 
-def unum(*words, **variables):
+def clean_status(*words, **variables):
     """The status of a command whose output is clean."""
-    done = subprocess.run([PROGRAM, *words], env=ENVIRONMENT | variables, capture_output=True, timeout=30)
+    done = unum(words, **variables)
     assert_clean(f"the output of {words}", done.stdout + done.stderr)
     return done.returncode
 
@@ -90,24 +90,22 @@ def test_clients_that_send_secrets_in_every_way(nodes):
     assert_nodes_are_clean(nodes)
 
 
-def test_commands_with_a_right_file_a_wrong_one_and_a_broken_one(nodes, tmp_path):
+def test_commands_with_a_right_file_a_wrong_one_and_a_broken_one(nodes, spawn, tmp_path):
     variables = {"UNUM_TOKEN_FILE": str(tmp_path / "tokens"), "UNUM_ADDR": nodes[0].url}
     for text in (f"write {CANARY}-of-nobody\n", f"write\n{CANARY}-of-nobody\n", TOKENS):
         write_secret(tmp_path / "tokens", text)
-        statuses = [unum(*command.split(), **variables) for command in ("get", "set 6", "members", "keys", "trace", "history")]
+        statuses = [clean_status(*command.split(), **variables) for command in ("get", "set 6", "members", "keys", "trace", "history")]
         assert any(statuses) == (text != TOKENS)
-    with subprocess.Popen([PROGRAM, "watch"], env=ENVIRONMENT | variables, stdout=subprocess.PIPE) as watch:
-        try:
-            assert_clean("the output of unum watch", watch.stdout.readline())
-            assert_process_is_clean(watch)
-        finally:
-            watch.kill()
+    watch = spawn("watch", **variables)
+    until(lambda: "6" in watch.output().splitlines())
+    assert_clean("the output of unum watch", watch.output())
+    assert_process_is_clean(watch)
     assert_nodes_are_clean(nodes)
 
 
 def test_a_secret_in_place_of_its_file_is_not_quoted_as_a_missing_directory():
     # Half of all keys have a slash.
-    assert unum("--key-file", f"{CANARY}/{CANARY}") == 64
+    assert clean_status("--key-file", f"{CANARY}/{CANARY}") == 64
 
 
 BROKEN = {
@@ -124,11 +122,11 @@ def test_files_with_mistakes_for_a_node_that_runs_and_for_one_that_starts(nodes,
     for count, text in enumerate(BROKEN[file], 1):
         nodes[0].reload(file, text)
         until(lambda: nodes[0].log().count(f"Keeping the old {file}") == count)
-        assert unum(option, nodes[0].directory / file) == 64
+        assert clean_status(option, nodes[0].directory / file) == 64
     assert_nodes_are_clean(nodes)
 
 
 @pytest.mark.parametrize("variable, option", [("KEY_FILE", "--key-file"), ("TOKEN_FILE", "--token-file"), ("ENCRYPT", "--encrypt")])
 def test_a_secret_in_place_of_the_name_of_its_file(variable, option):
     for secret in (KEY, WRITE):
-        assert unum(**{variable: secret}) == unum(option, secret) == unum(f"{option}={secret}") == 64
+        assert clean_status(**{variable: secret}) == clean_status(option, secret) == clean_status(f"{option}={secret}") == 64

@@ -8,9 +8,10 @@ import re
 import time
 
 import pytest
-from test_voter_faults import FOR_EVER, attached, strace, syncs_take
 
-from unum_harness.hosts.loopback import PROGRAM, meanwhile, run, tool, until
+from unum_harness.commands import run
+from unum_harness.tools.strace import FOR_EVER, attached, strace, syncs_take
+from unum_harness.waiting import meanwhile, until
 
 # Root may do anything, except without these.
 ORDINARY = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] * (os.geteuid() == 0)
@@ -43,10 +44,8 @@ def kill_during_writes(nodes, seconds):
 
 
 def failing(call, number, error, *paths):
-    """The program, whose nth such call on one of these paths fails. With -D the node stays our child, and strace ends with it."""
-    filters = [word for path in paths for word in ("-P", path)]
-    inject = f"inject={call}:error={error}:when={number}"
-    return tool("strace"), "-D", "-f", "-qq", "-o", "/dev/null", "-e", f"trace={call}", "-e", inject, *filters, PROGRAM
+    """A wrapper under which the nth such call on one of these paths fails. With -D the node stays our child, and strace ends with it."""
+    return [*strace(call, f"error={error}:when={number}"), "-D", *(word for path in paths for word in ("-P", path))]
 
 
 def last_words(node):
@@ -68,8 +67,8 @@ def test_a_node_that_is_killed_in_the_middle_of_writes_finds_all_that_it_answere
     ("openat", 1, "EIO"), ("openat", 2, "EIO"), ("openat", 3, "EIO"), ("pwrite64", 1, "EIO"), ("pwrite64", 1, "ENOSPC"),
     ("fdatasync", 1, "EIO"), ("fsync", 1, "EIO"), ("/^rename", 1, "EIO")])
 def test_a_node_whose_disk_fails_at_its_start_says_so_in_one_line_and_leaves_nothing_broken(network, data, call, number, error):
-    program = failing(call, number, error, data, data / "value", data / "value.new")
-    node = network.host("10.0.0.1/24").start("--data", data, program=program, wait=False)
+    wrapper = failing(call, number, error, data, data / "value", data / "value.new")
+    node = network.host("10.0.0.1/24").start("--data", data, wrapper=wrapper, wait=False)
     last_words(node)
     assert generation_on_disk(node.start()) == 0
 
@@ -77,12 +76,12 @@ def test_a_node_whose_disk_fails_at_its_start_says_so_in_one_line_and_leaves_not
 @pytest.mark.parametrize("call, error, number", [
     *(("pwrite64", error, number) for error in ("EIO", "ENOSPC") for number in (3, 4)), ("fdatasync", "EIO", 2), ("fdatasync", "EIO", 3)])
 def test_a_node_whose_disk_fails_later_takes_no_more_writes_and_loses_none(network, data, call, error, number):
-    node = network.host("10.0.0.1/24").start("--data", data, program=failing(call, number, error, data / "value"))
+    node = network.host("10.0.0.1/24").start("--data", data, wrapper=failing(call, number, error, data / "value"))
     until(node.is_ready)
-    statuses = [node.ask(f"/set/{value}", "POST").status for value in range(5)]
+    statuses = [node.ask(f"POST /set/{value}").status for value in range(5)]
     # The write at which the disk fails may be on it.
     assert re.fullmatch("(200)+504(503)+", "".join(map(str, statuses)))
-    assert (node.ask("/readyz").status, node.ask("/get").status) == (503, 200)
+    assert (node.ask("GET /readyz").status, node.ask("GET /get").status) == (503, 200)
     assert generation_on_disk(node.start()) >= statuses.count(200)
 
 
@@ -100,10 +99,8 @@ def test_if_the_disk_cannot_read_one_copy_the_other_counts(network, data, reads)
 def test_a_file_that_cannot_be_read_at_all_is_not_called_damaged(network, data):
     node = network.host("10.0.0.1/24").start("--data", data)
     until(node.is_ready)
-    node.process.kill()
-    node.process.wait()
-    again = node.host.start("--data", data, program=failing("pread64", "1+", "EIO", data / "value"), wait=False)
-    assert "Input/output error; repair that" in last_words(again)
+    node.start(failing("pread64", "1+", "EIO", data / "value"), wait=False)
+    assert "Input/output error; repair that" in last_words(node)
 
 
 @pytest.mark.parametrize("calls, error, words", [
@@ -170,8 +167,7 @@ def test_a_node_stops_while_a_write_waits_for_a_check(start, data):
     data.chmod(0o600)
     node.ask("GET /notify/9/9")
     until(lambda: "may not enter" in node.log())
-    node.process.terminate()
-    assert node.process.wait(20) == 0
+    assert node.stop() == 0
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="it needs root, to give files away")
@@ -236,6 +232,5 @@ def test_an_idle_node_notices_a_restored_backup_and_leaves_it_as_it_is(start):
     run("cp backup/value data/value", cwd=node.directory)
     until(lambda: "The disk failed (the file 'value' no longer holds" in node.log())
     node.ask("GET /notify/9/9")
-    node.process.terminate()
-    assert node.process.wait(20) == 0
+    assert node.stop() == 0
     run("cmp backup/value data/value", cwd=node.directory)

@@ -3,9 +3,11 @@
 import datetime
 import json
 import re
-import subprocess
 
-from unum_harness.hosts.loopback import ENVIRONMENT, JSON, PROGRAM, run, tool, until, write_secret
+from unum_harness.client import JSON
+from unum_harness.commands import run, tool, unum, write_secret
+from unum_harness.project import ENVIRONMENT, PROGRAM
+from unum_harness.waiting import until
 
 ALICE, NAMELESS, ADMIN = (f"Authorization: Bearer {letter * 24}" for letter in "lnx")
 TOKENS = f"write {'l' * 24} alice@ops\nwrite {'n' * 24}\nadmin {'x' * 24} root\n"
@@ -17,10 +19,6 @@ def brief(entries, *keys):
 
 def history(node, *keys):
     return brief(node.ask("GET /history", JSON, ADMIN).json["entries"], *keys)
-
-
-def unum(*words, **variables):
-    return subprocess.run([PROGRAM, *words], env=ENVIRONMENT | variables, capture_output=True, text=True, timeout=60)
 
 
 def test_a_forgotten_option_does_not_turn_0_into_42_and_both_nodes_say_so(start):
@@ -43,8 +41,7 @@ def test_a_disk_keeps_a_write_and_not_an_initial_value(start, tmp_path):
     for initial in "100", "-1":
         node = start(*data, "--initial", initial)
         assert node.stamp() == f"0.{initial}" and history(node, "origin") == [(f"0.{initial}", "initial")]
-        node.process.terminate()
-        node.process.wait()
+        node.stop()
     start(*data).writable().kill()
     node = start(*data, "--initial", "100")
     assert node.stamp() == "1.42" and history(node, "origin") == [("1.42", "disk")]
@@ -93,7 +90,7 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     until(lambda: two.ask("POST /set/3", ADMIN, machine=2).status == 200)
     two.ask("POST /set/4", NAMELESS, machine=3)
     three = start("--join", f"{one.address},{two.address}", tokens=TOKENS)
-    until(lambda: one.stamp() == three.stamp() == "2.4" and three.ask("GET /members").text.count(" alive ") == 3)
+    until(lambda: one.stamp() == three.stamp() == "2.4" and len(three.alive()) == 3)
     variables = {"UNUM_TOKEN_FILE": str(write_secret(tmp_path / "tokens", TOKENS)), "UNUM_ADDR": three.url}
 
     done = unum("history", **variables)
@@ -101,7 +98,7 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     assert [" ".join(line.split()[1:]) for line in done.stdout.splitlines()[1:]] == [
         "0 42 n1 the initial value -", "1 3 n2 written by 127.0.0.2 as root -",
         "1 5 n1 written by 127.0.0.1 as alice@ops overwritten by 2.4", "2 4 n2 written by 127.0.0.3 -"]
-    assert unum("history", three.url).returncode == 1
+    assert unum(["history", three.url]).returncode == 1
     assert "Of 1 write to this node, 1 was overwritten." in one.ask("GET /members").text
     opened = run(f"{tool('strace')} -f -e trace=%file {PROGRAM} history 2>&1", env=ENVIRONMENT | variables)
     # Once, and not for each of the three members. A slow run checks it again.
@@ -109,21 +106,21 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
 
     two.reload("tokens", f"admin {'y' * 24}")
     until(lambda: two.ask("GET /history", ADMIN).status == 401)
-    done = unum("history", "--json", **variables)
+    done = unum(["history", "--json"], **variables)
     assert done.returncode == 1 and "the list lacks what n2 knows: This node does not know the token" in done.stderr
     assert brief(json.loads(done.stdout)["entries"], "origin")[-2:] == [("1.5", "client"), ("2.4", "notifier")]
 
     # Whoever names an https address does not want the token to go anywhere else in clear.
-    done = unum("history", three.url, "https://127.0.0.1:9", **variables)
+    done = unum(["history", three.url, "https://127.0.0.1:9"], **variables)
     assert done.returncode == 1 and "written by" not in done.stdout and "what n1 knows: add its address" in done.stderr
 
 
 def test_commands_that_lack_a_token_say_how_a_command_gets_one(start, tmp_path):
     node = start(tokens=f"read {'r' * 24}\n{TOKENS}")
     for command in "members", "top", "trace", "history":
-        done = unum(command, node.url)
+        done = unum([command, node.url])
         assert done.returncode == 1 and "UNUM_TOKEN_FILE" in done.stderr and "curl" not in done.stderr, command
-    done = unum("history", node.url, UNUM_TOKEN_FILE=str(write_secret(tmp_path / "token", f"read {'r' * 24}")))
+    done = unum(["history", node.url], UNUM_TOKEN_FILE=str(write_secret(tmp_path / "token", f"read {'r' * 24}")))
     assert (done.returncode, done.stderr) == (1, "unum: This needs a token with the scope admin.\n")
 
 
@@ -163,10 +160,10 @@ def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logg
     for node, token, time in writes:
         assert node.ask(f"POST /set/1?for={time}&then=0&wait=2&timeout=15s", token).status == 200
     tokens = one.directory / "tokens"
-    entries = json.loads(unum("history", "--json", "--token-file", tokens, one.url).stdout)["entries"][2:]
+    entries = json.loads(unum(["history", "--json", "--token-file", tokens, one.url]).stdout)["entries"][2:]
     assert [(entry["stamp"]["generation"], entry["token"], entry.get("repeated_until", {}).get("generation")) for entry in entries] == [
         (2, "alice@ops", 14), (12, "root", 14), (16, "root", None)]
-    assert "as alice@ops  repeated until 2" in unum("history", "--token-file", tokens, one.url).stdout
+    assert "as alice@ops  repeated until 2" in unum(["history", "--token-file", tokens, one.url]).stdout
     until(lambda: "NewVal: 1 Gen: 16" in one.log())
     assert re.findall(r"(?i)(debug|info).* NewVal: 1 ", one.log()) == ["info", *["debug"] * 4, "info", "debug", "info"]
 
@@ -179,7 +176,7 @@ def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request
         until(lambda: node.statuses().get(f"other{number}") == "alive")
         other.process.terminate() if number else other.kill()
         until(lambda: node.statuses()[f"other{number}"] == ("left" if number else "dead"))
-    table = unum("members", node.url).stdout
+    table = unum(["members", node.url]).stdout
     assert "\nNot shown: 1 dead, 19 left. " in table and "other0" not in table and ", 1 is dead.\n" in table
     assert re.search(r"\nvoter .* (proposer|voter)\n", table)
-    assert unum("members", "--all", node.url).stdout.count("\nother") == 20
+    assert unum(["members", "--all", node.url]).stdout.count("\nother") == 20

@@ -4,9 +4,12 @@ import re
 import socket
 
 import pytest
-from test_tls import Certificate
 
-from unum_harness.hosts.loopback import JSON, PATIENCE, PROGRAM, complaint, run, until, unum, write_secret
+from unum_harness.certificates import Certificate
+from unum_harness.client import JSON
+from unum_harness.commands import WRONG_DISK, complaint, run, unum, write_secret
+from unum_harness.project import PROGRAM
+from unum_harness.waiting import PATIENCE, until
 
 ANYWHERE = "--bind 127.0.0.1:0 --http 127.0.0.1:0"
 
@@ -36,7 +39,7 @@ def test_an_outgrown_size_and_a_refused_file_show_in_the_members_the_page_the_me
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"\0{tmp_path.name}-{id(manager)}")
         manager.settimeout(PATIENCE)
-        node = start("--size", "1", tokens=f"write {'w' * 24}", wrapper=["setsid", "env", f"NOTIFY_SOCKET=@{tmp_path.name}-{id(manager)}"])
+        node = start("--size", "1", tokens=f"write {'w' * 24}", wrapper=["setsid"], NOTIFY_SOCKET=f"@{tmp_path.name}-{id(manager)}")
         start("--join", node.address)
         until(lambda: b"too small" in manager.recv(999))
         node.reload("tokens", "")
@@ -63,7 +66,7 @@ def test_a_directory_takes_another_cluster_only_without_a_write_and_members(star
     data = ["--data", tmp_path / "my data"]
     start(*data).kill()
     start(*data, "--cluster", "old").writable().kill()
-    message = complaint(unum([*ANYWHERE.split(), *data, "--cluster", "new"]), 65)
+    message = complaint(unum([*ANYWHERE.split(), *data, "--cluster", "new"]), WRONG_DISK)
     assert "the name old" in message and "the name new" in message
     run(message.partition(" run ")[2])
     node = start(*data, "--cluster", "new")
@@ -71,12 +74,12 @@ def test_a_directory_takes_another_cluster_only_without_a_write_and_members(star
     start("--cluster", "new", "--join", node.address)
     until((tmp_path / "my data/members").exists)
     node.kill()
-    complaint(unum([*ANYWHERE.split(), *data]), 65)
+    complaint(unum([*ANYWHERE.split(), *data]), WRONG_DISK)
 
 
 def test_a_voters_directory_is_refused_under_a_name_that_does_not_vote(start):
     (voter := start("--voters", "a", name="a", disk=True).writable()).kill()
-    message = complaint(unum(f"{ANYWHERE} --voters a --name a.example --data {voter.directory}/data"), 65)
+    message = complaint(unum(f"{ANYWHERE} --voters a --name a.example --data {voter.directory}/data"), WRONG_DISK)
     assert "holds the votes of a," in message and "--name" in message
 
 

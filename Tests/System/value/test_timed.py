@@ -1,17 +1,17 @@
 """Timed writes and single bits on real processes, through HTTP and the commands.
 
 "Never early" is a lower bound, from before the write was sent until after its end was seen, so a busy machine cannot fail it.
-How late an end comes is measured by `Tests/Benchmarks/timers`. Cuts and crashes are in the simulation's `TimedWriteTests`.
+Cuts and crashes are in the simulation's `TimedWriteTests`.
 """
 
 import json
-import signal
 import time
 
 import pytest
-from test_voters import Cluster, is_ready
 
-from unum_harness.hosts.loopback import JSON, PATIENCE, complaint, run, until, unum
+from unum_harness.client import JSON
+from unum_harness.commands import REFUSED, complaint, run, unum
+from unum_harness.waiting import until
 
 
 def post(node, target, *fields):
@@ -49,13 +49,11 @@ def await_end(nodes, stamp, earliest):
 
 
 @pytest.fixture(scope="module")
-def trio(start_shared):
-    first = start_shared()
-    nodes = [first, start_shared("--join", first.address), start_shared("--join", first.address)]
-    until(lambda: all(is_ready(node) and list(node.statuses().values()) == ["alive"] * 3 for node in nodes))
-    yield [node.writable() for node in nodes]
-    for node in nodes:
-        node.kill()
+def trio(module_loopback):
+    first = module_loopback.start()
+    nodes = [first, *(module_loopback.start("--join", first.address) for _ in range(2))]
+    until(lambda: all(node.is_ready() and list(node.statuses().values()) == ["alive"] * 3 for node in nodes))
+    return [node.writable() for node in nodes]
 
 
 @pytest.fixture
@@ -67,23 +65,21 @@ def nodes(trio):
 
 
 @pytest.fixture(scope="module")
-def voters(start_shared, tmp_path_factory):
+def voters(module_loopback):
     """Three voters and a follower, which no test breaks."""
-    cluster = Cluster(start_shared, tmp_path_factory.mktemp("timed"))
-    yield cluster.settle()
-    cluster.kill(cluster)
+    return module_loopback.voters().settle()
 
 
 def test_a_write_goes_back_to_the_value_before_on_all_nodes_also_on_one_that_was_stopped(nodes):
     earliest = time.monotonic() + 1
     generation = json.loads(command(nodes[0], "set 0x1 --for 1s --wait all --timeout 15s --json"))["generation"]
-    nodes[2].process.send_signal(signal.SIGSTOP)
+    nodes[2].process.pause()
     try:
         await_end(nodes[:2], f"{generation + 1}.5", earliest)
     finally:
-        nodes[2].process.send_signal(signal.SIGCONT)
+        nodes[2].process.resume()
     await_end(nodes, f"{generation + 1}.5", earliest)
-    until(lambda: all(is_ready(node) and set(node.statuses().values()) == {"alive"} for node in nodes))
+    until(lambda: all(node.is_ready() and set(node.statuses().values()) == {"alive"} for node in nodes))
 
 
 def test_readers_see_the_time_left_and_what_follows(nodes):
@@ -143,7 +139,7 @@ def test_bits_are_changed_and_printed_but_not_while_a_timer_runs(node):
     assert [command(node, f"get --{form}") for form in ("bits", "hex")] == ["1 2 63", "0x8000000000000006"]
     stamp = post(node, "/set/1?for=1h").stamp
     assert node.ask("POST /set/bit-3/on", JSON).problem == (409, "timer_running")
-    complaint(unum("set --bit 3 on", UNUM_ADDR=node.url), 4)
+    complaint(unum("set --bit 3 on", UNUM_ADDR=node.url), REFUSED)
     assert node.stamp() == stamp
     post(node, "/set/5")
 
@@ -161,8 +157,7 @@ def test_a_restart_after_a_stop_goes_on_with_the_time_that_was_left(start, tmp_p
     first = start(*options, name="a").writable()
     post(first, "/set/1?for=1h")
     until(lambda: get(first)["left_ms"] < 3599000)
-    first.process.terminate()
-    assert first.process.wait(PATIENCE) == 0
+    assert first.stop() == 0
     second = start(*options, name="a")
     assert 3500000 < until(lambda: get(second).get("left_ms")) <= 3599000
 
@@ -191,4 +186,4 @@ def test_with_voters_a_condition_includes_the_timer_and_all_see_the_end(voters):
     assert voters["b"].ask("POST /set/2", f'If-Match: "{held.removesuffix(".3600000.0")}"').status == 412
     for target in "/add/1", "/set/bit-3/on":
         assert voters["d"].ask(f"POST {target}", JSON).problem == (409, "timer_running")
-    await_end(voters.values(), *write_timed(voters["b"], 1, 1, "", f'If-Match: "{held}"'))
+    await_end(voters, *write_timed(voters["b"], 1, 1, "", f'If-Match: "{held}"'))

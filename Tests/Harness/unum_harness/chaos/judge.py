@@ -79,9 +79,10 @@ class Written:
 
     def can_be(self, stamp):
         """Whether an honest cluster can have this stamp. The first time that a value is seen settles its generation."""
-        generation, value = stamp
+        # No client sets a timer.
+        generation, value, *timer = stamp
         with self.lock:
-            if stamp == FIRST or value not in self.generations:
+            if stamp == FIRST or timer or value not in self.generations:
                 return stamp == FIRST
             if self.generations[value] is None and 0 < generation <= len(self.generations):
                 self.generations[value] = generation

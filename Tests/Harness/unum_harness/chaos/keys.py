@@ -82,6 +82,6 @@ class Keys:
     def _listens(self, node):
         """Whether the node is ready for SIGHUP, which would end a process that has only just started."""
         try:
-            return queries.ask(self.engine.client_address(node), "/livez")[0] == 200
+            return queries.ask(self.engine.client_address(node), "GET /livez").status == 200
         except queries.Unanswered:
             return False

@@ -1,10 +1,12 @@
-"""A node as its clients see it: four reads, a write and a stream of events, each bounded in time."""
+"""What the judges ask of a node. The node may lie, so a query returns what has the right form, or raises `Unanswered`."""
 
-import http.client
-import json
+import contextlib
+import math
 import re
 import select
 import socket
+
+from unum_harness.client import Client
 
 # A node that is alive answers within milliseconds. On a busy machine one answer in ten thousand takes a second.
 TIMEOUT = 2.0
@@ -14,6 +16,8 @@ WRITE_TIMEOUT = 5.0
 POLL_INTERVAL = 0.05
 # A node replays some ten thousand events a second.
 TRACE_TIMEOUT = 30.0
+# The most bytes of an answer and of a trace: far more than honest ones have, and little enough to hold in memory.
+LONGEST_ANSWER, LONGEST_TRACE = 1 << 20, 1 << 28
 
 
 class Unanswered(Exception):
@@ -28,39 +32,72 @@ class Contradiction(Unanswered):
     """The answer says two things at once, so one of them is invented."""
 
 
-def ask(address, path, method="GET", timeout=TIMEOUT, most=1 << 20, fields=None):
-    """The status, headers and text of an answer, which is cut off after `most` bytes."""
-    connection = http.client.HTTPConnection(*address, timeout=timeout)
+class _BoundedSocket(socket.socket):
+    """A socket that fails after `most` bytes, or once `stays()` is false."""
+
+    def __init__(self, most=math.inf, stays=None):
+        super().__init__()
+        self.left, self.stays = most, stays
+
+    def recv_into(self, buffer):
+        while self.stays:
+            if not self.stays():
+                raise ConnectionAbortedError("the client has moved on")
+            if select.select([self], [], [], POLL_INTERVAL)[0]:
+                break
+        count = super().recv_into(buffer)
+        self.left -= count
+        if self.left < 0:
+            raise ValueError("the answer is too long")
+        return count
+
+
+@contextlib.contextmanager
+def _distrusting(what):
+    """Blames the node for any error while its answer is read or parsed."""
     try:
-        connection.request(method, path, headers={"Connection": "close", **(fields or {})})
-        answer = connection.getresponse()
-        return answer.status, answer.headers, answer.read(most).decode("utf-8", "replace")
-    except (OSError, http.client.HTTPException) as error:
-        raise Unanswered(f"{method} {path}: {error!r}") from error
-    finally:
-        connection.close()
+        yield
+    except OSError as error:
+        raise Unanswered(f"{what}: {error!r}") from error
+    except Exception as error:
+        raise Refused(f"{what}: {error!r:.200}") from error
 
 
-def tag(headers):
+def ask(address, line, *fields, within=TIMEOUT, most=LONGEST_ANSWER):
+    """The answer to a request such as "GET /livez"."""
+    with _distrusting(line):
+        return Client(address, lambda: _BoundedSocket(most)).ask(line, "Connection: close", *fields, within=within)
+
+
+def tag(answer):
     """The stamp in an answer's ETag, as (generation, value) or (generation, value, milliseconds, then); None without one."""
-    found = re.fullmatch(r'"(\d+)\.(-?\d+)(?:\.(\d+)\.(-?\d+))?"', headers.get("ETag", ""))
-    return found and tuple(int(part) for part in found.groups() if part)
+    return re.fullmatch(r'"\d{1,20}\.-?\d{1,20}(\.\d{1,20}\.-?\d{1,20})?"', answer.fields.get("etag", "")) and answer.numbers
 
 
-def _read(address, path, parse, **how):
-    """What `parse` makes of the headers and the text of a 200."""
-    status, headers, text = ask(address, path, **how)
-    try:
-        if status == 200:
-            return parse(headers, text)
-    except (ValueError, KeyError, TypeError):
-        pass
-    raise Refused(f"{path} answered {status}, {headers.get('ETag')}, {text[:80]!r}")
+def summary(answer):
+    return f"{answer.status}, {answer.fields.get('etag')}, {answer.text[:80]!r}"
+
+
+def _read(address, line, parse, **limits):
+    """What `parse` makes of a 200."""
+    answer = ask(address, line, **limits)
+    said = f"{line} answered {summary(answer)}"
+    if answer.status != 200:
+        raise Refused(said)
+    with _distrusting(said):
+        return parse(answer)
+
+
+def _typed(record, **types):
+    """These entries of a JSON object, which must have these types."""
+    if wrong := [key for key, kind in types.items() if not isinstance(record[key], kind)]:
+        raise TypeError(f"{wrong[0]} has the wrong type")
+    return {key: record[key] for key in types}
 
 
 def stamp(address):
     """The stamp that a node holds."""
-    held, text = _read(address, "/get", lambda headers, text: (tuple(tag(headers)), text))
+    held, text = _read(address, "GET /get", lambda answer: (tuple(tag(answer)), answer.text))
     if text.strip() != str(held[1]):
         raise Contradiction(f"/get answered {'.'.join(map(str, held))} in its ETag, and {text[:80]!r}")
     return held
@@ -68,44 +105,30 @@ def stamp(address):
 
 def members(address):
     """The members that a node knows, as a list of dictionaries that have an address, a status and a stamp."""
-    keys = "address", "status", "generation", "value"
-    return _read(address, "/members?format=json", lambda _, text: [{key: it[key] for key in keys} for it in json.loads(text)["members"]])
+    return _read(address, "GET /members?format=json", lambda answer: [
+        _typed(member, address=str, status=str, generation=int | None, value=int | None) for member in answer.json["members"]])
 
 
 def watch(address, seen, stays):
-    """The stamps that a node sends to a watcher that has seen `seen`, until the stream ends or the watcher moves on.
-
-    `http.client` cannot continue to read after a timeout, so this function reads the socket itself.
-    """
-    request = f"GET /watch HTTP/1.1\r\nHost: {address[0]}\r\nConnection: close\r\nLast-Event-ID: {seen[0]}.{seen[1]}\r\n\r\n"
-    rest, is_answered = b"", False
+    """The stamps that a node sends to a watcher that has seen `seen`, until the stream ends or the watcher moves on."""
+    client = Client(address, lambda: _BoundedSocket(stays=stays))
     try:
-        with socket.create_connection(address, TIMEOUT) as stream:
-            stream.sendall(request.encode())
-            while stays():
-                if not select.select([stream], [], [], POLL_INTERVAL)[0]:
-                    continue
-                if not (piece := stream.recv(1 << 16)):
-                    break
-                # A stream may stay without an event, so only its status tells it from a refusal.
-                is_answered = is_answered or bool(re.match(rb"HTTP/1\.[01] 200 ", rest + piece))
-                # The head of the answer, the sizes of chunks and heartbeats are lines that we skip.
-                *events, rest = (rest + piece).split(b"\n\n")
+        with _distrusting("GET /watch"):
+            events = client.watch("", f"Last-Event-ID: {seen[0]}.{seen[1]}", within=TIMEOUT)
+            with contextlib.suppress(ConnectionError):
                 for event in events:
-                    if identity := re.search(rb"^id: (\d+)\.(-?\d+)$", event, re.MULTILINE):
+                    if identity := re.fullmatch(r"(\d+)\.(-?\d+)", event.get("id", "")):
                         yield int(identity[1]), int(identity[2])
-    except OSError as error:
-        raise Unanswered(f"GET /watch: {error!r}") from error
-    if not is_answered:
-        raise Refused(f"/watch sent no stream, but {rest[:80]!r}")
+    finally:
+        client.disconnect()
 
 
 def write(address, value):
     """Writes a value and returns the stamp that it was given."""
-    return _read(address, f"/set/{value}?format=json", lambda _, text: tuple(int(json.loads(text)[key]) for key in ("generation", "value")),
-                 method="POST", timeout=WRITE_TIMEOUT)
+    parse = lambda answer: (int(answer.json["generation"]), int(answer.json["value"]))
+    return _read(address, f"POST /set/{value}?format=json", parse, within=WRITE_TIMEOUT)
 
 
 def trace(address):
     """What a node did in the last ten minutes, or as long as it remembers."""
-    return _read(address, "/trace?last=600s", lambda _, text: text, timeout=TRACE_TIMEOUT, most=1 << 28)
+    return _read(address, "GET /trace?last=600s", lambda answer: answer.text, within=TRACE_TIMEOUT, most=LONGEST_TRACE)

@@ -4,17 +4,18 @@ import operator
 import random
 import re
 import shutil
+import subprocess
 import time
 import traceback
 
 from unum_harness.chaos import plan, queries
-from unum_harness.chaos.engines.base import EngineError
 from unum_harness.chaos.faults import Faults
 from unum_harness.chaos.judge import FIRST, Judge
 from unum_harness.chaos.keys import Keys
 from unum_harness.chaos.report import Report
 from unum_harness.chaos.truth import CHANGING, DOWN, UP, Truth
 from unum_harness.chaos.watch import Watch
+from unum_harness.commands import CommandError
 
 # Words that a process prints only when it crashes.
 CRASH = re.compile(
@@ -55,8 +56,8 @@ class Run:
             self.go()
             self._check_logs()
             self._check_coverage()
-        except EngineError as error:
-            self.report.failure(str(error))
+        except (CommandError, OSError, subprocess.TimeoutExpired) as error:
+            self.report.failure(" ".join(str(error).split()))
         except Exception as error:
             traceback.print_exc()
             self.report.failure(f"an error in the script itself: {error!r}")
@@ -224,7 +225,7 @@ class Run:
             for node in range(self.engine.count):
                 address = self.engine.client_address(node)
                 alive = {it["address"] for it in queries.members(address) if it["status"] == "alive"}
-                if not wanted <= alive or queries.ask(address, "/readyz")[0] != 200:
+                if not wanted <= alive or queries.ask(address, "GET /readyz").status != 200:
                     return False
         except queries.Unanswered:
             return False
@@ -260,14 +261,13 @@ class Run:
 
     def keep_evidence(self):
         """Leaves each node's log and trace in the directory."""
-        for node in range(self.engine.count):
-            if not (path := self.engine.path(node, "log")).exists():
-                path.write_text(self.engine.logs(node))
+        for node in range(len(self.engine.nodes)):
+            self.engine.path(node, "log").write_text(self.engine.logs(node))
         self._keep_traces()
 
     def _keep_traces(self):
         """What each node did lately, by its own replay."""
-        for node in range(self.engine.count):
+        for node in range(len(self.engine.nodes)):
             try:
                 if not (path := self.engine.path(node, "trace")).exists():
                     path.write_text(queries.trace(self.engine.client_address(node)))
@@ -278,4 +278,3 @@ class Run:
         self.report.file.close()
         if not keep:
             shutil.rmtree(self.directory, ignore_errors=True)
-

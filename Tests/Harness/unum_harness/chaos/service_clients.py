@@ -16,7 +16,7 @@ from unum_harness.chaos.run import CRASH
 from unum_harness.chaos.truth import UP, Truth
 from unum_harness.chaos.watch import Watch
 from unum_harness.hosts.kubernetes import NODES, PATIENCE
-from unum_harness.hosts.loopback import until
+from unum_harness.waiting import until
 
 BOUNDS = Bounds()
 # Half of the requests of `deploy/chaos`, which are some six writes a second: Kubernetes needs the processors too.

@@ -150,16 +150,19 @@ class Clients:
 
     def _exchange(self, node, kind, expected, argument):
         """The outcome, and the stamp if the answer has it."""
-        path, method = _path(kind, argument), "GET" if kind in (READ, PLAIN_READ) else "POST"
-        fields = expected and {"If-Match": f'"{".".join(map(str, expected))}"'}
+        line = f"{'GET' if kind in (READ, PLAIN_READ) else 'POST'} {_path(kind, argument)}"
+        condition = expected and f'If-Match: "{".".join(map(str, expected))}"'
         try:
-            status, headers, text = queries.ask(self.engine.client_address(node), path, method, queries.WRITE_TIMEOUT, fields=fields)
+            answer = queries.ask(self.engine.client_address(node), line, condition, within=queries.WRITE_TIMEOUT)
+        except queries.Refused as error:
+            self.report.violation("refused", f"n{node + 1} gave a malformed answer to {error}")
+            return UNKNOWN, None
         except queries.Unanswered as error:
             return NOT_APPLIED if isinstance(error.__cause__, ConnectionRefusedError) else UNKNOWN, None
+        status, tag = answer.status, queries.tag(answer)
         if status in (503, 504):
             return NOT_APPLIED if status == 503 else UNKNOWN, None
-        tag = queries.tag(headers)
-        said = f"n{node + 1} answered {method} {path} with {status}, {headers.get('ETag')}, {text[:80]!r}"
+        said = f"n{node + 1} answered {line} with {queries.summary(answer)}"
         if not tag or status not in (200, 412 if expected else 409 if kind in (ADD, BIT) and has_timer(tag) else 200):
             self.report.violation("refused", said)
             return UNKNOWN, None

@@ -69,9 +69,9 @@ class Watch:
                 stamp = error
             try:
                 members = queries.members(address)
-                live, _, _ = queries.ask(address, "/livez")
-                ready, _, why = queries.ask(address, "/readyz")
-                observation = Observation(node, states, required, stamp, members, live, ready, why.strip())
+                live = queries.ask(address, "GET /livez").status
+                ready, why = queries.ask(address, "GET /readyz").brief
+                observation = Observation(node, states, required, stamp, members, live, ready, why)
             except queries.Unanswered as error:
                 observation = Observation(node, states, required, stamp, failure=error)
             self.judge.observe(observation, time.monotonic())

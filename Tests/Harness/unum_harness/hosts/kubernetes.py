@@ -13,12 +13,14 @@ import pathlib
 import re
 import secrets
 import shutil
-import subprocess
 
 import yaml
 
-from conftest import Network, enter
-from unum_harness.hosts.loopback import ROOT, run, until
+from unum_harness.commands import run
+from unum_harness.hosts.namespaces import enter
+from unum_harness.processes import Sandbox
+from unum_harness.project import ROOT
+from unum_harness.waiting import until
 
 KUBECONFIG, IMAGE = os.environ.get("UNUM_TEST_KUBECONFIG"), os.environ.get("UNUM_TEST_IMAGE")
 NODES = "--selector app.kubernetes.io/name=unum"
@@ -31,7 +33,7 @@ class Namespace:
 
     def __init__(self, directory):
         self.name, self.directory = f"unum-test-{secrets.token_hex(4)}", directory
-        self.background, self.client = Network(directory), None
+        self.background, self.client = Sandbox(directory), None
         self.variables = {
             "PATH": f"{directory}:{os.environ['PATH']}", "KUBECONFIG": str(directory / "kubeconfig"),
             "KUBECACHEDIR": str(directory / "cache")}
@@ -62,9 +64,7 @@ class Namespace:
 
     def delete(self):
         """Prints what explains a failure first."""
-        for process in self.background.processes:
-            process.kill()
-            process.wait()
+        self.background.__exit__()
         if self.client:
             self.client.shutdown()
         print(self.run(f"kubectl get pods,pvc -o wide; kubectl events --types Warning; kubectl logs {NODES} --prefix --tail 30 || true"))
@@ -88,9 +88,7 @@ class Namespace:
     def start(self, line):
         """Runs a command until the test ends, and returns a function that gives its output so far."""
         file = self.directory / f"output{len(self.background.processes)}"
-        with file.open("w") as output:
-            self.background.spawn(["bash", "-c", f"exec {line}"], self.variables, stdout=output, stderr=subprocess.STDOUT)
-        return file.read_text
+        return self.background.spawn(["bash", "-c", f"exec {line}"], self.variables, log=file).output
 
     def as_client(self, function, *arguments):
         """Calls the function in the network of the pod `client`. Threads that it starts stay there."""

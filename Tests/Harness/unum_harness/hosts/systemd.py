@@ -4,31 +4,37 @@ import contextlib
 import os
 import pathlib
 import subprocess
+import unittest
 
-import pytest
-
-from conftest import Host
-from unum_harness.hosts.loopback import ENVIRONMENT, ROOT, run, until
+from unum_harness.client import Client
+from unum_harness.commands import run
+from unum_harness.hosts.namespaces import Host
+from unum_harness.project import ENVIRONMENT
+from unum_harness.waiting import until
 
 NAMESPACES = ["--mount", "--pid", "--uts", "--ipc", "--net", "--cgroup"]
 ROOTS_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-class Machine:
-    """The system whose files are in a directory, on a host of the network. The host keeps its changed files between boots."""
+class Machine(Client):
+    """The system whose files are in a directory, on a host of the network. The host keeps its changed files between boots.
+
+    Requests go to the node of unum.service.
+    """
 
     def __init__(self, host, system, group):
+        super().__init__(("127.0.0.1", 8080), host.socket)
         self.host, self.system, self.group = host, system, group
-        (work := host.network.directory / f"{host.name}.boot").mkdir()
+        (work := host.sandbox.directory / f"{host.name}.boot").mkdir()
         # The upper layer of an overlay must not be on an overlay, as it would be if this machine is a container.
         host.run(f"mount -t tmpfs tmpfs {work}; cd {work}; mkdir upper work root")
         self.work, self.process, self.enter = work, None, None
 
     def boot(self):
         own = [kind for kind in NAMESPACES if kind != "--net"]
-        self.process = self.host.network.spawn([
+        self.process = self.host.sandbox.spawn([
             "sh", "-c", f'echo $$ > {self.group}/cgroup.procs && exec "$@"', "-", *self.host.enter, "unshare", *own, "--kill-child",
-            ROOT / "Tests/Harness/unum_harness/hosts/boot_systemd", self.work, self.system])
+            pathlib.Path(__file__).with_name("boot_systemd"), self.work, self.system])
         children = pathlib.Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children")
         systemd = until(lambda: self.process.poll() is not None or children.read_text().strip())
         self.enter = ["nsenter", "--target", str(systemd), *NAMESPACES, "env", f"PATH={ROOTS_PATH}", "bash", "-ec"]
@@ -55,10 +61,6 @@ class Machine:
         """A property of the unit."""
         return self.run(f"systemctl show unum --property {name} --value")
 
-    def ask(self, path, options=""):
-        """The text of an answer, and its status behind it."""
-        return " ".join(self.run(f"curl -sm 20 -w ' %{{http_code}}' {options} localhost:8080{path} || true").split())
-
     def journal(self, options=""):
         return self.run(f"journalctl --sync; journalctl --no-pager --quiet --output cat --unit 'unum*' {options}")
 
@@ -83,7 +85,7 @@ def booted(network, system, address=None):
     """Boots the system whose files are in this directory. Without an address, it has only loopback."""
     mounted = run("findmnt --noheadings --first-only --types cgroup2 --output TARGET || true")
     if not mounted or not os.access(mounted, os.W_OK):
-        pytest.skip("systemd needs root, and control groups that can be changed")
+        raise unittest.SkipTest("systemd needs root, and control groups that can be changed")
     host = network.host(address) if address else Host(network, "machine")
     # A new control group, because systemd takes the one that it starts in for the whole tree.
     (group := pathlib.Path(mounted, f"unum-test-{os.getpid()}-{host.name}")).mkdir(exist_ok=True)
@@ -93,7 +95,7 @@ def booted(network, system, address=None):
         # If even this does not start, the fault is not in our unit.
         if not machine.can("systemd-run --property Type=oneshot -p DynamicUser=yes -p PrivateUsers=yes -p PrivateDevices=yes "
                            "-p ProcSubset=pid -p ProtectSystem=strict -p SystemCallFilter=@system-service /bin/true"):
-            pytest.skip("systemd cannot run a confined unit on this machine")
+            raise unittest.SkipTest("systemd cannot run a confined unit on this machine")
         yield machine
     finally:
         if machine.can("true"):

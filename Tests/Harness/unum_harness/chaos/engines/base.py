@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import sys
 
+from unum_harness.commands import run, write_secret
 from unum_harness.tools import clock
 
 UDP_PORT, HTTP_PORT = 7946, 8080
@@ -26,23 +27,6 @@ LOSE = "-j NFQUEUE --queue-num 8"
 DRAIN_SECONDS = 1
 # Docker's default. A node drains, and then takes at most five seconds to leave.
 STOP_SECONDS = 10
-# Every command is local. A minute is long even on the busiest machine.
-COMMAND_TIMEOUT = 60
-
-
-class EngineError(Exception):
-    """The engine did not do what it was told. The nodes are not to blame."""
-
-
-def command(*words, check=True, stdin=None):
-    """Runs a command and returns what it printed."""
-    try:
-        done = subprocess.run(words, input=stdin, capture_output=True, text=True, timeout=COMMAND_TIMEOUT)
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise EngineError(f"{' '.join(words)}: {error}") from error
-    if check and done.returncode != 0:
-        raise EngineError(f"{' '.join(words)}: status {done.returncode}: {(done.stderr or done.stdout).strip()}")
-    return done.stdout
 
 
 class Engine:
@@ -50,7 +34,7 @@ class Engine:
 
     Each engine adds in its own way:
 
-        up(), down()            makes networks and hosts and starts all nodes; removes all that, at any time and more than once
+        up(), down()            makes networks and hosts and starts all nodes; removes all that, even if `up` failed
         start(node)             starts a node whose process has ended
         kill(*nodes)            ends the processes, all at the same moment
         stop(node)              asks the process to end, and waits for it
@@ -77,6 +61,8 @@ class Engine:
         # Whether each node has a file of keys, with which it encrypts its datagrams.
         self.encrypts = encrypts
         self.gossip = ipaddress.ip_network("10.77.0.0/24")
+        # The nodes that `up` has made so far.
+        self.nodes = []
         self.delays = {}
         self.broken = set()
         # The clock error, in seconds, of each node that starts from now on.
@@ -111,16 +97,13 @@ class Engine:
         """Replaces the key file atomically, because the node may start at any moment and must not read half of it."""
         directory = self.path(node, "keys")
         directory.mkdir(exist_ok=True)
-        path = directory / "new"
-        # A node refuses a file that everybody may read.
-        path.touch(0o600)
-        path.write_text("".join(f"{key}\n" for key in keys))
+        path = write_secret(directory / "new", "".join(f"{key}\n" for key in keys))
         if self.user is not None:
             try:
                 for mine in (directory, path):
                     os.chown(mine, self.user, self.user)
             except PermissionError as error:
-                raise EngineError("the containers' user must own their keys, and only root can see to that") from error
+                raise PermissionError("the containers' user must own their keys, and only root can see to that") from error
         path.replace(directory / KEYS)
 
     # Faults of the network and the clock: the same for all engines, made with the tools of Linux.
@@ -184,7 +167,7 @@ class Engine:
     def _filter(self, node, rules):
         """Replaces the rules of the node's own firewall with these."""
         table = "\n".join(["*filter", ":INPUT ACCEPT", ":OUTPUT ACCEPT", *rules, "COMMIT", ""])
-        command(*self.inside(node), "iptables-restore", stdin=table)
+        run([*self.inside(node), "iptables-restore"], input=table)
 
     def end_delay(self, node):
         """Ends the process that holds packets back, if there is one."""
