@@ -60,7 +60,7 @@ def detect(nodes, death=logged_death, vanish=False):
 
 
 def restarts(nodes):
-    """Milliseconds from the start of the last node's process to the first 200 of /readyz, with the few that `setpriv` and `nsenter` take."""
+    """Milliseconds from the start of the last node's process to the first 200 of /readyz, including `setpriv` and `nsenter`."""
     *others, node = nodes
     for _ in range(STARTS):
         node.kill()
