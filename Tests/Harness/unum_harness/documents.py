@@ -25,7 +25,7 @@ STARTS_NODES = r"unum (local|serve|--(?!version|help))"
 # What differs from run to run: times of day, free ports, incarnations and names of keys, and measured times.
 VARYING = (
     r"\d{4}-\d\d-\d\dT[\d:.]+Z|(?<=\d:)\d{5}\b|(?<!Hash )\b[0-9a-f]{16}\b"
-    r'|[\d.]+ ms(?= current)|(?<="waited_ms":)[\d.]+|(?<=Speed )\d+')
+    r'|[\d.]+ ms(?= current)|(?<="waited_ms":)[\d.]+|(?<=Speed )[\d.]+')
 
 
 @dataclasses.dataclass

@@ -160,8 +160,8 @@ def test_the_guide_has_every_metric_and_reason_for_a_drop(start):
 def test_documents_alerts_and_the_dashboard_use_only_those_metrics():
     for path in [*DOCUMENTS, ROOT / "deploy/monitoring/alerts.yaml", ROOT / "deploy/monitoring/dashboard.json"]:
         used = set(re.findall(r"\b(unum_[a-z]\w+?)(?:_bucket|_sum|_count)?\b", path.read_text()))
-        # `unum_cluster` is a label.
-        assert used - {"unum_cluster"} <= listed("Monitoring.md", "metric"), path
+        # `unum_cluster` is a label, and `unum_harness` the package of these tests.
+        assert used - {"unum_cluster", "unum_harness"} <= listed("Monitoring.md", "metric"), path
 
 
 def test_the_program_says_what_troubleshooting_quotes():
