@@ -66,7 +66,7 @@ def _distrusting(what):
 def ask(address, line, *fields, within=TIMEOUT, most=LONGEST_ANSWER):
     """The answer to a request such as "GET /livez"."""
     with _distrusting(line):
-        return Client(address, lambda: _BoundedSocket(most)).ask(line, "Connection: close", *fields, within=within)
+        return Client(address, lambda: _BoundedSocket(most)).ask(line, "Connection: close", *fields, within=within, host=address[0])
 
 
 def tag(answer):
