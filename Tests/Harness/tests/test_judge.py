@@ -297,6 +297,10 @@ class TestJudge:
     def ask(self, now, ready=200, members=()):
         self.judge.observe(Observation(0, self.truth.view(), None, ready=ready, members=members), now)
 
+    def test_no_honest_stamp_has_a_timer(self):
+        self.judge.written.attempt(7)
+        assert [self.judge.written.can_be(stamp) for stamp in [(1, 7, 1000, 0), (1, 7)]] == [False, True]
+
     def test_only_what_outlasts_its_bound_was_checked(self):
         self.truth.change(1, UP, 0.0, new_process=True)
         self.ask(Bounds().members - 0.1, members=[self.PEER])

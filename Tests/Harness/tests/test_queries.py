@@ -37,3 +37,10 @@ def test_a_malformed_answer_is_a_refusal(answer):
     assert members_from(OK + MEMBERS)[0]["value"] == 7
     with pytest.raises(queries.Refused):
         members_from(answer)
+
+
+@pytest.mark.parametrize("answer", [OK + b"Content-Length: 999\r\n" + MEMBERS, OK + b"Date: Mon"], ids=["in the body", "in the head"])
+def test_an_answer_that_is_cut_short_is_no_answer(answer):
+    with pytest.raises(queries.Unanswered) as error:
+        members_from(answer)
+    assert error.type is queries.Unanswered

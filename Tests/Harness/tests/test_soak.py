@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from unum_harness.chaos.growth import DESCRIPTORS, LEAST_RISE, MEMORY, keeps_growing
+from unum_harness.chaos.growth import DESCRIPTORS, LEAST_RISE, MEMORY, WAKEUPS, keeps_growing
 from unum_harness.chaos.report import BROKEN
 from unum_harness.commands import run, tool
 from unum_harness.project import PROGRAM, ROOT
@@ -27,6 +27,10 @@ def test_only_a_rise_that_goes_on_is_growth(samples, grows):
 
 def test_a_longer_run_finds_a_slower_leak():
     assert [keeps_growing(MEMORY, range(cycles)) for cycles in (20, 2000)] == [False, True]
+
+
+def test_wakeups_may_drift_with_the_load_but_not_pile_up():
+    assert [keeps_growing(WAKEUPS, [20 + step * cycle for cycle in range(12)]) for step in (1, 4)] == [False, True]
 
 
 def test_a_buffer_may_fill_up_to_its_allowance():

@@ -90,3 +90,15 @@ def test_a_node_warns_when_a_lost_members_address_brings_in_another_cluster(netw
     until(network.host("10.0.0.3/24").start("--join", "10.0.0.3").is_ready)
     lost.host.start("--join", "10.0.0.3")
     until(lambda: "Possibly merged with another cluster: a node answers at 10.0.0.2:7946" in first.log())
+
+
+def test_a_partition_of_the_harness_drops_datagrams_each_way_until_it_heals(network):
+    one, two = network.cluster(2)
+    for sender, receiver in (one, two), (two, one):
+        with sender.host.socket(kind=socket.SOCK_DGRAM) as out, receiver.host.socket(kind=socket.SOCK_DGRAM) as into:
+            into.bind((receiver.address, 0))
+            network.partition([one], [two])
+            out.sendto(b"during", into.getsockname())
+            network.heal()
+            out.sendto(b"after", into.getsockname())
+            assert into.recv(16) == b"after"
