@@ -8,10 +8,9 @@ import pytest
 from unum_harness.certificates import Certificate
 from unum_harness.client import JSON
 from unum_harness.commands import WRONG_DISK, complaint, run, unum, write_secret
+from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import PATIENCE, until
-
-ANYWHERE = "--bind 127.0.0.1:0 --http 127.0.0.1:0"
 
 
 def test_a_node_that_waits_for_the_value_shows_none_until_it_has_it(start):
@@ -66,7 +65,7 @@ def test_a_directory_takes_another_cluster_only_without_a_write_and_members(star
     data = ["--data", tmp_path / "my data"]
     start(*data).kill()
     start(*data, "--cluster", "old").writable().kill()
-    message = complaint(unum([*ANYWHERE.split(), *data, "--cluster", "new"]), WRONG_DISK)
+    message = complaint(unum([*ANY_PORTS.split(), *data, "--cluster", "new"]), WRONG_DISK)
     assert "the name old" in message and "the name new" in message
     run(message.partition(" run ")[2])
     node = start(*data, "--cluster", "new")
@@ -74,12 +73,12 @@ def test_a_directory_takes_another_cluster_only_without_a_write_and_members(star
     start("--cluster", "new", "--join", node.address)
     until((tmp_path / "my data/members").exists)
     node.kill()
-    complaint(unum([*ANYWHERE.split(), *data]), WRONG_DISK)
+    complaint(unum([*ANY_PORTS.split(), *data]), WRONG_DISK)
 
 
 def test_a_voters_directory_is_refused_under_a_name_that_does_not_vote(start):
     (voter := start("--voters", "a", name="a", disk=True).writable()).kill()
-    message = complaint(unum(f"{ANYWHERE} --voters a --name a.example --data {voter.directory}/data"), WRONG_DISK)
+    message = complaint(unum(f"{ANY_PORTS} --voters a --name a.example --data {voter.directory}/data"), WRONG_DISK)
     assert "holds the votes of a," in message and "--name" in message
 
 
@@ -88,7 +87,7 @@ def test_no_file_of_the_data_directory_is_opened_through_a_link(spawn, tmp_path,
     (other := tmp_path / "other").write_text("precious")
     (tmp_path / "data").mkdir()
     (tmp_path / "data" / name).symlink_to(other)
-    node = spawn(f"{ANYWHERE} --data {tmp_path}/data")
+    node = spawn(f"{ANY_PORTS} --data {tmp_path}/data")
     until(lambda: ("HTTP" if name.endswith(".new") else "it is a symbolic link") in node.output())
     assert other.read_text() == "precious"
 
