@@ -99,7 +99,8 @@ let package = Package(
     .target(
       name: "UnumHTTP",
       dependencies: [
-        "Unum", "UnumCore", "UnumText", crypto, httpTypes, lifecycle, locks, logging, nio, nioHTTP, nioPosix, nioSSL,
+        "Unum", "UnumCore", "UnumFiles", "UnumText", crypto, httpTypes, lifecycle, locks, logging, nio, nioHTTP,
+        nioPosix, nioSSL,
       ],
       exclude: ["Reports/Page/page.png"],
       resources: [
@@ -110,7 +111,7 @@ let package = Package(
       swiftSettings: strict),
     .target(
       name: "UnumHummingbird",
-      dependencies: ["Unum", "UnumHTTP", httpTypes, hummingbird, lifecycle, locks, nio, nioHTTP],
+      dependencies: ["Unum", "UnumFiles", "UnumHTTP", httpTypes, hummingbird, lifecycle, locks, nio, nioHTTP],
       swiftSettings: strict),
     .target(
       name: "UnumClient",

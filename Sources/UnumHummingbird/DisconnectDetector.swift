@@ -8,6 +8,7 @@ import Hummingbird
 import NIOConcurrencyHelpers
 import ServiceLifecycle
 import Unum
+import UnumFiles
 import UnumHTTP
 
 struct DisconnectDetector: Sendable {
@@ -32,19 +33,19 @@ struct DisconnectDetector: Sendable {
   private func endWaitsAtStop() async throws {
     try await gracefulShutdown()
     client.watchCancellation.cancel()
-    try await Task.sleep(for: HTTPLimits.finishingTime)
+    try await CancellableTimer.sleep(for: HTTPLimits.finishingTime)
     client.endAllWaits()
   }
 
   private func detect() async throws {
-    repeat { try await Task.sleep(for: DisconnectDetector.delay) } while !client.isWaiting
+    repeat { try await CancellableTimer.sleep(for: DisconnectDetector.delay) } while !client.isWaiting
     guard hasConnection else { return }
     hasBegun.withLockedValue { $0 = true }
     try await request.body.consumeWithInboundCloseHandler(
       { body in
         // Hummingbird sees the close only after the body.
         for try await _ in body {}
-        while true { try await Task.sleep(for: WaitTime.longest) }
+        while true { try await CancellableTimer.sleep(for: WaitTime.longest) }
       }, onInboundClosed: client.watchCancellation.cancel)
   }
 

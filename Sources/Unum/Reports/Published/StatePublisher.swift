@@ -7,6 +7,7 @@
 import NIOConcurrencyHelpers
 import ServiceLifecycle
 import UnumCore
+import UnumFiles
 
 /// The kinds of change that somebody can wait for.
 package struct ChangeKinds: OptionSet, Sendable {
@@ -125,7 +126,7 @@ package final class ChangeSubscription {
   /// Waits until the condition holds; returns false if the time is up, or the changes end first.
   package func wait(atMost time: Duration, until condition: () -> Bool) async -> Bool {
     await withTaskGroup(of: Void.self) { tasks in
-      tasks.addTask { [wakeup] in if (try? await Task.sleep(for: time)) != nil { wakeup.finish() } }
+      tasks.addTask { [wakeup] in if (try? await CancellableTimer.sleep(for: time)) != nil { wakeup.finish() } }
       defer { tasks.cancelAll() }
       while await next() { if condition() { return true } }
       return false

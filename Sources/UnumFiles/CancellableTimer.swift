@@ -1,0 +1,21 @@
+// A sleep for waits that usually end early.
+//
+// A cancelled `Task.sleep` returns at once, but its timer stays queued until it is due, and keeps the task's memory:
+// some 700 bytes. Rejected: a timer of NIO, whose loop searches all of its timers to cancel one.
+
+import Dispatch
+
+package enum CancellableTimer {
+  /// Sleeps as `Task.sleep` does, but leaves nothing behind when the task is cancelled. Time in which the machine is
+  /// suspended does not count.
+  package static func sleep(for time: Duration) async throws(CancellationError) {
+    let (ticks, continuation) = AsyncStream.makeStream(of: Void.self)
+    let timer = DispatchSource.makeTimerSource()
+    timer.setEventHandler { continuation.finish() }
+    timer.schedule(deadline: .now() + time / .seconds(1))
+    timer.activate()
+    defer { timer.cancel() }
+    for await _ in ticks {}
+    if Task.isCancelled { throw CancellationError() }
+  }
+}
