@@ -136,11 +136,12 @@ extension UnumNode {
     current.timer == nil ? nil : agent?.core.withLockedValue { $0.node?.timeLeft(at: .system) }
   }
 
-  /// The current stamp, and then the newest after each change. A slow reader skips those in between.
+  /// The current stamp, and then the newest after each change. A slow reader skips those in between. There is no first
+  /// stamp while the node ``lacksValue``.
   ///
   /// The sequence ends with the node, or as soon as the reading service is told to stop. A service group stops its
   /// services from last to first, so list those that read this after the node.
-  public var updates: Updates<Stamp> { Updates(of: .value, in: published) { $0.stamp } }
+  public var updates: Updates<Stamp> { Updates(of: [.value, .readiness], in: published) { [self] _ in knownStamp } }
 
   /// Whether the node's value can be trusted now.
   public var readiness: Readiness { Readiness(published.readiness) }
@@ -232,6 +233,12 @@ extension UnumNode {
 
   /// Whether the node serves clients, or did when its stop began. It goes on gossiping while it drains.
   package var knowsValue: Bool { published.knowsValue }
+
+  /// ``current``; nil while the node ``lacksValue``.
+  package var knownStamp: Stamp? {
+    let stamp = current
+    return lacksValue(holding: stamp) ? nil : stamp
+  }
 
   /// Whether a stamp read from ``current`` is only the initial value (``lacksValue``). Takes no lock after a write.
   package func lacksValue(holding stamp: Stamp) -> Bool {

@@ -4,9 +4,10 @@
 public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
   private let topic: ChangeKinds
   private let published: StatePublisher
-  private let read: @Sendable (StatePublisher) -> Element
+  /// Reads the current element; nil while there is none yet.
+  private let read: @Sendable (StatePublisher) -> Element?
 
-  init(of topic: ChangeKinds, in published: StatePublisher, _ read: @escaping @Sendable (StatePublisher) -> Element) {
+  init(of topic: ChangeKinds, in published: StatePublisher, _ read: @escaping @Sendable (StatePublisher) -> Element?) {
     self.topic = topic
     self.published = published
     self.read = read
@@ -24,8 +25,7 @@ public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
     /// The newest element, once it differs from the last; nil at a graceful shutdown, the node's end or cancellation.
     public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> Element? {
       while await changes.nextUntilShutdown() {
-        let now = sequence.read(sequence.published)
-        guard now != last else { continue }
+        guard let now = sequence.read(sequence.published), now != last else { continue }
         last = now
         return now
       }
