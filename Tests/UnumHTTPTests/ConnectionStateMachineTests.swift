@@ -111,7 +111,7 @@ extension ConnectionStateMachine.Event {
     "idle": [
       "": "idle", "received": "decode 3, receiving", "readCompleted": "read, idle",
       "inputClosed": "endWatch, flush, flushing", "stopping": "endWatch, idle",
-      "finishing": "endWatch, flush, flushing", "swept": "close, closed", "aborted": "close, closed",
+      "finishing": "endWatch, idle", "swept": "close, closed", "aborted": "close, closed",
     ],
     "receiving": [
       "": "receiving", "received": "decode 3, receiving", "readCompleted": "read, receiving",

@@ -19,7 +19,7 @@ enum ServerPhase: Comparable, CaseIterable {
   case draining
   /// Streams and long polls end, and no new connection is made.
   case stopping
-  /// Requests that were on their way have arrived, so the listeners and the idle connections close.
+  /// Requests that were on their way have arrived, so the listeners close, and idle connections that had an answer.
   case finishing
 }
 
@@ -240,7 +240,8 @@ struct ConnectionStateMachine {
       }
       if backlog.readableBytes > 0 { enter(.receiving(RequestFramer()), at: sweep) }
       return nextAction(at: sweep)
-    case .idle: return input == .closed || server == .finishing ? flush(at: sweep) : read()
+    // A new connection's request is on its way, perhaps behind a TLS handshake, and a client cannot repeat a write.
+    case .idle(let isNew): return input == .closed || server == .finishing && !isNew ? flush(at: sweep) : read()
     case .receiving(let framer): return receive(framer, at: sweep)
     case .answered: return flush(at: sweep)
     // While a response is pending we read only to notice that the client has gone.
