@@ -154,7 +154,7 @@ let package = Package(
       name: "UnumHTTPTests",
       dependencies: [
         "TestHelpers", "Unum", "UnumCore", "UnumHTTP", "UnumHummingbird", "UnumText", hummingbird,
-        hummingbirdTesting, httpTypes, lifecycle, locks, logging, nio, nioPosix,
+        hummingbirdTesting, httpTypes, lifecycle, locks, logging, nio, nioEmbedded, nioPosix,
       ],
       swiftSettings: strict),
     .testTarget(

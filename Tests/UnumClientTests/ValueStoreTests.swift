@@ -54,19 +54,21 @@ private actor StandIn: ValueStore {
   /// Runs a test with a store, and with the node behind that store. Only a node named `voter` can vote.
   private func withStore(
     _ kind: Kind, name: String = "voter", hasVoters: Bool = false, joining seed: UnumNode? = nil,
-    on loops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
+    on loops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, isReady: Bool = true,
     _ test: (any ValueStore, UnumNode) async throws -> Void
   ) async throws {
     var settings = UnumNode.Configuration(seeds: seed?.address.map { ["\($0)"] } ?? [], name: name, bind: "127.0.0.1:0")
     settings.voters = hasVoters ? ["voter"] : []
     settings.dataDirectory = settings.voters.contains(name) ? directory : nil
     settings.tuning.firstStampTimeout = .milliseconds(100)
+    // With a size, a node stays unready until it meets its seed.
+    settings.size = isReady ? nil : 2
     settings.tuning.consensusTimeout = .seconds(60)
     let node = UnumNode(configuration: settings, eventLoopGroup: loops, logger: Log().logger)
     let server = UnumServer(node: node, configuration: .init(address: "127.0.0.1:0"))
     let running = Task { try await server.run() }
     defer { running.cancel() }
-    try await node.waitUntilReady()
+    if isReady { try await node.waitUntilReady() } else { try await node.waitUntilStarted() }
     if hasVoters { try await eventually("the voter answers") { (try? await node.readLinearizable()) != nil } }
     try await test(kind == .node ? node : client("\(try #require(server.address))"), node)
     running.cancel()
@@ -118,6 +120,26 @@ private actor StandIn: ValueStore {
     #expect(try await stamps.next() == next)
     #expect(await code { try await store.add(1) } == .noVoters)
     #expect(await code { try await store.set(7, ifCurrent: .initial) } == .noVoters)
+  }
+
+  @Test(arguments: Kind.allCases, [Stamp.initial, Stamp(generation: 1, value: 0)])
+  func `the watch of a store that is not ready begins with the cluster's value`(kind: Kind, held: Stamp) async throws {
+    let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    try await withStore(.node, on: loops) { _, seed in
+      try await seed.merge(held)
+      let end = DispatchSemaphore(value: 0)
+      loops.next().execute { end.wait() }
+      defer { end.signal() }
+      try await withStore(kind, name: "newcomer", joining: seed, isReady: false) { store, node in
+        async let first = store.watch().first { _ in true }.map { ($0, node.lacksValue) }
+        // This takes seconds, so the watch has begun before the seed answers.
+        await #expect(throws: StoreError.self) { try await node.read() }
+        end.signal()
+        let (stamp, wasUnknown) = try #require(try await first)
+        #expect(stamp == held && !wasUnknown)
+      }
+    }
+    try await loops.shutdownGracefully()
   }
 
   @Test(arguments: Kind.allCases)

@@ -26,6 +26,7 @@ private struct Connection {
     case .decode(let bytes): "decode \(bytes.readableBytes)"
     case .respond(let framing): "respond" + words(for: framing)
     case .refuse(let problem, let framing): "refuse \(problem.status.code)" + words(for: framing)
+    case .sendEvents(_, isHeartbeatDue: true): "sendEvents or heartbeat"
     default: name(of: action)
     }
   }
@@ -69,9 +70,9 @@ private struct Connection {
     var connection = Connection(state == "idle" ? [] : [.bytes(request), .headDecoded(write)])
     switch state {
     case "held", "answering": connection.handle(.requestDecoded(mayBeStale: state == "held"))
-    case "streaming":
+    case "polling", "watching", "streaming":
       connection.handle(.requestDecoded(mayBeStale: false))
-      connection.handle(.responseReady(isStream: true))
+      connection.handle(state == "polling" ? .pollBegan : .responseReady(state == "watching" ? .events : .stream))
     case "answered": _ = connection.react(to: .requestFailed(.tooSlow))
     case "flushing": connection.handle(.requestFailed(.tooSlow))
     case "lingering": for event in [.requestFailed(.tooSlow), .flushed] as [Event] { connection.handle(event) }
@@ -89,7 +90,8 @@ extension ConnectionStateMachine.Event {
 
 @Suite struct ConnectionStateMachineTests {
   private static let states = [
-    "idle", "receiving", "held", "answering", "streaming", "answered", "flushing", "lingering", "aborted", "closed",
+    "idle", "receiving", "held", "answering", "polling", "watching", "streaming", "answered", "flushing", "lingering",
+    "aborted", "closed",
   ]
 
   private static var events: KeyValuePairs<String, ConnectionStateMachine.Event> {
@@ -98,10 +100,12 @@ extension ConnectionStateMachine.Event {
       "unwritable": .writabilityChanged(false), "headDecoded": .headDecoded(RequestSummary()),
       "requestDecoded": .requestDecoded(mayBeStale: false), "staleDecoded": .requestDecoded(mayBeStale: true),
       "requestFailed": .requestFailed(.bodyTooLong), "holdEnded": .holdEnded,
-      "responseReady": .responseReady(isStream: false), "streamReady": .responseReady(isStream: true),
+      "responseReady": .responseReady(.whole), "streamReady": .responseReady(.stream),
       "streamEnded": .streamEnded, "flushed": .flushed, "draining": .serverEntered(.draining),
       "stopping": .serverEntered(.stopping), "finishing": .serverEntered(.finishing), "swept": .swept,
-      "aborted": .aborted(.stopped), "closed": .closed,
+      "aborted": .aborted(.stopped), "closed": .closed, "writable": .writabilityChanged(true),
+      "eventsReady": .responseReady(.events), "pollBegan": .pollBegan, "visited": .visited(isOver: false),
+      "over": .visited(isOver: true),
     ]
   }
 
@@ -128,11 +132,22 @@ extension ConnectionStateMachine.Event {
       "": "answering", "readCompleted": "read, answering", "inputClosed": "endWatch, answering",
       "responseReady": "respond, idle", "streamReady": "respond chunked, streaming", "stopping": "endWatch, answering",
       "finishing": "endWatch, answering", "aborted": "refuse 504 last, close, closed",
+      "eventsReady": "respond chunked, watching", "pollBegan": "subscribe, polling",
+    ],
+    "polling": [
+      "": "polling", "readCompleted": "read, polling", "inputClosed": "endWatch, polling",
+      "visited": "setTimer, polling", "over": "answerPoll, answering", "stopping": "endWatch, polling",
+      "finishing": "endWatch, polling", "aborted": "refuse 503 last, close, closed",
+    ],
+    "watching": [
+      "": "watching", "readCompleted": "read, watching", "inputClosed": "endWatch, watching",
+      "visited": "sendEvents or heartbeat, watching", "over": "endStream, idle", "writable": "requestVisit, watching",
+      "stopping": "endWatch, watching", "finishing": "endWatch, watching", "aborted": "close, closed",
     ],
     "streaming": [
       "": "streaming", "readCompleted": "read, streaming", "inputClosed": "endWatch, streaming",
-      "streamEnded": "endChunks, idle", "stopping": "endWatch, streaming", "finishing": "endWatch, streaming",
-      "swept": "sendHeartbeat, streaming", "aborted": "close, closed",
+      "streamEnded": "endStream, idle", "stopping": "endWatch, streaming", "finishing": "endWatch, streaming",
+      "aborted": "close, closed",
     ],
     "answered": [
       "": "flush, flushing", "readCompleted": "flush, read, flushing", "inputClosed": "endWatch, flush, flushing",
@@ -189,30 +204,32 @@ extension ConnectionStateMachine.Event {
   func `a stream gets a heartbeat at every third sweep since its start, if its client reads`(reads: Bool, due: [Int]) {
     var connection = Connection.answering()
     connection.sweep = 1
-    connection.handle(.responseReady(isStream: true))
+    connection.handle(.responseReady(.events))
     if !reads { connection.handle(.writabilityChanged(false)) }
     let sweeps = (2...10).filter { sweep in
       connection.sweep = sweep
-      return connection.handle(.swept) == ["sendHeartbeat"]
+      return connection.handle(.visited(isOver: false)) == ["sendEvents or heartbeat"]
     }
     #expect(sweeps == due)
   }
 
-  @Test func `a client that stops reading is closed after a minute, even if it waits for us`() {
-    var connection = Connection.inState("streaming")
+  @Test(arguments: ["polling", "watching", "streaming"])
+  func `a client that stops reading gets nothing more, and is closed after a minute`(state: String) {
+    var connection = Connection.inState(state)
+    let event: Connection.Event = state == "streaming" ? .swept : .visited(isOver: false)
     connection.sweep = 100
     connection.handle(.writabilityChanged(false))
     connection.sweep = 159
-    #expect(connection.handle(.swept) == [])
+    #expect(connection.handle(event) == (state == "polling" ? ["setTimer"] : []))
     connection.sweep = 160
-    #expect(connection.handle(.swept) == ["close"])
+    #expect(connection.handle(event).last == "close")
   }
 
   @Test(arguments: [ServerPhase.draining, .stopping, .finishing])
   func `from the start of a drain, a response closes its connection`(phase: ServerPhase) {
     var connection = Connection.answering(RequestSummary(), Connection.request + Connection.request)
     connection.handle(.serverEntered(phase))
-    #expect(connection.handle(.responseReady(isStream: false)) == ["respond last", "flush"])
+    #expect(connection.handle(.responseReady(.whole)) == ["respond last", "flush"])
   }
 
   @Test func `a held write is refused if its client has closed meanwhile`() {
@@ -231,14 +248,14 @@ extension ConnectionStateMachine.Event {
     var connection = Connection.answering(RequestSummary(), Connection.request + "GET")
     #expect(connection.handle(.readCompleted) == [])
     connection.handle(.writabilityChanged(false))
-    #expect(connection.handle(.responseReady(isStream: false)) == ["respond"])
+    #expect(connection.handle(.responseReady(.whole)) == ["respond"])
     #expect(connection.handle(.writabilityChanged(true)) == ["decode 3", "read"])
   }
 
   @Test func `empty lines behind a request begin no other`() {
     var connection = Connection.answering()
     connection.handle(.bytes("\r\n\n"))
-    connection.handle(.responseReady(isStream: false))
+    connection.handle(.responseReady(.whole))
     #expect(connection.handle(.serverEntered(.finishing)).last == "flush")
   }
 
@@ -249,7 +266,7 @@ extension ConnectionStateMachine.Event {
   ])
   func `a stream is framed as its request allows`(summary: RequestSummary, action: String, state: String) {
     var connection = Connection.answering(summary)
-    #expect(connection.handle(.responseReady(isStream: true)) == [action])
+    #expect(connection.handle(.responseReady(.stream)) == [action])
     #expect(connection.state == state)
   }
 

@@ -9,7 +9,7 @@ struct AgentState {
   struct PendingWork {
     var effects: [Effect] = []
     /// The subscribers to wake for what has just been published.
-    var wakeups: [ChangeSubscription.Wakeup] = []
+    var wakeups: [Wakeup] = []
     /// Whether the timer would fire too late for the new deadline, or much too early.
     var mustArm = false
 
@@ -90,7 +90,7 @@ struct AgentState {
   /// for a ping that is no longer needed. Rescheduling at every change would slow down a stream of writes.
   private static let slack: Duration = .milliseconds(100)
 
-  private mutating func publish(_ effect: Effect, waking wakeups: inout [ChangeSubscription.Wakeup]) {
+  private mutating func publish(_ effect: Effect, waking wakeups: inout [Wakeup]) {
     switch effect {
     case .publish(let stamp), .retract(let stamp):
       wakeups += published.wakeupsAfterChanging(.value) { $0.stamp = stamp }

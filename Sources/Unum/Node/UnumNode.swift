@@ -278,6 +278,13 @@ extension UnumNode {
 
   package func changes(of topics: ChangeKinds) -> ChangeSubscription { published.changes(of: topics) }
 
+  package func listener(onChange: @escaping @Sendable () -> Void) -> ChangeListener {
+    published.listener(Wakeup(yield: onChange, finish: {}))
+  }
+
+  /// A number that grows with each change of any topic.
+  package var stateVersion: UInt64 { published.version }
+
   /// Starts a replay of the events within `last`, about one member or all.
   package func trace(last: Duration, about member: String?) throws(Trace.UnavailableError) -> Trace {
     guard let agent else { throw .off }

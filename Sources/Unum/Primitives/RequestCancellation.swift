@@ -11,6 +11,8 @@ package final class RequestCancellation: Sendable {
 
   package init() {}
 
+  package var isCancelled: Bool { state.withLockedValue { if case .cancelled = $0 { true } else { false } } }
+
   /// Cancels the request: the client no longer wants an answer, or wants it now.
   package func cancel() {
     let action = state.withLockedValue { state -> (@Sendable () -> Void)? in

@@ -15,8 +15,6 @@ package struct RouteResponse: Sendable {
   package var body = ""
   /// Writes a body of unknown length, in place of `body`.
   package var stream: Stream?
-  /// The text that `UnumServer` sends between the stream's pieces, every few seconds.
-  var heartbeat: String?
 
   static let plainText = "text/plain; charset=utf-8"
   private static let plainTextFields: ResponseFields = ["Content-Type": plainText]

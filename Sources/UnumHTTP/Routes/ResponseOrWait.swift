@@ -1,5 +1,5 @@
 // The result of a route's handler: a response, or what the handler waits for. A handler never suspends, so
-// `UnumServer` can call it on the event loop, and needs a task only for a client that waits for a change or a report.
+// `UnumServer` can call it on the event loop, and needs a task only for a report, or while the node starts.
 
 import Unum
 
@@ -13,4 +13,32 @@ enum ResponseOrWait: Sendable {
   case operation(@Sendable (@escaping WriteCompletion) -> Void, then: Step)
   /// Work that waits, or that takes too long for the event loop.
   case task(Work)
+  case poll(LongPoll)
+  /// The head of a response, and the events that are its body.
+  indirect case events(RouteResponse, EventStream)
+}
+
+/// A request that waits until the node's stamp is above `known`, the time is up, or the slot is cancelled.
+final class LongPoll: Sendable {
+  let request: RouteRequest
+  let known: Stamp
+  let time: Duration
+  let slot: WatcherRegistry.Slot
+
+  init(_ request: RouteRequest, after known: Stamp, for time: Duration, in slot: WatcherRegistry.Slot) {
+    self.request = request
+    self.known = known
+    self.time = time
+    self.slot = slot
+  }
+
+  func hasNews(at node: UnumNode) -> Bool { node.current > known }
+
+  /// Waits in the caller's task, for an application's server.
+  func wait(at node: UnumNode) async {
+    defer { slot.leave() }
+    let changes = node.changes(of: .value)
+    slot.cancellation.whenCancelled(changes.wakeup.finish)
+    _ = await changes.wait(atMost: time) { hasNews(at: node) }
+  }
 }

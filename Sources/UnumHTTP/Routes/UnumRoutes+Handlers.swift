@@ -185,9 +185,7 @@ extension UnumRoutes {
       throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
     }
     // Most reads need none of the steps below, whose closures would double their allocations.
-    if request.target.parameters.isEmpty, case let stamp = node.current, !node.lacksValue(holding: stamp) {
-      return try read(stamp, for: request)
-    }
+    if request.target.parameters.isEmpty, let stamp = node.knownStamp { return try read(stamp, for: request) }
     return try catchUp(for: request) { [self] agreed throws(RouteError) in
       try withStamp(agreed) { [self] stamp throws(RouteError) in
         if let after { return try poll(request, after: after, for: wait ?? .zero) }
@@ -207,8 +205,7 @@ extension UnumRoutes {
     guard agreed == nil, node.lacksValue(holding: stamp) else { return try next(stamp) }
     return .task { [node] () async throws(RouteError) in
       await node.waitBrieflyForValue()
-      let stamp = node.current
-      guard node.lacksValue(holding: stamp) else { return try next(stamp) }
+      if let stamp = node.knownStamp { return try next(stamp) }
       throw .notNow(
         "not_ready", "This node does not know the value yet: \(node.detailedReadiness.inWords). Ask another node.")
     }
@@ -260,21 +257,22 @@ extension UnumRoutes {
   private func poll(_ request: RouteRequest, after known: Stamp, for time: Duration) throws(RouteError)
     -> ResponseOrWait
   {
-    let answer: @Sendable () -> ResponseOrWait = { [self] in
-      let stamp = node.current
-      if stamp.isNews(after: known) { return .ready(value(stamp, request.format)) }
-      // Caches treat a 304 to an unconditional request as an error.
-      return .ready(unchanged(after: known, request.fields["if-none-match"] == nil ? .noContent : .notModified))
+    guard time > .zero, !request.isHead, !node.current.isNews(after: known) else {
+      return .ready(news(after: known, for: request))
     }
-    guard time > .zero, !request.isHead, !node.current.isNews(after: known) else { return answer() }
-    let slot = try slot(for: request)
-    return .task { [node] () async throws(RouteError) in
-      defer { slot.leave() }
-      let changes = node.changes(of: .value)
-      slot.cancellation.whenCancelled { [wakeup = changes.wakeup] in wakeup.finish() }
-      _ = await changes.wait(atMost: time) { node.current > known }
-      return answer()
-    }
+    return .poll(LongPoll(request, after: known, for: time, in: try slot(for: request)))
+  }
+
+  /// Answers a long poll whose wait has ended.
+  func resume(_ poll: LongPoll) -> ResponseOrWait {
+    resume(poll.request) { .ready(news(after: poll.known, for: poll.request)) }
+  }
+
+  private func news(after known: Stamp, for request: RouteRequest) -> RouteResponse {
+    let stamp = node.current
+    if stamp.isNews(after: known) { return value(stamp, request.format) }
+    // Caches treat a 304 to an unconditional request as an error.
+    return unchanged(after: known, request.fields["if-none-match"] == nil ? .noContent : .notModified)
   }
 
   private func watch(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
@@ -288,24 +286,19 @@ extension UnumRoutes {
     // A browser that reconnects repeats the target unchanged, and says in this field how far it got. A flag provider
     // shows whatever this node holds, so it must hear of each change even if the cluster has started over.
     let last = request["flags"] != nil ? nil : request.fields["last-event-id"].flatMap { Stamp(text: $0) }
-    let stream = EventStream(
-      node: node, members: members, topics: topics, isForFlags: request["flags"] != nil, seen: last ?? after,
-      needsTimer: !request.client.getsHeartbeats)
+    let position = StreamPosition(topics: topics, isForFlags: request["flags"] != nil, seen: last ?? after)
     return try catchUp(for: request) { [self] _ throws(RouteError) in
       var response = RouteResponse(type: EventStream.mediaType)
       response.fields.add(clusterField)
       // This keeps nginx from holding back the stream.
       response.fields.add("X-Accel-Buffering", "no")
-      // The response to HEAD only says that it is a stream, and so has no length.
+      // The head only says that the body is a stream, and so has no length.
       response.stream = { _ in }
       guard !request.isHead else { return .ready(response) }
-      let slot = try slot(for: request)
-      response.heartbeat = EventStream.heartbeat
-      response.stream = { [self] write in
-        defer { slot.leave() }
-        try await stream.write(with: write, until: slot.cancellation) { allows(.read, in: request) }
-      }
-      return .ready(response)
+      // Remember the tokens before `slot` checks them, so that no change goes unnoticed.
+      let isAllowed = whileTokensStay()
+      return .events(
+        response, EventStream(encoder: events, position: position, slot: try slot(for: request), isAllowed: isAllowed))
     }
   }
 

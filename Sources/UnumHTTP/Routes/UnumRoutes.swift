@@ -24,7 +24,7 @@ public final class UnumRoutes: Sendable {
     public var allowedOrigins: [String] = []
     /// Whether other machines, and requests that a proxy forwards, may ask for traces.
     public var showsTraces = false
-    /// How many clients may wait at once, for a change or copies. Each takes 20 KB, or up to 90 with a huge request.
+    /// How many clients may wait at once, for a change or copies. Each takes 10 KB, or up to 90 with a huge request.
     public var watchers = 1024
     /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all. A proxy
     /// counts as one machine.
@@ -50,7 +50,7 @@ public final class UnumRoutes: Sendable {
   let configuration: Configuration
   let counts = RequestCounts()
   let watchers: WatcherRegistry
-  let members = MemberListCache()
+  let events: EventEncoder
   let prepared = PreparedResponses()
   private let browsers: BrowserRules
   private let access: NIOLockedValueBox<AccessRules>
@@ -62,6 +62,7 @@ public final class UnumRoutes: Sendable {
   public init(node: UnumNode, configuration: Configuration = Configuration()) {
     self.node = node
     self.configuration = configuration
+    events = EventEncoder(node: node)
     watchers = WatcherRegistry(
       limit: configuration.watchers, share: configuration.connectionsPerClient ?? configuration.watchers / 16)
     browsers = BrowserRules(
@@ -177,6 +178,12 @@ extension UnumRoutes {
         let outcome = await withCheckedContinuation { waiting in start { waiting.resume(returning: $0) } }
         result = resume(request) { () throws(RouteError) in try next(outcome) }
       case .task(let work): result = await resume(request, after: work)
+      case .poll(let poll):
+        await poll.wait(at: node)
+        result = resume(poll)
+      case .events(var response, let events):
+        response.stream = { [node] in try await events.write(from: node, with: $0) }
+        result = .ready(response)
       }
     }
   }
@@ -219,6 +226,11 @@ extension UnumRoutes {
 
   func allows(_ needed: AccessRights, in request: RouteRequest) -> Bool {
     allows(needed, with: request.fields.values("authorization"))
+  }
+
+  /// A condition that holds until the tokens change. With it, a stream need not keep its request.
+  func whileTokensStay() -> @Sendable () -> Bool {
+    { [access, rules = access.withLockedValue { $0 }] in access.withLockedValue { $0 == rules } }
   }
 
   /// Refuses a client that lacks the route's rights. A notify that a member has signed needs no token.

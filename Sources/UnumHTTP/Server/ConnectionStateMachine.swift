@@ -5,9 +5,8 @@
 // NIO's pipelining handler, which cannot take a response as bytes and does not notice that a watcher has gone; and an
 // idle timeout, which a client resets with each byte that it drips.
 //
-// Time is counted in sweeps, one a second, so serving a request sets no timer. The sweeps also send the heartbeats of
-// streams: a timer and a task for each stream cost several times as much as sending the bytes. So a heartbeat shows
-// that the server's loop runs, but not that the stream's task does.
+// Time is counted in sweeps, one a second, so serving a request sets no timer. A long poll or a stream of events has
+// no task either. The `Broadcaster` visits it after each change and each sweep, and the machine says what is due.
 
 import NIOCore
 import NIOHTTP1
@@ -31,9 +30,13 @@ struct ConnectionStateMachine {
     case receiving(RequestFramer)
     /// A write waits a moment after a stall of the node. Can move to: answering, answered.
     case held(RequestSummary)
-    /// The routes have the request. Can move to: idle, streaming, answered.
+    /// The routes have the request. Can move to: idle, polling, watching, streaming, answered.
     case answering(RequestSummary)
-    /// The head of a stream is sent. Can move to: idle, answered.
+    /// A long poll waits for a change. Can move to: answering.
+    case polling(RequestSummary)
+    /// The head of a stream of events is sent. A heartbeat is due at this sweep. Can move to: idle, answered.
+    case watching(ResponseFraming, heartbeat: Int)
+    /// The head of a long report is sent, and a task writes the rest. Can move to: idle, answered.
     case streaming(ResponseFraming)
     /// The last response is written, and further input is thrown away. Can move to: flushing.
     case answered
@@ -45,6 +48,9 @@ struct ConnectionStateMachine {
     case aborted
     case closed
   }
+
+  /// How the body of a response comes.
+  enum Body { case whole, events, stream }
 
   enum Event {
     /// The socket is registered. A sweep may come earlier, and NIO would ignore a read that we asked for then.
@@ -60,7 +66,10 @@ struct ConnectionStateMachine {
     /// The arriving request is malformed, or cannot be taken.
     indirect case requestFailed(RouteError)
     case holdEnded
-    case responseReady(isStream: Bool)
+    case responseReady(Body)
+    case pollBegan
+    /// It is this watcher's turn. `isOver` says that its slot is cancelled, or that a poll has news or no time left.
+    case visited(isOver: Bool)
     case streamEnded
     case flushed
     case serverEntered(ServerPhase)
@@ -80,9 +89,16 @@ struct ConnectionStateMachine {
     case start
     case respond(ResponseFraming)
     indirect case refuse(RouteError, ResponseFraming)
-    /// Send the stream's heartbeat, if it has one.
-    case sendHeartbeat
-    case endChunks
+    /// Join the broadcaster, which passes in `visited`.
+    case subscribe
+    case requestVisit
+    /// See to it that the poll is visited at its deadline.
+    case setTimer
+    /// Leave the broadcaster, let the routes answer the poll, and pass in `responseReady`.
+    case answerPoll
+    case sendEvents(isChunked: Bool, isHeartbeatDue: Bool)
+    /// Leave the broadcaster, if need be, and end the body.
+    case endStream(isChunked: Bool)
     /// End the client's stream or long poll. A write goes on.
     case endWatch
     /// Pass in `flushed` once all that was written has reached the kernel.
@@ -133,6 +149,7 @@ struct ConnectionStateMachine {
     case .writabilityChanged(let isWritable):
       self.isWritable = isWritable
       since = sweep
+      if isWritable, case .watching = state { return .requestVisit }
     case .headDecoded(let summary): return begin(summary, at: sweep)
     case .requestDecoded(let mayBeStale):
       guard case .receiving(let framer) = state, let request = framer.summary else { return nil }
@@ -147,11 +164,10 @@ struct ConnectionStateMachine {
       guard input != .closed else { return refuse(.stalled, isHead: request.isHead, at: sweep) }
       enter(.answering(request), at: sweep)
       return .start
-    case .responseReady(let isStream): return respond(isStream: isStream, at: sweep)
-    case .streamEnded:
-      guard case .streaming(let framing) = state else { return nil }
-      enter(framing.isLast ? .answered : .idle(isNew: false), at: sweep)
-      return framing.isChunked ? .endChunks : nil
+    case .responseReady(let body): return respond(with: body, at: sweep)
+    case .pollBegan: return beginPoll(at: sweep)
+    case .visited(let isOver): return visit(isOver: isOver, at: sweep)
+    case .streamEnded: if case .streaming(let framing) = state { return endStream(framing, at: sweep) }
     case .flushed:
       guard case .flushing = state else { return nil }
       enter(.lingering, at: sweep)
@@ -177,7 +193,7 @@ struct ConnectionStateMachine {
 
   private var takesRequests: Bool {
     switch state {
-    case .idle, .receiving, .held, .answering, .streaming: true
+    case .idle, .receiving, .held, .answering, .polling, .watching, .streaming: true
     case .answered, .flushing, .lingering, .aborted, .closed: false
     }
   }
@@ -190,15 +206,52 @@ struct ConnectionStateMachine {
     return nil
   }
 
-  private mutating func respond(isStream: Bool, at sweep: Int) -> Action? {
+  private mutating func respond(with body: Body, at sweep: Int) -> Action? {
     guard case .answering(let request) = state else { return nil }
-    let streams = isStream && !request.isHead
+    let streams = body != .whole && !request.isHead
     // HTTP/1.0 has no chunks, so there a stream ends with its connection.
     let framing = ResponseFraming(
       hasBody: !request.isHead, isLast: request.isLast || server >= .draining || streams && request.isHTTP10,
-      isChunked: isStream && !request.isHTTP10, confirmsKeepAlive: request.isHTTP10)
-    enter(streams ? .streaming(framing) : framing.isLast ? .answered : .idle(isNew: false), at: sweep)
+      isChunked: body != .whole && !request.isHTTP10, confirmsKeepAlive: request.isHTTP10)
+    switch streams ? body : .whole {
+    case .whole: endResponse(framing, at: sweep)
+    case .events: enter(.watching(framing, heartbeat: sweep + HTTPLimits.heartbeatSeconds), at: sweep)
+    case .stream: enter(.streaming(framing), at: sweep)
+    }
     return .respond(framing)
+  }
+
+  private mutating func endResponse(_ framing: ResponseFraming, at sweep: Int) {
+    enter(framing.isLast ? .answered : .idle(isNew: false), at: sweep)
+  }
+
+  private mutating func endStream(_ framing: ResponseFraming, at sweep: Int) -> Action {
+    endResponse(framing, at: sweep)
+    return .endStream(isChunked: framing.isChunked)
+  }
+
+  private mutating func beginPoll(at sweep: Int) -> Action? {
+    guard case .answering(let request) = state else { return nil }
+    enter(.polling(request), at: sweep)
+    return .subscribe
+  }
+
+  private mutating func visit(isOver: Bool, at sweep: Int) -> Action? {
+    switch state {
+    case .polling(let request) where isOver:
+      enter(.answering(request), at: sweep)
+      return .answerPoll
+    case .polling: return enforceTimeouts(at: sweep) ?? .setTimer
+    case .watching(let framing, _) where isOver: return endStream(framing, at: sweep)
+    // A client that does not read skips values, and gets the newest one once it has room.
+    case .watching where !isWritable: return enforceTimeouts(at: sweep)
+    case .watching(let framing, let heartbeat):
+      // Events do not restart this count, or one write would make the heartbeats of all streams fall into one sweep.
+      if sweep >= heartbeat { state = .watching(framing, heartbeat: sweep + HTTPLimits.heartbeatSeconds) }
+      return .sendEvents(isChunked: framing.isChunked, isHeartbeatDue: sweep >= heartbeat)
+    case .idle, .receiving, .held, .answering, .streaming, .answered, .flushing, .lingering, .aborted, .closed:
+      return nil
+    }
   }
 
   /// Ends the connection with an error, because we cannot tell where the next request would begin.
@@ -211,10 +264,10 @@ struct ConnectionStateMachine {
     let refusal: Action?
     switch state {
     case .receiving(let framer): refusal = refuse(problem, isHead: framer.isHead, at: sweep)
-    case .held(let request): refusal = refuse(problem, isHead: request.isHead, at: sweep)
+    case .held(let request), .polling(let request): refusal = refuse(problem, isHead: request.isHead, at: sweep)
     case .answering(let request):
       refusal = refuse(request.isWrite ? .interrupted(by: problem) : problem, isHead: request.isHead, at: sweep)
-    case .idle, .streaming, .answered, .flushing, .lingering, .aborted: refusal = nil
+    case .idle, .watching, .streaming, .answered, .flushing, .lingering, .aborted: refusal = nil
     case .closed: return nil
     }
     enter(.aborted, at: sweep)
@@ -245,7 +298,7 @@ struct ConnectionStateMachine {
     case .receiving(let framer): return receive(framer, at: sweep)
     case .answered: return flush(at: sweep)
     // While a response is pending we read only to notice that the client has gone.
-    case .held, .answering, .streaming, .flushing: return read()
+    case .held, .answering, .polling, .watching, .streaming, .flushing: return read()
     case .lingering where input != .closed: return read()
     case .lingering, .aborted:
       enter(.closed, at: sweep)
@@ -293,14 +346,12 @@ struct ConnectionStateMachine {
     case _ where !isWritable: .blocked(since: since)
     case .idle(let isNew): isNew && sweep - since <= 1 ? .unfinished(since: since) : .idle(since: since)
     case .receiving: .unfinished(since: since)
-    case .held, .answering, .streaming: .busy(since: since)
+    case .held, .answering, .polling, .watching, .streaming: .busy(since: since)
     }
   }
 
   private mutating func enforceTimeouts(at sweep: Int) -> Action? {
     switch (activity(at: sweep), state) {
-    // Events do not restart this count, or one write would make the heartbeats of all streams fall into one sweep.
-    case (.busy, .streaming): if (sweep - since).isMultiple(of: HTTPLimits.heartbeatSeconds) { return .sendHeartbeat }
     case (_, .closed), (.busy, _): break
     case (.unfinished, _):
       if sweep - since >= HTTPLimits.requestSeconds { return handle(.requestFailed(.tooSlow), at: sweep) }

@@ -10,7 +10,7 @@ import UnumCore
 
 /// The connections of one server, and what they share. Used only on their loop.
 final class ConnectionTable {
-  /// Work that waits or streams, and so runs in one of the server's tasks.
+  /// Work that suspends or takes long, and so runs in one of the server's tasks.
   typealias Job = @concurrent @Sendable () async -> Void
 
   /// What one machine uses, so that it cannot crowd out the others.
@@ -20,7 +20,10 @@ final class ConnectionTable {
     var bodyBytes = 0
   }
 
+  private typealias Entry = (guard: HTTPConnection, share: Share, number: Int)
+
   let routes: UnumRoutes
+  let broadcaster: Broadcaster
   let loop: any EventLoop
   /// The queue of jobs. The server runs them, and returns when the queue is finished.
   let jobs: AsyncThrowingStream<Job, any Error>.Continuation
@@ -32,7 +35,9 @@ final class ConnectionTable {
   /// Sweeps so far.
   private(set) var tick = 0
   private let limits: HTTPLimits
-  private var connections: [ObjectIdentifier: (guard: HTTPConnection, share: Share, number: Int)] = [:]
+  private var connections: [ObjectIdentifier: Entry] = [:]
+  /// The connections that the broadcaster does not have. Sweeps and evictions search only these.
+  private var unsubscribed: [ObjectIdentifier: Entry] = [:]
   private var machines: [Address: Share] = [:]
   /// The memory of each large body, from its arrival until its response, and the sum.
   private var bodies: [ObjectIdentifier: Int] = [:]
@@ -45,8 +50,7 @@ final class ConnectionTable {
   /// The gap between sweeps that counts as a stall: the loop stood still for at least a second, and few clients give up
   /// sooner. It takes about as long to read the backlog afterwards.
   private static let stall: Duration = .seconds(2)
-  /// The sweeps between two releases of free memory. No event says when to release it, because a watcher's tasks end
-  /// after its connection.
+  /// The sweeps between two releases of free memory. A release after each close would cost more than the close.
   private static let releaseInterval = 10
 
   init(
@@ -56,6 +60,7 @@ final class ConnectionTable {
     self.loop = loop
     self.jobs = jobs
     self.limits = limits
+    broadcaster = Broadcaster(node: routes.node, loop: loop) { loop.now }
     routes.counts.connections.withLockedValue { $0 = RequestCounts.Connections(limit: limits.connections) }
   }
 
@@ -87,7 +92,8 @@ final class ConnectionTable {
     tick += 1
     if .sinceBoot - swept > ConnectionTable.stall { caughtUp = .sinceBoot + ConnectionTable.stall }
     swept = .sinceBoot
-    for connection in connections.values { connection.guard.handle(.swept) }
+    for connection in unsubscribed.values { connection.guard.handle(.swept) }
+    broadcaster.visitAll()
     if tick.isMultiple(of: ConnectionTable.releaseInterval) { Machine.releaseFreeMemory() }
   }
 
@@ -109,23 +115,35 @@ final class ConnectionTable {
     share.connections += 1
     lastNumber += 1
     connections[ObjectIdentifier(connection)] = (connection, share, lastNumber)
+    unsubscribed[ObjectIdentifier(connection)] = (connection, share, lastNumber)
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
   func remove(_ connection: HTTPConnection) {
     releaseBody(of: connection)
     guard let share = connections.removeValue(forKey: ObjectIdentifier(connection))?.share else { return }
+    unsubscribed[ObjectIdentifier(connection)] = nil
     share.connections -= 1
     if share.connections == 0 { machines[Client.machine(at: connection.client.address)] = nil }
     if phase == .finishing, connections.isEmpty { jobs.finish() }
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
+  func subscribe(_ connection: HTTPConnection, to topics: ChangeKinds) {
+    unsubscribed[ObjectIdentifier(connection)] = nil
+    broadcaster.add(connection, of: topics)
+  }
+
+  func unsubscribe(_ connection: HTTPConnection) {
+    unsubscribed[ObjectIdentifier(connection)] = connections[ObjectIdentifier(connection)]
+    broadcaster.remove(connection)
+  }
+
   /// Evicts the idlest connection, preferring those of machines that have more than their share. The spare connections
   /// are used up before we evict a client that waits for us, or one of a machine within its share.
   private func makeRoom() {
     var lowest: (rank: (Int, ConnectionStateMachine.Activity, Int), guard: HTTPConnection)?
-    for (connection, share, number) in connections.values {
+    for (connection, share, number) in unsubscribed.values {
       let rank = (share.connections > limits.share ? 0 : 1, connection.activity, number)
       if lowest.map({ rank < $0.rank }) ?? true, !connection.client.isWaiting { lowest = (rank, connection) }
     }

@@ -24,8 +24,11 @@ final class HTTPConnection: ChannelInboundHandler {
   private var output = ByteBuffer()
   /// The promise that a stream waits for while the connection is not writable.
   private var room: EventLoopPromise<Void>?
-  /// The heartbeat of the present stream, framed as its pieces are.
-  private var heartbeat: ByteBuffer?
+  /// The present long poll or stream of events, while the machine is polling or watching.
+  private var poll: (wait: LongPoll, deadline: NIODeadline)?
+  private var events: EventStream?
+  /// When the last timer for a poll fires. A later poll uses that timer too, unless it needs an earlier one.
+  private var timer = NIODeadline.distantPast
   private var isFlushDue = false
   /// Whether `handle` is asking the machine what is due. Actions cause events, and the decoder must not be re-entered.
   private var isAdvancing = false
@@ -34,6 +37,9 @@ final class HTTPConnection: ChannelInboundHandler {
   private static let keptOutput = 1024
   /// How long a write is held after a stall: some turns of the loop, in which it reads the closes that are waiting.
   private static let holdTime: TimeAmount = .milliseconds(10)
+  /// How long before its deadline a poll gets a timer: two sweeps. Most polls end earlier, and NIO would search all of
+  /// its timers to cancel one, so these timers are set late and never cancelled.
+  private static let timerHorizon: TimeAmount = .seconds(2)
 
   init(client: Client, table: ConnectionTable) {
     self.client = client
@@ -83,6 +89,7 @@ final class HTTPConnection: ChannelInboundHandler {
     handle(.closed)
     self.context = nil
     decoderContext = nil
+    unsubscribe()
     table.remove(self)
     client.endAllWaits()
     room.take()?.fail(ChannelError.ioOnClosedChannel)
@@ -124,9 +131,9 @@ final class HTTPConnection: ChannelInboundHandler {
 
   /// Takes the routes' response to the present request.
   func answer(_ response: consuming RouteResponse) {
-    let isStream = response.stream != nil
+    let body: ConnectionStateMachine.Body = response.stream == nil ? .whole : events == nil ? .stream : .events
     self.response = consume response
-    handle(.responseReady(isStream: isStream))
+    handle(.responseReady(body))
     self.response = nil
   }
 
@@ -143,8 +150,16 @@ final class HTTPConnection: ChannelInboundHandler {
     case .refuse(let problem, let framing):
       let format = request.map { ResponseFormat(of: $0.target, $0.fields) } ?? .text
       send(table.routes.finished(RouteResponse(problem, format), of: request?.route, after: nil), framing)
-    case .sendHeartbeat: if let heartbeat { send(heartbeat) }
-    case .endChunks: send(ByteBuffer(string: "0\r\n\r\n"))
+    case .subscribe: subscribe()
+    case .requestVisit: table.broadcaster.visitSoon(self)
+    case .setTimer: setTimer()
+    case .answerPoll: answerPoll()
+    case .sendEvents(let isChunked, let isHeartbeatDue):
+      if let piece = events?.nextPiece(isHeartbeatDue: isHeartbeatDue) { send(piece.bytes(isChunked: isChunked)) }
+      if events?.hasMore == true { table.broadcaster.visitSoon(self) }
+    case .endStream(let isChunked):
+      unsubscribe()
+      if isChunked { send(ByteBuffer(string: "0\r\n\r\n")) }
     case .endWatch: client.watchCancellation.cancel()
     case .flush:
       let written = table.loop.makePromise(of: Void.self)
@@ -181,6 +196,12 @@ final class HTTPConnection: ChannelInboundHandler {
         let result = await routes.resume(request, after: work)
         bound.run { $0.proceed(request, with: result) }
       }
+    case .poll(let wait):
+      poll = (wait, table.loop.now + TimeAmount(wait.time))
+      handle(.pollBegan)
+    case .events(let head, let stream):
+      events = stream
+      answer(table.routes.finished(head, to: request))
     }
   }
 
@@ -209,13 +230,13 @@ final class HTTPConnection: ChannelInboundHandler {
       if !machine.isWritable { table.charge(self, forBody: min(bytes.capacity, HTTPLimits.largeBodies / 4)) }
     }
     guard framing.hasBody, let stream = response.stream else { return }
-    heartbeat = response.heartbeat.map { ByteBuffer(piece: $0, isChunked: framing.isChunked) }
-    begin(stream, isChunked: framing.isChunked)
+    // A client that does not read should skip values, and not get stale ones later.
+    try? context?.channel.syncOptions?.setOption(.writeBufferWaterMark, value: .init(low: 512, high: 1024))
+    output = ByteBuffer()
+    if case .watching = machine.state { subscribe() } else { begin(stream, isChunked: framing.isChunked) }
   }
 
   private func begin(_ stream: @escaping RouteResponse.Stream, isChunked: Bool) {
-    // A client that does not read should skip values, and not get stale ones later.
-    try? context?.channel.syncOptions?.setOption(.writeBufferWaterMark, value: .init(low: 512, high: 1024))
     table.jobs.yield { [bound] in
       do {
         try await stream { text in
@@ -230,8 +251,7 @@ final class HTTPConnection: ChannelInboundHandler {
 
   /// Sends a piece of a stream. The future succeeds once the connection has room for more.
   private func send(piece text: String, isChunked: Bool) -> EventLoopFuture<Void> {
-    // An empty chunk would end the stream (RFC 9112, section 7.1).
-    if !text.isEmpty { send(ByteBuffer(piece: text, isChunked: isChunked)) }
+    if let piece = StreamPiece(text) { send(piece.bytes(isChunked: isChunked)) }
     guard context != nil else { return table.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
     if !machine.isWritable { room = table.loop.makePromise() }
     return room?.futureResult ?? table.loop.makeSucceededVoidFuture()
@@ -248,8 +268,53 @@ final class HTTPConnection: ChannelInboundHandler {
   }
 
   func flush() {
+    guard isFlushDue else { return }
     isFlushDue = false
     context?.flush()
+  }
+}
+
+// MARK: Long polls and streams of events
+
+extension HTTPConnection: Watcher {
+  private var slot: WatcherRegistry.Slot? { events?.slot ?? poll?.wait.slot }
+
+  func visit(at now: NIODeadline) {
+    guard let slot else { return }
+    let isPollOver = poll.map { now >= $0.deadline || $0.wait.hasNews(at: table.routes.node) } ?? false
+    handle(.visited(isOver: isPollOver || slot.cancellation.isCancelled))
+    // Sending is most of a visit's time, so it must count towards the slice.
+    flush()
+  }
+
+  private func subscribe() {
+    table.subscribe(self, to: events?.topics ?? .value)
+    slot?.cancellation.whenCancelled { [bound] in bound.run { $0.perform(.requestVisit) } }
+    visit(at: table.loop.now)
+  }
+
+  private func unsubscribe() {
+    guard let slot else { return }
+    slot.leave()
+    slot.cancellation.whenCancelled {}
+    poll = nil
+    events = nil
+    table.unsubscribe(self)
+  }
+
+  private func answerPoll() {
+    guard let wait = poll?.wait else { return }
+    unsubscribe()
+    proceed(wait.request, with: table.routes.resume(wait))
+  }
+
+  private func setTimer() {
+    let now = table.loop.now
+    guard let deadline = poll?.deadline, deadline < now + Self.timerHorizon, timer <= now || deadline < timer else {
+      return
+    }
+    timer = deadline
+    table.loop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] in self?.perform(.requestVisit) }
   }
 }
 
@@ -267,13 +332,6 @@ private final class RawInputHandler: ChannelInboundHandler {
 
   func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
     if event as? ChannelEvent == .inputClosed { connection.handle(.inputClosed) }
-  }
-}
-
-extension ByteBuffer {
-  /// A piece of a stream, as it goes onto the connection.
-  fileprivate init(piece text: String, isChunked: Bool) {
-    self.init(string: isChunked ? "\(String(text.utf8.count, radix: 16))\r\n\(text)\r\n" : text)
   }
 }
 

@@ -159,7 +159,8 @@ public final class UnumServer: Service {
     -> Address
   {
     try await ServerBootstrap(group: loop)
-      .serverChannelOption(.backlog, value: Int32(clamping: limits.connections))
+      // After a restart, all watchers connect at once.
+      .serverChannelOption(.backlog, value: Int32(clamping: limits.connections + limits.watchers))
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       // Accepted sockets inherit these.
       .serverChannelOption(.socketOption(.so_rcvbuf), value: HTTPLimits.receiveBuffer)
@@ -189,7 +190,7 @@ public final class UnumServer: Service {
     let tls = certificate.withLockedValue { $0?.context }
     let client = Client(
       address: channel.remoteAddress.flatMap { Address($0) }, of: channel.localAddress.flatMap { Address($0) },
-      isSecure: isSecure, isOfferedTLS: tls != nil, getsHeartbeats: true)
+      isSecure: isSecure, isOfferedTLS: tls != nil)
     if isSecure, let tls { try channel.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: tls)) }
     try channel.pipeline.syncOperations.addHandlers(HTTPConnection(client: client, table: table).handlers)
   }

@@ -18,18 +18,12 @@ package final class Client: Sendable {
   let isLocal: Bool
   /// Whether the client is on another machine and does not use the server's TLS. Its tokens are then refused.
   let avoidsTLS: Bool
-  /// Whether the server sends the heartbeats of the client's stream, as `UnumServer` does.
-  let getsHeartbeats: Bool
 
   /// Makes a client that has connected to `server`. It counts as local if it connects from that same address.
-  package init(
-    address: Address?, of server: Address? = nil, isSecure: Bool = false, isOfferedTLS: Bool = false,
-    getsHeartbeats: Bool = false
-  ) {
+  package init(address: Address?, of server: Address? = nil, isSecure: Bool = false, isOfferedTLS: Bool = false) {
     isLocal = address.map { $0.isLoopback || $0 == server?.with(port: $0.port) } ?? false
     self.address = address
     self.isSecure = isSecure
-    self.getsHeartbeats = getsHeartbeats
     avoidsTLS = isOfferedTLS && !isSecure && !isLocal
   }
 

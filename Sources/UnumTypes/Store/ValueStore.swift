@@ -28,7 +28,7 @@ public protocol ValueStore: Sendable {
   func write(_ write: Write) async throws(StoreError) -> WriteResult
 
   /// Streams the present stamp, and then always the newest; a slow reader skips those in between. The sequence ends at
-  /// a graceful shutdown, or when its task is cancelled.
+  /// a graceful shutdown, or when its task is cancelled. It has no first stamp until the store knows the value.
   func watch() -> StampSequence
 }
 

@@ -20,11 +20,20 @@ package struct ChangeKinds: OptionSet, Sendable {
   package static let log = ChangeKinds(rawValue: 8)
 }
 
+/// How the publisher reaches a subscriber. Both functions may be called on any thread.
+package struct Wakeup: Sendable {
+  /// Tells the subscriber to read the state.
+  package let yield: @Sendable () -> Void
+  /// Tells the subscriber that nothing more will come.
+  package let finish: @Sendable () -> Void
+}
+
 final class StatePublisher: Sendable {
   private struct State {
     var published: PublishedState
-    var listeners: [Int: (topics: ChangeKinds, wakeup: ChangeSubscription.Wakeup)] = [:]
+    var listeners: [Int: (topics: ChangeKinds, wakeup: Wakeup)] = [:]
     var lastListener = 0
+    var version: UInt64 = 0
     var isOver = false
   }
 
@@ -38,6 +47,7 @@ final class StatePublisher: Sendable {
   var knowsValue: Bool { state.withLockedValue { $0.published.knowsValue } }
   var memberChanges: UInt64 { state.withLockedValue { $0.published.memberChanges } }
   var lines: [LogLine] { state.withLockedValue { $0.published.lines } }
+  var version: UInt64 { state.withLockedValue { $0.version } }
 
   /// Changes the state, and wakes the subscribers to this topic.
   func change(_ topic: ChangeKinds, _ body: (inout PublishedState) -> Void = { _ in }) {
@@ -46,10 +56,10 @@ final class StatePublisher: Sendable {
 
   /// Changes the state for a caller that holds a lock, and returns the wakeups to yield after releasing it. Waking a
   /// task takes the task's own lock, which is also held while the task's cancellation calls the node.
-  func wakeupsAfterChanging(_ topic: ChangeKinds, _ body: (inout PublishedState) -> Void) -> [ChangeSubscription.Wakeup]
-  {
+  func wakeupsAfterChanging(_ topic: ChangeKinds, _ body: (inout PublishedState) -> Void) -> [Wakeup] {
     state.withLockedValue { state in
       body(&state.published)
+      state.version += 1
       guard !state.listeners.isEmpty else { return [] }
       let due = state.listeners.filter { $0.value.topics.contains(topic) }
       for listener in due.keys { state.listeners[listener] = nil }
@@ -66,51 +76,56 @@ final class StatePublisher: Sendable {
     for listener in listeners { listener.wakeup.finish() }
   }
 
-  func changes(of topics: ChangeKinds) -> ChangeSubscription {
+  func changes(of topics: ChangeKinds) -> ChangeSubscription { ChangeSubscription(to: topics, of: self) }
+
+  func listener(_ wakeup: Wakeup) -> ChangeListener {
     let listener = state.withLockedValue { state in
       state.lastListener += 1
       return state.lastListener
     }
-    let (signals, wakeup) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-    wakeup.yield()
-    return ChangeSubscription(wakeup: wakeup, signals: signals.makeAsyncIterator()) { [state] in
+    return ChangeListener { [state] topics in
       let isOver = state.withLockedValue { state in
-        state.listeners[listener] = (topics, wakeup)
+        state.listeners[listener] = topics.isEmpty ? nil : (topics, wakeup)
         return state.isOver
       }
       if isOver { wakeup.finish() }
-    } forget: { [state] in
-      state.withLockedValue { $0.listeners[listener] = nil }
     }
   }
 }
 
-/// Tells one subscriber when to read the state: at once, and then after each change.
-package final class ChangeSubscription {
-  package typealias Wakeup = AsyncStream<Void>.Continuation
+/// A subscriber that is called back, and so needs no task.
+package final class ChangeListener {
+  private let register: (ChangeKinds) -> Void
 
+  fileprivate init(register: @escaping (ChangeKinds) -> Void) { self.register = register }
+
+  deinit { register([]) }
+
+  /// Asks for one wakeup, at the next change of these topics. Call it before reading, so that no change is missed.
+  package func listen(to topics: ChangeKinds) { register(topics) }
+}
+
+/// Tells a task when to read the state: at once, and then after each change.
+package final class ChangeSubscription {
   /// Lets others trigger an extra read with `yield`, or end the subscription with `finish`.
   package let wakeup: Wakeup
   private var signals: AsyncStream<Void>.Iterator
-  private let listen: () -> Void
-  private let forget: () -> Void
+  private let listener: ChangeListener
+  private let topics: ChangeKinds
 
-  fileprivate init(
-    wakeup: Wakeup, signals: AsyncStream<Void>.Iterator, listen: @escaping () -> Void, forget: @escaping () -> Void
-  ) {
-    self.wakeup = wakeup
-    self.signals = signals
-    self.listen = listen
-    self.forget = forget
+  fileprivate init(to topics: ChangeKinds, of publisher: StatePublisher) {
+    let (stream, continuation) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    continuation.yield()
+    self.topics = topics
+    signals = stream.makeAsyncIterator()
+    wakeup = Wakeup(yield: { continuation.yield() }, finish: { continuation.finish() })
+    listener = publisher.listener(wakeup)
   }
-
-  deinit { forget() }
 
   /// Returns when it is time to read the state; false if the node has ended, or the task is cancelled.
   package func next() async -> Bool {
     guard await signals.next(isolation: #isolation) != nil, !Task.isCancelled else { return false }
-    // Subscribe before the caller reads, so that no change is missed.
-    listen()
+    listener.listen(to: topics)
     return true
   }
 
