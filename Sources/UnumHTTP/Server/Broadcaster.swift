@@ -24,9 +24,9 @@ final class Broadcaster {
   /// The limit of a slice on a loop that others keep busy. There a slice takes a quarter of the time that the others
   /// took since the last one, or a flood of requests would hold up a pass for minutes.
   static let longestSlice: TimeAmount = .milliseconds(20)
-  /// The time between two slices. NIO runs all timers that are due before it reads any socket, so the next slice must
-  /// not be due when NIO looks again.
-  static let pause: TimeAmount = .microseconds(40)
+  /// The least time between two slices. NIO runs all timers that are due before it reads any socket, so the next slice
+  /// must not be due when NIO looks again.
+  static let shortestPause: TimeAmount = .microseconds(40)
 
   private let loop: any EventLoop
   private let clock: () -> NIODeadline
@@ -42,6 +42,8 @@ final class Broadcaster {
   private var due: [ObjectIdentifier: any Watcher] = [:]
   /// Whether a slice runs or is scheduled. With two chains of slices one would always be due, and NIO would not read.
   private var isRunning = false
+  /// The time between two slices. On a slow processor it is four times what setting the last timer took.
+  private var pause = Broadcaster.shortestPause
   private var endOfPause = NIODeadline.distantPast
 
   init(node: UnumNode, loop: any EventLoop, clock: @escaping () -> NIODeadline) {
@@ -93,8 +95,10 @@ final class Broadcaster {
   }
 
   private func scheduleSlice(in time: TimeAmount) {
-    endOfPause = clock() + time
+    let now = clock()
+    endOfPause = now + time
     loop.assumeIsolated().scheduleTask(in: time) { self.runSlice() }
+    pause = min(max((clock() - now) * 4, Self.shortestPause), Self.sliceTime)
   }
 
   private func runSlice() {
@@ -118,9 +122,9 @@ final class Broadcaster {
   }
 
   private func beginPause() {
-    guard pass.isEmpty, due.isEmpty, !areAllDue else { return scheduleSlice(in: Self.pause) }
+    guard pass.isEmpty, due.isEmpty, !areAllDue else { return scheduleSlice(in: pause) }
     pass = []
     isRunning = false
-    endOfPause = clock() + Self.pause
+    endOfPause = clock() + pause
   }
 }
