@@ -1,5 +1,7 @@
 // Streams and long polls on a connection without a socket, in virtual time. No task runs here.
 
+import Logging
+import NIOConcurrencyHelpers
 import NIOCore
 import NIOEmbedded
 import TestHelpers
@@ -79,13 +81,14 @@ private final class Fixture {
     #expect(fixture.output().split(whereSeparator: \.isNewline).filter { $0.hasPrefix("id") } == ["id: 3.5"])
   }
 
-  @Test func `after a stream its connection serves requests, and times out as any other`() throws {
+  @Test func `a stream ends with the newest value, and its connection goes on as any other`() throws {
     let fixture = Fixture()
     try fixture.get("/watch")
     #expect(fixture.output(after: 3001).hasSuffix("2\r\n:\n\r\n"))
     fixture.routes.watchers.cancelReaders()
     fixture.publish(1)
-    #expect(fixture.output() == "0\r\n\r\n")
+    let end = fixture.output()
+    #expect(end.contains("id: 1.5") && end.hasSuffix("\r\n0\r\n\r\n"))
     try fixture.get("/get")
     #expect(fixture.output(after: 61_000).hasSuffix("\r\n\r\n5"))
     #expect(fixture.routes.counts.connections.withLockedValue { $0?.open } == 0)
@@ -104,15 +107,21 @@ private final class Fixture {
     #expect(isFreed() && fixture.routes.watchers.count == 0)
   }
 
-  @Test func `a stream shows nothing once the tokens have changed, even before its slot is cancelled`() throws {
-    let routes = Fixture().routes
-    let isAllowed = routes.whileTokensStay()
-    routes.replaceTokens(with: try AccessTokens(text: "read 0123456789abcdefghijklmnopqrstuv\n"))
-    var stream = EventStream(
-      encoder: routes.events, position: StreamPosition(topics: .value),
-      slot: try routes.watchers.enter(Client(address: nil)), isAllowed: isAllowed)
-    #expect(stream.nextPiece(isHeartbeatDue: true) == nil)
-    #expect(stream.slot.cancellation.isCancelled)
+  @Test func `a stream whose token is revoked ends without another value`() throws {
+    let fixture = Fixture()
+    try fixture.get("/watch")
+    _ = fixture.output()
+    fixture.routes.replaceTokens(with: try AccessTokens(text: "read 0123456789abcdefghijklmnopqrstuv\n"))
+    fixture.publish(1)
+    #expect(fixture.output() == "0\r\n\r\n")
+  }
+
+  @Test func `a stream hears of its other topics without a sweep`() throws {
+    let fixture = Fixture()
+    try fixture.get("/watch?log")
+    #expect(fixture.output().contains("id: 0.42"))
+    fixture.routes.node.published.change(.log) { $0.add(LogLine(.info, "Hello"), at: 0) }
+    #expect(fixture.output().contains("Hello"))
   }
 
   @Test func `streams at one position share a piece, until the state changes or the piece is old`() {

@@ -97,7 +97,7 @@ struct ConnectionStateMachine {
     /// Leave the broadcaster, let the routes answer the poll, and pass in `responseReady`.
     case answerPoll
     case sendEvents(isChunked: Bool, isHeartbeatDue: Bool)
-    /// Leave the broadcaster, if need be, and end the body.
+    /// End the body. A stream of events first sends what it still has, and leaves the broadcaster.
     case endStream(isChunked: Bool)
     /// End the client's stream or long poll. A write goes on.
     case endWatch
@@ -222,7 +222,7 @@ struct ConnectionStateMachine {
   }
 
   private mutating func endResponse(_ framing: ResponseFraming, at sweep: Int) {
-    enter(framing.isLast ? .answered : .idle(isNew: false), at: sweep)
+    enter(framing.isLast || server >= .draining ? .answered : .idle(isNew: false), at: sweep)
   }
 
   private mutating func endStream(_ framing: ResponseFraming, at sweep: Int) -> Action {

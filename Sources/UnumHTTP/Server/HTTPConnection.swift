@@ -1,5 +1,5 @@
 // Joins a connection's state machine to NIO and to the routes: it turns what happens into the machine's events, and
-// carries out the machine's actions. It decides nothing itself.
+// carries out the machine's actions.
 
 import HTTPTypes
 import NIOCore
@@ -30,7 +30,7 @@ final class HTTPConnection: ChannelInboundHandler {
   /// When the last timer for a poll fires. A later poll uses that timer too, unless it needs an earlier one.
   private var timer = NIODeadline.distantPast
   private var isFlushDue = false
-  /// Whether `handle` is asking the machine what is due. Actions cause events, and the decoder must not be re-entered.
+  /// Whether `handle` is running. Actions cause events, and an action must end before the next request begins.
   private var isAdvancing = false
 
   /// The largest output buffer, in bytes, that is kept for the next response. Values and flags fit, and pages do not.
@@ -68,9 +68,9 @@ final class HTTPConnection: ChannelInboundHandler {
 
   func handle(_ event: ConnectionStateMachine.Event) {
     let sweep = table.tick
+    let wasAdvancing = exchange(&isAdvancing, with: true)
     if let action = machine.handle(event, at: sweep) { perform(action) }
-    guard !isAdvancing else { return }
-    isAdvancing = true
+    guard !wasAdvancing else { return }
     while let action = machine.nextAction(at: sweep) { perform(action) }
     isAdvancing = false
   }
@@ -155,9 +155,9 @@ final class HTTPConnection: ChannelInboundHandler {
     case .setTimer: setTimer()
     case .answerPoll: answerPoll()
     case .sendEvents(let isChunked, let isHeartbeatDue):
-      if let piece = events?.nextPiece(isHeartbeatDue: isHeartbeatDue) { send(piece.bytes(isChunked: isChunked)) }
-      if events?.hasMore == true { table.broadcaster.visitSoon(self) }
+      sendEvents(isChunked: isChunked, isHeartbeatDue: isHeartbeatDue)
     case .endStream(let isChunked):
+      sendEvents(isChunked: isChunked, isHeartbeatDue: false)
       unsubscribe()
       if isChunked { send(ByteBuffer(string: "0\r\n\r\n")) }
     case .endWatch: client.watchCancellation.cancel()
@@ -288,9 +288,16 @@ extension HTTPConnection: Watcher {
   }
 
   private func subscribe() {
-    table.subscribe(self, to: events?.topics ?? .value)
+    let topics = events?.topics ?? .value
+    table.subscribe(self, to: topics)
     slot?.cancellation.whenCancelled { [bound] in bound.run { $0.perform(.requestVisit) } }
-    visit(at: table.loop.now)
+    // The first members and lines of the log take long to encode, so they wait for a slice.
+    if topics.isDisjoint(with: [.members, .log]) { visit(at: table.loop.now) } else { perform(.requestVisit) }
+  }
+
+  private func sendEvents(isChunked: Bool, isHeartbeatDue: Bool) {
+    if let piece = events?.nextPiece(isHeartbeatDue: isHeartbeatDue) { send(piece.bytes(isChunked: isChunked)) }
+    if events?.hasMore == true { perform(.requestVisit) }
   }
 
   private func unsubscribe() {
