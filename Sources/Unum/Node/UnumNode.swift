@@ -237,7 +237,9 @@ extension UnumNode {
   /// ``current``; nil while the node ``lacksValue``.
   package var knownStamp: Stamp? {
     let stamp = current
-    return lacksValue(holding: stamp) ? nil : stamp
+    if stamp.generation > configuration.initialGeneration { return stamp }
+    // Read again, because the node may have learnt the cluster's value since the first reading.
+    return lacksValue(holding: stamp) ? nil : current
   }
 
   /// Whether a stamp read from ``current`` is only the initial value (``lacksValue``). Takes no lock after a write.

@@ -201,8 +201,7 @@ extension UnumRoutes {
   )
     throws(RouteError) -> ResponseOrWait
   {
-    let stamp = agreed ?? node.current
-    guard agreed == nil, node.lacksValue(holding: stamp) else { return try next(stamp) }
+    if let stamp = agreed ?? node.knownStamp { return try next(stamp) }
     return .task { [node] () async throws(RouteError) in
       await node.waitBrieflyForValue()
       if let stamp = node.knownStamp { return try next(stamp) }
