@@ -9,8 +9,9 @@ package enum CancellableTimer {
   /// Sleeps as `Task.sleep` does, but leaves nothing behind when the task is cancelled. Time in which the machine is
   /// suspended does not count.
   package static func sleep(for time: Duration) async throws(CancellationError) {
+    if Task.isCancelled { throw CancellationError() }
     let (ticks, continuation) = AsyncStream.makeStream(of: Void.self)
-    let timer = DispatchSource.makeTimerSource()
+    let timer = DispatchSource.makeTimerSource(queue: .global())
     timer.setEventHandler { continuation.finish() }
     timer.schedule(deadline: .now() + time / .seconds(1))
     timer.activate()

@@ -33,7 +33,7 @@ struct DisconnectDetector: Sendable {
   private func endWaitsAtStop() async throws {
     try await gracefulShutdown()
     client.watchCancellation.cancel()
-    try await CancellableTimer.sleep(for: HTTPLimits.finishingTime)
+    try await Task.sleep(for: HTTPLimits.finishingTime)
     client.endAllWaits()
   }
 
