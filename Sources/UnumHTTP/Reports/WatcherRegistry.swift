@@ -15,9 +15,12 @@ final class WatcherRegistry: Sendable {
   }
 
   private struct State {
+    let share: Int
     /// The taken slots by number; older slots have lower numbers.
     var entries: [Int: Entry] = [:]
     var machines: [Address: Int] = [:]
+    /// The machines that have more than their share, so that a refusal need not search all machines.
+    var overShare: Set<Address> = []
     /// The slots of writers that have closed their sending side. They may still read, or they may be gone.
     var halfClosed: Set<Int> = []
     var last = 0
@@ -27,22 +30,27 @@ final class WatcherRegistry: Sendable {
       guard let entry = entries.removeValue(forKey: number) else { return nil }
       entry.client.slots.withLockedValue { $0 -= 1 }
       halfClosed.remove(number)
-      let left = machines[entry.machine, default: 1] - 1
-      machines[entry.machine] = left > 0 ? left : nil
+      count(-1, for: entry.machine)
       return entry
+    }
+
+    mutating func count(_ change: Int, for machine: Address) {
+      let before = machines[machine, default: 0]
+      machines[machine] = before + change > 0 ? before + change : nil
+      if before + change > share { overShare.insert(machine) } else if before > share { overShare.remove(machine) }
     }
 
     /// Frees the slot of a client that may be gone. Otherwise frees the oldest slot of the machine that has the most,
     /// if it is over its share and the new client's machine is not. An evicted client reconnects at once, so without
     /// that condition clients would evict each other for ever.
-    mutating func makeRoom(for machine: Address, share: Int) -> Entry? {
+    mutating func makeRoom(for machine: Address) -> Entry? {
       if let oldest = halfClosed.min() { return remove(oldest) }
-      guard machines[machine, default: 0] < share, let most = machines.max(by: { $0.value < $1.value }),
-        most.value > share
+      guard machines[machine, default: 0] < share,
+        let most = overShare.max(by: { machines[$0, default: 0] < machines[$1, default: 0] })
       else {
         return nil
       }
-      return entries.lazy.filter { $0.value.machine == most.key }.map(\.key).min().flatMap { remove($0) }
+      return entries.lazy.filter { $0.value.machine == most }.map(\.key).min().flatMap { remove($0) }
     }
   }
 
@@ -61,12 +69,11 @@ final class WatcherRegistry: Sendable {
   }
 
   let limit: Int
-  private let share: Int
-  private let state = NIOLockedValueBox(State())
+  private let state: NIOLockedValueBox<State>
 
   init(limit: Int, share: Int) {
     self.limit = limit
-    self.share = share
+    state = NIOLockedValueBox(State(share: share))
   }
 
   var count: Int { state.withLockedValue { $0.entries.count } }
@@ -77,12 +84,12 @@ final class WatcherRegistry: Sendable {
       client: client, machine: Client.machine(at: client.address), hasWritten: hasWritten,
       cancellation: RequestCancellation())
     let (number, displaced) = state.withLockedValue { state -> (Int?, Entry?) in
-      let displaced = state.entries.count >= limit ? state.makeRoom(for: entry.machine, share: share) : nil
+      let displaced = state.entries.count >= limit ? state.makeRoom(for: entry.machine) : nil
       guard state.entries.count < limit else { return (nil, nil) }
       client.slots.withLockedValue { $0 += 1 }
       state.last += 1
       state.entries[state.last] = entry
-      state.machines[entry.machine, default: 0] += 1
+      state.count(1, for: entry.machine)
       return (state.last, displaced)
     }
     guard let number else {
