@@ -10,16 +10,20 @@ struct LogRateLimiter: Sendable {
   /// cluster loses when a partition begins. After that, each kind gets one line a second.
   static let burst = 32
 
-  private var buckets: [String: TokenBucket] = [:]
-  private var dropped: [Logger.Level: [String: UInt64]] = [:]
+  /// The kinds so far, and their drops. Each write of a flood comes here, and searching a few is quicker than hashing.
+  private var buckets: [(kind: String, bucket: TokenBucket)] = []
+  private var dropped: [(kind: String, level: Logger.Level, count: UInt64)] = []
 
   /// Whether a line of this kind may be logged now.
   mutating func allows(_ kind: String, at now: Instant) -> Bool {
-    buckets[kind, default: TokenBucket(perSecond: 1, burst: Self.burst, at: now)].take(at: now)
+    let index = buckets.firstIndex { $0.kind == kind } ?? buckets.count
+    if index == buckets.count { buckets.append((kind, TokenBucket(perSecond: 1, burst: Self.burst, at: now))) }
+    return buckets[index].bucket.take(at: now)
   }
 
   mutating func countDropped(_ kind: String, level: Logger.Level) {
-    dropped[level, default: [:]][kind, default: 0] += 1
+    let index = dropped.firstIndex { $0.kind == kind && $0.level == level }
+    if let index { dropped[index].count += 1 } else { dropped.append((kind, level, 1)) }
   }
 
   /// Whether a line of this kind may be logged now. If not, the line is counted as dropped.
@@ -30,5 +34,7 @@ struct LogRateLimiter: Sendable {
   }
 
   /// Returns how many lines of each level and kind were dropped since the last call.
-  mutating func takeDropped() -> [Logger.Level: [String: UInt64]] { exchange(&dropped, with: [:]) }
+  mutating func takeDropped() -> [Logger.Level: [String: UInt64]] {
+    exchange(&dropped, with: []).reduce(into: [:]) { $0[$1.level, default: [:]][$1.kind] = $1.count }
+  }
 }
