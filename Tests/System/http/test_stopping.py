@@ -31,6 +31,16 @@ def test_from_the_start_of_a_drain_each_answer_closes_its_connection(start):
         assert (answer.status, answer.fields["connection"], connection.rest()) == (200, "close", b"")
 
 
+def test_a_connection_that_was_accepted_before_the_stop_gets_its_first_answer(start):
+    node = start().writable()
+    new, used = node.connect(), node.connect()
+    assert used.ask("GET /get").status == 200
+    node.process.terminate()
+    # This close shows that the node has stopped listening, and only finishes what has begun.
+    assert used.rest() == b""
+    assert new.ask("POST /set/5").brief == (200, "5")
+
+
 def test_a_write_gets_its_copies_during_the_stop(start):
     node = start()
     other = start("--join", node.address).writable()
