@@ -3,7 +3,7 @@
 
 convergence.svg and kills.svg come from figures.json (`run --json FILE`), detection.svg from detection.csv, which
 the simulation writes, size.svg from size.json (`size --json FILE`), and fleet.svg from fleet.jsonl, which has a line
-of `unum-sim fleet --json` for each size.
+of `unum-sim fleet --json` for each size. watchers.svg comes from watchers.json, which `watchers` writes.
 People who cannot tell red from green can tell these colours apart (Okabe and Ito's palette).
 """
 
@@ -165,9 +165,27 @@ def fleet():
     save(figure, "fleet.svg")
 
 
+def watchers():
+    """One write to many subscribers of one server, beside the peers."""
+    with open(os.path.join(RESULTS, "watchers.json"), encoding="utf-8") as file:
+        figures = json.load(file)
+    servers = {"bare": "bare C", "redis": "Redis", "nchan": "nchan", "nats": "NATS",
+               "streams": "Unum, streams", "polls": "Unum, long polls"}
+    colours = [BLUE if label.startswith("Unum") else GREY for label in servers.values()]
+    figure, grid = pyplot.subplots(2, 2, figsize=(8, 5), sharey=True)
+    for axes, name in zip(grid.flat, ["processor µs a delivery", "ms until the last has it", "ms for the slowest read", "own KiB each"]):
+        bars = axes.barh(list(servers.values()), [figures[server][name] for server in servers], color=colours)
+        axes.bar_label(bars, fmt="%.1f", padding=3)
+        axes.set(title=name, xmargin=0.2)
+    grid[0, 0].invert_yaxis()
+    figure.supxlabel(f"one write to {figures['watchers']:,} watchers of one server; less is better", fontsize=10)
+    save(figure, "watchers.svg")
+
+
 if __name__ == "__main__":
     convergence()
     kills()
     detection()
     size()
     fleet()
+    watchers()

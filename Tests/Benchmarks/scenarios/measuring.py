@@ -21,6 +21,13 @@ def build():
         subprocess.run(["swift", "build", "-c", "release", "--product", "unum"], cwd=project.ROOT, check=True, stdout=sys.stderr)
 
 
+def compile_c(source, directory):
+    """Builds a C file of the benchmarks, and returns the program."""
+    program = directory / pathlib.Path(source).stem
+    run(["cc", "-O2", "-o", program, f"Tests/Benchmarks/{source}"])
+    return program
+
+
 def require(*programs):
     if missing := [program for program in programs if not shutil.which(program)]:
         sys.exit(f"Missing: {', '.join(missing)}. The head of {sys.argv[0]} says what it needs.")
