@@ -74,7 +74,7 @@ public final class ClusterClient: ValueStore {
   /// The event loop of the connections and their timers.
   package let loop: any EventLoop
   private let connections: ConnectionPool
-  private let credentials: NIOLockedValueBox<(token: String?, tls: TLSConfiguration?)>
+  private let credentials: NIOLockedValueBox<(token: String?, authorities: [NIOSSLCertificate]?)>
   private let names: NIOLockedValueBox<(ours: String?, addressOfOther: String?)>
   private let seen: NIOLockedValueBox<ClusterSession?>
 
@@ -97,7 +97,7 @@ public final class ClusterClient: ValueStore {
     timeout = configuration.timeout
     self.logger = logger
     loop = eventLoopGroup.any()
-    connections = ConnectionPool(configuration.http, connectTime: Self.connectTime(within: timeout), on: eventLoopGroup)
+    connections = ConnectionPool(configuration.http, on: eventLoopGroup)
     resolver = EndpointResolver(given, connections: connections, on: loop)
     credentials = NIOLockedValueBox((nil, nil))
     seen = NIOLockedValueBox(configuration.session)
@@ -138,7 +138,7 @@ public final class ClusterClient: ValueStore {
   /// Whether the client sends a token.
   package var hasToken: Bool { credentials.withLockedValue { $0.token != nil } }
   /// Whether the client trusts certificates of its own, in place of the system's.
-  package var hasAuthorities: Bool { credentials.withLockedValue { $0.tls != nil } }
+  package var hasAuthorities: Bool { credentials.withLockedValue { $0.authorities != nil } }
 
   /// Replaces the token for all later requests, including those of a watch that reconnects.
   /// - Throws: `invalid` if the token is not printable ASCII without spaces. The client then keeps its old token.
@@ -152,21 +152,19 @@ public final class ClusterClient: ValueStore {
   /// Replaces the trusted CA certificates for all later requests; nil trusts the system's. Open streams continue.
   /// - Throws: `invalid` if the text is not in PEM format. The client then keeps its old certificates.
   public func replaceAuthorities(with authorities: String?) throws(StoreError) {
-    let tls = try authorities.map(trusting)
-    credentials.withLockedValue { $0.tls = tls }
+    let roots = try authorities.map(Self.certificates)
+    credentials.withLockedValue { $0.authorities = roots }
   }
 
-  private func trusting(_ authorities: String) throws(StoreError) -> TLSConfiguration {
+  private static func certificates(in authorities: String) throws(StoreError) -> [NIOSSLCertificate] {
     guard let roots = try? NIOSSLCertificate.fromPEMBytes(Array(authorities.utf8)) else {
       throw .invalid("the authorities are not certificates in PEM format")
     }
-    var tls = connections.configuration.tlsConfiguration ?? .makeClientConfiguration()
-    tls.trustRoots = .certificates(roots)
-    return tls
+    return roots
   }
 
   /// The connect timeout. 2 s cover one lost SYN, which is resent after 1 s; a longer timeout suggests a slow network.
-  private static func connectTime(within timeout: Duration) -> Duration { max(.seconds(2), timeout * 0.4) }
+  private var connectTime: Duration { max(.seconds(2), timeout * 0.4) }
 
   /// Reads the value from a node that is ready, preferably one that is connected to its cluster.
   /// - Throws: `unavailable`, `refused` or `cancelled`.
@@ -318,13 +316,13 @@ public final class ClusterClient: ValueStore {
     }
     var request = request
     request.query["cluster"] = request.query["cluster"] ?? cluster
-    let (token, tls) = credentials.withLockedValue { $0 }
-    let exchange = Exchange(node, request, connectTime: Self.connectTime(within: timeout), time: time, take: take) {
-      [names] failure in
+    let (token, authorities) = credentials.withLockedValue { $0 }
+    let exchange = Exchange(node, request, connectTime: connectTime, time: time, take: take) { [names] failure in
       if failure?.isInOtherCluster == true { names.withLockedValue { $0.addressOfOther = node.name } }
       end(failure)
     }
-    return exchange.start(token: token, tls: tls, with: node.pin?.connections ?? connections, on: loop)
+    let client = (node.pin?.connections ?? connections).client(trusting: authorities, connectTime: connectTime)
+    return exchange.start(token: token, with: client, on: loop)
   }
 }
 

@@ -1,16 +1,33 @@
-// The HTTP client under a `ClusterClient`, set up so that no failure outlives its request. It closes when released.
+// The HTTP clients under a `ClusterClient`, set up so that no failure outlives its request.
 //
 // Rejected: the caller's `HTTPClient`, or the shared one. By default it retries a failed connection with a back-off of
 // up to a minute, and later requests wait for that although the node is back.
 
 import AsyncHTTPClient
 import Dispatch
+import NIOConcurrencyHelpers
 import NIOCore
 import NIOSSL
 
 final class ConnectionPool: Sendable {
-  let client: HTTPClient
-  let configuration: HTTPClient.Configuration
+  /// An HTTP client that closes its connections when it is released.
+  final class Client: Sendable {
+    let http: HTTPClient
+
+    init(_ http: HTTPClient) { self.http = http }
+
+    deinit { http.shutdown(queue: .global()) { _ in } }
+  }
+
+  private struct State {
+    var authorities: [NIOSSLCertificate]?
+    /// The clients that trust these authorities, by their connect timeout, which a request cannot set.
+    var clients: [Duration: Client] = [:]
+  }
+
+  private let configuration: HTTPClient.Configuration
+  private let group: any EventLoopGroup
+  private let state = NIOLockedValueBox(State())
 
   /// All signature algorithms that a node can use. BoringSSL's default leaves out P-521 and Ed25519.
   private static let signatures: [SignatureAlgorithm] = [
@@ -18,32 +35,41 @@ final class ConnectionPool: Sendable {
     .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
   ]
 
-  convenience init(_ given: HTTPClient.Configuration, connectTime: Duration, on group: any EventLoopGroup) {
+  init(_ given: HTTPClient.Configuration, on group: any EventLoopGroup) {
     var configuration = given
     configuration.connectionPool.retryConnectionEstablishment = false
-    // End a connection attempt with its request, or the next request would wait while the kernel repeats its SYN at
-    // growing intervals. The margin lets the exchange's own deadline come first.
-    configuration.timeout.connect = TimeAmount(connectTime) + .milliseconds(250)
     // Each exchange has a deadline of its own.
     configuration.timeout.read = nil
     var tls = given.tlsConfiguration ?? .makeClientConfiguration()
     tls.verifySignatureAlgorithms = tls.verifySignatureAlgorithms ?? Self.signatures
     configuration.tlsConfiguration = tls
-    self.init(exactly: configuration, on: group)
-  }
-
-  private init(exactly configuration: HTTPClient.Configuration, on group: any EventLoopGroup) {
     self.configuration = configuration
-    client = HTTPClient(eventLoopGroup: group, configuration: configuration)
+    self.group = group
   }
 
-  deinit { client.shutdown(queue: .global()) { _ in } }
+  /// The client for a request. Clients of other authorities close once their requests have ended.
+  ///
+  /// Rejected: TLS settings for each request. An `HTTPClient` keeps a pool for each such setting until it shuts down.
+  func client(trusting authorities: [NIOSSLCertificate]?, connectTime: Duration) -> Client {
+    state.withLockedValue { state in
+      if state.authorities != authorities { state = State(authorities: authorities) }
+      if let client = state.clients[connectTime] { return client }
+      var configuration = self.configuration
+      if let authorities { configuration.tlsConfiguration?.trustRoots = .certificates(authorities) }
+      // End a connection attempt with its request, or the next request would wait while the kernel repeats its SYN at
+      // growing intervals. The margin lets the exchange's own deadline come first.
+      configuration.timeout.connect = TimeAmount(connectTime) + .milliseconds(250)
+      let client = Client(HTTPClient(eventLoopGroup: group, configuration: configuration))
+      state.clients[connectTime] = client
+      return client
+    }
+  }
 
   /// A pool that reaches this host at one of its addresses. Requests and certificates still have the host's name.
   func pinning(_ host: String, to ip: String) -> ConnectionPool {
     var configuration = configuration
     configuration.dnsOverride[host] = ip
-    return ConnectionPool(exactly: configuration, on: client.eventLoopGroup)
+    return ConnectionPool(configuration, on: group)
   }
 
   /// Whether this machine's resolver decides where the host is, and not a proxy or the configuration.

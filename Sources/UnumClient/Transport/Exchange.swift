@@ -8,7 +8,6 @@ import AsyncHTTPClient
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
-import NIOSSL
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials
@@ -203,9 +202,7 @@ final class Exchange: HTTPClientResponseDelegate {
     self.time = time
   }
 
-  func start(token: String?, tls: TLSConfiguration?, with connections: ConnectionPool, on loop: any EventLoop)
-    -> @Sendable () -> Void
-  {
+  func start(token: String?, with client: ConnectionPool.Client, on loop: any EventLoop) -> @Sendable () -> Void {
     var fields: HTTPHeaders = ["Accept": request.accept]
     if let token { fields.add(name: "Authorization", value: "Bearer \(token)") }
     if request.closesConnection { fields.add(name: "Connection", value: "close") }
@@ -213,13 +210,12 @@ final class Exchange: HTTPClientResponseDelegate {
     do {
       // Writes use POST, because proxies repeat GET and PUT.
       let request = try HTTPClient.Request(
-        url: node.url(of: request), method: request.isWrite ? .POST : .GET, headers: fields, body: nil,
-        tlsConfiguration: tls)
+        url: node.url(of: request), method: request.isWrite ? .POST : .GET, headers: fields, body: nil)
       // The connection shares the timer's loop, so a request cannot be sent while we report it as not sent.
-      let task = connections.client.execute(request: request, delegate: self, eventLoop: .delegateAndChannel(on: loop))
+      let task = client.http.execute(request: request, delegate: self, eventLoop: .delegateAndChannel(on: loop))
       task.futureResult.whenFailure { self.finish($0) }
-      // A stream may outlive its client.
-      task.futureResult.whenComplete { _ in withExtendedLifetime(connections) {} }
+      // A stream may outlive its `ClusterClient`, and the authorities that it began with.
+      task.futureResult.whenComplete { _ in withExtendedLifetime(client) {} }
       loop.execute { self.checkTime(of: task) }
       return { task.cancel() }
     } catch {
