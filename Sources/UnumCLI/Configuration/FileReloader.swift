@@ -12,11 +12,14 @@ struct FileReloader: Sendable {
   /// The content of each file, or why one cannot be read.
   private typealias Reading = Result<[SecretFile.Content], ConfigurationError>
   typealias Report = @Sendable (Logger.Level, String) -> Void
+  /// Takes the files in use, and returns those to read now.
+  typealias Choice = @Sendable ([SecretFile]) -> [SecretFile]
 
   /// What the files hold, for messages.
   let name: String
   /// Whether the files' current content was refused, so that the old content is still in use.
   let isRefused = NIOLockedValueBox(false)
+  private let choose: Choice
   private let apply: @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
   private var inUse: [SecretFile.Content]
   private var previous: Reading
@@ -37,10 +40,11 @@ struct FileReloader: Sendable {
   /// Makes a reloader for files that the process has read at its start.
   /// - Parameter apply: puts the files' new content to use, in the same order. If it throws, it must change nothing.
   init(
-    _ name: String, inUse: [SecretFile.Content],
+    _ name: String, inUse: [SecretFile.Content], choose: @escaping Choice = { $0 },
     apply: @escaping @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
   ) {
     self.name = name
+    self.choose = choose
     self.apply = apply
     self.inUse = inUse
     previous = .success(inUse)
@@ -64,7 +68,8 @@ struct FileReloader: Sendable {
 
   /// Reads the files, and applies a change once two reads in a row agree.
   private mutating func check(_ report: Report) async {
-    guard let reading = try? await Self.thread.runIfActive({ [inUse] in Self.read(inUse.map(\.file)) }) else { return }
+    let reading = try? await Self.thread.runIfActive { [inUse, choose] in Self.read(choose(inUse.map(\.file))) }
+    guard let reading else { return }
     defer {
       previous = reading
       isRefused.withLockedValue { $0 = refused != nil }

@@ -50,7 +50,10 @@ struct SecretsDirectory: Equatable, Sendable {
   }
 
   /// The file that a client trusts for https: the CA's, or else a self-signed certificate. Nil if neither exists.
-  func trustedFile() -> SecretFile? { [Entry.authority, .certificate].first(where: has).map(file) }
+  /// - Parameter inUse: counts as existing, so that a file that vanishes does not change whom the client trusts.
+  func trustedFile(inUse: SecretFile? = nil) -> SecretFile? {
+    [Entry.authority, .certificate].first { has($0) || file($0) == inUse }.map(file)
+  }
 
   /// Whether the entry exists. A dangling link counts, so that it is reported.
   func has(_ entry: Entry) -> Bool { (try? FilePath(path(of: entry)).stat(followTargetSymlink: false)) != nil }

@@ -62,9 +62,12 @@ struct TrustOptions: ParsableArguments {
     if let file = tokens ?? directory?.file(.tokens) ?? node?.tokens?.unlessDenied {
       followed.append(try Self.load(file, with: client.useToken))
     }
-    if let file = authorities ?? trusted {
-      followed.append(try Self.load(file, with: client.useAuthorities))
-    } else if let content = try? node?.authorities?.read() {
+    if let authorities {
+      followed.append(try Self.load(authorities, with: client.useAuthorities))
+    } else if let directory {
+      followed.append(try Self.load(trusted, of: directory, into: client))
+    }
+    if !client.hasAuthorities, let content = try? node?.authorities?.read() {
       try? client.useAuthorities(in: content)
     }
     return followed
@@ -97,6 +100,20 @@ struct TrustOptions: ParsableArguments {
     let content = try file.read()
     try use(content)
     return FileReloader(file.kind.rawValue, inUse: [content]) { new throws(ConfigurationError) in try use(new[0]) }
+  }
+
+  /// Loads the directory's trusted file, if it has one. The reloader chooses again each time, as a new process would.
+  private static func load(_ trusted: SecretFile?, of directory: SecretsDirectory, into client: ClusterClient)
+    throws(ConfigurationError) -> FileReloader
+  {
+    let content = try trusted?.read()
+    if let content { try client.useAuthorities(in: content) }
+    return FileReloader(SecretFile.Kind.certificates.rawValue, inUse: [content].compactMap(\.self)) { inUse in
+      [directory.trustedFile(inUse: inUse.first)].compactMap(\.self)
+    } apply: { new throws(ConfigurationError) in
+      try requireTLS(of: client, given: new[0].file.given)
+      try client.useAuthorities(in: new[0])
+    }
   }
 }
 

@@ -160,6 +160,23 @@ def test_a_node_and_its_watchers_follow_their_mounted_files_without_a_signal(net
         assert abs(seconds - time.time() - days * 86_400) < 600
 
 
+@pytest.mark.parametrize("has_certificate", [True, False])
+def test_a_watch_takes_a_new_ca_file_and_keeps_it_when_it_vanishes(secure, spawn, tmp_path, has_certificate):
+    plain, untrusted = secure().writable(), secure().writable()
+    untrusted.write(7)
+    (directory := tmp_path / "client").mkdir()
+    write_secret(directory / "tokens", f"read {TOKEN}")
+    if has_certificate:
+        (directory / "tls.crt").write_text(Certificate().chain)
+    output = spawn(["watch", "--secrets-dir", directory, plain.url, f"https://localhost:{untrusted.secure_port}"]).output
+    until(lambda: output() == "42\n")
+    (directory / "ca.crt").write_text(AUTHORITY.chain)
+    until(lambda: "\n7\n" in output())
+    (directory / "ca.crt").unlink()
+    until(lambda: "Keeping the old certificates" in output())
+    assert output().count("Reloaded") == 1
+
+
 def test_a_certificate_that_comes_too_early_is_taken_once_it_is_valid(secure, tmp_path):
     node = secure()
     # As from an authority whose clock is five seconds ahead.
