@@ -18,6 +18,10 @@ import Testing
 
     mutating func end(_ place: Int, with failure: NodeError?) -> Bool { view.end(nodes[place], with: failure) }
 
+    var backoff: WatchBackoff { view.backoff(of: nodes[0]) }
+
+    mutating func fail(_ cause: NodeError.Cause) { _ = end(0, with: NodeError(nodes[0], cause)) }
+
     mutating func open(_ place: Int, _ generation: UInt64, _ state: Readiness = .ready, cluster: String = "one") throws
     {
       try view.take(.head(NodeHeaders(state: state, cluster: cluster)), from: nodes[place])
@@ -137,6 +141,34 @@ import Testing
     _ = watcher.end(1, with: NodeError(try Endpoint("b"), .refused(refusal)))
     #expect(try watcher.events(for: 150).count == 1, "it warns, and waits for a new token")
     #expect(throws: StoreError.self) { try watcher.events(for: 60) }
+  }
+
+  @Test func `a handshake gets twice the time after each timeout, until the node answers`() throws {
+    var watcher = try Watcher()
+    for seconds in [15, 30, 60, 120, 120] {
+      // A timeout of TCP says nothing about handshakes.
+      watcher.fail(.silence(.seconds(2)))
+      #expect(watcher.backoff.handshakeTime == .seconds(seconds))
+      watcher.fail(.silence(.seconds(seconds)))
+    }
+    #expect(watcher.view.backoff(of: watcher.nodes[1]).handshakeTime == .seconds(15))
+    try watcher.open(0, 1)
+    #expect(watcher.backoff.handshakeTime == .seconds(15))
+  }
+
+  @Test func `it probes TCP only if the host may be silent`() throws {
+    var watcher = try Watcher()
+    #expect(watcher.backoff.needsProbe)
+    watcher.fail(.nobodyListens)
+    #expect(!watcher.backoff.needsProbe)
+    watcher.fail(.silence(.seconds(9)))
+    #expect(watcher.backoff.needsProbe)
+  }
+
+  @Test func `retries are spread around one second`() {
+    let pauses = (0..<1000).map { _ in WatchBackoff.pause() }.sorted()
+    #expect((Duration.milliseconds(500)...Duration.milliseconds(600)).contains(pauses[0]))
+    #expect((Duration.milliseconds(1400)...Duration.milliseconds(1500)).contains(pauses[999]))
   }
 
   @Test func `it gives up if no address answers at the start`() throws {

@@ -37,7 +37,8 @@ public final class ClusterClient: ValueStore {
     /// The ``ClusterClient/session`` of an earlier client, so that this client never reads an older value.
     public var session: ClusterSession?
     /// How long one node may take to answer, in addition to a call's own timeout. Connecting may take two fifths of
-    /// this time, or 2 s if that is more. A node that has just started holds back writes for up to 4 s.
+    /// this time, or 2 s if that is more. A node that has just started holds back writes for up to 4 s. A watch gives
+    /// a TLS handshake 15 s, and twice as long after each timeout, up to two minutes.
     public var timeout = Duration.seconds(5)
     /// The settings of async-http-client, such as a proxy or a client certificate. The client replaces the connect and
     /// read timeouts, never retries a failed connection, and never follows a redirect.
@@ -304,6 +305,16 @@ public final class ClusterClient: ValueStore {
     }
   }
 
+  private func pool(of node: Endpoint) -> ConnectionPool { node.pin?.connections ?? connections }
+
+  /// Tries TCP alone, and gives an error if that times out. A request will report any other failure.
+  func probeTCP(of node: Endpoint) -> EventLoopFuture<NodeError?> {
+    var failure = NodeError(node, .silence(connectTime))
+    failure.wasSent = false
+    failure.addHint(about: node)
+    return pool(of: node).isSilent(node, for: connectTime, on: loop).map { [failure] in $0 ? failure : nil }
+  }
+
   /// Begins an exchange, and returns a function that cancels it.
   func start(
     _ node: Endpoint, _ request: ClientRequest, within time: Duration,
@@ -317,11 +328,12 @@ public final class ClusterClient: ValueStore {
     var request = request
     request.query["cluster"] = request.query["cluster"] ?? cluster
     let (token, authorities) = credentials.withLockedValue { $0 }
+    let connectTime = request.handshakeTime ?? self.connectTime
     let exchange = Exchange(node, request, connectTime: connectTime, time: time, take: take) { [names] failure in
       if failure?.isInOtherCluster == true { names.withLockedValue { $0.addressOfOther = node.name } }
       end(failure)
     }
-    let client = (node.pin?.connections ?? connections).client(trusting: authorities, connectTime: connectTime)
+    let client = pool(of: node).client(trusting: authorities, connectTime: connectTime)
     return exchange.start(token: token, with: client, on: loop)
   }
 }

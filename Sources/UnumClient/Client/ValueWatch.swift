@@ -109,8 +109,6 @@ private final class WatchConnections: Sendable {
     var timers: [RepeatedTask] = []
   }
 
-  /// The pause before a node is asked again: short enough for a restart, and no burden for an overloaded node.
-  private static let pause: TimeAmount = .seconds(1)
   /// How often to check for warnings, which depend on time alone.
   private static let tick: TimeAmount = .milliseconds(250)
 
@@ -192,7 +190,21 @@ private final class WatchConnections: Sendable {
     }
     guard isWanted else { return }
     guard !isSpare else { return end(node, with: nil) }
-    let cancel = client.start(node, .events(["state"]), within: ClientRequest.longestSilence) { part in
+    guard node.isSecure else { return openStream(to: node, handshakeTime: nil) }
+    let backoff = state.withLockedValue { $0.view.backoff(of: node) }
+    guard backoff.needsProbe else { return openStream(to: node, handshakeTime: backoff.handshakeTime) }
+    // A probe cannot be cancelled, but this entry keeps a second attempt from starting.
+    state.withLockedValue { $0.cancels?[node.name] = {} }
+    client.probeTCP(of: node).whenSuccess { [self] failure in
+      guard failure == nil, isOpen else { return end(node, with: failure) }
+      openStream(to: node, handshakeTime: backoff.handshakeTime)
+    }
+  }
+
+  private func openStream(to node: Endpoint, handshakeTime: Duration?) {
+    var request = ClientRequest.events(["state"])
+    request.handshakeTime = handshakeTime
+    let cancel = client.start(node, request, within: ClientRequest.longestSilence) { part in
       try self.state.withLockedValue { try $0.view.take(part, from: node) }
       // Only an empty line completes an event. Waking the reader for every line would be most of the cost.
       if case .line(let line) = part, !line.isEmpty { return }
@@ -211,7 +223,7 @@ private final class WatchConnections: Sendable {
       return state.view.end(node, with: failure)
     }
     wake.yield()
-    if isOpen { client.loop.scheduleTask(in: isDue ? .zero : Self.pause) { self.follow(node) } }
+    if isOpen { client.loop.scheduleTask(in: isDue ? .zero : TimeAmount(WatchBackoff.pause())) { self.follow(node) } }
   }
 
   private var isOpen: Bool { state.withLockedValue { $0.cancels != nil } }

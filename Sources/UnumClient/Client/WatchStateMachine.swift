@@ -11,6 +11,7 @@ struct WatchStateMachine {
     var event = NodeEvent()
     /// Whether the next stream should open at once.
     var isDue = false
+    var backoff = WatchBackoff()
   }
 
   /// How long a problem must last before a warning. Shorter ones are a restart, or a write that is still on its way.
@@ -64,6 +65,8 @@ struct WatchStateMachine {
 
   func has(_ node: Endpoint) -> Bool { place(of: node) != nil }
 
+  func backoff(of node: Endpoint) -> WatchBackoff { place(of: node).map { sources[$0].backoff } ?? WatchBackoff() }
+
   /// Whether enough other nodes of the same name are followed.
   func isSpare(_ node: Endpoint) -> Bool {
     sources.count { $0.node.given == node.given && $0.node.name != node.name && isGood($0) } >= Self.streamsPerName
@@ -116,7 +119,10 @@ struct WatchStateMachine {
   mutating func end(_ node: Endpoint, with failure: NodeError?) -> Bool {
     guard let place = place(of: node) else { return false }
     let isDue = sources[place].isDue
-    sources[place] = Source(node: node, failure: failure ?? NodeError(node, .broken("it ended the stream")))
+    var next = Source(node: node, backoff: sources[place].backoff)
+    next.failure = failure ?? NodeError(node, .broken("it ended the stream"))
+    next.backoff.record(failure)
+    sources[place] = next
     return isDue
   }
 

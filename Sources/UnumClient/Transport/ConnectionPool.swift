@@ -7,6 +7,7 @@ import AsyncHTTPClient
 import Dispatch
 import NIOConcurrencyHelpers
 import NIOCore
+import NIOPosix
 import NIOSSL
 
 final class ConnectionPool: Sendable {
@@ -63,6 +64,17 @@ final class ConnectionPool: Sendable {
       state.clients[connectTime] = client
       return client
     }
+  }
+
+  /// Whether a plain TCP connection to the node times out. It is false if requests would take another way.
+  func isSilent(_ node: Endpoint, for time: Duration, on loop: any EventLoop) -> EventLoopFuture<Bool> {
+    guard configuration.proxy == nil, configuration.localAddress == nil,
+      let address = try? SocketAddress(ipAddress: configuration.dnsOverride[node.host] ?? node.host, port: node.port),
+      let bootstrap = ClientBootstrap(validatingGroup: loop)
+    else { return loop.makeSucceededFuture(false) }
+    let connection = bootstrap.connectTimeout(TimeAmount(time)).connect(to: address)
+    connection.whenSuccess { $0.close(promise: nil) }
+    return connection.map { _ in false }.recover { $0 as? ChannelError == .connectTimeout(TimeAmount(time)) }
   }
 
   /// A pool that reaches this host at one of its addresses. Requests and certificates still have the host's name.

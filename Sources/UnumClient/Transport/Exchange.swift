@@ -40,7 +40,7 @@ struct Endpoint: Sendable {
   private let baseText: String
 
   /// A node's default port. URLs keep the default of their scheme.
-  private static let port = 8080
+  private static let defaultPort = 8080
 
   init(_ text: String) throws(StoreError) {
     let isURL = text.contains("://")
@@ -55,7 +55,7 @@ struct Endpoint: Sendable {
       (1...65535).contains(base.port ?? 1), base.user == nil, base.query == nil, base.fragment == nil
     else { throw .invalid("'\(Self.origin(of: text))' is not the address of a node") }
     while base.path.hasSuffix("/") { base.path.removeLast() }
-    if !isURL { base.port = base.port ?? Endpoint.port }
+    if !isURL { base.port = base.port ?? Endpoint.defaultPort }
     self.base = base
     baseText = base.string ?? url
     name = isURL ? text : String(baseText.dropFirst("http://".count))
@@ -94,10 +94,13 @@ struct Endpoint: Sendable {
   }
 
   var isSecure: Bool { base.scheme == "https" }
+  /// The host's name or IP address, without brackets.
+  var host: String { (base.host ?? "").filter { !"[]".contains($0) } }
+  var port: Int { base.port ?? (isSecure ? 443 : 80) }
 
   /// A hint for a failed connection to a URL without a port; nil if it has one.
   var portHint: String? {
-    base.port == nil ? "without a port that means \(isSecure ? 443 : 80), so add the node's port" : nil
+    base.port == nil ? "without a port that means \(port), so add the node's port" : nil
   }
 
   func url(of request: ClientRequest) -> String {
@@ -125,6 +128,8 @@ struct ClientRequest: Sendable {
   /// Whether the timeout and the size limit apply to each line, and not to the whole answer.
   var isStream = false
   var closesConnection = false
+  /// The time to connect with TLS, if the request's own timeout should begin only after that.
+  var handshakeTime: Duration?
   /// The most bytes of an answer. The members of the largest cluster take a tenth of this.
   var limit = 4 << 20
 
@@ -227,10 +232,12 @@ final class Exchange: HTTPClientResponseDelegate {
   private func checkTime(of task: HTTPClient.Task<Void>) {
     let (isOver, isSent, since) = state.withLockedValue { ($0.isOver, $0.isSent, $0.since) }
     guard !isOver else { return }
-    let allowed = isSent ? time : min(time, connectTime)
+    let allowed = isSent ? time : request.handshakeTime ?? min(time, connectTime)
     let deadline = since + TimeAmount(allowed)
     guard deadline > .now() else { return abort(task, NodeError(node, .silence(allowed))) }
-    let timer = task.eventLoop.scheduleTask(deadline: deadline) { self.checkTime(of: task) }
+    // The deadline comes closer if a handshake ends early.
+    let nextCheck = min(deadline, .now() + TimeAmount(time))
+    let timer = task.eventLoop.scheduleTask(deadline: nextCheck) { self.checkTime(of: task) }
     state.withLockedValue { $0.timer = timer }
   }
 
@@ -253,7 +260,10 @@ final class Exchange: HTTPClientResponseDelegate {
   }
 
   func didSendRequestHead(task: HTTPClient.Task<Void>, _ head: HTTPRequestHead) {
-    state.withLockedValue { $0.isSent = true }
+    state.withLockedValue { state in
+      state.isSent = true
+      if request.handshakeTime != nil { state.since = .now() }
+    }
   }
 
   /// Checks the answer's head. Unlike `didReceiveHead`, this also sees a redirect, before the client follows it.
