@@ -74,7 +74,7 @@ final class EncryptedNode {
 }
 
 @Suite(.ownThreads) struct EncryptionTests {
-  /// `Tests/System/test_encryption.py`, which has another library, decrypts the same bytes.
+  /// `Tests/System/security/test_encryption.py`, with another library, decrypts the same bytes.
   @Test func `the format has not changed`() throws {
     let node = EncryptedNode(try EncryptionFixtures.ring(1))
     let encrypted = try node.send(salt: 0x0102_0304)
