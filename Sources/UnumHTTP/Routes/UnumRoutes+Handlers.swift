@@ -179,13 +179,13 @@ extension UnumRoutes {
 extension UnumRoutes {
   /// Answers `/get`: at once, or when the value changes.
   private func get(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
+    // Most reads need none of the steps below, whose closures would double their allocations.
+    if request.target.parameters.isEmpty, let stamp = node.knownStamp { return try read(stamp, for: request) }
     let after = try request.stamp("after")
     let wait = try request.time("wait")
     guard after != nil || wait == nil else {
       throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
     }
-    // Most reads need none of the steps below, whose closures would double their allocations.
-    if request.target.parameters.isEmpty, let stamp = node.knownStamp { return try read(stamp, for: request) }
     return try catchUp(for: request) { [self] agreed throws(RouteError) in
       try withStamp(agreed) { [self] stamp throws(RouteError) in
         if let after { return try poll(request, after: after, for: wait ?? .zero) }

@@ -208,7 +208,7 @@ extension UnumRoutes {
   func response(about stamp: Stamp, _ make: (_ timeLeft: Duration?) -> RouteResponse) -> RouteResponse {
     let timeLeft = node.timeLeft(of: stamp)
     var response = make(timeLeft)
-    response.fields.add("ETag", "\"" + stamp.text + "\"")
+    response.fields.add(tagOf: stamp)
     if let timeLeft { response.fields.add("Unum-Time-Left", timeLeft.inDecimalSeconds) }
     if let timer = stamp.timer { response.fields.add("Unum-Then", String(timer.then)) }
     response.fields.add(clusterField)

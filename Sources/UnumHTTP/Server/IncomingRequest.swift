@@ -69,9 +69,12 @@ final class IncomingRequest {
   {
     var target = head.uri
     if case .CONNECT = head.method { throw .noSuchPath }
-    guard target.utf8.allSatisfy({ $0 < 0x80 }) else { throw .noSuchPath }
+    let (isASCII, hasFragment) = target.withUTF8 {
+      unsafe ($0.allSatisfy { $0 < 0x80 }, $0.contains(UInt8(ascii: "#")))
+    }
+    guard isASCII else { throw .noSuchPath }
     // No client should send a fragment, and it is not part of a name.
-    if let fragment = target.utf8.firstIndex(of: UInt8(ascii: "#")) { target.removeSubrange(fragment...) }
+    if hasFragment, let fragment = target.utf8.firstIndex(of: UInt8(ascii: "#")) { target.removeSubrange(fragment...) }
     if target.utf8.first == UInt8(ascii: "/") { return target }
     if head.method == .OPTIONS, target == "*" { return "/" }
     let scheme = isSecure ? "https://" : "http://"

@@ -44,6 +44,7 @@ struct RequestFields: Sendable {
   }
 
   private static func trimmed(_ value: String) -> String {
+    guard value.utf8.last ?? 0 <= UInt8(ascii: " ") else { return value }
     let blanks = value.utf8.reversed().prefix { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
     return blanks.isEmpty ? value : String(decoding: value.utf8.dropLast(blanks.count), as: UTF8.self)
   }

@@ -10,13 +10,12 @@ import UnumCore
 final class NodeLog: Sendable {
   /// What the line about a new value says.
   private struct NewValue {
+    let kind: String
     var stamp: Stamp
     /// The report of the change; nil for a write that this node accepted.
     var report: Report?
     var isNew = true
     var writer: History.Client?
-
-    var kind: String { report == nil ? "value_written" : "value_changed" }
   }
 
   let logger: Logger
@@ -55,7 +54,8 @@ final class NodeLog: Sendable {
   ) {
     if let stamp = report.newStamp {
       guard isNew(stamp) else { return }
-      return write(NewValue(stamp: stamp, report: report, writer: client), isRepetition: isRepetition)
+      let value = NewValue(kind: "value_changed", stamp: stamp, report: report, writer: client)
+      return write(value, isRepetition: isRepetition)
     }
     for line in text.lines(for: report, unresolved: unresolved()) {
       if case .summary = report {
@@ -69,7 +69,8 @@ final class NodeLog: Sendable {
   /// Logs a write that this node accepted, unless there are too many.
   func write(accepted stamp: Stamp, from source: History.Source, isRepetition: Bool) {
     let client: History.Client? = if case .client(let client) = source { client } else { nil }
-    write(NewValue(stamp: stamp, isNew: isNew(stamp), writer: client), isRepetition: isRepetition)
+    let value = NewValue(kind: "value_written", stamp: stamp, isNew: isNew(stamp), writer: client)
+    write(value, isRepetition: isRepetition)
   }
 
   /// Records the stamp, and returns whether it is the greatest so far. Always true without voters.
@@ -92,15 +93,15 @@ final class NodeLog: Sendable {
 
   private func writeLimited(_ value: NewValue) {
     let isAllowed = limits.withLockedValue { $0.allows(value.kind, at: .sinceBoot) }
-    let dropped = unlogged.withLockedValue { last -> NewValue? in
-      guard last.map({ $0.stamp <= value.stamp }) ?? true else { return isAllowed ? nil : value }
-      return exchange(&last, with: isAllowed ? nil : value)
+    let droppedKind = unlogged.withLockedValue { last -> String? in
+      guard last.map({ $0.stamp <= value.stamp }) ?? true else { return isAllowed ? nil : value.kind }
+      return exchange(&last, with: isAllowed ? nil : value)?.kind
     }
-    if let dropped { countDropped(dropped) }
+    if let droppedKind { countDropped(droppedKind) }
     if isAllowed { write(line(for: value), by: value.writer) }
   }
 
-  private func countDropped(_ value: NewValue) { limits.withLockedValue { $0.countDropped(value.kind, level: .info) } }
+  private func countDropped(_ kind: String) { limits.withLockedValue { $0.countDropped(kind, level: .info) } }
 
   private func line(for value: NewValue) -> LogLine {
     value.report.map { text.lines(for: $0)[0] } ?? LogFormatter.written(value.stamp, isNew: value.isNew)
@@ -109,7 +110,7 @@ final class NodeLog: Sendable {
   /// Logs the value that the node holds, if the rate limit has held its line back.
   func writeUnloggedValue() {
     guard let value = unlogged.withLockedValue({ exchange(&$0, with: nil) }) else { return }
-    guard value.stamp.value == published.stamp.value else { return countDropped(value) }
+    guard value.stamp.value == published.stamp.value else { return countDropped(value.kind) }
     write(line(for: value), by: value.writer)
   }
 
