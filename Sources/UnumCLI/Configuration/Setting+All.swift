@@ -141,7 +141,7 @@ extension Setting {
     ) { $0.server.routes.connectionsPerClient = try $1.count() },
     Setting(
       "watchers", .text("count"), variable: "WATCHERS", default: "1024",
-      help: "Clients that may wait for changes at once; each takes 20 KB."
+      help: "Clients that may wait for changes at once; each takes 10 KB."
     ) { $0.server.routes.watchers = try $1.count() },
     Setting(
       "drain", .text("seconds"), variable: "DRAIN_SECONDS", default: "0",

@@ -66,7 +66,7 @@ public final class UnumServer: Service {
   private let bound = NIOLockedValueBox<[ConfigurationKey: Address]>([:])
   private let certificate: NIOLockedValueBox<ServerCertificate?>
 
-  /// How long a stop waits for connections and requests that are on their way: a round trip around the world. A client
+  /// How long a stop waits for connections, and further requests, on their way: a round trip around the world. A client
   /// whose connection is closed under its write cannot know that the write was never read.
   private static let arrivalTime: Duration = .milliseconds(250)
 
