@@ -91,6 +91,22 @@ def test_the_command_gets_input_and_a_rising_token_and_its_status_is_passed_on(l
     assert unum(f"lock {voter.url} -- echo -- --help --for --for").stdout == "-- --help --for --for\n"
 
 
+def test_only_a_few_of_many_waiters_race_at_each_release(lock, voter):
+    def lost_races():
+        return voter.metrics().get('unum_http_requests_total{route="set",status="412"}', 0)
+
+    voter.ask("POST /set/5?for=1h&then=0")
+    # With a long lease, a slow attempt is not sent again, which would count twice.
+    waiters = [lock("sleep 0.1", "--for", "100s") for _ in range(40)]
+    assert all("waiting" in waiter.stderr.readline() for waiter in waiters)
+    voter.await_watchers(40)
+    before = lost_races()
+    voter.write(0)
+    assert [waiter.wait(3 * PATIENCE) for waiter in waiters] == [0] * 40
+    # If all raced each time, they would lose 780 races.
+    assert 0 < lost_races() - before < 780 / 2
+
+
 def test_each_reason_not_to_run_has_its_status(voter, node):
     for line in "", "true", "--for 500ms -- true", "--no-wait --timeout 1s -- true", "--at-least 0 -- true":
         complaint(unum(f"lock {voter.url} {line}"), USAGE)

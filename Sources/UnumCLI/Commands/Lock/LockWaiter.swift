@@ -20,6 +20,9 @@ final class LockWaiter: Sendable {
   private let isQuiet: Bool
   private let isClusterStated: Bool
   private let obstacle = NIOLockedValueBox<Obstacle?>(nil)
+  private let backoff = NIOLockedValueBox(ContentionBackoff())
+  /// The last stamp that the watch has reported.
+  private let latestHint = NIOLockedValueBox<Stamp?>(nil)
 
   /// A value that is not a free lock.
   private enum Obstacle: Equatable {
@@ -58,18 +61,27 @@ final class LockWaiter: Sendable {
     let first = try await read { [waits] in waits && $0.code.isRetryable && $0.failures.contains(where: \.isFromNode) }
     if let token = try await attempt(on: first) { return token }
     guard waits else { return nil }
-    let (stamps, news) = AsyncThrowingStream.makeStream(of: Stamp.self)
+    let (stamps, news) = AsyncThrowingStream.makeStream(of: (stamp: Stamp, isHint: Bool).self)
     return try await withThrowingTaskGroup(of: Void.self) { tasks in
-      tasks.addTask { try await self.watch { news.yield($0) } }
+      tasks.addTask { try await self.watch { news.yield(($0, true)) } }
       tasks.addTask {
-        do { try await self.poll(after: first) { news.yield($0) } } catch { news.finish(throwing: error) }
+        do { try await self.poll(after: first) { news.yield(($0, false)) } } catch { news.finish(throwing: error) }
       }
       defer { tasks.cancelAll() }
-      for try await stamp in stamps {
+      for try await (stamp, isHint) in stamps {
+        if isHint, stamp.value == 0, try await !isCurrentAfterBackoff(stamp) { continue }
         if let token = try await attempt(on: stamp) { return token }
       }
       throw CancellationError()
     }
+  }
+
+  /// Gives other waiters a head start, and returns whether the watch has reported nothing since this stamp.
+  private func isCurrentAfterBackoff(_ hint: Stamp) async throws -> Bool {
+    let isCurrent = { self.latestHint.withLockedValue { $0 == hint } }
+    let delay = backoff.withLockedValue { $0.delay() }
+    if delay > .zero, isCurrent() { try await Task.sleep(for: delay) }
+    return isCurrent()
   }
 
   /// Takes the lock if this stamp says that it is free. If the stamp is stale, the refusal carries the current one.
@@ -84,8 +96,11 @@ final class LockWaiter: Sendable {
       report(stamp.timer.map { $0.then == 0 ? .holder : .timer(then: $0.then) } ?? .valueWithoutTimer(stamp.value))
       return nil
     }
+    let began = ContinuousClock.now
     let (present, isOurs) = try await lease.take(on: stamp)
-    return isOurs ? present.generation : try await attempt(on: present)
+    if isOurs { return present.generation }
+    backoff.withLockedValue { $0.recordLoss(after: ContinuousClock.now - began) }
+    return try await attempt(on: present)
   }
 
   private func report(_ new: Obstacle) {
@@ -106,7 +121,9 @@ final class LockWaiter: Sendable {
       let events = client.watchWithWarnings(followsReset: true).makeAsyncIterator()
       while let event = try? await events.next() {
         switch event {
-        case .value(let stamp), .reset(let stamp): take(stamp)
+        case .value(let stamp), .reset(let stamp):
+          latestHint.withLockedValue { $0 = stamp }
+          take(stamp)
         case .warning: break
         }
       }
