@@ -31,7 +31,8 @@ def open_streams(node, count):
     before = node.process.processor_seconds()
     for opened in range(0, count, len(ADDRESSES)):
         urls = [f"https://{address}:8443" for address in ADDRESSES[:count - opened]]
-        command = [PROGRAM, "watch", "--ca-file", node.host.sandbox.directory / "root.pem", *urls]
+        # The watches stand for other machines. At the node's own priority, they would leave it a hundredth of the cores.
+        command = ["chrt", "--idle", 0, PROGRAM, "watch", "--ca-file", node.host.sandbox.directory / "root.pem", *urls]
         node.host.spawn(command, log=node.directory / "watches.log")
         await_streams(node, opened + len(urls))
     return node.process.processor_seconds() - before
@@ -43,7 +44,7 @@ def measure(host, count):
     limits = "--watchers", 2 * count, "--connections-per-client", 2 * count
     node = host.start("--initial", 0, "--https", ":8443", *tls, *limits, program=PROGRAM).writable()
     handshakes = open_streams(node, count)
-    node.stop()
+    assert node.stop() == 0, node.log()
     began = time.monotonic()
     await_streams(node.start(wait=False), count)
     return {
