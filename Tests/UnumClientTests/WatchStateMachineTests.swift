@@ -156,15 +156,6 @@ import Testing
     #expect(watcher.backoff.handshakeTime == .seconds(15))
   }
 
-  @Test func `it probes TCP only if the host may be silent`() throws {
-    var watcher = try Watcher()
-    #expect(watcher.backoff.needsProbe)
-    watcher.fail(.nobodyListens)
-    #expect(!watcher.backoff.needsProbe)
-    watcher.fail(.silence(.seconds(9)))
-    #expect(watcher.backoff.needsProbe)
-  }
-
   @Test func `retries are spread around one second`() {
     let pauses = (0..<1000).map { _ in WatchBackoff.pause() }.sorted()
     #expect((Duration.milliseconds(500)...Duration.milliseconds(600)).contains(pauses[0]))

@@ -192,9 +192,10 @@ private final class WatchConnections: Sendable {
     guard !isSpare else { return end(node, with: nil) }
     guard node.isSecure else { return openStream(to: node, handshakeTime: nil) }
     let backoff = state.withLockedValue { $0.view.backoff(of: node) }
-    guard backoff.needsProbe else { return openStream(to: node, handshakeTime: backoff.handshakeTime) }
     // A probe cannot be cancelled, but this entry keeps a second attempt from starting.
     state.withLockedValue { $0.cancels?[node.name] = {} }
+    // Try TCP alone first. The HTTP client has one timeout for TCP and TLS together, and in a long one the kernel
+    // repeats its SYN too seldom to notice soon that a silent host is back.
     client.probeTCP(of: node).whenSuccess { [self] failure in
       guard failure == nil, isOpen else { return end(node, with: failure) }
       openStream(to: node, handshakeTime: backoff.handshakeTime)

@@ -9,9 +9,6 @@ struct WatchBackoff {
   private static let handshakeTimes = Duration.seconds(15)...Duration.seconds(120)
 
   private(set) var handshakeTime = Self.handshakeTimes.lowerBound
-  /// Whether to try TCP alone first, because the host may be silent. The HTTP client has one timeout for TCP and TLS
-  /// together, and in a long one the kernel repeats its SYN too seldom to notice soon that the host is back.
-  private(set) var needsProbe = true
 
   /// The pause before a node is asked again: short enough for a restart, and no burden for an overloaded node. The
   /// jitter spreads the watchers that lost their streams together.
@@ -21,10 +18,8 @@ struct WatchBackoff {
   mutating func record(_ failure: NodeError?) {
     if case .silence(let time) = failure?.cause {
       if time == handshakeTime { handshakeTime = min(time * 2, Self.handshakeTimes.upperBound) }
-      needsProbe = true
     } else {
       handshakeTime = Self.handshakeTimes.lowerBound
-      needsProbe = false
     }
   }
 }
