@@ -303,7 +303,6 @@ extension HTTPConnection: Watcher {
   private func unsubscribe() {
     guard let slot else { return }
     slot.leave()
-    slot.cancellation.whenCancelled {}
     poll = nil
     events = nil
     table.unsubscribe(self)
