@@ -1,6 +1,6 @@
 // Every tunable constant of the protocol, with its reason. Only the simulation and the tests need to change them.
 //
-// The figures are for LAN round trips, from the simulation (`Tests/Benchmarks/detection.csv`, and
+// The figures are for LAN round trips, from the simulation (`Tests/Benchmarks/results/detection.csv`, and
 // `FIGURES=1 swift test -c release --filter FiguresTests`). A probe's times are multiplied by the local health and by a
 // factor from the measured round trips, so that a slow network widens them without configuration.
 //
@@ -136,7 +136,7 @@ package struct Settings: Equatable, Sendable {
   package var rumourFactor = 2
   /// The most members that one push goes to. At 200 writes a second on 50 nodes, 99 % of writes are on all nodes within
   /// 3.4 ms, and at 20 % loss 0.7 % are lost. Three give 4.3 ms and 4 %, for a quarter fewer packets; two give 6.7 ms
-  /// and 27 % (`Tests/Benchmarks/streams.csv`). With more, most packets go to members that know already.
+  /// and 27 % (`Tests/Benchmarks/results/streams.csv`). With more, most packets go to members that know already.
   package var fanout = 4
   /// How many receivers of a push are neighbours in address order, alternately after and before us. Without any, one
   /// first round in fifty misses a node: 99 % of writes are on 20 nodes after 13 ms instead of 2.7, and at 200 a second

@@ -1,7 +1,7 @@
 // A bug, planted at the boundary of a node: a test changes what goes in and what comes out, to see a rule fail.
 //
 // The rules see the real event, not the mutated one: a datagram that a node ignores has still arrived. Bugs in the core
-// itself, like those in `Tests/System/changes`, are more realistic, but each needs its own build.
+// itself, like those in `Tests/System/planted_bugs`, are more realistic, but each needs its own build.
 
 package import UnumCore
 
