@@ -39,6 +39,8 @@ public struct Member: Equatable, Sendable {
   public var encryptionKey: KeyID?
   /// The member's role in consensus; nil if the cluster has no voters, and in the events of `/watch`.
   public var role: Role?
+  /// The names of the member's alarms. Only `/status` asks for them; elsewhere the list is empty.
+  public var alarms: [String] = []
 
   /// Makes a member, for tests. Each parameter sets the property of the same name.
   public init(
@@ -89,7 +91,7 @@ public struct Member: Equatable, Sendable {
 
 extension Member: Codable {
   private enum CodingKeys: String, CodingKey {
-    case name, address, status, version, incarnation, generation, value, text, convergence, key, role
+    case name, address, status, version, incarnation, generation, value, text, convergence, key, role, alarms
     case httpPort = "http_port"
     case lastHeard = "last_heard_ms"
     case roundTrip = "rtt_ms"
@@ -116,9 +118,10 @@ extension Member: Codable {
     encryptionKey = try fields.decodeIfPresent(String.self, forKey: .key).flatMap { UInt64($0, radix: 16) }.map(
       KeyID.init)
     role = try fields.decodeIfPresent(String.self, forKey: .role).flatMap(Role.init(rawValue:))
+    alarms = try fields.decodeIfPresent([String].self, forKey: .alarms) ?? []
   }
 
-  /// Encodes the member as `/members` does. Unknown fields are `null`, except for `key` and `role`, which are omitted.
+  /// Encodes the member as `/members` does. Unknown fields are `null`, but `key`, `role` and `alarms` are omitted.
   public func encode(to encoder: any Swift.Encoder) throws {
     var fields = encoder.container(keyedBy: CodingKeys.self)
     try fields.encode(name, forKey: .name)
@@ -136,5 +139,6 @@ extension Member: Codable {
     try fields.encode(isSelf, forKey: .isSelf)
     try fields.encodeIfPresent(encryptionKey?.description, forKey: .key)
     try fields.encodeIfPresent(role, forKey: .role)
+    if !alarms.isEmpty { try fields.encode(alarms, forKey: .alarms) }
   }
 }

@@ -9,7 +9,8 @@
   case starting
   /// The node has the cluster's value, or is the first node. A voter with a new disk may still wait for its seat.
   case ready
-  /// The node is ready, but cut off: it knows of other nodes, and none is active. Its value may be out of date.
+  /// The node is ready, but cut off: its active members include no majority of the voters or, without voters, are no
+  /// majority of the size. With neither, it knows of other nodes, and none is active. Its value may be out of date.
   case alone
   /// The node refuses writes, and may not have the cluster's value.
   case unready

@@ -30,8 +30,8 @@ public struct Receipt: Equatable, Sendable {
   public var onDisk: Int
   /// How many copies were wanted.
   public var needed: Int
-  /// The names of some members that have not confirmed the write. Dead and departed members are named only if the
-  /// active ones cannot meet the goal.
+  /// The names of some members that have not confirmed the write. A wait for all names dead members even if it
+  /// succeeds. Otherwise dead and departed members are named only if the active ones cannot meet the goal.
   public var behind: [String]
   /// How long the node waited for the copies.
   public var waited: Duration

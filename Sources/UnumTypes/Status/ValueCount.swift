@@ -1,0 +1,28 @@
+// The one count of who holds the value, which every view shows in the same words.
+
+/// How many nodes hold a stamp or a later one, and why the others do not count.
+public struct ValueCount: Codable, Equatable, Sendable {
+  /// How many active members hold the stamp, the node that counts included.
+  public var holding: Int
+  /// The cluster's stated size, or the number of active members if that is greater or no size is stated.
+  public var all: Int
+  /// The names of the active members that have reported an older stamp.
+  public var behind: [String]
+  /// The names of the active members that have not said what they hold.
+  public var unheard: [String]
+  /// The names of the dead members, without those that left or were replaced.
+  public var dead: [String]
+  /// How many nodes of the stated size are neither active nor listed as dead.
+  public var missing: Int
+
+  /// Counts the members that a node lists, itself included.
+  package init(of members: [Member], size: Int?) {
+    let active = members.filter(\.isActive)
+    all = max(size ?? 0, active.count)
+    behind = active.filter { $0.convergence == .behind }.map(\.name)
+    unheard = active.filter { $0.convergence == .unheard }.map(\.name)
+    holding = active.count - behind.count - unheard.count
+    dead = members.filter { $0.status == .dead }.map(\.name)
+    missing = max(all - active.count - dead.count, 0)
+  }
+}
