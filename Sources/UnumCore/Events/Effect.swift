@@ -26,6 +26,8 @@ package enum Effect: Equatable, Sendable {
   case retract(Stamp)
   /// Tell the watchers of the member list that it has changed.
   case publishMembers
+  /// Tell the clients that wait for the round with this number to read `Node.polledStatus`.
+  case publishStatus(round: UInt64)
   /// Mark the datagram that was just received as fresh: it answers a request of ours, so it is not a replay.
   case confirmFresh
   /// Replace the stamp on the disk. Pass in `Event.stored` once it is synced, or `Event.storeFailed`; the node asks for
@@ -76,18 +78,10 @@ package enum Report: Equatable, Sendable {
   case summary(members: [MemberSummary], active: Int, stamp: Stamp)
   /// This process did not run for this long. No member is accused because of the stall.
   case stalled(Duration)
-  /// Another process says that our advertised address cannot be reached, or that someone else answers there.
-  case advertisedAddressRefused(by: Address, AdvertisedAddressProblem)
-  /// A member reaches us at the advertised address that others had called wrong; nil if their notices just stopped.
-  case advertisedAddressReached(by: Address?)
   /// Seed number `seed` does not resolve. Reported at the first failure, and repeated with backoff.
   case seedUnresolved(seed: Int, failure: String)
   /// No seed has answered so far. Reported after 3 s, and repeated with backoff.
   case noSeedAnswered(attempts: Int)
-  /// This node waits, because it cannot learn the value from a peer that may hold it. Repeated with backoff.
-  case heldBack(IncompatiblePeer)
-  /// This node goes on without an incompatible peer: it has a value of its own, or was started with `--alone`.
-  case goesOn(without: IncompatiblePeer)
   /// The wait for the value has timed out, but goes on until the node has met `needed` nodes, itself included.
   case withoutMajority(met: Int, needed: Int)
   /// A member that we never knew joined just after a lost member's address answered: two clusters may have merged.
@@ -97,10 +91,6 @@ package enum Report: Equatable, Sendable {
   /// This member is dead by its datagrams, but answers notifies. Repeated with backoff. `despite` is a member whose
   /// datagrams do arrive, but with other keys.
   case answersOnlyHTTP(name: String, Address, despite: IncompatiblePeer?)
-  /// The disk failed, for this reason.
-  case storeFailed(String)
-  /// The disk had timed out, and has now finished that sync.
-  case storeRecovered
   /// We refuted a record of us that claimed this status, and now have this incarnation.
   case refuted(MemberStatus, incarnation: UInt64)
   case consensus(ConsensusReport)

@@ -19,6 +19,8 @@ extension Event {
     case .portAnswered(let member, let isOpen): "\(member) \(isOpen ? "accepts" : "refuses") a connection"
     case .copiesWanted(let stamp, _, _, let request): "request \(request.number): copies of \(stamp.inWords)"
     case .copiesUnwanted(let request): "request \(request.number) stopped waiting"
+    case .statusRequested: "a client wants the cluster's status"
+    case .alarmsChanged(let alarms): "its alarms are: \(alarms.isEmpty ? "none" : alarms.names.joined(separator: " "))"
     case .stored: "its disk has the stamp"
     case .storeFailed(let reason): "its disk failed: \(reason)"
     case .moved(let identity): "its address is now \(identity.address)"
@@ -38,6 +40,7 @@ extension Effect {
     case .keepConnections(let members):
       "monitors " + (members.isEmpty ? "nobody" : members.map(\.description).joined(separator: " "))
     case .publishMembers: "has another list of members"
+    case .publishStatus(let round): "has finished round \(round) of asking for the status"
     case .confirmFresh: "knows that this datagram is no replay"
     case .dial(_, let http): "tries \(http)"
     case .publish(let stamp): "holds \(stamp.inWords)"

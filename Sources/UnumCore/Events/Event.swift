@@ -28,6 +28,10 @@ package enum Event: Equatable, Sendable {
   case copiesWanted(Stamp, CopyGoal, within: Duration, RequestID)
   /// The client with this request is gone, or no longer waits. It gets its answer now.
   case copiesUnwanted(RequestID)
+  /// A client wants the cluster's status. `Effect.publishStatus` follows, for the round `Node.wantedStatusRound`.
+  case statusRequested
+  /// This node has these alarms from now on, which its acks tell the members.
+  case alarmsChanged(AlarmSet)
   /// The stamp of the last `Effect.store` is on the disk. If the disk had timed out, it works again.
   case stored
   /// The disk failed to store the stamp, or may have, for this reason. The failure is final.

@@ -18,6 +18,7 @@ package struct Node: Equatable, Sendable {
   var lifecycle: Lifecycle
   var gossip: Gossip
   private var summaries: SummaryReporter
+  private var alarms: AlarmSet = []
 
   var context: Context
   private var generator: Generator
@@ -111,6 +112,8 @@ package struct Node: Equatable, Sendable {
     case .copiesWanted(let stamp, let goal, let time, let request):
       replica.waitForCopies(of: stamp, goal, within: time, request, context, into: &outbox)
     case .copiesUnwanted(let request): replica.copies.end(request, at: context.time)
+    case .statusRequested: replica.poller.request(for: replica.register.stamp, at: context.time)
+    case .alarmsChanged(let new): alarms = new
     case .stored:
       replica.stored(context, into: &outbox)
       consensus?.stored(shown: replica.register.stamp, context, using: &generator, into: &outbox)
@@ -155,7 +158,7 @@ package struct Node: Equatable, Sendable {
       admission.serve(peer, page: page, accusation: accusation, context, into: &outbox)
     case .ownJoin(let address): lifecycle.metOurselves(at: address, context)
     case .notice(let refused, let sender): lifecycle.noticed(refused, by: sender, context, into: &outbox)
-    case .foreignAnswer(let peer): lifecycle.answered(by: peer, context, into: &outbox)
+    case .foreignAnswer(let peer): lifecycle.answered(by: peer, context)
     case .unreadable(let reason): dropped(reason, from: source)
     case .nothing: break
     }
@@ -207,6 +210,7 @@ package struct Node: Equatable, Sendable {
   /// Brings all parts up to date with what one of them has done.
   private mutating func catchUp() {
     passOnNews()
+    lifecycle.listsVoterMajority = consensus?.listsMajority(context)
     let awaitsSeat = consensus?.awaitsSeat(shown: replica.register.stamp, at: context.time) ?? false
     lifecycle.announce(
       diskFailure: replica.diskFailure, awaitsSeat: awaitsSeat, context, into: &outbox)
@@ -375,7 +379,9 @@ package struct Node: Equatable, Sendable {
     var message = Message(
       sender: sender, stamp: .least, digest: context.members.digest, nonce: datagram.nonce, body: datagram.body)
     // An unverified peer gets no more bytes than it sent.
-    replica.describe(in: &message, isBrief: datagram.limit != nil || datagram.isBrief, at: context.uptime)
+    let isBrief = datagram.limit != nil || datagram.isBrief
+    replica.describe(in: &message, isBrief: isBrief, at: context.uptime)
+    if !alarms.isEmpty, datagram.body == .ack { message.alarms = isBrief ? nil : alarms }
     message.challenge = datagram.challenge
     return message
   }

@@ -14,6 +14,7 @@ extension Message {
     case .consensus(let message): parts.append(message.inWords)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail, .pull: break
     }
+    if alarms != [] { parts.append("alarms: \(alarms?.names.joined(separator: " ") ?? "withheld")") }
     return (parts + rumours.map(\.inWords)).joined(separator: "; ")
   }
 }

@@ -18,6 +18,8 @@ package struct Message: Equatable, Sendable {
   /// In an `ack`: a nonce that the receiver may answer to get listed without a ping (see `AddressVerifier`). Zero means
   /// that the sender does not list the receiver, and has seen it at an address other than its own.
   package var challenge: UInt64?
+  /// In an `ack`: the sender's alarms. Nil if it has some, but withholds them, because it has not verified the receiver.
+  package var alarms: AlarmSet? = []
   /// News of members, most urgent first.
   package var rumours: [Record]
   /// The datagram's size with padding; 0 without. Requests are padded with zeros, so that answers may be as large.

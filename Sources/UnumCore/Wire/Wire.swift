@@ -20,7 +20,7 @@
 //       77     A  sender's address: family (4 or 6), 4 or 16 bytes, port: A is 7 or 19
 //     77+A     T  16 bytes if the stamp is timed: 4 of milliseconds, 8 of the value that follows, and 4 of milliseconds
 //                 that are left, rounded up
-//   77+A+T     2  bits 0-10: the number of bytes in K, D and C; the rest are flags: bit 11, C follows
+//   77+A+T     2  bits 0-10: the number of bytes in K, D, C and L; flags: bit 11, C follows; bit 12, there are alarms
 //              K  by kind:
 //                   ping      address of the target
 //                   pingRequest  address of the target, 2 bytes of deadline in milliseconds
@@ -32,7 +32,9 @@
 //                   consensus see `Wire+Consensus.swift`
 //                   ack, misdirected, join, nack, gossip, direct mail   nothing
 //              D  10 bytes if the sender's flags say so: the generation on its disk, and that stamp's hash
-//              C  8 bytes if bit 11 says so: a challenge. D and C are not read if the kind is unknown
+//              C  8 bytes if bit 11 says so: a challenge
+//              L  4 bytes if bit 12 says so: the sender's `AlarmSet`. In an answer to an unverified peer, the fields end
+//                 before L. D, C and L are not read if the kind is unknown
 //              1  number of records
 //              R  each record: 1 byte, the number of bytes that follow; address; 8 bytes of incarnation; 1 byte of
 //                   state (bits 0-1), "an accuser follows" (bit 2) and "there is evidence" (bit 3); accuser's address
@@ -44,7 +46,7 @@
 // A datagram has at most 1,232 bytes, of which 48 are reserved for encryption (see `EncryptedDatagram`).
 //
 // Room to grow. A later version may add kinds, bits in each byte of flags (header, sender, beside the size of K, pull,
-// page, a record's state), and bytes after C, after a record and after all records. A flag announces every optional
+// page, a record's state), and bytes after L, after a record and after all records. A flag announces every optional
 // field, so that added bytes are never taken for one. A node ignores unknown bytes and bits, and reads an unknown kind
 // as `gossip`. What must not be ignored is marked as critical: the highest two bits of each byte of flags, and kinds
 // from 128 on. A datagram with an unknown critical bit or kind is dropped; a record with one, or with an unknown address
@@ -99,9 +101,10 @@ package enum Wire {
   static let durabilityShift: UInt8 = 3
   /// The value of those bits if the stamp is on its way to the disk and the disk's generation follows.
   static let storingWithGeneration: UInt8 = 3
-  /// The bits of the two bytes before a kind's fields that hold their size, and the flag beside them for a challenge.
+  /// The bits of the two bytes before a kind's fields that hold their size, and the flags beside them.
   package static let bodySizeBits: UInt16 = 0x07FF
   static let challengeFlag: UInt16 = 0x0800
+  static let alarmsFlag: UInt16 = 0x1000
   package static let checksumSize = 4
   static let challengeSize = 8
   /// Bit 0 of the header's flags.

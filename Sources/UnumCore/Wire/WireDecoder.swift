@@ -73,19 +73,28 @@ struct WireDecoder {
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: .gossip)
     message.lineage = lineage
     message.timeLeft = timeLeft
-    let sizeAndFlags = try integer(UInt16.self)
-    try Wire.requireKnown(UInt8(sizeAndFlags >> 8))
-    var fields = try part(ofSize: Int(sizeAndFlags & Wire.bodySizeBits))
-    if let kind = Message.Kind(rawValue: kind) {
-      message.body = try fields.body(of: kind)
-      if durability == Wire.storingWithGeneration {
-        message.sender.stored = Message.StoredStamp(generation: try fields.integer(), hash: try fields.integer())
-      }
-      if sizeAndFlags & Wire.challengeFlag != 0 { message.challenge = try fields.integer(UInt64.self) }
-    }
+    try readFields(of: kind, hasStoredStamp: durability == Wire.storingWithGeneration, into: &message)
     message.rumours = try records()
     message.paddedSize = position < end ? end + Wire.checksumSize : 0
     return message
+  }
+
+  /// Reads the kind's own fields, and the optional ones after them.
+  private mutating func readFields(of kind: UInt8, hasStoredStamp: Bool, into message: inout Message)
+    throws(DecodeError)
+  {
+    let sizeAndFlags = try integer(UInt16.self)
+    try Wire.requireKnown(UInt8(sizeAndFlags >> 8))
+    var fields = try part(ofSize: Int(sizeAndFlags & Wire.bodySizeBits))
+    guard let kind = Message.Kind(rawValue: kind) else { return }
+    message.body = try fields.body(of: kind)
+    if hasStoredStamp {
+      message.sender.stored = Message.StoredStamp(generation: try fields.integer(), hash: try fields.integer())
+    }
+    if sizeAndFlags & Wire.challengeFlag != 0 { message.challenge = try fields.integer(UInt64.self) }
+    if sizeAndFlags & Wire.alarmsFlag != 0 {
+      message.alarms = fields.position == fields.end ? nil : AlarmSet(rawValue: try fields.integer())
+    }
   }
 
   /// Reads the timer that follows, if the generation has `Wire.timedBit` set.

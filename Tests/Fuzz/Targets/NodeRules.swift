@@ -63,7 +63,7 @@ struct NodeRules {
     case .leaveRequested: isAskedToLeave = true
     case .timePassed, .received, .dropped, .resolved, .notifyDelivered, .connectionEnded,
       .portAnswered,
-      .copiesUnwanted, .stored, .storeFailed, .moved, .drainRequested:
+      .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed, .moved, .drainRequested:
       break
     }
   }
@@ -94,7 +94,7 @@ struct NodeRules {
       try expect(address.isReachable && http.high == address.high && http.low == address.low, "notify to \(http)")
     case .dial(let address, let http):
       try expect(http.high == address.high && http.low == address.low, "tries the port \(http) of \(address)")
-    case .publishMembers, .confirmFresh: break
+    case .publishMembers, .publishStatus, .confirmFresh: break
     case .keepConnections(let members):
       try expect(members.count <= node.settings.sentinels, "monitors \(members.count) members")
     case .notify(.peer, _, _), .resolve, .readiness, .report, .store: break
@@ -155,7 +155,8 @@ extension Event {
     case .resolved(_, let addresses, _): addresses.count
     case .timePassed, .dropped, .writeRequested, .notified, .notifyDelivered, .connectionEnded,
       .portAnswered,
-      .drainRequested, .leaveRequested, .copiesWanted, .copiesUnwanted, .stored, .storeFailed, .moved,
+      .drainRequested, .leaveRequested, .copiesWanted, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored,
+      .storeFailed, .moved,
       .operationRequested:
       0
     }

@@ -8,6 +8,8 @@ struct PendingRequests: Equatable, Sendable {
   enum Purpose: Equatable, Sendable {
     /// A ping to a member whose copy a client waits for.
     case copy
+    /// A ping that asks for a member's stamp and alarms (see `StatusPoller`).
+    case status
     /// A ping of the current probe.
     case probe
     /// A request to a helper to ping this member.

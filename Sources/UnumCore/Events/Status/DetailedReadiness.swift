@@ -4,9 +4,9 @@
 package enum Connectivity: Equatable, Sendable {
   /// The node shares the value with active members.
   case synchronised
-  /// The node knows of no other: it has no seeds, or all of them are the node itself.
+  /// The node needs no other: it is a majority by itself, or knows of no other.
   case first
-  /// The node knows of others, but none is active.
+  /// The node is cut off; see `Readiness.alone`.
   case alone
 }
 

@@ -23,9 +23,6 @@ package struct IncompatiblePeer: Equatable, Sendable {
     self.node = node
   }
 
-  /// Whether the node has another key, or none.
-  package var isAboutKeys: Bool { why == .otherKey || why == .noKey }
-
   /// Classifies the sender of a header; nil if it has our version and this cluster hash.
   init?(_ header: Header, from node: Address, to cluster: UInt64) {
     guard header.version != Wire.version || header.cluster != cluster else { return nil }

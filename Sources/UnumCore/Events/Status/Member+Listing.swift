@@ -45,9 +45,13 @@ extension Convergence {
       self = .unheard
       return
     }
-    // We never adopt an initial value, so a greater one is not ahead of ours.
-    self = held == stamp || (held > stamp && held.generation > 0) ? .current : heard > changed ? .behind : .unheard
+    self = held.covers(stamp) ? .current : heard > changed ? .behind : .unheard
   }
+}
+
+extension Stamp {
+  /// Whether this is the other stamp or a later one. Nobody adopts an initial value, so a greater one is not later.
+  func covers(_ other: Stamp) -> Bool { self == other || self > other && generation > 0 }
 }
 
 /// How many active members other than ourselves are in each class of `Convergence`.

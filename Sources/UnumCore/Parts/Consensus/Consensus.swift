@@ -51,6 +51,12 @@ struct Consensus: Equatable, Sendable {
     voter?.hasHeldSeat == false && (now < settledAt || voter?.isBootstrapped(activeVoters, shown: shown) == true)
   }
 
+  /// Whether a majority of the voters is among the active members.
+  mutating func listsMajority(_ context: Context) -> Bool {
+    updateActiveVoters(context)
+    return activeVoters.hasMajority
+  }
+
   private var view: VoterView {
     voter?.view(activeVoters) ?? forwarder?.survey.view(activeVoters) ?? VoterView(states: [], proposer: nil)
   }
@@ -229,9 +235,8 @@ struct Consensus: Equatable, Sendable {
     if voter != nil { advanceVoter(shown: shown, context, using: &generator, &output, &outbox) }
     deliver(&output, shown: shown, context, using: &generator, into: &outbox)
     voter?.acceptor.advance(shown: shown, timeLeft: timeLeft, at: now, into: &outbox)
-    let problem = problem(shown: shown)
-    if problem == nil { settledAt = min(settledAt, now) }
-    reports.advance(problem.map { .failing($0, voters: voters) }, activeVoters, at: now, into: &outbox)
+    if problem(shown: shown) == nil { settledAt = min(settledAt, now) }
+    reports.advance(activeVoters, at: now, into: &outbox)
     activeVoters.verifyNames(context, into: &outbox)
     let role =
       voter?.deadline(activeVoters, shown: shown, isAuthoritative: isAuthoritative, now: now) ?? forwarder?.deadline

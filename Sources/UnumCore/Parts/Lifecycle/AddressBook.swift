@@ -164,6 +164,9 @@ struct AddressBook: Equatable, Sendable {
     }
   }
 
+  /// How many times longer than in a small cluster one node takes to contact a missing seed again.
+  static func seedSlowdown(_ context: Context) -> Double { max(1, Double(context.others) / seedContacts) }
+
   /// How many members of a large cluster contact a missing seed, or any other entry, in each interval on average. In a
   /// small cluster all do. One restarted seed in 3,000 then hears nothing in its first second. More would only load a
   /// seed that returns, or whoever has its address.

@@ -11,6 +11,10 @@ struct Lifecycle: Equatable, Sendable {
   /// The readiness that was announced last.
   private(set) var readiness = DetailedReadiness.starting
   private var hasBeenReady = false
+  /// Whether a majority of the voters is active; nil without voters.
+  var listsVoterMajority: Bool?
+  /// The seeds that we could not understand lately, in the order of their first sighting. They decide nothing.
+  private var foreignSeeds: [ReadinessGate.Sighting] = []
 
   init(restored: Stamp, lastSeen: [RememberedMember], _ context: Context) {
     book = AddressBook(seeds: context.settings.seeds.count, at: context.time)
@@ -26,7 +30,15 @@ struct Lifecycle: Equatable, Sendable {
   /// How reliable the value of a ready node is now; nil while the node waits for the value.
   func reliability(_ context: Context) -> Connectivity? {
     guard gate.reasonNotReady(context) == nil else { return nil }
-    return context.others > 0 ? .synchronised : book.knowsOthers(context) ? .alone : .first
+    let hasMajority = listsVoterMajority ?? context.majority.map { context.members.activeCount >= $0 }
+    guard hasMajority ?? (context.others > 0 || !book.knowsOthers(context)) else { return .alone }
+    return context.others > 0 ? .synchronised : .first
+  }
+
+  /// A seed that this node cannot understand, or else the member that holds it back.
+  func incompatiblePeer(_ context: Context) -> IncompatiblePeer? {
+    let seed = foreignSeeds.first { context.time < $0.until && !context.isActive($0.peer.node) }?.peer
+    return if seed == nil, case .heldBack(let peer) = readiness { peer } else { seed }
   }
 
   mutating func announce(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
@@ -60,7 +72,7 @@ struct Lifecycle: Equatable, Sendable {
     if gate.deadline(context) <= context.time { gate.advance(context, into: &outbox) }
     leaving.advance(context, using: &generator, into: &outbox)
     book.advance(isWaiting: !gate.isAuthoritative, context, using: &generator, into: &outbox)
-    reachability.judge(at: context.time, into: &outbox)
+    reachability.judge(at: context.time)
     reachability.advance(context, isLeaving: isLeaving, using: &generator, into: &outbox)
   }
 
@@ -73,20 +85,19 @@ struct Lifecycle: Equatable, Sendable {
     if !gate.isAuthoritative, let member = incoming.member {
       gate.heard(from: context.members[member], withholdsStamp: incoming.message.withholdsStamp, context)
     }
-    if incoming.isOwnWord { heard(sender, at: sender.address, context, into: &outbox) }
+    if incoming.isOwnWord { heard(sender, at: sender.address, context) }
     switch incoming.message.body {
-    case .ping(context.ourselves): reachability.reached(by: sender.address, at: context.time, into: &outbox)
+    case .ping(context.ourselves): reachability.reached(at: context.time)
     // A notice comes after the ack of the same `join`: the ack is immediate, but the notice waits for pings to our
     // address.
     case .notice(let refused) where incoming.isFirstNotice: noticed(refused, by: sender.address, context, into: &outbox)
-    case .ack: if let request = incoming.answered { acknowledged(request, by: sender, context, into: &outbox) }
+    case .ack: if let request = incoming.answered { acknowledged(request, by: sender, context) }
     default: break
     }
   }
 
-  private mutating func acknowledged(
-    _ request: PendingRequests.Request, by sender: Message.Sender, _ context: Context, into outbox: inout Outbox
-  ) {
+  private mutating func acknowledged(_ request: PendingRequests.Request, by sender: Message.Sender, _ context: Context)
+  {
     if request.purpose == .join, book.contains(request.target), !book.isSeed(request.target) {
       mergeWarning.answered(at: request.target, at: context.time)
     }
@@ -96,7 +107,7 @@ struct Lifecycle: Equatable, Sendable {
     case .join:
       book.met(sender.address, at: request.target, context)
       // It may have been recorded as incompatible under the address that we contacted.
-      if request.target != sender.address { heard(sender, at: request.target, context, into: &outbox) }
+      if request.target != sender.address { heard(sender, at: request.target, context) }
     case .farewell: leaving.acknowledged(by: sender.address)
     case .reach: reachability.answered(by: sender.address)
     default: break
@@ -104,11 +115,9 @@ struct Lifecycle: Equatable, Sendable {
   }
 
   /// Notes whether the node at this address is held back, as its own datagram says.
-  private mutating func heard(
-    _ sender: Message.Sender, at address: Address, _ context: Context, into outbox: inout Outbox
-  ) {
+  private mutating func heard(_ sender: Message.Sender, at address: Address, _ context: Context) {
     guard !gate.isAuthoritative else { return }
-    if sender.isHeldBack { return gate.met(IncompatiblePeer(.heldBack, address), context, into: &outbox) }
+    if sender.isHeldBack { return gate.met(IncompatiblePeer(.heldBack, address), context) }
     gate.understood(address, at: context.time, context.settings)
   }
 
@@ -118,9 +127,7 @@ struct Lifecycle: Equatable, Sendable {
     _ refused: AdvertisedAddressProblem, by sender: Address, _ context: Context, into outbox: inout Outbox
   ) {
     outbox.counters.addressNotices += 1
-    if reachability.noticed(refused, by: sender, among: context.others, at: context.time) {
-      outbox.report(.advertisedAddressRefused(by: sender, refused))
-    }
+    reachability.noticed(refused, by: sender, among: context.others, at: context.time)
   }
 
   mutating func memberArrived(_ address: Address, _ context: Context, into outbox: inout Outbox) {
@@ -153,9 +160,9 @@ struct Lifecycle: Equatable, Sendable {
   }
 
   /// Notes that a node that we cannot understand has answered our `join`.
-  mutating func answered(by peer: IncompatiblePeer, _ context: Context, into outbox: inout Outbox) {
+  mutating func answered(by peer: IncompatiblePeer, _ context: Context) {
     guard book.isSeed(peer.node), !context.isActive(peer.node) else { return }
-    gate.met(peer, context, into: &outbox)
+    met(seed: peer, context)
     book.answeredByForeignSeed(at: context.time)
   }
 
@@ -165,9 +172,21 @@ struct Lifecycle: Equatable, Sendable {
     outbox.counters.drop(reason)
     guard reason == .encrypted || reason == .unencrypted, !context.isActive(source) else { return }
     if book.isSeed(source) {
-      gate.met(IncompatiblePeer(reason == .encrypted ? .otherKey : .noKey, source), context, into: &outbox)
+      met(seed: IncompatiblePeer(reason == .encrypted ? .otherKey : .noKey, source), context)
     }
     if book.contains(source), book.contactsUnreadable(at: context.time) { outbox.join(source) }
+  }
+
+  private mutating func met(seed: IncompatiblePeer, _ context: Context) {
+    gate.met(seed, context)
+    // The alarm must last until our next contact. But in a fleet it ends within five minutes: other members ask too.
+    let memory = min(ReadinessGate.memory * AddressBook.seedSlowdown(context), .seconds(300))
+    let sighting = ReadinessGate.Sighting(peer: seed, until: context.time + memory)
+    foreignSeeds.removeAll { $0.until <= context.time }
+    guard let index = foreignSeeds.firstIndex(where: { $0.peer.node == seed.node }) else {
+      return foreignSeeds.append(sighting)
+    }
+    foreignSeeds[index] = sighting
   }
 
   // MARK: Starting over, and leaving

@@ -14,7 +14,7 @@
 
 struct ReachabilityMonitor: Equatable, Sendable {
   /// What is wrong with the address, and which member says so; nil if nothing is wrong.
-  private(set) var complaint: Complaint?
+  private(set) var complaint: AddressComplaint?
   /// When we next check whether a member has reached us.
   private(set) var deadline: Instant
   private var reachedAt: Instant?
@@ -26,28 +26,17 @@ struct ReachabilityMonitor: Equatable, Sendable {
   private var listedBy: Address?
   /// How many members in a row listed us.
   private var listings = 0
-  private var reportAt: Instant
-  private var reportBackoff = ReachabilityMonitor.initialReportBackoff
 
-  /// A notice that we accept.
-  struct Complaint: Equatable, Sendable {
-    var why: AdvertisedAddressProblem
-    var by: Address
-  }
-
-  init(at now: Instant) {
-    deadline = now + ReachabilityMonitor.firstRecheckInterval
-    reportAt = now
-  }
+  init(at now: Instant) { deadline = now + ReachabilityMonitor.firstRecheckInterval }
 
   /// Notes that a member pinged us, or showed otherwise that it lists us, and withdraws any complaint.
-  mutating func reached(by member: Address, at now: Instant, into outbox: inout Outbox) {
+  mutating func reached(at now: Instant) {
     reachedAt = now
     listedBy = nil
     listings = 0
     deadline = now + ReachabilityMonitor.recheckInterval
     asked = 0
-    if withdraw(at: now) { outbox.report(.advertisedAddressReached(by: member)) }
+    withdraw()
   }
 
   /// Notes that the member that we contacted has answered. A notice may still come.
@@ -55,29 +44,23 @@ struct ReachabilityMonitor: Equatable, Sendable {
 
   /// Notes that a member could not reach us, or found another process at our address; ignored while others ping us.
   /// - Parameter others: how many other members are active.
-  /// - Returns: whether to report it: at first, and then more and more rarely.
-  mutating func noticed(_ why: AdvertisedAddressProblem, by member: Address, among others: Int, at now: Instant) -> Bool
-  {
+  mutating func noticed(_ why: AdvertisedAddressProblem, by member: Address, among others: Int, at now: Instant) {
     listedBy = nil
     listings = 0
-    if let reachedAt, now - reachedAt < ReachabilityMonitor.recheckInterval { return false }
+    if let reachedAt, now - reachedAt < ReachabilityMonitor.recheckInterval { return }
     noticedAt = now
     let first = firstReporter
     firstReporter = first ?? member
     // Three lost pings also lead to a notice (5 % at 20 % loss); but when another process answers, no loss explains it.
     let isSecond = others < 2 ? first != nil || why == .taken : first.map { $0 != member } ?? false
-    guard complaint != nil || isSecond else { return false }
-    complaint = Complaint(why: why, by: member)
-    guard reportAt <= now else { return false }
-    reportAt = now + reportBackoff.wait()
-    return true
+    if complaint != nil || isSecond { complaint = AddressComplaint(why: why, by: member) }
   }
 
   /// At the deadline, withdraws the complaint if the member that we contacted last lists us, or notices have stopped.
-  mutating func judge(at now: Instant, into outbox: inout Outbox) {
+  mutating func judge(at now: Instant) {
     guard deadline <= now else { return }
-    if let member = listing() { return reached(by: member, at: now, into: &outbox) }
-    if expire(at: now) { outbox.report(.advertisedAddressReached(by: nil)) }
+    if listing() != nil { return reached(at: now) }
+    if let noticedAt, now - noticedAt > ReachabilityMonitor.memory { withdraw() }
   }
 
   /// Contacts a member to learn whether it reaches us, if no member has shown that for a while.
@@ -103,21 +86,10 @@ struct ReachabilityMonitor: Equatable, Sendable {
     return complaint == nil || listings >= ReachabilityMonitor.listingsToWithdraw ? listedBy : nil
   }
 
-  /// Withdraws the complaint if no notice has come for `memory`, and returns whether there was one.
-  private mutating func expire(at now: Instant) -> Bool {
-    guard let noticedAt, now - noticedAt > ReachabilityMonitor.memory else { return false }
-    return withdraw(at: now)
-  }
-
-  private mutating func withdraw(at now: Instant) -> Bool {
-    defer {
-      complaint = nil
-      noticedAt = nil
-      firstReporter = nil
-      reportAt = now
-      reportBackoff.reset()
-    }
-    return complaint != nil
+  private mutating func withdraw() {
+    complaint = nil
+    noticedAt = nil
+    firstReporter = nil
   }
 
   /// Schedules the next check. `asking` tells whether this one has contacted a member.
@@ -141,5 +113,4 @@ struct ReachabilityMonitor: Equatable, Sendable {
   /// How many members in a row must list us before we withdraw the complaint. At 20 % loss, one complaint in 125 is
   /// withdrawn wrongly. Members that really list us ping us long before that.
   private static let listingsToWithdraw = 3
-  private static let initialReportBackoff = Backoff(from: .seconds(5), to: .seconds(600))
 }

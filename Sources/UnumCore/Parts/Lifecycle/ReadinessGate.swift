@@ -17,7 +17,7 @@
 
 struct ReadinessGate: Equatable, Sendable {
   /// An incompatible peer, and when this entry expires.
-  private struct Sighting: Equatable, Sendable {
+  struct Sighting: Equatable, Sendable {
     let peer: IncompatiblePeer
     let until: Instant
   }
@@ -43,8 +43,6 @@ struct ReadinessGate: Equatable, Sendable {
   private var sightings: [Sighting] = []
   /// The members that have withheld their stamps from us so far. They do not count as met.
   private var withholding: [Address] = []
-  private var reportAt: Instant
-  private var reportBackoff = ReadinessGate.initialReportBackoff
 
   init(restored: Stamp, at now: Instant, _ settings: Settings) {
     let hasValue = restored.generation > settings.voters?.initial.generation ?? 0
@@ -57,7 +55,6 @@ struct ReadinessGate: Equatable, Sendable {
         .noValueElsewhere
       }
     until = now + (settings.seeds.isEmpty ? settings.firstStampTimeout : settings.lookUpTimeout)
-    reportAt = now
   }
 
   /// Whether to tell others that we cannot understand a seed. A node that is held back only by another held-back member
@@ -142,19 +139,12 @@ struct ReadinessGate: Equatable, Sendable {
     until = until.map { min($0, now + settings.joinTimeout) }
   }
 
-  /// Notes and reports an incompatible peer, which may know the value but cannot tell us.
-  mutating func met(_ peer: IncompatiblePeer, _ context: Context, into outbox: inout Outbox) {
-    let waits = !isAuthoritative && waitsForIncompatiblePeers(context) && !context.settings.seeds.isEmpty
-    if waits {
-      sightings.removeAll { $0.peer.node == peer.node }
-      if sightings.count == ReadinessGate.capacity { sightings.removeFirst() }
-      sightings.append(Sighting(peer: peer, until: context.time + ReadinessGate.memory))
-    }
-    // During an upgrade, seeds of another version are expected. A wrong key is always worth reporting.
-    let isNews = waits || peer.isAboutKeys || peer.why != .heldBack && context.others == 0
-    guard isNews, reportAt <= context.time else { return }
-    reportAt = context.time + reportBackoff.wait()
-    outbox.report(waits ? .heldBack(peer) : .goesOn(without: peer))
+  /// Notes an incompatible peer, which may know the value but cannot tell us.
+  mutating func met(_ peer: IncompatiblePeer, _ context: Context) {
+    guard !isAuthoritative, waitsForIncompatiblePeers(context), !context.settings.seeds.isEmpty else { return }
+    sightings.removeAll { $0.peer.node == peer.node }
+    if sightings.count == ReadinessGate.capacity { sightings.removeFirst() }
+    sightings.append(Sighting(peer: peer, until: context.time + ReadinessGate.memory))
   }
 
   /// Notes that we understand this node. If it was incompatible, it has just restarted and needs time to ask its seeds.
@@ -169,9 +159,7 @@ struct ReadinessGate: Equatable, Sendable {
   private static let longestWaitForMajority: Duration = .seconds(60)
   /// How long we remember an incompatible peer. We ask each seed every second meanwhile: at 20 % loss, one of 30,000
   /// such spans passes without an answer. With more, one forged datagram would delay a new cluster for longer.
-  private static let memory: Duration = .seconds(10)
+  static let memory: Duration = .seconds(10)
   /// The most incompatible peers that we remember. The oldest is dropped, and comes again with its next answer.
   private static let capacity = 8
-  /// The wait between reports, which doubles so that the line neither gets lost among others nor fills the log.
-  private static let initialReportBackoff = Backoff(from: .seconds(10), to: .seconds(600))
 }

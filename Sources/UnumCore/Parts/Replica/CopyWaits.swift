@@ -81,6 +81,11 @@ struct CopyWaits: Equatable, Sendable {
   /// Refunds the rate limit for a ping that was answered.
   mutating func answered(at now: Instant) { budget.giveBack(at: now) }
 
+  /// Takes a ping for a status from the rate limit. Waiting writes go first, so only one round's worth is spare.
+  mutating func takeSparePing(at now: Instant) -> Bool {
+    budget.take(leaving: CopyWaits.pingBurst - CopyWaits.perRound, at: now)
+  }
+
   /// Notes what a member's own datagram says about its copy.
   mutating func heard(_ message: Message, at now: Instant) {
     guard !list.isEmpty else { return }
@@ -290,14 +295,15 @@ private struct CopyCount {
       waited: context.time - wait.since, isSuperseded: isSuperseded)
   }
 
-  /// The names of a few members that are not known to hold this write; more would make the answer long. Dead and
-  /// departed members are named only if there are too few active ones.
+  /// The names of a few members that are not known to hold this write; more would make the answer long. See
+  /// `Receipt.behind` for dead and departed members.
   private func behind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
     let members = (0..<context.members.count).lazy.map { context.members[$0] }
     let active = members.filter { $0.isActive && $0.address != context.ourselves && !hasCopy($0, wait.stamp) }
     var names = Array(active.prefix(8).map(\.name))
-    guard context.members.activeCount < needed(for: wait.goal) else { return names }
-    let (dead, left) = (members.filter { $0.state == .dead }, members.filter { $0.state > .dead })
+    let isShort = context.members.activeCount < needed(for: wait.goal)
+    guard isShort || wait.goal == .all else { return names }
+    let (dead, left) = (members.filter { $0.state == .dead }, members.filter { $0.state > .dead && isShort })
     for gone in Array(dead) + Array(left) where names.count < 8 && !names.contains(gone.name) {
       // A node that has restarted at another address is not missing.
       if !members.contains(where: { $0.isActive && $0.name == gone.name }) { names.append(gone.name) }

@@ -13,6 +13,9 @@
 package struct Replica: Equatable, Sendable {
   package private(set) var register: Register
   var copies = CopyWaits()
+  var poller = StatusPoller()
+  /// Our last write, while no disk and no member is known to hold it or a greater stamp.
+  package private(set) var unreplicatedWrite: Stamp?
   private var writes: PendingWrites
   private var propagationTimer = PropagationTimer()
   private var skew: SkewReporter
@@ -82,6 +85,7 @@ package struct Replica: Equatable, Sendable {
       return store(context, into: &outbox)
     }
     register.accept(write, at: context.time, clock: context.clockMilliseconds)
+    unreplicatedWrite = write.stamp
     if forced != nil { report(register.judge(), into: &outbox) }
     publishOwnWrite(context, into: &outbox)
     outbox.emit(.answer(request, .done(write.stamp)))
@@ -118,7 +122,6 @@ package struct Replica: Equatable, Sendable {
 
   /// Accepts our writes up to the stamp that the disk has just stored.
   mutating func stored(_ context: Context, into outbox: inout Outbox) {
-    if writes.isHung { outbox.report(.storeRecovered) }
     let stored = writes.finishedStoring()
     let before = register.stamp
     for (write, _) in stored {
@@ -144,7 +147,6 @@ package struct Replica: Equatable, Sendable {
     for request in requests { outbox.emit(.answer(request, .notStored(reason))) }
     register.withdraw()
     report(register.judge(), into: &outbox)
-    outbox.report(.storeFailed(reason))
   }
 
   /// Puts our stamp into a message, with its time left and its durability.
@@ -212,11 +214,13 @@ package struct Replica: Equatable, Sendable {
       skew.differs(from: incoming.sender, at: message.sender.incarnation, context, into: &outbox)
     }
     if incoming.acknowledged == .copy { copies.answered(at: now) }
+    if incoming.acknowledged == .status, let asked = incoming.request?.asked { poller.receive(message, askedAt: asked) }
   }
 
   private mutating func note(
     _ stamp: Stamp, heldBy member: Int, before: Stamp?, _ context: Context, into outbox: inout Outbox
   ) {
+    if let write = unreplicatedWrite, stamp >= write { unreplicatedWrite = nil }
     if let time = propagationTimer.heard(stamp, before: before, of: context.members.activeCount, at: context.time) {
       outbox.counters.spread(in: time)
     }
@@ -299,14 +303,17 @@ package struct Replica: Equatable, Sendable {
   // MARK: Time
 
   @inline(__always)
-  var deadline: Instant { min(writes.earlyDeadline, writes.diskDeadline, copies.deadline) }
+  var deadline: Instant { min(writes.earlyDeadline, writes.diskDeadline, min(copies.deadline, poller.deadline)) }
 
-  /// Times out the writes of a starting node and a hung disk, and serves the clients that wait for copies.
+  /// Times out the writes of a starting node and a hung disk, and serves the clients that wait for members.
   mutating func advance(
     readiness: DetailedReadiness, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
     if writes.diskDeadline <= context.time { storeHangs(into: &outbox) }
+    if poller.deadline <= context.time {
+      poller.advance(register.stamp, context, mayPing: { copies.takeSparePing(at: context.time) }, into: &outbox)
+    }
     guard copies.deadline <= context.time else { return }
     copies.advance(
       register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, context,
@@ -323,6 +330,7 @@ package struct Replica: Equatable, Sendable {
     let startedOver = Stamp(generation: 1, value: givenUp.value, timer: givenUp.timer)
     let stamp = context.members.greatestStamp(upTo: ceiling) ?? startedOver
     report(register.giveUp(for: stamp, at: context.time), into: &outbox)
+    unreplicatedWrite = nil
     for request in writes.abandon() { outbox.emit(.answer(request, .aboveCeiling(ceiling))) }
     beginCountdown(context)
     outbox.emit(.retract(stamp))

@@ -8,6 +8,7 @@ extension Effect {
     switch self {
     case .send, .notify, .resolve, .dial: true
     case .keepConnections, .publish, .retract, .answer, .readiness, .report, .left, .store, .publishMembers,
+      .publishStatus,
       .confirmFresh, .storeVotes:
       false
     }
@@ -17,7 +18,8 @@ extension Effect {
   func matters(after step: Step) -> Bool {
     switch self {
     // A name that does not resolve is reported when that begins.
-    case .send, .notify, .keepConnections, .dial, .resolve, .store, .readiness, .publishMembers, .confirmFresh,
+    case .send, .notify, .keepConnections, .dial, .resolve, .store, .readiness, .publishMembers, .publishStatus,
+      .confirmFresh,
       .storeVotes, .report(.summary),
       .report(.seedUnresolved):
       return false

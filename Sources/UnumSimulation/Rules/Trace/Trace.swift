@@ -82,7 +82,7 @@ package struct Trace: Sendable {
       add(stamp)
       hash = Hash.mix(hash ^ UInt64(peer))
     case .keepConnections(let members): for member in members { hash = Hash.mix(hash ^ member.low) }
-    case .publishMembers, .confirmFresh: break
+    case .publishMembers, .publishStatus, .confirmFresh: break
     case .dial(let member, _): hash = Hash.mix(hash ^ member.low ^ 5)
     case .answer(let request, let answer):
       hash = Hash.mix(hash ^ request.number)

@@ -57,7 +57,7 @@ struct AnswerRules {
     case .notified(_, _, _, let request): outstanding.append((request, nil))
     case .copiesWanted(_, _, _, let request), .operationRequested(_, let request, _): outstanding.append((request, nil))
     case .drainRequested, .leaveRequested, .timePassed, .received, .dropped, .resolved, .notifyDelivered,
-      .connectionEnded, .portAnswered, .copiesUnwanted, .stored, .storeFailed, .moved:
+      .connectionEnded, .portAnswered, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed, .moved:
       break
     }
   }

@@ -1,0 +1,129 @@
+// Asks all members which stamp and which alarms they have, when a client wants the cluster's status.
+//
+// What members happen to have sent is not enough: among sixty, each is probed only every 24 s. So a round pings all
+// whose last answer is old or lacks our stamp. Clients share rounds, and the node keeps nothing for each client.
+//
+// Rejected: asking each member over HTTP, which fails behind a port mapping and hands tokens around.
+
+struct StatusPoller: Equatable, Sendable {
+  /// What a member's ack has said.
+  struct Reply: Equatable, Sendable {
+    let stamp: Stamp
+    let alarms: AlarmSet
+    let incarnation: UInt64
+    /// When we asked. The reply may have waited in a socket since.
+    let time: Instant
+  }
+
+  /// A member that a round asks.
+  struct Entry: Equatable, Sendable {
+    let address: Address
+    var reply: Reply?
+  }
+
+  private struct Round: Equatable, Sendable {
+    let stamp: Stamp
+    let until: Instant
+    /// The members that were active at the start, in address order.
+    var entries: [Entry]
+    /// The next entry of this pass.
+    var cursor = 0
+    var passes = 1
+
+    func awaits(_ entry: Entry, _ context: Context) -> Bool {
+      entry.reply?.stamp.covers(stamp) != true && context.isActive(entry.address)
+    }
+  }
+
+  private var round: Round?
+  /// The entries of the last finished round.
+  private var result: [Entry] = []
+  private var finished: UInt64 = 0
+  /// The number of the round that answers the last request. Rounds count from 1.
+  private(set) var wanted: UInt64 = 0
+  private(set) var deadline = Instant.distantFuture
+  private var nextPassAt = Instant.distantFuture
+
+  /// The entry of the last finished round; nil for a member that became active later.
+  func entry(of member: Address) -> Entry? { result.index(of: member).map { result[$0] } }
+
+  /// Lets a client share the present round if that asks for this stamp, and otherwise the next one.
+  mutating func request(for stamp: Stamp, at now: Instant) {
+    wanted = max(wanted, finished + (round?.stamp ?? stamp == stamp ? 1 : 2))
+    if round == nil { deadline = now }
+  }
+
+  /// Takes a member's ack. A member that has yet to verify us may withhold its stamp or its alarms, and is asked again.
+  mutating func receive(_ message: Message, askedAt time: Instant) {
+    guard let index = round?.entries.index(of: message.sender.address), let alarms = message.alarms,
+      !message.withholdsStamp, round?.entries[index].reply?.time ?? time <= time
+    else { return }
+    round?.entries[index].reply = Reply(
+      stamp: message.stamp, alarms: alarms, incarnation: message.sender.incarnation, time: time)
+  }
+
+  /// Begins, continues or finishes a round.
+  /// - Parameter mayPing: takes one ping from the rate limit.
+  mutating func advance(_ stamp: Stamp, _ context: Context, mayPing: () -> Bool, into outbox: inout Outbox) {
+    var round = self.round.take() ?? begin(for: stamp, context)
+    if round.cursor == round.entries.count, nextPassAt <= context.time {
+      round.cursor = 0
+      round.passes += 1
+    }
+    let isOver = round.until <= context.time || round.passes > StatusPoller.passes
+    guard !isOver, round.entries.contains(where: { round.awaits($0, context) }) else {
+      result = round.entries
+      finished += 1
+      deadline = wanted > finished ? context.time + StatusPoller.tick : .distantFuture
+      return outbox.emit(.publishStatus(round: finished))
+    }
+    ping(&round, context, mayPing: mayPing, into: &outbox)
+    self.round = round
+    deadline = context.time + StatusPoller.tick
+  }
+
+  private func begin(for stamp: Stamp, _ context: Context) -> Round {
+    let entries = context.members.active(except: context.ourselves).map { address in
+      guard let reply = entry(of: address)?.reply, context.time - reply.time < StatusPoller.freshness,
+        reply.stamp.covers(stamp), reply.incarnation == context.record(of: address)?.incarnation
+      else { return Entry(address: address) }
+      return Entry(address: address, reply: reply)
+    }
+    let limit = StatusPoller.pause(context) * StatusPoller.passes + StatusPoller.timePerMember * entries.count
+    return Round(stamp: stamp, until: context.time + limit, entries: entries)
+  }
+
+  private mutating func ping(_ round: inout Round, _ context: Context, mayPing: () -> Bool, into outbox: inout Outbox) {
+    for entry in round.entries[round.cursor...] {
+      if round.awaits(entry, context) {
+        guard mayPing() else { return }
+        if outbox.allowPing(to: entry.address, context) {
+          outbox.ask(.ping(target: entry.address), entry.address, for: .status)
+        }
+        nextPassAt = context.time + StatusPoller.pause(context)
+      }
+      round.cursor += 1
+    }
+  }
+
+  /// The wait for answers after a pass. A presumed member may not be pinged more often (`Outbox.allowPing`).
+  private static func pause(_ context: Context) -> Duration {
+    max(.milliseconds(250), .microseconds(context.members.roundTrip.bound))
+  }
+
+  /// How often a silent member is asked. At 20 % loss each way, one member in 460 misses that many pings.
+  private static let passes = 6
+  /// Time for two pings at the rate limit. Waiting writes may use up that limit, and a round must end all the same.
+  private static let timePerMember: Duration = .milliseconds(5)
+  /// How long a reply serves later rounds, so that a client that asks in a loop costs a member one ping a second.
+  private static let freshness: Duration = .seconds(1)
+  /// How often a round sends pings and looks for its end. Looking at each reply would take quadratic time.
+  private static let tick: Duration = .milliseconds(10)
+}
+
+extension [StatusPoller.Entry] {
+  fileprivate func index(of address: Address) -> Int? {
+    let index = BinarySearch.first(below: count) { self[$0].address >= address }
+    return index < count && self[index].address == address ? index : nil
+  }
+}
