@@ -22,8 +22,8 @@ extension Agent {
   /// State that is set during the start, and seldom changes afterwards.
   struct StartupState {
     var identity: Identity
-    /// The advertised address that was found at the start.
-    let found: AdvertisedAddress
+    var advertised: AdvertisedAddress
+    var keys: KeyRing<ClusterKey>?
     var signatures: NotifySignatures?
     var http: Address?
     var workers: Workers?
@@ -35,7 +35,7 @@ extension Agent {
   /// Opens the disk, binds the socket, and finds the advertised address.
   static func open(
     _ configuration: AgentConfiguration, on loop: any EventLoop, threads: NIOThreadPool, logger: Logger,
-    published: StatePublisher
+    published: StatePublisher, alarmSources: NIOLockedValueBox<[AlarmSource]>
   ) async throws -> Agent {
     let log = NodeLog(configuration, logger: logger, published: published)
     var disk: Disk?
@@ -63,7 +63,7 @@ extension Agent {
         lookUp: { NameResolver.lookUp($0, on: $1, threads: threads) }, onWait: { log.write(LogFormatter.noAddressYet) })
       return Agent(
         configuration: configuration, datagrams: datagrams, disk: disk, threads: threads, log: log,
-        published: published, advertised: advertised)
+        published: published, advertised: advertised, alarmSources: alarmSources)
     } catch {
       await bound?.close()
       await disk?.close(with: nil, within: diskCloseTimeout, on: loop)
@@ -79,7 +79,7 @@ extension Agent {
 
   /// Creates the node, which begins to join. `isOpen` says whether the `http` port takes writes without a token.
   func begin(http: Address?, isOpen: Bool) {
-    let (advertised, signatures) = startup.withLockedValue { ($0.found, $0.signatures) }
+    let (advertised, signatures) = startup.withLockedValue { ($0.advertised, $0.signatures) }
     let identity = Identity(
       address: advertised.address, name: configuration.name, httpPort: advertised.httpPort(of: http),
       version: SoftwareVersion(text: Release.version))
@@ -121,7 +121,6 @@ extension Agent {
   }
 
   private func logStart(of identity: Identity, _ advertised: AdvertisedAddress, http: Address?, isOpen: Bool) {
-    log.use(advertised)
     log.write(
       LogFormatter.started(
         identity: identity, found: advertised.source, datagrams: datagramAddress, http: http,
@@ -140,7 +139,7 @@ extension Agent {
   func change(_ keys: KeyRing<ClusterKey>) {
     let signatures = NotifySignatures(keys, cluster: configuration.cluster)
     let (old, workers) = startup.withLockedValue { startup in
-      defer { startup.signatures = signatures }
+      defer { (startup.keys, startup.signatures) = (keys, signatures) }
       return (startup.signatures, startup.workers)
     }
     encryption.change(keys)
@@ -201,9 +200,13 @@ extension Agent {
     let bound = loop.scheduleTask(in: TimeAmount(configuration.given.leaveTimeout)) { [left] in
       _ = left.open()
     }
+    let isCutOff = core.withLockedValue { $0.node?.health.isCutOff } == true
     handle(.leaveRequested)
     await left.wait()
     bound.cancel()
+    if isCutOff, let write = core.withLockedValue({ $0.node?.replica.unreplicatedWrite }) {
+      log.write(LogFormatter.onlyCopyLost(write))
+    }
   }
 }
 
@@ -234,6 +237,6 @@ extension Agent {
           name: "unum_seed_lookup_failures_total", help: "DNS lookups of a seed that returned no address.",
           value: Double(workers.resolver.failures)))
     }
-    return metrics + tracer.metrics + (disk?.metrics(hasFailed: published.readiness.hasDiskFailed) ?? [])
+    return metrics + tracer.metrics + (disk?.metrics ?? [])
   }
 }

@@ -1,4 +1,4 @@
-// A node's periodic tasks outside the protocol: logging dropped and refused datagrams, and checking disk and address.
+// A node's periodic tasks outside the protocol: logging dropped datagrams, and checking disk and address.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -12,7 +12,8 @@ extension Agent {
   func beginMaintenance(at advertised: AdvertisedAddress, _ resolver: NameResolver) {
     summarise(since: Counters(), 0)
     checkDisk()
-    completeLog(quietUntil: .now)
+    completeLog()
+    checkAlarms()
     checkLater(advertised, resolver)
   }
 
@@ -43,23 +44,11 @@ extension Agent {
     loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.checkDisk() }
   }
 
-  /// A clause that says that this machine has refused to send a datagram in the last ten seconds; nil if it has not. A
-  /// node without members contacts its seeds more often than that, so a lasting problem always shows.
-  var sendingProblem: String? {
-    guard let refusal = datagrams.currentCounts.lastRefusal, .now - refusal.time < .seconds(10) else { return nil }
-    return "this machine refuses to send datagrams to \(refusal.target) (\(refusal.error)); check its firewall and "
-      + "routes, and the address that the node binds"
-  }
-
-  /// Logs the last value of a burst, and `sendingProblem` every ten minutes while it lasts.
-  private func completeLog(quietUntil: ContinuousClock.Instant) {
+  /// Logs the last value of a burst.
+  private func completeLog() {
     guard !stopped.isOpen else { return }
     log.writeUnloggedValue()
-    let problem = quietUntil <= .now ? sendingProblem : nil
-    if let problem { log.write(LogLine(.warning, "Cannot gossip: \(problem)").event("send_refused")) }
-    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in
-      self?.completeLog(quietUntil: problem == nil ? quietUntil : .now + .seconds(600))
-    }
+    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.completeLog() }
   }
 
   /// How often to log drops: at the report interval, or every minute if reports are turned off.
@@ -119,8 +108,7 @@ extension Agent {
     guard !isLeaving else { return }
     let identity = Identity(
       address: new.address, name: configuration.name, httpPort: new.httpPort(of: startup.withLockedValue { $0.http }))
-    startup.withLockedValue { $0.identity = identity }
-    log.use(new)
+    startup.withLockedValue { ($0.identity, $0.advertised) = (identity, new) }
     log.write(LogFormatter.moved(from: old, to: new, because: reason))
     handle(.moved(to: identity))
   }

@@ -34,10 +34,12 @@ final class Agent: Sendable {
   let left = Latch()
   let stopped = Latch()
   let timer: NIOLoopBoundBox<(callback: NIOScheduledCallback, due: NIODeadline)?>
+  let alarmSources: NIOLockedValueBox<[AlarmSource]>
+  let alarmCheck: NIOLoopBoundBox<(list: AlarmList, due: NIODeadline)>
 
   init(
     configuration: AgentConfiguration, datagrams: UDPTransport, disk: Disk?, threads: NIOThreadPool, log: NodeLog,
-    published: StatePublisher, advertised: AdvertisedAddress
+    published: StatePublisher, advertised: AdvertisedAddress, alarmSources: NIOLockedValueBox<[AlarmSource]>
   ) {
     self.configuration = configuration
     self.datagrams = datagrams
@@ -45,6 +47,7 @@ final class Agent: Sendable {
     self.threads = threads
     self.log = log
     self.published = published
+    self.alarmSources = alarmSources
     let keys = configuration.given.keys?.ring
     encryption = DatagramEncryption(keys, cluster: configuration.settings.clusterIdentity)
     core = NIOLockedValueBox(
@@ -57,8 +60,10 @@ final class Agent: Sendable {
       address: advertised.address, name: configuration.name, httpPort: 0,
       version: SoftwareVersion(text: Release.version))
     let signatures = keys.map { NotifySignatures($0, cluster: configuration.cluster) }
-    startup = NIOLockedValueBox(StartupState(identity: identity, found: advertised, signatures: signatures))
+    startup = NIOLockedValueBox(
+      StartupState(identity: identity, advertised: advertised, keys: keys, signatures: signatures))
     timer = .makeEmptyBox(eventLoop: datagrams.loop)
+    alarmCheck = .makeBoxSendingValue((AlarmList(), .distantPast), eventLoop: datagrams.loop)
   }
 
   var identity: Identity { startup.withLockedValue { $0.identity } }
@@ -188,7 +193,8 @@ extension Agent {
     for effect in outcome.effects {
       switch effect {
       case .send(let bytes, let target): outgoing.append((bytes, target))
-      case .publish, .retract, .readiness, .publishMembers: break
+      case .publish, .retract, .publishMembers, .publishStatus: break
+      case .readiness: loop.execute { [self] in checkAlarms() }
       case .confirmFresh: encryption.prove(datagram)
       case .answer(let request, let answer):
         dispatch(outgoing, mustArm: false)
@@ -265,5 +271,6 @@ extension Agent: NIOScheduledCallbackHandler {
       return core.handle(.timePassed)
     }
     if let outcome { perform(outcome) }
+    checkAlarmsIfDue()
   }
 }

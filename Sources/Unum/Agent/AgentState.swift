@@ -96,6 +96,7 @@ struct AgentState {
       wakeups += published.wakeupsAfterChanging(.value) { $0.stamp = stamp }
     case .readiness(let state): wakeups += published.wakeupsAfterChanging(.readiness) { $0.show(state) }
     case .publishMembers: wakeups += published.wakeupsAfterChanging(.members) { $0.memberChanges += 1 }
+    case .publishStatus(let round): wakeups += published.wakeupsAfterChanging(.status) { $0.statusRound = round }
     case .report(.notForced(let stamp, let obstacle)): unforced[stamp] = obstacle
     default: break
     }

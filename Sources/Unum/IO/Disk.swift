@@ -341,15 +341,9 @@ extension Disk {
   }
 
   /// The disk's metrics. `hasFailed` comes from the node, which alone knows whether it has given up waiting for a sync.
-  func metrics(hasFailed: Bool) -> [Metric] {
+  var metrics: [Metric] {
     let syncs = state.withLockedValue { $0.syncs }
-    return [
-      Metric(name: "unum_disk_fsync_seconds", help: "Latency of writing and syncing a stamp to disk.", syncs),
-      Metric(
-        name: "unum_disk_failed", help: "Whether the disk has failed or hangs, so that this node accepts no writes.",
-        isCounter: false,
-        value: hasFailed ? 1 : 0),
-    ]
+    return [Metric(name: "unum_disk_fsync_seconds", help: "Latency of writing and syncing a stamp to disk.", syncs)]
   }
 
   /// Stores this stamp, if it is not on the disk yet, and releases the directory. Waits at most `time` for a hung disk.

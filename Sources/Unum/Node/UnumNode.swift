@@ -41,6 +41,7 @@ public final class UnumNode: Service {
   private let loop: any EventLoop
   private let threads: NIOThreadPool
   private let phase = NIOLockedValueBox(Phase.new)
+  private let alarmSources = NIOLockedValueBox<[AlarmSource]>([])
 
   /// Makes a node, without any I/O.
   /// - Parameters:
@@ -84,7 +85,8 @@ public final class UnumNode: Service {
     var opened: Agent?
     do {
       let agent = try await Agent.open(
-        try AgentConfiguration(configuration), on: loop, threads: threads, logger: logger, published: published)
+        try AgentConfiguration(configuration), on: loop, threads: threads, logger: logger, published: published,
+        alarmSources: alarmSources)
       opened = agent
       phase.withLockedValue { $0 = .open(agent) }
       try await serve()
@@ -174,6 +176,9 @@ extension UnumNode {
   /// A snapshot of the node's state; nil before its start. It takes time in proportion to the members.
   public func status() -> StatusSnapshot? { openAgent?.status() }
 
+  /// The node's own standing faults, at most about a second old. They change nothing about ``readiness``.
+  public var alarms: [Alarm] { published.alarms }
+
   /// The last values that the node held and where each came from, in the order of their stamps.
   public var history: [HistoryEntry] {
     agent.map { agent in agent.history.withLockedValue { $0 }.entries(of: agent.identity.name) } ?? []
@@ -253,7 +258,13 @@ extension UnumNode {
   }
 
   /// Why this machine refuses to send the node's datagrams, as a clause; nil if it sends them.
-  package var sendingProblem: String? { agent?.sendingProblem }
+  package var sendingProblem: String? { agent?.sendingFault?.detail }
+
+  /// Adds a source of ``alarms``. The node keeps it, so it should not keep the node.
+  package func addAlarmSource(_ source: @escaping AlarmSource) { alarmSources.withLockedValue { $0.append(source) } }
+
+  /// The status after a round of asking the other members; nil unless the node runs, and if the task is cancelled.
+  package func pollMembers() async -> StatusSnapshot? { await agent?.pollMembers() }
 
   /// The verifier of members' notifies; nil for a node without keys.
   package var signatures: NotifySignatures? {
@@ -275,7 +286,7 @@ extension UnumNode {
     let hidden = lacksValue(holding: status.stamp) ? ["unum_value", "unum_generation"] : []
     return Metric.all(of: status, detailedReadiness).filter { !hidden.contains($0.name) }
       + [name, size].compactMap(\.self)
-      + (agent?.metrics() ?? [])
+      + Metric.gauges(of: alarms) + (agent?.metrics() ?? [])
   }
 
   package func changes(of topics: ChangeKinds) -> ChangeSubscription { published.changes(of: topics) }

@@ -12,6 +12,15 @@ extension Metric {
     return parts.flatMap(\.self)
   }
 
+  /// One series for each kind of alarm, so that a query can tell a healthy node from one that is not scraped.
+  package static func gauges(of alarms: [Alarm]) -> [Metric] {
+    Alarm.Kind.allCases.map { kind in
+      gauge(
+        "unum_alarm", "Whether this node has the alarm that the label names.", alarms.count { $0.kind == kind },
+        labels: [("alarm", kind.rawValue)])
+    }
+  }
+
   private static func value(_ status: StatusSnapshot) -> [Metric] {
     [
       gauge("unum_value", "The value.", status.stamp.value),
@@ -137,9 +146,6 @@ extension Metric {
       }
     }
     let progress = [
-      gauge(
-        "unum_consensus_failing", "Whether writes and linearizable reads fail at this node.",
-        status.problem == nil ? 0 : 1),
       gauge("unum_is_proposer", "Whether this node is the proposer (leader).", own?.role == .proposer ? 1 : 0),
       gauge("unum_consensus_ballot", "The highest ballot seen; it rises when the proposer changes.", status.ballot),
       gauge("unum_consensus_round", "The last round that this voter knows to be decided.", status.round),
@@ -159,17 +165,8 @@ extension Metric {
   }
 
   private static func health(_ status: StatusSnapshot, _ readiness: DetailedReadiness) -> [Metric] {
-    let isHeldBack = if case .heldBack = readiness { true } else { false }
-    return [
+    [
       gauge("unum_local_health", "Lifeguard's local health score; 0 is healthy.", status.localHealth),
-      gauge(
-        "unum_advertised_address_unreachable",
-        "Whether members report this node's advertised address as unreachable.",
-        status.addressProblem == nil ? 0 : 1),
-      gauge(
-        "unum_seed_incompatible",
-        "Whether this node is not ready because a seed that may hold the value is incompatible.",
-        isHeldBack ? 1 : 0),
       gauge("unum_ready", "Whether this node is ready, as in /readyz.", readiness.isReady ? 1 : 0),
     ]
   }

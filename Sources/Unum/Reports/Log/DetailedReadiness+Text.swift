@@ -32,7 +32,7 @@ extension DetailedReadiness {
     case .leaving: "leaving the cluster"
     case .ready(.synchronised): "has the cluster's value"
     case .ready(.first): "it is the first node, with no other to join"
-    case .ready(.alone): "no other member is active, so it goes on with its own copy"
+    case .ready(.alone): "it is cut off: too few members are active, so it goes on with its own copy"
     }
   }
 
@@ -73,24 +73,17 @@ extension IncompatiblePeer {
     }
   }
 
-  var whyNotReady: String {
-    "Not ready: \(inWords); this node waits for a member that knows the value, unless it is told to start alone\(remedy)"
-  }
-
-  /// The steps to add or change a key. Doing either in one step would partition a running cluster.
-  private var remedy: String {
+  /// What to do; nil for the usual remedy. Adding or changing a key in one step would partition a running cluster.
+  var remedy: String? {
     switch why {
     case .noKey:
-      ". Give a running cluster its first key in three steps, each on all nodes: 1. add the line 'accept' to the key "
+      "Give a running cluster its first key in three steps, each on all nodes: 1. add the line 'accept' to the key "
         + "file, 2. change it to 'prefer', 3. remove it"
     case .otherKey:
-      ". Change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. "
+      "Change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. "
         + "make it the first, 3. remove the old one"
-    case .version, .cluster, .heldBack: ""
+    case .version: "Run releases that speak the same version on both nodes, or remove that seed"
+    case .cluster, .heldBack: nil
     }
-  }
-
-  var whyAlone: String {
-    "\(isAboutKeys ? "Cut off from others" : "Alone"): \(inWords); this node goes on without it"
   }
 }

@@ -45,22 +45,22 @@ extension ConsensusProblem {
     return details.isEmpty ? inWords : "\(inWords) (\(details.joined(separator: ", ")))"
   }
 
-  fileprivate var settings: [ConfigurationKey] {
+  var settings: [ConfigurationKey] {
     self == .notBootstrapped ? [.name, .voters, .seeds] : self == .disksLost || self == .belowKnown ? [.initial] : []
   }
 
-  fileprivate var remedy: String {
+  var remedy: String {
     switch self {
-    case .noMajority: "start those that are away, let UDP pass to those that are cut off, or repair their disks"
-    case .notBootstrapped: "start a node with each voter's name, and check the seeds"
-    case .noSeat: "that takes a majority of the others, and no second node with its name"
+    case .noMajority: Alarm.Kind.noQuorum.remedy
+    case .notBootstrapped: "Start a node with each voter's name, and check the seeds"
+    case .noSeat: Alarm.Kind.noSeat.remedy
     case .disksLost:
-      "stop the writers, and start all nodes on empty directories with an initial <generation>.<value>, both above "
+      "Stop the writers, and start all nodes on empty directories with an initial <generation>.<value>, both above "
         + "any that can have been issued"
-    case .timeout: "check their disks, and UDP between them"
+    case .timeout: "Check the voters' disks, and UDP between them"
     case .belowKnown:
-      "a disk was restored from a copy, all were emptied, or a member reports a false value. Start the voters that are "
-        + "away; if that does not help, \(ConsensusProblem.disksLost.remedy)"
+      "A disk was restored from a copy, all were emptied, or a member reports a false value. Start the voters that are "
+        + "away. If that does not help: \(ConsensusProblem.disksLost.remedy)"
     }
   }
 }
@@ -70,12 +70,6 @@ extension LogFormatter {
     switch report {
     case .seated: LogLine(.info, "Voters: this node has its seat, and its vote counts")
     case .proposing(let ballot): LogLine(.info, "Voters: this node is the proposer, in ballot \(ballot)")
-    case .failing(let problem, let voters):
-      LogLine(
-        problem == .notBootstrapped || problem == .noSeat ? .warning : .error,
-        "Voters: writes and linearizable reads fail, because \(problem.inWords(voters)); \(problem.remedy)",
-        about: problem.settings)
-    case .recovered: LogLine(.notice, "Voters: writes and linearizable reads work now")
     case .duplicateName(let name, let addresses):
       LogLine(
         .error,

@@ -10,8 +10,6 @@ import UnumText
 
 package struct LogFormatter: Sendable {
   private let seeds: [String]
-  /// The node's address, if it is known. The advice about a wrong address depends on its source.
-  package var advertised: AdvertisedAddress?
 
   package init(seeds: [String]) { self.seeds = seeds }
 
@@ -60,17 +58,9 @@ package struct LogFormatter: Sendable {
     case .summary(let members, let active, _): Self.membersLine(members, active: active)
     case .stalled(let duration):
       LogLine(.warning, "This process did not run for \(duration.inWords); no member is suspected because of it")
-    case .advertisedAddressRefused(let member, let why): refusedLine(by: member, why)
-    case .advertisedAddressReached(let member):
-      LogLine(
-        .notice,
-        member.map { "Member \($0) reaches us at our advertised address" }
-          ?? "No member reports our advertised address as unreachable any more")
     case .seedUnresolved(let seed, let failure):
       LogLine(.warning, "Seed \(seedName(seed)) does not resolve (\(UntrustedText.host(failure))); trying again")
     case .noSeedAnswered(let attempts): noSeedAnsweredLine(attempts, [:])
-    case .heldBack(let obstacle): LogLine(.error, obstacle.whyNotReady, about: obstacle.settings + [.startsAlone])
-    case .goesOn(let obstacle): LogLine(.warning, obstacle.whyAlone, about: obstacle.settings)
     case .withoutMajority(let met, let needed): Self.majorityLine(met, needed)
     case .unknownGroup(let address, let member): Self.mergeLine(through: address, member: member)
     case .sizeTooSmall(let size): Self.sizeLine(size)
@@ -78,8 +68,6 @@ package struct LogFormatter: Sendable {
     case .answersOnlyHTTP(_, _, let peer?):
       LogLine(
         .warning, "Still apart: \(peer.inWords(as: "member")); give all nodes the same keys", about: peer.settings)
-    case .storeFailed(let reason): Self.diskLine(reason)
-    case .storeRecovered: LogLine(.notice, "The disk has recovered: this node accepts writes again")
     case .consensus(let report): Self.line(for: report)
     case .refuted(let status, let incarnation):
       LogLine(.info, "Refuted a claim that this node is \(status.rawValue); our incarnation is now \(incarnation)")
@@ -134,7 +122,7 @@ package struct LogFormatter: Sendable {
     switch readiness {
     case .synchronised: LogLine(.info, "Ready: this node shares the value with other members")
     case .first: LogLine(.info, "Ready: this is the first node")
-    case .alone: LogLine(.warning, "Ready, alone: no other member is active; still trying to reach them")
+    case .alone: LogLine(.warning, "Ready, alone: too few members are active; still trying to reach the others")
     }
   }
 
@@ -146,26 +134,6 @@ package struct LogFormatter: Sendable {
     let isWhole = active == members.count { $0.status == .alive || $0.status == .suspect }
     let changed = list.isEmpty ? "none changed" : "changed: \(list)"
     return LogLine(.info, isWhole ? "Members: \(list)" : "Members: \(active) active, \(changed)")
-  }
-
-  private func refusedLine(by member: Address, _ why: AdvertisedAddressProblem) -> LogLine {
-    let reason =
-      switch why {
-      case .unreachable: "cannot reach us at our advertised address"
-      case .taken: "finds another process at our advertised address"
-      }
-    return LogLine(.error, "Member \(member) \(reason)\(remedy(why))", about: [.advertise])
-  }
-
-  private func remedy(_ why: AdvertisedAddressProblem) -> String {
-    let usual = "advertise an address that leads here"
-    guard let advertised, why == .unreachable else { return "; \(usual)" }
-    guard advertised.source == .configured else {
-      return " \(advertised.address) (\(advertised.source.words)); let UDP through to it, or \(usual)"
-    }
-    // The members' own retries keep the gateway's entry alive, so it never expires.
-    return "; \(usual). If a port mapping does, its gateway may still track connections to the previous process: run "
-      + "conntrack -D -p udp --dport \(advertised.address.port) there"
   }
 
   private static func majorityLine(_ met: Int, _ needed: Int) -> LogLine {
@@ -272,11 +240,12 @@ extension LogFormatter {
       + "report it, with what /trace says"
   ).event("replay_differs")
 
-  private static func diskLine(_ reason: String) -> LogLine {
+  static func onlyCopyLost(_ write: Stamp) -> LogLine {
     LogLine(
-      .critical,
-      "The disk failed (\(reason)): this node takes no writes; reads and gossip continue. Repair the disk. If it has "
-        + "reported an error, restart the node too; a disk that only hangs is used again as soon as it answers")
+      .warning,
+      "This node stops while it is cut off, and may have the only copy of \(write.inWords): no disk and no other "
+        + "member was seen to hold that write. Write it again on a node that is connected"
+    ).event("write_unreplicated", write)
   }
 }
 

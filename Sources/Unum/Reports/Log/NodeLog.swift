@@ -21,7 +21,7 @@ final class NodeLog: Sendable {
   let logger: Logger
   private let configuration: NodeConfiguration
   private let published: StatePublisher
-  private let formatter: NIOLockedValueBox<LogFormatter>
+  let text: LogFormatter
   private let limits = NIOLockedValueBox(LogRateLimiter())
   /// With voters, the greatest stamp so far. A local write arrives twice, in either order: as agreed, and as ours.
   private let newest = NIOLockedValueBox<Stamp?>(nil)
@@ -32,12 +32,8 @@ final class NodeLog: Sendable {
     self.configuration = configuration.given
     self.logger = logger
     self.published = published
-    formatter = NIOLockedValueBox(LogFormatter(seeds: configuration.settings.seeds))
+    text = LogFormatter(seeds: configuration.settings.seeds)
   }
-
-  var text: LogFormatter { formatter.withLockedValue { $0 } }
-
-  func use(_ advertised: AdvertisedAddress) { formatter.withLockedValue { $0.advertised = advertised } }
 
   /// Logs a line without a rate limit. Periodic lines are not `isNews`: they would displace those that clients see.
   /// - Parameter writer: goes only to the logger. Any reader may watch the lines, but only admins may know who wrote.

@@ -9,6 +9,9 @@ struct PublishedState {
   /// Whether the node serves clients, or did when its stop began.
   private(set) var knowsValue = false
   var memberChanges: UInt64 = 0
+  var alarms: [Alarm] = []
+  /// The number of the last finished round of asking the members for their status.
+  var statusRound: UInt64 = 0
   /// The last lines of the log, oldest first.
   private(set) var lines: [LogLine] = []
 

@@ -18,6 +18,7 @@ package struct ChangeKinds: OptionSet, Sendable {
   package static let readiness = ChangeKinds(rawValue: 2)
   package static let members = ChangeKinds(rawValue: 4)
   package static let log = ChangeKinds(rawValue: 8)
+  package static let status = ChangeKinds(rawValue: 16)
 }
 
 /// How the publisher reaches a subscriber. Both functions may be called on any thread.
@@ -46,6 +47,8 @@ final class StatePublisher: Sendable {
   var serving: Connectivity? { state.withLockedValue { $0.published.serving } }
   var knowsValue: Bool { state.withLockedValue { $0.published.knowsValue } }
   var memberChanges: UInt64 { state.withLockedValue { $0.published.memberChanges } }
+  var alarms: [Alarm] { state.withLockedValue { $0.published.alarms } }
+  var statusRound: UInt64 { state.withLockedValue { $0.published.statusRound } }
   var lines: [LogLine] { state.withLockedValue { $0.published.lines } }
   var version: UInt64 { state.withLockedValue { $0.version } }
 

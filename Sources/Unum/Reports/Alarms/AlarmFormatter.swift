@@ -1,0 +1,92 @@
+// Puts the faults that the protocol and the keys show into words, each with the best remedy that its facts allow.
+
+import UnumCore
+import UnumText
+
+struct AlarmFormatter {
+  let configuration: NodeConfiguration
+  /// The node's address, if it is known. The advice about a wrong address depends on its source.
+  let advertised: AdvertisedAddress?
+
+  func faults(in health: HealthSnapshot, keys: KeyRing<ClusterKey>?) -> [Alarm] {
+    let disk = health.diskFailure.map {
+      Alarm(.diskFailed, "the disk failed (\($0)), so this node takes no writes; reads and gossip continue")
+    }
+    return [
+      disk, voters(health), health.addressComplaint.map(address), cutOff(health), seed(health), forcing(health),
+      keys.flatMap(keyChange),
+    ].compactMap(\.self)
+  }
+
+  private func alarm(_ kind: Alarm.Kind, _ detail: String, remedy: String? = nil, about settings: [ConfigurationKey])
+    -> Alarm
+  {
+    Alarm(kind, detail, remedy: configuration.message(remedy ?? kind.remedy, about: settings))
+  }
+
+  private func voters(_ health: HealthSnapshot) -> Alarm? {
+    guard let status = health.consensus, let problem = status.problem else { return nil }
+    return alarm(
+      problem == .noSeat ? .noSeat : .noQuorum,
+      "writes and linearizable reads fail, because \(problem.inWords(status.voters))", remedy: problem.remedy,
+      about: problem.settings)
+  }
+
+  private func address(_ complaint: AddressComplaint) -> Alarm {
+    let address = advertised.map { " \($0.address) (\($0.source.words))" } ?? ""
+    guard complaint.why == .unreachable else {
+      return alarm(
+        .addressUnreachable, "members find another process at this node's advertised address\(address)",
+        remedy: "Advertise an address that leads here", about: [.advertise])
+    }
+    var remedy = Alarm.Kind.addressUnreachable.remedy
+    // The members' own retries keep the gateway's entry alive, so it never expires.
+    if let advertised, advertised.source == .configured {
+      remedy +=
+        ". If a port mapping does, its gateway may still track connections to the previous process: run "
+        + "conntrack -D -p udp --dport \(advertised.address.port) there"
+    }
+    return alarm(
+      .addressUnreachable, "members cannot reach this node at its advertised address\(address)", remedy: remedy,
+      about: [.advertise])
+  }
+
+  private func cutOff(_ health: HealthSnapshot) -> Alarm? {
+    guard health.isCutOff else { return nil }
+    let risk = "so the value may be out of date"
+    guard health.consensus == nil else {
+      return Alarm(.cutOff, "no majority of the voters is active, \(risk)", remedy: Alarm.Kind.noQuorum.remedy)
+    }
+    let active = configuration.size.map { "only \(health.activeCount) of \($0) members" } ?? "no other member"
+    return alarm(.cutOff, "\(active) \(health.activeCount == 1 ? "is" : "are") active, \(risk)", about: [.size])
+  }
+
+  private func seed(_ health: HealthSnapshot) -> Alarm? {
+    guard let peer = health.incompatiblePeer else { return nil }
+    guard case .heldBack = health.readiness else {
+      let detail = "\(peer.inWords); this node goes on without it"
+      return alarm(.seedIncompatible, detail, remedy: peer.remedy, about: peer.settings)
+    }
+    let detail = "\(peer.inWords); this node waits for a member that knows the value, unless it is told to start alone"
+    return alarm(.seedIncompatible, detail, remedy: peer.remedy, about: peer.settings + [.startsAlone])
+  }
+
+  private func forcing(_ health: HealthSnapshot) -> Alarm? {
+    guard let obstacle = health.forceObstacle else { return nil }
+    guard obstacle != .beforeRelease else {
+      return Alarm(.cannotForce, "a write cannot be forced until this node's clock is set", remedy: "Set the clock")
+    }
+    // In whole seconds, or each write would change the alarm.
+    let until = Timestamp.text(microseconds: health.latest.lastGeneration / 1000 * 1_000_000)
+    return Alarm(
+      .cannotForce, "a write cannot be forced until \(until), because the generation is ahead of this node's clock")
+  }
+
+  private func keyChange(_ ring: KeyRing<ClusterKey>) -> Alarm? {
+    guard ring.keys.count > 1 || ring.mode != .require else { return nil }
+    let accepted = ring.keys.map { "key \($0.id)" } + (ring.mode == .require ? [] : ["plain datagrams"])
+    return alarm(
+      .keyChangeUnfinished, "this node accepts \(accepted.joined(separator: " and "))",
+      about: ring.mode == .require ? [.keys] : [.keys, .mode])
+  }
+}
