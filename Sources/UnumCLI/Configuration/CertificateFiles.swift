@@ -17,9 +17,13 @@ struct CertificateFiles: Sendable {
     do {
       return try ServerCertificate(chain: pair[0].text, key: pair[1].text)
     } catch {
-      throw ConfigurationError(
-        given: pair[error.isOfKey ? 1 : 0].file.given, problem: error.problem, remedy: error.remedy)
+      throw explain(error, in: pair)
     }
+  }
+
+  /// Names the file that an error is about.
+  static func explain(_ error: ServerCertificate.LoadError, in pair: [SecretFile.Content]) -> ConfigurationError {
+    ConfigurationError(given: pair[error.isOfKey ? 1 : 0].file.given, problem: error.problem, remedy: error.remedy)
   }
 }
 

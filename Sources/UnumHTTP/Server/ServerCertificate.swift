@@ -23,10 +23,14 @@ public struct ServerCertificate: Sendable {
   /// The end of the certificate's validity, in UTC, as in RFC 3339.
   public let expiry: String
   let context: NIOSSLContext
-  /// Gauges for the start and end of validity. Alerts need both, because some certificates last hours and others years.
-  let metrics: [Metric]
+  /// The first and the last second of validity, since 1970.
+  private let start: Int
+  private let end: Int
 
-  /// Checks that the certificate is valid now, and that the key belongs to it.
+  /// The most seconds by which the alarm precedes the expiry: two weeks, which leave time to renew by hand.
+  private static let longestNotice = 14 * 86_400
+
+  /// Checks that the key belongs to the certificate. It may be outside its dates; its server then raises an alarm.
   /// - Parameters:
   ///   - chain: in PEM format: the server's certificate, and then those of intermediate authorities.
   ///   - key: in PEM format, without a passphrase.
@@ -34,16 +38,9 @@ public struct ServerCertificate: Sendable {
     guard let chain = try? NIOSSLCertificate.fromPEMBytes(Array(chain.utf8)), let own = chain.first else {
       throw LoadError(isOfKey: false, problem: "no certificate can be read from it", remedy: "give one in PEM format")
     }
-    try Self.checkDates(of: own)
-    expiry = Self.text(seconds: own.notValidAfter)
-    metrics = [
-      Metric(
-        name: "unum_certificate_start_timestamp_seconds", help: "When the certificate in use became valid.",
-        isCounter: false, value: Double(own.notValidBefore)),
-      Metric(
-        name: "unum_certificate_expiry_timestamp_seconds", help: "When the certificate in use expires.",
-        isCounter: false, value: Double(own.notValidAfter)),
-    ]
+    start = own.notValidBefore
+    end = own.notValidAfter
+    expiry = Self.text(seconds: end)
     var configuration = TLSConfiguration.makeServerConfiguration(
       certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(try Self.privateKey(key)))
     // RFC 8996 forbids the older versions.
@@ -73,16 +70,38 @@ public struct ServerCertificate: Sendable {
     }
     return key
   }
+}
 
-  private static func checkDates(of certificate: NIOSSLCertificate) throws(LoadError) {
-    let now = Int(Now.timeOfDay / 1_000_000)
-    let from = certificate.notValidBefore
-    let until = certificate.notValidAfter
-    guard now < from || now > until else { return }
-    let fault = now < from ? "is not valid before \(text(seconds: from))" : "expired at \(text(seconds: until))"
-    throw LoadError(
-      isOfKey: false, problem: "the certificate \(fault)", remedy: "get another, or correct this machine's clock")
+// MARK: Dates
+
+extension ServerCertificate {
+  var isValid: Bool { start <= Self.now && Self.now <= end }
+
+  /// What the dates mean now, as words that follow "the certificate".
+  package var validity: String {
+    if Self.now < start { return "is not valid before \(Self.text(seconds: start))" }
+    return isValid ? "is valid until \(expiry)" : "expired at \(expiry)"
   }
+
+  /// The alarm of a server that presents this certificate. One with a short life gets it in the last quarter, because
+  /// automatic renewal usually comes when a third is left.
+  var alarm: Alarm? {
+    guard isValid else {
+      return Alarm(
+        .certificateExpiring, "the certificate \(validity), so clients refuse HTTPS",
+        remedy: "Replace the certificate, or correct this machine's clock")
+    }
+    guard end - Self.now < min((end - start) / 4, Self.longestNotice) else { return nil }
+    return Alarm(.certificateExpiring, "the certificate expires at \(expiry)")
+  }
+
+  var expiryGauge: Metric {
+    Metric(
+      name: "unum_certificate_expiry_timestamp_seconds", help: "When the certificate in use expires.",
+      isCounter: false, value: Double(end))
+  }
+
+  private static var now: Int { Int(Now.timeOfDay / 1_000_000) }
 
   private static func text(seconds: Int) -> String {
     Timestamp.text(microseconds: UInt64(clamping: seconds) * 1_000_000)

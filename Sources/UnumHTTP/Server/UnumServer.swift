@@ -91,9 +91,10 @@ public final class UnumServer: Service {
     access.watchers = limits.watchers
     access.connectionsPerClient = limits.share
     access.extraMetrics = { [certificate] in
-      configuration.routes.extraMetrics() + (certificate.withLockedValue { $0?.metrics } ?? [])
+      configuration.routes.extraMetrics() + [certificate.withLockedValue { $0?.expiryGauge }].compactMap(\.self)
     }
     routes = UnumRoutes(node: node, configuration: access)
+    node.addAlarmSource { [certificate] in certificate.withLockedValue { $0 }?.alarm }
   }
 
   /// The address at which the server listens, with the real port; nil until the node has started.
@@ -103,8 +104,15 @@ public final class UnumServer: Service {
   public var secureAddress: Address? { bound.withLockedValue { $0[.https] } }
 
   /// Uses this certificate for new connections. Open ones are unaffected. A server without TLS ignores it.
-  public func replaceCertificate(with new: ServerCertificate) {
-    certificate.withLockedValue { if $0 != nil { $0 = new } }
+  /// - Throws: if the new certificate is outside its dates while the present one is valid. Try again when it is valid.
+  public func replaceCertificate(with new: ServerCertificate) throws(ServerCertificate.LoadError) {
+    guard let present = certificate.withLockedValue({ $0 }) else { return }
+    guard new.isValid || !present.isValid else {
+      throw ServerCertificate.LoadError(
+        isOfKey: false, problem: "the certificate \(new.validity)",
+        remedy: "get another, or correct this machine's clock")
+    }
+    certificate.withLockedValue { $0 = new }
   }
 
   /// Runs the node and serves until a graceful shutdown or the task's cancellation. After ``Configuration/drainTime``,
@@ -213,9 +221,9 @@ public final class UnumServer: Service {
     let isOpen = routes.allows(.write) || routes.allows(.notify)
     routes.securePort.withLockedValue { [port = secureAddress?.port] in $0 = port }
     node.begin(http: address, isOpen: isOpen)
-    guard let secureAddress, let expiry = configuration.certificate?.expiry else { return }
+    guard let secureAddress, let validity = configuration.certificate?.validity else { return }
     node.logger.info(
-      "HTTPS \(secureAddress), with a certificate that is valid until \(expiry)",
+      "HTTPS \(secureAddress), with a certificate that \(validity)",
       metadata: ["event": "https_started", "address": "\(secureAddress)"])
     guard isOpen, !secureAddress.isLoopback else { return }
     let warning = "Anyone who can reach HTTPS at \(secureAddress) can replace the value: require a token"

@@ -9,6 +9,7 @@ import shlex
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.commands import run
 from unum_harness.documents import GUIDE, Reader, blocks, parse
 from unum_harness.project import PROGRAM, ROOT
@@ -150,9 +151,9 @@ def test_the_guide_has_every_metric_and_reason_for_a_drop(start):
     voter = start("--voters", "a", name="a", disk=True).writable()
     assert voter.ask("POST /set/1?for=1h").status == 200
     page += voter.ask("GET /metrics").text
-    # The first appears with the first error, and the others with TLS.
+    # The first appears with the first error, and the second with TLS.
     metrics = set(re.findall(r"^# TYPE (\w+)", page, re.M)) | {
-        "unum_datagram_send_errors_total", "unum_certificate_start_timestamp_seconds", "unum_certificate_expiry_timestamp_seconds"}
+        "unum_datagram_send_errors_total", "unum_certificate_expiry_timestamp_seconds"}
     assert listed("Monitoring.md", "metric") == metrics
     assert listed("Troubleshooting.md", "reason") == set(re.findall(r'^unum_messages_dropped_total\{reason="(\w+)"', page, re.M))
 
@@ -169,6 +170,10 @@ def test_the_program_says_what_troubleshooting_quotes():
     sources = re.sub(r'"\s*\+\s*"', "", swift("Sources"))
     texts = "\n".join(re.findall(r'".*"', sources))
     assert [words for words in listed("Troubleshooting.md", "it says") if words not in texts] == []
+
+
+def test_troubleshooting_has_one_row_for_each_alarm(node):
+    assert sorted(row[0].strip("`") for row in rows("Troubleshooting.md", "alarm")) == sorted(alarms.gauges(node))
 
 
 def test_troubleshooting_has_every_reason_why_voters_do_not_agree():

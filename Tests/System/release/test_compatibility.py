@@ -23,10 +23,12 @@ def histogram(name):
 SERIES = [
     *"""value generation sets_total overwritten_writes_total unknown_writes_total replaced_writes_total values_discarded_total
     members_clock_ahead probe_failures_total suspicions_total deaths_total refutations_total advertised_address_failures_total
-    stalls_total member_syncs_total local_health advertised_address_unreachable seed_incompatible ready
+    stalls_total member_syncs_total local_health ready
     datagram_receive_errors_total datagram_rebinds_total timed_sets_total
     seed_lookup_failures_total http_connections http_connections_limit http_watchers http_watchers_limit
     http_connections_refused_total log_lines_dropped_total""".split(),
+    *labelled("alarm", "alarm", """disk_failed no_quorum no_seat address_unreachable send_refused cut_off seed_incompatible cannot_force
+        watch_failing secrets_refused certificate_expiring key_change_unfinished"""),
     *labelled("cluster_info", "unum_cluster", "unum"),
     *labelled("members", "status", "alive suspect dead left replaced"),
     *labelled("members_convergence", "copy", "current behind unheard"),
@@ -40,9 +42,9 @@ SERIES = [
     *histogram("round_trip_seconds"), *histogram("write_propagation_seconds"),
 ]
 # What a voter with a key and a certificate has besides, during a timed write.
-MORE_METRICS = """timer_left_seconds timer_then voters voters_active voter_state consensus_failing is_proposer consensus_ballot
-    consensus_round consensus_operations_total members_keys members_versions http_requests_total http_request_seconds disk_failed
-    disk_fsync_seconds certificate_start_timestamp_seconds certificate_expiry_timestamp_seconds""".split()
+MORE_METRICS = """timer_left_seconds timer_then voters voters_active voter_state is_proposer consensus_ballot
+    consensus_round consensus_operations_total members_keys members_versions http_requests_total http_request_seconds
+    disk_fsync_seconds certificate_expiry_timestamp_seconds""".split()
 ROUTES = {
     "/": "GET cluster format",
     "/get": "GET If-None-Match Prefer after cluster format linearizable seen timeout wait",

@@ -21,9 +21,11 @@ BEARER = f"Authorization: Bearer {TOKEN}"
 CLIENT = client_context()
 EXPIRED, EARLY = (Certificate("localhost", issuer=AUTHORITY, days=days) for days in [(-2, -1), (1, 2)])
 RENEWED = Certificate("localhost", issuer=AUTHORITY, key=rsa.generate_private_key(65537, 2048))
-MISTAKES = {
+WRONG_DATES = {
     "--tls-cert-file .*: the certificate expired at 20": (EXPIRED.chain, EXPIRED.key_text()),
     "--tls-cert-file .*: the certificate is not valid before 20": (EARLY.chain, EARLY.key_text()),
+}
+MISTAKES = {
     "--tls-cert-file .*: no certificate can be read": (GOOD.key_text(), GOOD.key_text()),
     "--tls-cert-file .*: no certificate can be read from it": ("", GOOD.key_text()),
     "--tls-key-file .*: the key does not belong": (GOOD.chain, EXPIRED.key_text()),
@@ -120,7 +122,7 @@ def test_a_watch_does_not_wait_that_long_for_tcp(network, name):
 def test_sighup_takes_a_new_certificate_but_no_wrong_one_and_drops_no_connection(secure, tmp_path):
     node = secure(tokens="write " + "o" * 24)
     kept = connect(node)
-    for count, (pattern, texts) in enumerate(MISTAKES.items(), 1):
+    for count, (pattern, texts) in enumerate((WRONG_DATES | MISTAKES).items(), 1):
         tls_options(tmp_path, *texts)
         node.reload("tokens", f"write {TOKEN}")
         lines = until(lambda: re.findall(r"Keeping the old certificate: (.*)", node.log())[count - 1:])
@@ -135,6 +137,44 @@ def test_sighup_takes_a_new_certificate_but_no_wrong_one_and_drops_no_connection
     until(lambda: "Reloaded the certificate" in node.log())
     assert serial(connect(node)) == RENEWED.serial
     assert kept.ask("POST /set/6", BEARER).status == 200 and next(stream.events())["data"]["value"] == 6
+
+
+@pytest.mark.parametrize("days, words, renewal", [
+    ((-2, -1), "expired at", (-1, 1)), ((1, 2), "is not valid before", (-1, 1)),
+    ((-300, 13.9), "expires at", (-300, 14.1)), ((-3.1, 1), "expires at", (-2.9, 1))])
+def test_a_certificate_near_its_end_or_outside_its_dates_is_an_alarm_until_it_is_renewed(secure, start, tmp_path, days, words, renewal):
+    node = secure(Certificate("localhost", issuer=AUTHORITY, days=days)).writable()
+    other = start("--join", node.address)
+    until(lambda: other.alarms_by_member() == {node.name: ["certificate_expiring"]})
+    assert f"Alarm certificate_expiring: the certificate {words} 20" in node.log()
+    renewed = Certificate("localhost", issuer=AUTHORITY, days=renewal)
+    tls_options(tmp_path, renewed.chain, renewed.key_text())
+    until(lambda: not other.alarms_by_member())
+    assert serial(connect(node)) == renewed.serial
+
+
+def test_a_node_without_a_valid_certificate_takes_any_and_its_alarm_follows_the_clock(secure, tmp_path):
+    node = secure(EXPIRED)
+    tls_options(tmp_path, EARLY.chain, EARLY.key_text())
+    until(lambda: "The new certificate is not valid before" in node.log())
+    soon = Certificate("localhost", issuer=AUTHORITY, days=(7 / 86_400, 1))
+    tls_options(tmp_path, soon.chain, soon.key_text())
+    until(lambda: "Alarm certificate_expiring has ended" in node.log())
+    assert serial(connect(node)) == soon.serial
+
+
+def test_refused_files_are_one_alarm_until_the_last_is_mended(secure, start, tmp_path):
+    node = secure(tokens=f"write {TOKEN}")
+    other = start("--join", node.address)
+    tls_options(tmp_path, EXPIRED.chain, EXPIRED.key_text())
+    node.reload("tokens", "")
+    until(lambda: "cannot use the new tokens and certificate," in node.ask("GET /status").text)
+    node.reload("tokens", f"write {TOKEN}")
+    until(lambda: "cannot use the new certificate," in node.ask("GET /status").text)
+    until(lambda: other.alarms_by_member() == {node.name: ["secrets_refused"]})
+    tls_options(tmp_path)
+    until(lambda: not other.alarms_by_member())
+    assert node.log().count("Alarm secrets_refused has ended") == 1
 
 
 def mount(directory, **texts):
@@ -171,10 +211,7 @@ def test_a_node_and_its_watchers_follow_their_mounted_files_without_a_signal(net
     assert outcome(unum(["set", "7", *trust])) == (0, "7", "")
     until(lambda: "\n7\n" in watched() and members().count(" alive") == 2)
     assert node.log().count("Keeping the old") == 2 and node.log().count("Reloaded the tokens") == 1
-    metrics = node.metrics(BEARER)
-    for end, days in ("start", -1), ("expiry", 30):
-        seconds = metrics[f"unum_certificate_{end}_timestamp_seconds"]
-        assert abs(seconds - time.time() - days * 86_400) < 600
+    assert abs(node.metrics(BEARER)["unum_certificate_expiry_timestamp_seconds"] - time.time() - 30 * 86_400) < 600
 
 
 @pytest.mark.parametrize("has_certificate", [True, False])

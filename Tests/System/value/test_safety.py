@@ -42,13 +42,13 @@ def test_an_outgrown_size_and_a_refused_file_show_in_the_members_the_page_the_me
         start("--join", node.address)
         until(lambda: b"too small" in manager.recv(999))
         node.reload("tokens", "")
-        warnings = "The size is too small: 2 members", "Keeping the old tokens"
+        warnings = "The size is too small: 2 members", "cannot use the new tokens"
         until(lambda: all(map(manager.recv(999).decode().__contains__, warnings)))
     for text in unum(f"members {node.url}").stdout, node.ask("GET /", "Accept: text/html").text.partition("<main>")[0]:
         assert all(warning in text for warning in warnings)
-    assert (node.metrics()["unum_cluster_size"], node.metrics()['unum_secrets_refused{file="tokens"}']) == (1, 1)
+    assert (node.metrics()["unum_cluster_size"], node.metrics()['unum_alarm{alarm="secrets_refused"}']) == (1, 1)
     node.reload("tokens", f"write {'x' * 24}")
-    until(lambda: node.metrics()['unum_secrets_refused{file="tokens"}'] == 0)
+    until(lambda: node.metrics()['unum_alarm{alarm="secrets_refused"}'] == 0)
 
 
 @pytest.mark.parametrize("option", ["--size=3", "--alone"], ids=["not ready", "ready"])

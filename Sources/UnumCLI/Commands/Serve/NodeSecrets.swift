@@ -23,24 +23,13 @@ struct NodeSecrets {
     configuration.server.certificate = try certificate.map(CertificateFiles.parse)
   }
 
-  /// Adds metrics and warnings to the routes that show which files have been refused. The log says why.
-  static func showRefusals(of files: NIOLockedValueBox<[FileReloader]>, in routes: inout UnumRoutes.Configuration) {
-    let states: @Sendable () -> [(name: String, isRefused: Bool)] = {
-      files.withLockedValue { $0 }.map { ($0.name, $0.isRefused.withLockedValue { $0 }) }
-    }
-    routes.extraWarnings = {
-      states().filter(\.isRefused).map {
-        "Keeping the old \($0.name), because the new file was refused; the log says why"
-      }
-    }
-    routes.extraMetrics = { [others = routes.extraMetrics] in
-      let help = "Whether a file of secrets was refused, so that its old content is still in use."
-      return others()
-        + states().map {
-          Metric(
-            name: "unum_secrets_refused", help: help, labels: [("file", $0.name)], isCounter: false,
-            value: $0.isRefused ? 1 : 0)
-        }
+  /// The source of the alarm that names the secrets whose files are refused. The log says why.
+  static func alarmSource(for files: [FileReloader]) -> AlarmSource {
+    // The reloaders keep the node, so the source must not keep them.
+    let states = files.map { (name: $0.name, isRefused: $0.isRefused) }
+    return {
+      let names = states.filter { $0.isRefused.withLockedValue { $0 } }.map(\.name).joined(separator: " and ")
+      return names.isEmpty ? nil : Alarm(.secretsRefused, "the node cannot use the new \(names), and keeps the old")
     }
   }
 
@@ -59,8 +48,12 @@ struct NodeSecrets {
     let certificate = certificate.map {
       FileReloader("certificate", inUse: $0) { pair throws(ConfigurationError) in
         let new = try CertificateFiles.parse(pair)
-        server.replaceCertificate(with: new)
-        logger.info("The new certificate is valid until \(new.expiry)")
+        do throws(ServerCertificate.LoadError) {
+          try server.replaceCertificate(with: new)
+        } catch {
+          throw CertificateFiles.explain(error, in: pair)
+        }
+        logger.info("The new certificate \(new.validity)")
       }
     }
     return [tokens, keys, certificate].compactMap(\.self)

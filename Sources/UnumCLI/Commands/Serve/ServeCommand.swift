@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import Logging
-import NIOConcurrencyHelpers
 import ServiceLifecycle
 import Unum
 import UnumHTTP
@@ -61,13 +60,11 @@ struct ServeCommand: AsyncParsableCommand {
     // Trap signals before anything is bound, so that none is missed during the start.
     let signals = await StopSignals()
     let (hangUps, hangUp) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-    let files = NIOLockedValueBox<[FileReloader]>([])
-    NodeSecrets.showRefusals(of: files, in: &configuration.server.routes)
     let server = NodeThreads().server(configuration.node, configuration.server, logger: logger)
     let service = ServedNode(
       server: server, drainTime: configuration.server.drainTime, files: secrets.followed(by: server, logger: logger),
       hangUps: hangUps, logger: logger)
-    files.withLockedValue { $0 = service.files }
+    server.node.addAlarmSource(NodeSecrets.alarmSource(for: service.files))
     try await supervise(service, until: signals, serving: service.drainTime, logger: logger) {
       logger.info(
         "SIGHUP: \(service.files.isEmpty ? "ignored, because there is nothing to reload" : "checking the files")")
