@@ -56,6 +56,32 @@ import Testing
     #expect(try watcher.events() == [.value(stamp(1))])
   }
 
+  @Test func `a node counts while its stream is reopened, until that fails`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 2)
+    try watcher.open(1, 9, .alone)
+    #expect(try watcher.events(for: 9) == [.value(stamp(2))])
+    watcher.view.willReopen(watcher.nodes[0])
+    let isDue = watcher.end(0, with: nil)
+    #expect(try watcher.events(for: 9) == [] && isDue)
+    watcher.fail(.silence(.seconds(2)))
+    #expect(try watcher.events() == [.value(stamp(9))])
+  }
+
+  @Test func `a reopened stream neither repeats its initial value nor gives way to another`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 0)
+    try watcher.open(1, 0)
+    try watcher.send(1, "value", #"{"generation":0,"value":42}"#)
+    #expect(try watcher.events(for: 9) == [.value(stamp(0))])
+    watcher.view.willReopen(watcher.nodes[0])
+    _ = watcher.end(0, with: nil)
+    try watcher.view.take(.head(NodeHeaders(state: .ready, cluster: "one")), from: watcher.nodes[0])
+    #expect(try watcher.events() == [])
+    try watcher.send(0, "value", #"{"generation":0,"value":5}"#)
+    #expect(try watcher.events() == [])
+  }
+
   @Test func `only a greater stamp of a ready node is reported`() throws {
     var watcher = try Watcher()
     try watcher.open(0, 2)

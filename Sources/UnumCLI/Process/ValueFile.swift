@@ -41,7 +41,7 @@ final class ValueFile: Sendable {
     .invalidArgument: "its owner is unknown in this user namespace",
   ]
 
-  private let path: FilePath
+  let path: FilePath
   /// The temporary file. It is in the same directory, because a rename cannot cross file systems.
   private let temporary: FilePath
   /// Whether this file is the watch's only output.
@@ -59,6 +59,9 @@ final class ValueFile: Sendable {
     }
     temporary = path.removingLastComponent().appending(".\(name).\(CurrentProcess.identifier)")
   }
+
+  /// Why the file lacks the value; nil unless the last attempt has failed.
+  var problem: String? { state.withLockedValue { $0.hasFailed ? $0.complaint : nil } }
 
   /// Writes the value, unless it is the one that was given last. Returns whether the file has it.
   /// - Throws: only at the first call, if the file is the only output, and its path or its permissions are wrong.

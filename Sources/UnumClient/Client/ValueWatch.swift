@@ -73,9 +73,12 @@ public struct ValueWatch: AsyncSequence, Sendable {
 
   let client: ClusterClient
   let followsReset: Bool
+  /// Returns the reader's name while it cannot apply the value, and the nodes then raise an alarm. The name is a
+  /// parameter of each stream, so the report ends with the stream, and reaches a node again after its restart.
+  package var failureReport: @Sendable () -> String? = { nil }
 
   /// Connects to the nodes.
-  public func makeAsyncIterator() -> Iterator { Iterator(WatchConnections(of: client, followsReset: followsReset)) }
+  public func makeAsyncIterator() -> Iterator { Iterator(WatchConnections(of: self)) }
 
   /// One loop over a watch. Its connections close when it is released.
   public final class Iterator: AsyncIteratorProtocol {
@@ -106,31 +109,38 @@ private final class WatchConnections: Sendable {
     var view: WatchStateMachine
     /// The function that cancels each stream, by the node's name; nil once the watch is closed.
     var cancels: [String: @Sendable () -> Void]? = [:]
+    /// The failure report that each answered stream was opened with, by the node's name.
+    var reports: [String: (node: Endpoint, report: String?)] = [:]
     var timers: [RepeatedTask] = []
   }
 
-  /// How often to check for warnings, which depend on time alone.
+  /// How often to check for warnings, which depend on time alone, and for a new failure report.
   private static let tick: TimeAmount = .milliseconds(250)
 
   /// Yields whenever there may be an event.
   let wakeups: AsyncStream<Void>
   private let wake: AsyncStream<Void>.Continuation
   private let client: ClusterClient
+  private let failureReport: @Sendable () -> String?
   private let state: NIOLockedValueBox<State>
 
-  init(of client: ClusterClient, followsReset: Bool) {
-    self.client = client
+  init(of watch: ValueWatch) {
+    client = watch.client
+    failureReport = watch.failureReport
     (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     let view = WatchStateMachine(
-      cluster: client.cluster, floor: client.session?.stamp, hasToken: client.hasToken, followsReset: followsReset,
-      at: .now)
+      cluster: client.cluster, floor: client.session?.stamp, hasToken: client.hasToken,
+      followsReset: watch.followsReset, at: .now)
     state = NIOLockedValueBox(State(view: view))
   }
 
   func open() {
     let interval = TimeAmount(ClientRequest.probeInterval)
     let timers = [
-      client.loop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { _ in self.wake.yield() },
+      client.loop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { _ in
+        self.reopenOutdatedStreams()
+        self.wake.yield()
+      },
       client.loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in self.seekBetterNodes() },
     ]
     state.withLockedValue { $0.timers = timers }
@@ -184,6 +194,19 @@ private final class WatchConnections: Sendable {
     }
   }
 
+  /// Reopens the streams whose failure report no longer holds. A stream begins with the present value, so none is lost.
+  private func reopenOutdatedStreams() {
+    let present = failureReport()
+    for (node, report) in state.withLockedValue({ $0.reports.values }) where report != present {
+      let cancel = state.withLockedValue { state in
+        state.reports[node.name] = nil
+        state.view.willReopen(node)
+        return state.cancels?[node.name]
+      }
+      cancel?()
+    }
+  }
+
   private func follow(_ node: Endpoint) {
     let (isWanted, isSpare) = state.withLockedValue { state in
       (state.cancels != nil && state.view.has(node) && state.cancels?[node.name] == nil, state.view.isSpare(node))
@@ -205,8 +228,11 @@ private final class WatchConnections: Sendable {
   private func openStream(to node: Endpoint, handshakeTime: Duration?) {
     var request = ClientRequest.events(["state"])
     request.handshakeTime = handshakeTime
+    let report = failureReport()
+    request.query["failing"] = report
     let cancel = client.start(node, request, within: ClientRequest.longestSilence) { part in
       try self.state.withLockedValue { try $0.view.take(part, from: node) }
+      if case .head = part { self.state.withLockedValue { $0.reports[node.name] = (node, report) } }
       // Only an empty line completes an event. Waking the reader for every line would be most of the cost.
       if case .line(let line) = part, !line.isEmpty { return }
       self.wake.yield()
@@ -221,6 +247,7 @@ private final class WatchConnections: Sendable {
   private func end(_ node: Endpoint, with failure: NodeError?) {
     let isDue = state.withLockedValue { state in
       state.cancels?[node.name] = nil
+      state.reports[node.name] = nil
       return state.view.end(node, with: failure)
     }
     wake.yield()

@@ -11,6 +11,8 @@ struct WatchStateMachine {
     var event = NodeEvent()
     /// Whether the next stream should open at once.
     var isDue = false
+    /// Whether we are ending the stream only to open it with other parameters.
+    var isReopening = false
     var backoff = WatchBackoff()
   }
 
@@ -93,7 +95,8 @@ struct WatchStateMachine {
     }
     switch part {
     case .head(let head):
-      sources[place] = Source(node: node, head: head)
+      // A reopened stream goes on with the old one's stamp until its own arrives.
+      sources[place] = Source(node: node, head: head, stamp: sources[place].head == head ? sources[place].stamp : nil)
       wasAnswered = true
     case .line(let line):
       guard let event = sources[place].event.add(line) else { return }
@@ -115,9 +118,19 @@ struct WatchStateMachine {
     return true
   }
 
+  /// Notes that a stream is about to be ended and opened again. Its node still counts in between, or the watch might
+  /// take a cut-off node's value, or another node's initial one.
+  mutating func willReopen(_ node: Endpoint) {
+    if let place = place(of: node) { sources[place].isReopening = true }
+  }
+
   /// Notes that a stream has ended, and returns whether to open the next one at once.
   mutating func end(_ node: Endpoint, with failure: NodeError?) -> Bool {
     guard let place = place(of: node) else { return false }
+    if sources[place].isReopening {
+      sources[place].isReopening = false
+      return true
+    }
     let isDue = sources[place].isDue
     var next = Source(node: node, backoff: sources[place].backoff)
     next.failure = failure ?? NodeError(node, .broken("it ended the stream"))

@@ -5,6 +5,7 @@
 
 import NIOConcurrencyHelpers
 import Unum
+import UnumText
 
 final class WatcherRegistry: Sendable {
   private struct Entry {
@@ -23,6 +24,8 @@ final class WatcherRegistry: Sendable {
     var overShare: Set<Address> = []
     /// The slots of writers that have closed their sending side. They may still read, or they may be gone.
     var halfClosed: Set<Int> = []
+    /// The watchers that cannot apply the value, in words, by slot.
+    var failing: [Int: String] = [:]
     var last = 0
 
     @discardableResult
@@ -30,6 +33,7 @@ final class WatcherRegistry: Sendable {
       guard let entry = entries.removeValue(forKey: number) else { return nil }
       entry.client.slots.withLockedValue { $0 -= 1 }
       halfClosed.remove(number)
+      failing[number] = nil
       count(-1, for: entry.machine)
       return entry
     }
@@ -78,8 +82,18 @@ final class WatcherRegistry: Sendable {
 
   var count: Int { state.withLockedValue { $0.entries.count } }
 
+  /// The alarm about failing watchers. It names only the oldest, so that its text stays short and seldom changes.
+  var alarm: Alarm? {
+    let failing = state.withLockedValue { $0.failing }
+    guard let oldest = failing.min(by: { $0.key < $1.key })?.value else { return nil }
+    let others = failing.count > 1 ? " and \(failing.count - 1) more" : ""
+    return Alarm(.watchFailing, "the watch \(oldest)\(others) cannot apply the value")
+  }
+
   /// Takes a slot, if need be from another machine, or throws `overloaded`.
-  func enter(_ client: Client, hasWritten: Bool = false) throws(RouteError) -> Slot {
+  /// - Parameter name: the untrusted name under which the client reports that it cannot apply the value.
+  func enter(_ client: Client, hasWritten: Bool = false, failingAs name: String? = nil) throws(RouteError) -> Slot {
+    let failing = name.map { "\(UntrustedText.quoted($0)) at \(client.address?.host ?? "an unknown address")" }
     let entry = Entry(
       client: client, machine: Client.machine(at: client.address), hasWritten: hasWritten,
       cancellation: RequestCancellation())
@@ -89,6 +103,7 @@ final class WatcherRegistry: Sendable {
       client.slots.withLockedValue { $0 += 1 }
       state.last += 1
       state.entries[state.last] = entry
+      state.failing[state.last] = failing
       state.count(1, for: entry.machine)
       return (state.last, displaced)
     }

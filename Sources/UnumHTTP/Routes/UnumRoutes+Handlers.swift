@@ -80,7 +80,7 @@ extension UnumRoutes {
       node.sendingProblem.map { "Cannot gossip: \($0)" },
       MembersText.sizeWarning(status, size: size).map { node.configuration.message($0, about: [.size]) },
     ]
-    let all = own.compactMap(\.self) + configuration.extraWarnings()
+    let all = own.compactMap(\.self)
     return all.isEmpty ? nil : all.joined(separator: ". ")
   }
 
@@ -168,7 +168,7 @@ extension UnumRoutes {
 
   /// Takes a watcher's slot, and authorizes again: a token revoked before we had the slot would go unnoticed.
   private func slot(for request: RouteRequest) throws(RouteError) -> WatcherRegistry.Slot {
-    let slot = try watchers.enter(request.client, hasWritten: request.isWrite)
+    let slot = try watchers.enter(request.client, hasWritten: request.isWrite, failingAs: request["failing"])
     try authorize(request)
     return slot
   }

@@ -31,8 +31,6 @@ public final class UnumRoutes: Sendable {
     public var connectionsPerClient: Int?
     /// More series for `/metrics`.
     package var extraMetrics: @Sendable () -> [Metric] = { [] }
-    /// More sentences for `warning`, without full stops. Any reader sees them.
-    package var extraWarnings: @Sendable () -> [String] = { [] }
 
     /// Makes a configuration that needs these tokens, if any.
     public init(tokens: AccessTokens? = nil) { self.tokens = tokens }
@@ -70,6 +68,7 @@ public final class UnumRoutes: Sendable {
       origins: configuration.allowedOrigins)
     access = NIOLockedValueBox(AccessRules(tokens: configuration.tokens, opensNotify: configuration.opensNotify))
     clusterField = ["Unum-Cluster": node.configuration.cluster.queryEncoded]
+    node.addAlarmSource { [weak watchers] in watchers?.alarm }
     for host in configuration.allowedHosts where !Configuration.isValid(host: host) {
       node.logger.warning("allowedHosts: \(host) matches no request; give a host name without a port")
     }

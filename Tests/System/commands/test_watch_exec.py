@@ -107,13 +107,64 @@ def test_the_nodes_metrics_show_that_a_watch_has_stopped(node, watch):
 def test_systemd_hears_that_it_is_ready_once_the_file_is_written_and_a_run_has_succeeded(watch, tmp_path, script):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"\0unum-test-{os.getpid()}")
+        manager.settimeout(PATIENCE)
         one = watch("--file", "value", script=script, before=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
-        for status in (3, 0) if script else ():
+        for status, messages in [(3, {b"STATUS=sh failed with status 3, for the value 1"}), (0, {b"READY=1", b"STATUS="})] * bool(script):
             until(lambda: one.line() == "1 after []")
             assert not select.select([manager], [], [], 0)[0]
             one.end_run(status)
-        manager.settimeout(PATIENCE)
-        assert manager.recv(99) == b"READY=1" and (tmp_path / "value").read_text() == "1\n"
+            assert {manager.recv(99) for _ in messages} == messages
+        assert script or manager.recv(99) == b"READY=1"
+        assert (tmp_path / "value").read_text() == "1\n"
+
+
+def test_a_failing_command_is_one_alarm_until_a_run_succeeds(node, watch):
+    one = watch(script=GATED)
+    assert one.line() == "1 after []"
+    until(lambda: not node.alarms_by_member())
+    one.end_run(3)
+    until(lambda: f'the watch "sh on {socket.gethostname()}, process {one.pid}" at 127.0.0.1 cannot' in node.ask("GET /status").text)
+    ends = node.log().count("Alarm watch_failing has ended")
+    until(lambda: one.line() == "1 after []")
+    # The retry runs throughout this long poll.
+    assert node.ask(f"GET /get?after={node.stamp()}&wait=2s").status == 204
+    node.write(2)
+    one.end_run(4)
+    until(lambda: one.line() == "2 after []")
+    assert node.alarms_by_member() and node.log().count("Alarm watch_failing has ended") == ends
+    one.end_run()
+    until(lambda: not node.alarms_by_member())
+    node.await_watchers(1)
+    node.write(3)
+    assert one.line() == "3 after [2]"
+
+
+def test_members_see_a_readers_failing_file_also_on_a_new_stream_until_it_is_mended(start, spawn, tmp_path):
+    node = start(tokens=f"read {'r' * 24}")
+    other = start("--join", node.address)
+    (tmp_path / "folder").touch()
+    options = ["--token-file", node.directory / "tokens", "--file", tmp_path / "folder/value", "--exec", "true"]
+    output = spawn(["watch", node.url, *options]).output
+    until(lambda: other.alarms_by_member() == {node.name: ["watch_failing"]})
+    # New tokens end the stream, and only the next one can bring the new value.
+    node.reload("tokens", f"read {'s' * 24}")
+    until(lambda: "Reloaded the tokens" in node.log() and other.write(7))
+    until(lambda: "for the value 7" in output())
+    until(lambda: node.log().count("Alarm watch_failing:") > node.log().count("Alarm watch_failing has ended"))
+    (tmp_path / "folder").unlink()
+    until(lambda: not other.alarms_by_member())
+    assert (tmp_path / "folder/value").read_text() == "7\n"
+
+
+def test_a_report_is_escaped_and_bounded_and_ends_with_its_stream(start):
+    node = start()
+    assert node.ask("GET /watch?failing=x", "Sec-Fetch-Site: cross-site").status == 403
+    for query in "", "?failing=a%0A%1B%22" + "x" * 900, "?failing=b":
+        node.watch(query)
+    detail = r'the watch "a\u{A}\u{1B}\"' + "x" * 249 + '…" at 127.0.0.1 and 1 more cannot apply the value'
+    until(lambda: [alarm["detail"] for alarm in node.ask("GET /status?format=json").json["alarms"]] == [detail])
+    node.disconnect()
+    until(lambda: not node.alarms_by_member())
 
 
 def test_changes_during_a_run_reach_the_file_at_once_and_become_one_run(node, watch):
@@ -312,10 +363,11 @@ def test_systemd_hears_of_a_watch_on_a_full_disk_only_once_its_file_is_written(n
         seen = (one.directory / "seen").read_text()
         node.ask("POST /set/2")
         until(lambda: (one.directory / "seen").read_text() != seen)
+        manager.settimeout(PATIENCE)
+        assert manager.recv(999).startswith(b"STATUS=--file disk/value: cannot be written")
         assert not select.select([manager], [], [], 0)[0]
         (small_disk / "log").unlink()
-        manager.settimeout(PATIENCE)
-        assert manager.recv(99) == b"READY=1"
+        assert {manager.recv(99), manager.recv(99)} == {b"READY=1", b"STATUS="}
 
 
 def test_a_watch_without_a_command_outlives_its_directory(node, watch, tmp_path):

@@ -25,6 +25,7 @@ final class ExecRunner: Sendable {
   private let newest = NIOLockedValueBox<Stamp?>(nil)
   /// Whether a run is due even if the value is the same.
   private let isRepeatDue = NIOLockedValueBox(false)
+  private let lastProblem = NIOLockedValueBox<String?>(nil)
   /// Signals that a run may be due.
   private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
@@ -33,6 +34,11 @@ final class ExecRunner: Sendable {
     self.timeout = timeout
     self.supervisor = supervisor
   }
+
+  var name: String { command.name }
+
+  /// How the last finished run has failed; nil if it has succeeded. It stays while the next run is under way.
+  var problem: String? { lastProblem.withLockedValue { $0 } }
 
   func take(_ stamp: Stamp) {
     newest.withLockedValue { $0 = stamp }
@@ -58,6 +64,7 @@ final class ExecRunner: Sendable {
         guard isRepeatDue.exchange(false) || isDue else { continue }
         guard let problem = try await attempt(stamp, after: previous, isFirst: previous == nil && failure == nil) else {
           Terminal.printError("\(command.name) succeeded, for the value \(stamp.value)", level: .info)
+          lastProblem.withLockedValue { $0 = nil }
           await afterSuccess()
           previous = stamp.value
           failure = nil
@@ -67,9 +74,9 @@ final class ExecRunner: Sendable {
         let doubled = failure.flatMap { $0.value == stamp.value ? $0.pause * 2 : nil }
         let pause = min(doubled ?? Self.pauses.lowerBound, Self.pauses.upperBound)
         failure = Failure(value: stamp.value, pause: pause, retry: .now + pause)
-        Terminal.printError(
-          "\(command.name) \(problem), for the value \(stamp.value); trying again within \(DurationText.seconds(pause))"
-        )
+        let text = "\(command.name) \(problem), for the value \(stamp.value)"
+        lastProblem.withLockedValue { $0 = text }
+        Terminal.printError("\(text); trying again within \(DurationText.seconds(pause))")
         timers.addTask { if (try? await Task.sleep(for: pause)) != nil { self.wakeups.continuation.yield() } }
       }
     }

@@ -102,6 +102,7 @@ struct WatchCommand: AsyncParsableCommand {
     under supervisor: Supervisor
   ) async throws {
     let session = options.sessionFile.map(SessionKeeper.init)
+    let health = WatchHealth(file: file, command: command)
     let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
     let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit] + hangUp)
     try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -109,7 +110,7 @@ struct WatchCommand: AsyncParsableCommand {
         for await signal in signals { return supervisor.stop(with: signal) }
       }
       tasks.addTask {
-        try await follow(client, bit: bit, session: session) { stamp in
+        try await follow(client, bit: bit, session: session, health: health) { stamp in
           // The file comes first, so that the command may read it.
           let isWritten = try file?.write(stamp.value) == true
           if let command { command.take(stamp) } else if isWritten { await Self.reportReady() }
@@ -125,6 +126,7 @@ struct WatchCommand: AsyncParsableCommand {
           if let command { command.repeatRun() } else { await Self.reportReady() }
         }
       }
+      if let manager = SystemdNotifier.current { tasks.addTask { try await health.reportStatus(to: manager) } }
       if let command { tasks.addTask { try await command.run(afterSuccess: Self.reportReady) } }
       defer { tasks.cancelAll() }
       try await tasks.next()
@@ -142,10 +144,13 @@ struct WatchCommand: AsyncParsableCommand {
   /// Passes on each stamp, until `take` returns false. Without a `session` keeper, an error of that file is final.
   /// With a `bit`, only the changes of that bit are passed on, as stamps whose value is 0 or 1.
   private func follow(
-    _ client: ClusterClient, bit: Int?, session: SessionKeeper? = nil, _ take: (Stamp) async throws -> Bool
+    _ client: ClusterClient, bit: Int?, session: SessionKeeper? = nil, health: WatchHealth? = nil,
+    _ take: (Stamp) async throws -> Bool
   ) async throws {
     var previous: Int64?
-    for try await event in client.watchWithWarnings(followsReset: followReset) {
+    var watch = client.watchWithWarnings(followsReset: followReset)
+    watch.failureReport = { health?.failureReport }
+    for try await event in watch {
       switch event {
       case .value(let stamp), .reset(let stamp):
         if let session {
