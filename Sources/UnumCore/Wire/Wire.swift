@@ -34,7 +34,7 @@
 //              D  10 bytes if the sender's flags say so: the generation on its disk, and that stamp's hash
 //              C  8 bytes if bit 11 says so: a challenge
 //              L  4 bytes if bit 12 says so: the sender's `AlarmSet`. In an answer to an unverified peer, the fields end
-//                 before L. D, C and L are not read if the kind is unknown
+//                 before L, and no version may add any. D, C and L are not read if the kind is unknown
 //              1  number of records
 //              R  each record: 1 byte, the number of bytes that follow; address; 8 bytes of incarnation; 1 byte of
 //                   state (bits 0-1), "an accuser follows" (bit 2) and "there is evidence" (bit 3); accuser's address

@@ -10,7 +10,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
 
   /// The cluster's name.
   public let cluster: String
-  /// Whether all hold the value, every voter can vote, and no member has an alarm.
+  /// Whether the asked node is ready, all hold the value, every voter can vote, and no member has an alarm.
   public let isHealthy: Bool
   /// The stamp that the node held when it was asked; nil if it did not know the value.
   public let stamp: Stamp?
@@ -31,10 +31,12 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   /// The time left on the stamp's timer; nil without a timer, and if a later write has come meanwhile.
   public var timeLeft: Duration? { millisecondsLeft.map { .milliseconds($0) } }
 
-  /// - Parameter own: the alarms of the asked node. Those of the others are in `members`.
+  /// - Parameters:
+  ///   - own: the alarms of the asked node. Those of the others are in `members`.
+  ///   - isReady: false while the asked node waits for the cluster's value, when it may list no member but itself.
   package init(
     cluster: String, size: Int?, stamp: Stamp?, timeLeft: Duration?, members: [Member], own: [Alarm],
-    voters: [VoterStatus], proposer: String?, warning: String?
+    voters: [VoterStatus], proposer: String?, warning: String?, isReady: Bool = true
   ) {
     var members = members
     for index in members.indices where members[index].isSelf { members[index].alarms = own.map(\.name) }
@@ -53,7 +55,8 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
     self.members = members
     millisecondsLeft = timeLeft?.wholeMilliseconds
     isHealthy =
-      stamp != nil && count.holding == count.all && alarms.isEmpty && voters.allSatisfy { $0.state == .voting }
+      isReady && stamp != nil && count.holding == count.all && alarms.isEmpty
+      && voters.allSatisfy { $0.state == .voting }
   }
 
   /// The members that have this alarm.

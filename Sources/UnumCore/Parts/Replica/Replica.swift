@@ -214,7 +214,10 @@ package struct Replica: Equatable, Sendable {
       skew.differs(from: incoming.sender, at: message.sender.incarnation, context, into: &outbox)
     }
     if incoming.acknowledged == .copy { copies.answered(at: now) }
-    if incoming.acknowledged == .status, let asked = incoming.request?.asked { poller.receive(message, askedAt: asked) }
+    // A stamp above the ceiling is no later value: we never take it, and its holder never takes ours.
+    if incoming.acknowledged == .status, incoming.isStampTaken(context), let asked = incoming.request?.asked {
+      poller.receive(message, askedAt: asked)
+    }
   }
 
   private mutating func note(

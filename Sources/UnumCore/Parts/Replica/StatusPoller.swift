@@ -44,8 +44,8 @@ struct StatusPoller: Equatable, Sendable {
   private(set) var deadline = Instant.distantFuture
   private var nextPassAt = Instant.distantFuture
 
-  /// The entry of the last finished round; nil for a member that became active later.
-  func entry(of member: Address) -> Entry? { result.index(of: member).map { result[$0] } }
+  /// A member's reply in the last finished round; nil if it was silent, or became active after the round began.
+  func reply(of member: Address) -> Reply? { result.index(of: member).flatMap { result[$0].reply } }
 
   /// Lets a client share the present round if that asks for this stamp, and otherwise the next one.
   mutating func request(for stamp: Stamp, at now: Instant) {
@@ -84,7 +84,7 @@ struct StatusPoller: Equatable, Sendable {
 
   private func begin(for stamp: Stamp, _ context: Context) -> Round {
     let entries = context.members.active(except: context.ourselves).map { address in
-      guard let reply = entry(of: address)?.reply, context.time - reply.time < StatusPoller.freshness,
+      guard let reply = reply(of: address), context.time - reply.time < StatusPoller.freshness,
         reply.stamp.covers(stamp), reply.incarnation == context.record(of: address)?.incarnation
       else { return Entry(address: address) }
       return Entry(address: address, reply: reply)
