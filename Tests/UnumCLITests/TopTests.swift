@@ -2,10 +2,10 @@
 
 import Foundation
 import Testing
-import UnumClient
 import UnumCore
 
 @testable import UnumCLI
+@testable import UnumClient
 
 struct TopTests {
   private func member(_ name: String, _ number: Int, _ status: String, _ copy: String) -> String {
@@ -15,12 +15,21 @@ struct TopTests {
     """
   }
 
-  private func picture(_ members: [String], more: String = "") throws -> TopView {
+  private func status(of list: MemberList, size: Int? = nil) -> ClusterStatus {
+    ClusterStatus(
+      cluster: list.cluster, size: size, stamp: list.stamp, timeLeft: list.reading?.timeLeft, members: list.members,
+      own: [],
+      voters: list.consensus?.voters ?? [], proposer: list.consensus?.proposer, warning: nil)
+  }
+
+  private func picture(_ members: [String], size: Int? = nil, more: String = "") throws -> TopView {
     var picture = TopView(of: "node", at: .now)
     let rest =
       #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"overwritten_writes":1,"unknown_writes":2,"local_health":2"#
     let list = "{\"cluster\":\"demo\",\"members\":[\(members.joined(separator: ","))],\(rest)\(more)}"
-    picture.take(try JSONDecoder().decode(MemberList.self, from: Data(list.utf8)), at: .now)
+    let decoded = try JSONDecoder().decode(MemberList.self, from: Data(list.utf8))
+    picture.take(decoded, metrics: "", at: .now)
+    picture.take(status(of: decoded, size: size), at: .now)
     for second in 10...30 {
       let reason =
         "Member: n7 10.0.0.7:7946 is dead (was suspect): its port refuses connections, and it "
@@ -36,7 +45,7 @@ struct TopTests {
     let lines = try picture(names).lines(rows: 24, columns: 80, at: .now)
     #expect(lines.count == 23 && lines.allSatisfy { $0.count <= 80 })
     #expect(lines[1] == "Value 5, generation 7")
-    #expect(lines[2] == "49 of 50 active members hold it")
+    #expect(lines[2] == "49 of 50 hold it; behind: n44")
     #expect(lines.contains { $0.hasSuffix("1 to 3 of 3") })
     #expect(
       lines.contains { $0.hasPrefix("n41 ") && $0.contains(" suspect ") && $0.contains(" 41 ms ") })
@@ -59,7 +68,7 @@ struct TopTests {
     }
   }
 
-  @Test func `with voters, members have roles, and the head says why writes fail`() throws {
+  @Test func `with voters, members have roles, and the head has their states`() throws {
     let members = [("a", "proposer"), ("b", "voter"), ("x", "follower")].enumerated().map { number, pair in
       member(pair.0, number + 1, "alive", "current").replacing("{", with: "{\"role\":\"\(pair.1)\",")
     }
@@ -69,7 +78,7 @@ struct TopTests {
     let lines = try picture(members, more: consensus).lines(rows: 24, columns: 80, at: .now)
     #expect(
       lines[3...4] == [
-        "Voters: a (proposes), b (voting), c (disk hung)", "WRITES FAIL: no seat. Several members are named b",
+        "Voters: a (proposes), b (voting), c (disk hung)", "Several members are named b",
       ])
     for (name, role) in [("NAME", "ROLE"), ("a", "proposer"), ("b", "voter"), ("x", "follower")] {
       #expect(lines.contains { $0.hasPrefix("\(name) ") && $0.contains(" \(role) ") }, "\(lines)")
@@ -84,7 +93,7 @@ struct TopTests {
     func take(_ stamp: String) throws {
       let rest = #""cluster":"demo","members":[],"sets":0,"overwritten_writes":0,"unknown_writes":0,"local_health":0"#
       let list = Data(#"{"stamp":{\#(stamp)},\#(rest)}"#.utf8)
-      picture.take(try JSONDecoder().decode(MemberList.self, from: list), at: start)
+      picture.take(status(of: try JSONDecoder().decode(MemberList.self, from: list)), at: start)
     }
     func line(after seconds: Int) -> String { picture.lines(rows: 24, columns: 80, at: start + .seconds(seconds))[2] }
     let timed = #""generation":7,"value":1,"timer":{"for_ms":172800000,"then":0}"#
@@ -94,7 +103,26 @@ struct TopTests {
     #expect(line(after: 2) == "Ends in 59s; 0 follows")
     #expect(line(after: 61) == "Its time is up; 0 follows")
     try take(#""generation":8,"value":0"#)
-    #expect(line(after: 0) == "No other active member is known")
+    #expect(line(after: 0) == "0 of 0 hold it")
+  }
+
+  @Test func `alarms come first, the count has the size, and old values are not shown`() throws {
+    let alarmed = member("a", 1, "alive", "current").replacing("{", with: #"{"alarms":["no_seat"],"#)
+    let members = [alarmed, member("b", 2, "alive", "unheard"), member("c", 3, "dead", "")]
+    let lines = try picture(members, size: 4).lines(rows: 24, columns: 80, at: .now)
+    #expect(lines[1] == "Alarm no_seat on a")
+    #expect(lines[3] == "1 of 4 hold it; unheard: b; dead: c; 1 missing from the size")
+    #expect(lines.filter { $0.contains("  10.0.0.") }.map { $0.contains(" 5 ") } == [true, false, false])
+  }
+
+  @Test func `a count from before the last write does not pass for the present one`() throws {
+    var picture = try picture([member("a", 1, "alive", "current")])
+    var event = NodeEvent()
+    for line in ["event: value", #"data: {"generation":8,"value":6}"#] { _ = event.add(line) }
+    picture.take(event, at: .now)
+    let lines = picture.lines(rows: 24, columns: 80, at: .now)
+    #expect(lines[1...2] == ["Value 6, generation 8", "Generation 7: 1 of 1 hold it"])
+    #expect(lines.contains { $0.hasSuffix("unheard") && !$0.contains(" 5 ") })
   }
 
   @Test func `a node that no longer answers is out of date`() throws {

@@ -53,17 +53,25 @@ import UnumText
         "\"a\\u{A}b\"    10.0.0.1:7946    8080  alive   0.1.0    1795219200000000  3           -5     1.204 ms  this node",
         "longer-name  10.0.0.200:7946  8080  alive   unknown  1795219200000000  3           -5     1.204 ms  current",
       ])
-    #expect(lines[4].hasPrefix("Value 42, generation 0: 1 of 1 other is current."))
+    #expect(lines[4].hasPrefix("Value 42, generation 0: 2 of 2 hold it."))
     #expect(lines[5...] == ["Of 7 writes to this node, 1 was overwritten, and 2 more may have been.", ""])
   }
 
   @Test(
     arguments: [
-      ([.alive, .dead, .left, .replaced], "1 of 2 others are current, 1 is dead."),
-      ([.dead, .dead], "0 of 2 others are current, 2 are dead."),
+      ([.alive, .dead, .left, .replaced], "2 of 2 hold it; dead: m3."),
+      ([.dead, .dead], "1 of 1 hold it; dead: m2, m3."),
     ] as [([MemberStatus], String)])
-  func `the summary counts the dead, but not those that left or moved`(statuses: [MemberStatus], summary: String) {
+  func `the summary names the dead, but not those that left or moved`(statuses: [MemberStatus], summary: String) {
     #expect(text(of: sample(statuses)).hasSuffix(": \(summary)\n"))
+  }
+
+  @Test func `an unheard or dead member is shown without its old value`() {
+    var sample = sample([.alive, .alive, .dead])
+    sample.members[1].convergence = .behind
+    sample.members[2].convergence = .unheard
+    let rows = text(of: sample).split(separator: "\n").filter { $0.contains(":7946") }
+    #expect(rows.map { $0.contains(" -5 ") } == [true, true, false, false])
   }
 
   @Test func `a long table has the active members first, and the others only on request`() {

@@ -5,6 +5,7 @@ import Hummingbird
 import HummingbirdTesting
 import Logging
 import NIOCore
+import NIOHTTP1
 import TestHelpers
 import Testing
 import Unum
@@ -61,6 +62,18 @@ extension HTTPField.Name {
       _ = try await client.execute(uri: "/unum/set/8", method: .post)
       let history = String(buffer: try await client.execute(uri: "/unum/history", method: .get).body)
       #expect(history.contains(/7 +n1 +written by the application .*\n.* 8 +n1 +written by a client/))
+    }
+  }
+
+  @Test func `a status does not wait for its round once the server ends the waits`() async throws {
+    try await run { _, node in
+      let (routes, client) = (UnumRoutes(node: node), Client(address: nil))
+      let head = HTTPRequestHead(version: .http1_1, method: .GET, uri: "/status")
+      for code in [200, 503] {
+        let response = await routes.response(to: head, for: .status, argumentCount: 0, body: ByteBuffer(), from: client)
+        #expect(response.status.code == code)
+        client.endAllWaits()
+      }
     }
   }
 

@@ -90,7 +90,7 @@ extension ClusterClient {
   }
 
   /// Asks for a node's state. The HTTP status does not matter: a draining node says 503, and serves as before.
-  private func probe(_ node: Endpoint) async throws(NodeError) -> Readiness {
+  func probe(_ node: Endpoint) async throws(NodeError) -> Readiness {
     do {
       return try await ask(node, ClientRequest("readyz")).head.state
     } catch {
@@ -135,7 +135,7 @@ extension ClusterClient {
     }
     guard isFirst else { return }
     let risks = "its value may be stale, and a write there may be undone"
-    logger?.warning("\(address) is cut off from the other members, and no better node answers; \(risks)")
+    logger?.warning("\(address) is cut off from the majority, and no better node answers; \(risks)")
   }
 
   private func isFresh(_ node: Endpoint) -> Bool {

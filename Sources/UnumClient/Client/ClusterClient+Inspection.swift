@@ -1,4 +1,4 @@
-// Members, history, metrics, traces and events of a node, for operators and their tools.
+// Status, members, history, metrics, traces and events of a node, for operators and their tools.
 //
 // A node that is not ready answers these calls too, if no other does: they are how one finds out why.
 
@@ -15,6 +15,33 @@ extension ClusterClient {
     case json
 
     var mediaType: String { self == .json ? "application/json" : "text/plain" }
+  }
+
+  /// Lets one node ask all members whether they hold the value, and which alarms they have.
+  ///
+  /// That takes about two seconds if a member is silent, and up to a minute among 10,000.
+  /// - Throws: `unavailable`, `refused` or `cancelled`.
+  public func status() async throws(StoreError) -> ClusterStatus {
+    try await bestAfterProbing { node throws(NodeError) in
+      // An only node has not been probed, and if it hangs, that must not cost the whole wait.
+      if resolver.nodes.count == 1 { _ = try await probe(node) }
+      var request = ClientRequest("status")
+      request.limit = ClientRequest.largestStatus
+      let answer = try await ask(node, request, within: timeout + ClientRequest.longestStatus)
+      return (try answer.decoded(), answer.head.state)
+    } verdict: { failure in
+      failure.refusal?.isFinal == true ? .refused(failure) : nil
+    }
+  }
+
+  /// The best node's own alarms, for which it asks nobody. It throws as ``members()`` does.
+  package func alarms(within time: Duration) async throws(StoreError) -> [Alarm] {
+    struct Answer: Decodable { let alarms: [Alarm] }
+    return try await best { node throws(NodeError) in
+      let response = try await ask(node, ClientRequest("members"), within: time)
+      let answer: Answer = try response.decoded()
+      return (answer.alarms, response.head.state)
+    }
   }
 
   /// Fetches the member list of one node, preferably one that is connected to its cluster.
@@ -90,7 +117,7 @@ extension ClusterClient {
   /// This is one node's view, ready or not. To follow the cluster's value, use ``watch()``.
   /// - Parameters:
   ///   - includesLog: whether to add the lines of the node's log.
-  ///   - warnsOfCutOff: whether to log a warning if the node is cut off from the others.
+  ///   - warnsOfCutOff: whether to log a warning if the node is cut off from the majority.
   /// - Returns: the events, and a client of that node alone.
   /// - Throws: as ``members()`` does. The sequence throws a ``NodeError`` if the node falls silent.
   package func eventsOfBestNode(
@@ -164,6 +191,10 @@ extension ClusterClient {
 }
 
 extension ClientRequest {
+  /// The time for a status among 10,000 members: a round that is under way for an older stamp, and then our own.
+  static let longestStatus: Duration = .seconds(120)
+  /// The most bytes of a status: enough for 10,000 members with the longest names and all alarms.
+  static let largestStatus = 16 << 20
   /// The silence after which a stream is dead: two missed heartbeats, which a node promises every 4 s.
   static let longestSilence: Duration = .seconds(9)
   /// How often a stream from a cut-off or unready node looks for a better node. Nodes notice a fault no sooner.
@@ -226,7 +257,7 @@ package struct NodeEvent: Equatable, Sendable {
 public struct MemberList: Decodable, Equatable, Sendable {
   /// The cluster's name.
   public let cluster: String
-  /// What is wrong with the node, for people; nil if all is well.
+  /// What is wrong with the node without being an alarm, such as why it is not ready; nil if nothing is.
   public let warning: String?
   /// The node's HTTPS port; nil without TLS.
   package let httpsPort: UInt16?

@@ -24,6 +24,8 @@ extension JSON {
     let localHealth: Int
     let consensus: Consensus?
     let warning: String?
+    let count: ValueCount?
+    let alarms: [Alarm]
 
     init(_ overview: NodeOverview, httpsPort: UInt16? = nil) {
       let status = overview.status
@@ -31,6 +33,8 @@ extension JSON {
       cluster = overview.cluster
       size = overview.size
       warning = overview.warning
+      count = overview.count
+      alarms = overview.alarms
       members = status.members
       consensus = status.consensus.map(Consensus.init)
       stamp = overview.stamp.map { WithTimeLeft($0, status.timeLeft) }
@@ -42,6 +46,19 @@ extension JSON {
       overwrittenWrites = status.overwrittenWrites
       unknownWrites = status.unknownWrites
       localHealth = status.localHealth
+    }
+  }
+
+  /// The fields of a status, with `summary` beside them.
+  struct Status: Encodable {
+    private enum CodingKeys: CodingKey { case summary }
+
+    let status: ClusterStatus
+
+    func encode(to encoder: any Encoder) throws {
+      try status.encode(to: encoder)
+      var fields = encoder.container(keyedBy: CodingKeys.self)
+      try fields.encode(StatusText.summary(status.count), forKey: .summary)
     }
   }
 

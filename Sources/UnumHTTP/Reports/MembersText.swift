@@ -8,7 +8,7 @@ enum MembersText {
   /// Up to this many members, the table lists all of them. A longer table would not fit a terminal of 24 lines.
   private static let longestShortList = 20
 
-  /// The whole report: the cluster's name, a warning, the table, and lines on convergence, timer, voters, lost writes.
+  /// The whole report: the cluster's name, any trouble, the table, and lines on convergence, timer, voters, lost writes.
   /// A long table has the active members first, and one line for those that are gone, unless `showsAll` is set.
   static func text(_ overview: NodeOverview, showsAll: Bool = false) -> String {
     let status = overview.status
@@ -16,8 +16,8 @@ enum MembersText {
     let gone = isLong ? status.members.filter { !$0.isActive } : []
     let shown = isLong ? status.members.filter(\.isActive) + (showsAll ? gone : []) : status.members
     let size = overview.size.map { ", of size \($0)" } ?? ""
-    let heading =
-      "Cluster \(UntrustedText.name(overview.cluster))\(size)\n\(overview.warning.map { "\($0).\n" } ?? "")\n"
+    let troubles = overview.troubles.map { StatusText.printable($0) + ".\n" }.joined()
+    let heading = "Cluster \(UntrustedText.name(overview.cluster))\(size)\n\(troubles)\n"
     var rows = [["NAME", "ADDRESS", "HTTP", "STATUS", "VERSION", "INCARNATION", "GENERATION", "VALUE", "RTT", "COPY"]]
     rows += shown.map(row)
     if status.members.contains(where: { $0.encryptionKey != nil }) {
@@ -46,27 +46,11 @@ enum MembersText {
 
   /// One line about the timer; empty without one. The page's script writes the same.
   static func timer(_ stamp: Stamp, _ timeLeft: Duration?) -> String {
-    guard let timer = stamp.timer, let timeLeft else { return "" }
-    return "Timer: \(timeLeft.asTimeLeft) left, then \(timer.then).\n"
+    StatusText.timer(stamp, timeLeft).map { $0 + ".\n" } ?? ""
   }
 
   /// One line about the voters; empty without any.
   static func voters(_ status: StatusSnapshot) -> String { status.consensus.map { $0.summary + "\n" } ?? "" }
-
-  /// Why this node's value may not be the cluster's, or its writes fail; nil if all is well.
-  static func warning(_ status: StatusSnapshot, _ readiness: DetailedReadiness, size: Int?) -> String? {
-    guard readiness.isReady else { return "Not ready: \(readiness.inWords)" }
-    if let problem = status.consensus?.problem { return "Writes fail: \(problem.inWords)" }
-    let risk = "so the value may be out of date"
-    guard readiness.serving != .alone else { return "Cut off: no other member is active, \(risk)" }
-    guard status.consensus == nil else { return nil }
-    let active = status.members.filter(\.isActive)
-    // Without a size, the members that have died tell how many there should be. One may be back at another address.
-    let missing = Set(status.members.filter { $0.status == .dead }.map(\.name)).subtracting(active.map(\.name))
-    let all = size ?? active.count + missing.count
-    guard active.count * 2 <= all else { return nil }
-    return "No majority: \(active.count) of \(all) members \(active.count == 1 ? "is" : "are") active, \(risk)"
-  }
 
   /// A warning that the cluster has outgrown its size; nil if it has not.
   static func sizeWarning(_ status: StatusSnapshot, size: Int?) -> String? {
@@ -81,27 +65,15 @@ enum MembersText {
     [
       UntrustedText.name(member.name), "\(member.address)", member.reachedPort.map { "\($0)" } ?? "-",
       member.status.rawValue, member.version ?? "unknown",
-      "\(member.incarnation)", member.stamp.map { "\($0.generation)" } ?? "-",
-      member.stamp.map { "\($0.value)" } ?? "-", member.roundTrip.map { "\($0.inMilliseconds) ms" } ?? "-",
+      "\(member.incarnation)", member.presentStamp.map { "\($0.generation)" } ?? "-",
+      member.presentStamp.map { "\($0.value)" } ?? "-", member.roundTrip.map { "\($0.inMilliseconds) ms" } ?? "-",
       member.isSelf ? "this node" : member.convergence?.rawValue ?? "-",
     ]
   }
 
-  /// One line about how many members hold this node's value. It counts the dead, but not those that left or moved.
+  /// One line about how many members hold this node's value. It has members' names, so a page must escape it.
   static func convergence(_ overview: NodeOverview) -> String {
-    guard overview.knowsValue else { return "This node does not know the value yet.\n" }
-    let status = overview.status
-    let count = status.convergence
-    let deadCount = status.members.count { $0.status == .dead }
-    let others = count.current + count.behind + count.unheard + deadCount
-    let head = "Value \(status.stamp.value), generation \(status.stamp.generation)"
-    guard others > 0 else { return "\(head); no other active member is known.\n" }
-    let current = "\(count.current) of \(others) other\(others == 1 ? " is" : "s are") current"
-    let behind = count.behind > 0 ? ", \(count.behind) \(count.behind == 1 ? "is" : "are") behind" : ""
-    let unheard =
-      count.unheard > 0 ? ", \(count.unheard) \(count.unheard == 1 ? "has" : "have") not been heard from since" : ""
-    let dead = deadCount > 0 ? ", \(deadCount) \(deadCount == 1 ? "is" : "are") dead" : ""
-    return "\(head): \(current)\(behind)\(unheard)\(dead).\n"
+    StatusText.value(overview.stamp, overview.count) + ".\n"
   }
 
   private static func initialValues(_ status: StatusSnapshot) -> String {

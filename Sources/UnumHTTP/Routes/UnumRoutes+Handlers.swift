@@ -23,6 +23,7 @@ extension UnumRoutes {
     case .livez: .ready(RouteResponse(request.format, text: "alive\n", json: ["alive": true]))
     case .readyz: .ready(readiness(request))
     case .history: .task { [self] () async throws(RouteError) in .ready(await history(request.format)) }
+    case .status: .task { [self] () async throws(RouteError) in .ready(try await status(request)) }
     case .members:
       report { [self, showsAll = try request.isOn("all")] in
         memberList(overview($0), request.format, showsAll: showsAll)
@@ -49,10 +50,37 @@ extension UnumRoutes {
       node.lacksValue(holding: stamp) ? nil : stamp, timeLeft: node.timeLeft(of: stamp), hasVoters: node.hasVoters)
   }
 
-  private func overview(_ status: StatusSnapshot) -> NodeOverview {
+  /// - Parameter knewValue: false if the node did not know the value when the snapshot got its stamp.
+  private func overview(_ status: StatusSnapshot, knewValue: Bool = true) -> NodeOverview {
     NodeOverview(
       status.sortedByName, cluster: node.configuration.cluster, size: node.configuration.size, warning: warning(status),
-      knowsValue: !node.lacksValue(holding: status.stamp))
+      alarms: node.alarms, knowsValue: knewValue && !node.lacksValue(holding: status.stamp))
+  }
+
+  /// Answers `/status`. It takes no watcher's slot, because operators need it most when a node is full.
+  private func status(_ request: RouteRequest) async throws(RouteError) -> RouteResponse {
+    await node.waitBrieflyForStart()
+    let knewValue = !node.lacksValue
+    guard let snapshot = await pollMembers(until: request.client.writeCancellation) else {
+      throw .notNow("not_ready", "This node has not started, or is stopping. Ask another node.")
+    }
+    let status = overview(snapshot, knewValue: knewValue).clusterStatus
+    var response = RouteResponse(
+      request.format, text: StatusText.text(status) + "\n", json: JSON.Status(status: status))
+    response.fields.add(clusterField)
+    return response
+  }
+
+  /// Waits for a round of asking the members, which in a large cluster takes longer than a stop may; nil if cancelled.
+  private func pollMembers(until cancellation: RequestCancellation) async -> StatusSnapshot? {
+    let (results, sink) = AsyncStream.makeStream(of: StatusSnapshot?.self)
+    cancellation.whenCancelled { sink.finish() }
+    return await withTaskGroup(of: Void.self) { [node] tasks in
+      tasks.addTask { sink.yield(await node.pollMembers()) }
+      defer { tasks.cancelAll() }
+      for await result in results { return result }
+      return nil
+    }
   }
 
   private func memberList(_ overview: NodeOverview, _ format: ResponseFormat, showsAll: Bool) -> RouteResponse {
@@ -74,14 +102,11 @@ extension UnumRoutes {
       node.detailedReadiness == .leaving ? node.serving.map { .ready($0) } ?? .leaving : node.detailedReadiness
     let size = node.configuration.size
     let own = [
-      MembersText.warning(status, readiness, size: size).map {
-        node.configuration.message($0, about: readiness.settings)
-      },
-      node.sendingProblem.map { "Cannot gossip: \($0)" },
+      readiness.isReady
+        ? nil : node.configuration.message("Not ready: \(readiness.inWords)", about: readiness.settings),
       MembersText.sizeWarning(status, size: size).map { node.configuration.message($0, about: [.size]) },
-    ]
-    let all = own.compactMap(\.self)
-    return all.isEmpty ? nil : all.joined(separator: ". ")
+    ].compactMap(\.self)
+    return own.isEmpty ? nil : own.joined(separator: ". ")
   }
 
   private func history(_ format: ResponseFormat) async -> RouteResponse {

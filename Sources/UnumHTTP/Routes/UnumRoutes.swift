@@ -95,7 +95,7 @@ public final class UnumRoutes: Sendable {
     )
   }
 
-  /// What is wrong with the node, as `/members` and the page show it; nil if nothing is. It scans all members.
+  /// What is wrong with the node without being an alarm; nil if nothing is. It scans all members.
   package var warning: String? { node.status().flatMap(warning) }
 }
 

@@ -8,7 +8,7 @@ package final class Client: Sendable {
   let address: Address?
   /// Ends the client's stream or long poll, once the client has closed its sending side, or the server stops.
   package let watchCancellation = RequestCancellation()
-  /// Ends the wait for the copies of the client's write, once the response can wait no longer.
+  /// Ends the wait for the copies of the client's write, or for its status, once the response can wait no longer.
   let writeCancellation = RequestCancellation()
   /// How many slots the client has in the `WatcherRegistry`: one while it waits.
   let slots = NIOLockedValueBox(0)

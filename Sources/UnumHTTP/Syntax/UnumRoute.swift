@@ -32,6 +32,8 @@ import NIOHTTP1
   case history
   /// `/ofrep/v1/evaluate/flags`, with or without a key: the value as feature flags, for OpenFeature.
   case flags
+  /// `/status`: who holds the value and who has an alarm, after asking all members.
+  case status
 }
 
 package typealias Route = UnumRoute
@@ -126,6 +128,10 @@ extension UnumRoute {
       .init(
         "/notify", arguments: "/<value>/<generation>", .merges, needs: .notify, methods: [.GET, .POST], parameters: nil,
         examples: [("/5/7", "tells this node the value 5 of generation 7, as other nodes do")])
+    case .status:
+      .init(
+        "/status", .reads, needs: .read, methods: [.GET, .HEAD],
+        examples: [("", "whether all members hold the value, and their alarms")])
     case .members:
       .init(
         "/members", .reads, needs: .read, methods: [.GET, .HEAD], parameters: ["all"],

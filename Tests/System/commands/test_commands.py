@@ -204,7 +204,7 @@ def test_top_fits_a_small_terminal_and_leaves_it_as_it_was(start, end):
             seen.extend(os.read(ours, 65536))
         return re.sub(r"\x1b\[[KJ]|\r", "", seen.split(b"\x1b[H")[-1].decode()) if seen.endswith(b"\x1b[J") else ""
 
-    wanted = ", live; q quits", "Value -5, generation 1, brought by n1", "2 of 2 active", " ms  current", "this node", "Local health"
+    wanted = ", live; q quits", "Value -5, generation 1, brought by n1", "2 of 2 hold it", " ms  current", "this node", "Local health"
     lines = until(lambda: (text := picture()) and all(part in text for part in (*wanted, " NewVal: -5 Gen: 1")) and text.splitlines())
     assert len(lines) < 24 and max(map(len, lines)) <= 80
     os.write(ours, end) if isinstance(end, bytes) else top.send_signal(end)

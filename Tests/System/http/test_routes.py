@@ -90,7 +90,8 @@ def test_what_means_nothing_to_a_node_is_ignored(node, line):
 
 
 @pytest.mark.parametrize("path, allowed", [
-    *((path, "GET, HEAD, OPTIONS") for path in "/ /get /watch /members /livez /readyz /metrics /trace /history /openapi.json".split()),
+    *((path, "GET, HEAD, OPTIONS")
+      for path in "/ /get /watch /members /status /livez /readyz /metrics /trace /history /openapi.json".split()),
     ("/ofrep/v1/evaluate/flags", "POST, OPTIONS"), ("/ofrep/v1/evaluate/flags/on", "POST, OPTIONS"),
     ("/set/5", "GET, POST, PUT, OPTIONS"), ("/set", "POST, PUT, OPTIONS"), ("/notify/7/3", "GET, POST, OPTIONS")])
 def test_options_and_a_wrong_method_list_the_right_ones(node, path, allowed):
@@ -124,7 +125,7 @@ def test_probes_and_members_have_their_published_keys(node):
     assert node.ask("GET /readyz", JSON).json.keys() == {"ready", "reason"}
     stamp = node.ask(f"POST /set/{LARGEST}", JSON).json
     found = node.ask("GET /members", JSON).json
-    assert found.keys() == set("cluster members stamp convergence sets overwritten_writes unknown_writes local_health".split())
+    assert found.keys() == set("cluster members stamp count alarms convergence sets overwritten_writes unknown_writes local_health".split())
     [member] = found["members"]
     assert member.keys() == set("""name address http_port status version incarnation generation value text last_heard_ms rtt_ms
         convergence self""".split())

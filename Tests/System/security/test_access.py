@@ -14,7 +14,7 @@ READER, WRITER, ADMIN = (f"Authorization: Bearer {token}" for token in TOKENS.va
 UNKNOWN_TOKEN = "Authorization: Bearer " + "z" * 24
 
 FREE = ["GET /livez", "GET /readyz", "GET /openapi.json", "OPTIONS /set/5"]
-READS = ["GET /get", "HEAD /get", "GET /members", "GET /metrics", "GET /", "GET /get?after=0.7", "HEAD /watch"]
+READS = ["GET /get", "HEAD /get", "GET /members", "GET /status", "GET /metrics", "GET /", "GET /get?after=0.7", "HEAD /watch"]
 SETS = ["GET /set/5", "POST /set/5", "PUT /set/5"]
 NOTIFIES = ["GET /notify/5/1", "POST /notify/5/1?notifier=a"]
 

@@ -27,13 +27,13 @@ def test_a_forgotten_option_does_not_turn_0_into_42_and_both_nodes_say_so(start)
     until(lambda: re.search("Initial values differ: member n2 .* started with 42, and this node with 0", zero.log()))
     until(lambda: re.search("Initial values differ: member n1 .* started with 0, and this node with 42", forgetful.log()))
     for node in zero, forgetful:
-        until(lambda: "0 of 1 other is current, 1 is behind.\nInitial values differ" in node.ask("GET /members").text)
+        until(lambda: re.search("1 of 2 hold it; behind: n[12].\nInitial values differ", node.ask("GET /members").text))
     assert zero.ask("POST /notify/43/0", ALICE).status == 200
     # A reader's session from the other node must not lock it out either.
     assert [zero.ask("GET /get?seen=0.42", token).text for token in (ALICE, None)] == ["0", "0"]
     assert (zero.stamp(), forgetful.stamp()) == ("0.0", "0.42")
     assert zero.ask("POST /set/-7?wait=2&timeout=15s", ALICE).status == 200 and forgetful.stamp() == "1.-7"
-    assert zero.ask("GET /members").text.endswith("1 of 1 other is current.\n")
+    assert zero.ask("GET /members").text.endswith("2 of 2 hold it.\n")
 
 
 def test_a_disk_keeps_a_write_and_not_an_initial_value(start, tmp_path):

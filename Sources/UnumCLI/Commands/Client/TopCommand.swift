@@ -1,7 +1,7 @@
 // `unum top`: a live view of the cluster in a terminal (`TopView`). Without a terminal it prints the members once.
 //
-// Like the web page, it gets values, member changes and the log from `/watch`. RTTs, convergence and statistics change
-// too often for events, so it polls them.
+// It gets values and the log from `/watch`, and polls `/status` for the count, the alarms and the members. Statistics
+// are polled apart from that, because a status may take long.
 
 import ArgumentParser
 import NIOConcurrencyHelpers
@@ -40,7 +40,8 @@ struct TopCommand: AsyncParsableCommand {
     let isOver = NIOLockedValueBox(false)
     await withTaskGroup(of: Void.self) { tasks in
       tasks.addTask { await TopCommand.follow(client, shown, picture) }
-      tasks.addTask { await TopCommand.poll(shown, picture) }
+      tasks.addTask { await TopCommand.poll(shown, picture, with: TopCommand.refreshStatus) }
+      tasks.addTask { await TopCommand.poll(shown, picture, with: TopCommand.refreshFigures) }
       tasks.addTask {
         for await _ in signals {
           isOver.withLockedValue { $0 = true }
@@ -79,27 +80,41 @@ struct TopCommand: AsyncParsableCommand {
     for try await event in events { picture.withLockedValue { $0.take(event, at: .now) } }
   }
 
-  /// Polls the displayed node for the data that no event carries.
-  private static func poll(_ shown: ShownNode, _ picture: Shared) async {
-    var measured: ContinuousClock.Instant?
-    while !Task.isCancelled {
-      guard let client = shown.withLockedValue({ $0 }) else {
-        try? await Task.sleep(for: tick)
-        continue
-      }
-      let name = client.addresses[0]
-      let asked = ContinuousClock.now
-      if let list = try? await client.members() {
-        // The picture may have switched to another node meanwhile.
-        picture.withLockedValue { if $0.node == name { $0.take(list, at: .now) } }
-      }
-      if measured.map({ asked - $0 >= timeBetweenFigures }) ?? true, let text = try? await client.metrics() {
-        picture.withLockedValue { if $0.node == name { $0.take(metrics: text, at: .now) } }
-        measured = asked
-      }
-      // A new value may come meanwhile, and shorten the pause.
-      repeat { try? await Task.sleep(for: tick) } while .now - asked < picture.withLockedValue { $0.pause(at: .now) }
+  /// Calls `refresh` again and again with the displayed node.
+  private static func poll(_ shown: ShownNode, _ picture: Shared, with refresh: (ClusterClient, Shared) async -> Void)
+    async
+  {
+    while (try? await Task.sleep(for: tick)) != nil {
+      if let client = shown.withLockedValue({ $0 }) { await refresh(client, picture) }
     }
+  }
+
+  private static func refreshStatus(from client: ClusterClient, _ picture: Shared) async {
+    let asked = ContinuousClock.now
+    await withTaskGroup(of: Void.self) { tasks in
+      tasks.addTask {
+        guard let status = try? await client.status() else { return }
+        picture.withLockedValue { if $0.node == client.addresses[0] { $0.take(status, at: .now) } }
+      }
+      // A node that hangs must not hold up the picture of the next one.
+      tasks.addTask { await wait(on: picture) { $0.node == client.addresses[0] } }
+      await tasks.next()
+      tasks.cancelAll()
+    }
+    // A new value may come meanwhile, and shorten the pause.
+    await wait(on: picture) { .now - asked < $0.pause(at: .now) }
+  }
+
+  private static func refreshFigures(from client: ClusterClient, _ picture: Shared) async {
+    if let list = try? await client.members(), let text = try? await client.metrics() {
+      // The picture may have switched to another node meanwhile.
+      picture.withLockedValue { if $0.node == client.addresses[0] { $0.take(list, metrics: text, at: .now) } }
+    }
+    try? await Task.sleep(for: timeBetweenFigures)
+  }
+
+  private static func wait(on picture: Shared, while condition: (TopView) -> Bool) async {
+    while !Task.isCancelled, condition(picture.withLockedValue { $0 }) { try? await Task.sleep(for: tick) }
   }
 
   private static func draw(_ picture: Shared, on screen: TerminalScreen, until isOver: NIOLockedValueBox<Bool>) async {
@@ -115,6 +130,6 @@ struct TopCommand: AsyncParsableCommand {
 
   /// The longest delay for key presses and updates. Redrawing more often would look like flicker.
   private static let tick: Duration = .milliseconds(100)
-  /// How often `/metrics` is polled. The web page measures rates over the same interval.
+  /// How often the statistics are polled. The web page measures rates over the same interval.
   private static let timeBetweenFigures: Duration = .seconds(5)
 }

@@ -5,6 +5,7 @@
 
 import Unum
 import UnumClient
+import UnumHTTP
 import UnumText
 
 struct TopView: Sendable {
@@ -16,16 +17,15 @@ struct TopView: Sendable {
 
   /// The node's HTTP address.
   let node: String
-  private var cluster: String?
-  private var warning: String?
+  private var status: ClusterStatus?
   private var figures = NodeStatistics()
   private var stamp: Stamp?
   /// When the stamp's timer runs out, according to the node's last answer.
   private var end: ContinuousClock.Instant?
-  private var members: [Member] = []
-  /// The voters' states and the members' roles, if there are voters. Only `/members` has them; events do not.
-  private var consensus: MemberList.Consensus?
-  private var roles: [Address: Member.Role] = [:]
+  /// The voters' names that several members have.
+  private var duplicated: [String] = []
+  /// The time that a status may take on account of the cluster's size: two pings for each member, at 400 a second.
+  private var roundTime = Duration.zero
   /// The log's last lines, newest first.
   private var log: [(time: String, message: String)] = []
   private var changed: ContinuousClock.Instant?
@@ -36,75 +36,73 @@ struct TopView: Sendable {
     answered = now
   }
 
-  /// The pause between polls of `/members`: none while a value spreads, else a second, or more in a large cluster.
+  /// The pause between polls of `/status`: none while a value spreads, else a second, or more in a large cluster.
   func pause(at now: ContinuousClock.Instant) -> Duration {
-    if let changed, holders < active, now - changed < .seconds(5) { return .zero }
-    return .milliseconds(max(1000, members.count * 5))
+    let spreads = status?.stamp != stamp || status?.count?.behind.isEmpty == false
+    if let changed, spreads, now - changed < .seconds(5) { return .zero }
+    return max(.seconds(1), roundTime)
   }
 
-  /// Takes an event of `/watch?members&log`.
+  /// Takes an event of `/watch`.
   mutating func take(_ event: NodeEvent, at now: ContinuousClock.Instant) {
     answered = now
-    take(event.reading, at: now)
+    if let reading = event.reading { take(reading.stamp, reading.timeLeft, at: now) }
     if let line = event.logLine { take(line) }
-    switch event.member {
-    case .changed(let member):
-      let place = members.firstIndex { $0.address == member.address }
-      if let place { members[place] = member } else { members.append(member) }
-    case .forgotten(let address): members.removeAll { $0.address == address }
-    case nil: break
-    }
   }
 
   mutating func take(_ line: NodeEvent.LogLine) {
     log = [(String(line.time.dropFirst(11).prefix(8)), line.message)] + log.prefix(99)
   }
 
-  mutating func take(_ list: MemberList, at now: ContinuousClock.Instant) {
+  mutating func take(_ status: ClusterStatus, at now: ContinuousClock.Instant) {
     answered = now
-    (cluster, warning) = (list.cluster, list.warning)
-    members = list.members
-    consensus = list.consensus
-    roles = [:]
-    for member in members { roles[member.address] = member.role }
-    take(list.reading, at: now)
-    figures.take(list)
+    self.status = status
+    if let stamp = status.stamp { take(stamp, status.timeLeft, at: now) }
   }
 
-  mutating func take(metrics text: String, at now: ContinuousClock.Instant) { figures.take(metrics: text, at: now) }
+  mutating func take(_ list: MemberList, metrics text: String, at now: ContinuousClock.Instant) {
+    duplicated = list.consensus?.duplicated ?? []
+    roundTime = .milliseconds(5) * list.members.count
+    figures.take(list)
+    figures.take(metrics: text, at: now)
+  }
 
-  private mutating func take(_ reading: Reading?, at now: ContinuousClock.Instant) {
+  private mutating func take(_ new: Stamp, _ timeLeft: Duration?, at now: ContinuousClock.Instant) {
     // An answer may be older than the last event.
-    guard let reading, stamp.map({ $0 <= reading.stamp }) ?? true else { return }
-    if stamp != reading.stamp { changed = now }
-    stamp = reading.stamp
-    end = reading.timeLeft.map { now + $0 }
+    guard stamp ?? new <= new else { return }
+    if stamp != new { changed = now }
+    stamp = new
+    end = timeLeft.map { now + $0 }
   }
 
   // MARK: Lines
 
   /// The lines to draw: at most one fewer than the terminal's rows.
   func lines(rows: Int, columns: Int, at now: ContinuousClock.Instant) -> [String] {
-    let summary = [title(at: now), warning, valueLine, timerLine(at: now), holdersLine].compactMap(\.self)
-    let head = summary + (consensus?.lines ?? []) + [""] + figures.lines + [""]
+    let alarms = status.map { status in status.alarms.map { StatusText.headline(of: $0, in: status) } } ?? []
+    let namesakes = duplicated.isEmpty ? nil : "Several members are named \(UntrustedText.list(duplicated))"
+    let facts = [
+      status?.warning, valueLine, timerLine(at: now), countLine, status.flatMap(StatusText.voters), namesakes,
+    ]
+    let summary = (alarms + facts.compactMap(\.self)).flatMap { TopView.wrapped($0, columns: columns, indent: 2) }
+    let head = [[title(at: now)], summary, [""], figures.lines, [""]].flatMap(\.self)
     let room = max(rows - 1 - head.count, 0)
     let table = table(rows: max(room - 1 - TopView.leastLog, 2), columns: columns)
     let entries = log.flatMap { TopView.wrapped("\($0.time) \($0.message)", columns: columns, indent: 9) }
     return (head + table + [""] + entries).prefix(max(rows - 1, 1)).map { line in
-      // The node's text is untrusted.
-      let line = UntrustedText.isVisible(line) ? line : UntrustedText.visible(line, limit: .max)
-      return TopView.cut(line, to: columns)
+      TopView.cut(StatusText.printable(line), to: columns)
     }
   }
 
   private func title(at now: ContinuousClock.Instant) -> String {
-    let silence = (now - answered).components.seconds
-    let state = silence < TopView.longestSilence ? "live" : "OUT OF DATE: no answer for \(silence) s"
-    return "\(cluster.map(UntrustedText.name) ?? "Unum") at \(node), \(state); q quits"
+    let silence = now - answered
+    let isLive = silence < TopView.longestSilence + roundTime * 2
+    let state = isLive ? "live" : "OUT OF DATE: no answer for \(silence.components.seconds) s"
+    return "\(status.map { UntrustedText.name($0.cluster) } ?? "Unum") at \(node), \(state); q quits"
   }
 
-  /// Seconds of silence after which the picture is out of date. We ask the node once a second.
-  private static let longestSilence = 3
+  /// The silence after which the picture is out of date. We ask once a second, and a silent member costs two more.
+  private static let longestSilence: Duration = .seconds(4)
 
   private var valueLine: String {
     guard let stamp else { return "The value is not known yet" }
@@ -114,11 +112,7 @@ struct TopView: Sendable {
   /// The countdown of a timed write, rounded up to seconds.
   private func timerLine(at now: ContinuousClock.Instant) -> String? {
     guard let timer = stamp?.timer, let end else { return nil }
-    let left = Int(((end - now) / .seconds(1)).rounded(.up))
-    guard left > 0 else { return "Its time is up; \(timer.then) follows" }
-    let parts = [(left / 86_400, "d"), (left / 3600 % 24, "h"), (left / 60 % 60, "m"), (left % 60, "s")]
-    let time = parts.drop { $0.0 == 0 }.map { "\($0)\($1)" }.joined(separator: " ")
-    return "Ends in \(time); \(timer.then) follows"
+    return (end > now ? "Ends in \((end - now).asTimeLeft)" : "Its time is up") + "; \(timer.then) follows"
   }
 
   /// Where the value came from, according to the log.
@@ -136,16 +130,27 @@ struct TopView: Sendable {
     }
   }
 
-  private var active: Int { members.count { $0.isActive } }
-  private var holders: Int { members.count { $0.isActive && ($0.convergence == .current || $0.isSelf) } }
+  /// The count, which names its generation if a later write has come since.
+  private var countLine: String? {
+    guard let status, let counted = status.stamp else { return nil }
+    return (counted == stamp ? "" : "Generation \(counted.generation): ") + StatusText.summary(status.count)
+  }
 
-  private var holdersLine: String {
-    guard active > 1 else { return "No other active member is known" }
-    return "\(holders) of \(active) active members hold it"
+  /// The members of the last status. After a later write, those that were current are unheard until the next status.
+  private var members: [Member] {
+    (status?.members ?? []).map { member in
+      var member = member
+      if member.isSelf { member.stamp = stamp }
+      if member.convergence == .current, let held = member.stamp, let stamp, held < stamp {
+        member.convergence = .unheard
+      }
+      return member
+    }
   }
 
   /// The table of members, in at most this many rows. If not all members fit, the unhealthy ones come first.
   private func table(rows: Int, columns: Int) -> [String] {
+    let members = self.members
     var shown = members
     var rest: [String] = []
     if members.count + 1 > rows {
@@ -154,8 +159,8 @@ struct TopView: Sendable {
       rest = ["and \(members.count - shown.count) more\(isWell ? ", all alive" : "")"]
     }
     var cells = [TopView.titles] + shown.map(\.cells)
-    if consensus != nil {
-      let column = ["ROLE"] + shown.map { roles[$0.address]?.rawValue ?? "-" }
+    if status?.voters.isEmpty == false {
+      let column = ["ROLE"] + shown.map { $0.role?.rawValue ?? "-" }
       for row in cells.indices { cells[row].insert(column[row], at: 3) }
     }
     for title in TopView.dispensable where TopView.width(of: cells) > columns {
@@ -178,7 +183,7 @@ struct TopView: Sendable {
     text.count <= columns ? text : text.prefix(max(columns - 1, 0)) + "…"
   }
 
-  /// Wraps a log line between words. Truncating would cut off the reason, which comes last.
+  /// Wraps a line between words. Truncating would cut off the reason, which comes last.
   static func wrapped(_ text: String, columns: Int, indent: Int) -> [String] {
     var lines: [String] = []
     var line = ""
@@ -194,32 +199,13 @@ struct TopView: Sendable {
   }
 }
 
-extension MemberList.Consensus {
-  /// A line with the voters' states and the proposer, and a second line with any problems.
-  fileprivate var lines: [String] {
-    let states = voters.map { voter in
-      let isProposer = voter.name == proposer && voter.state == .voting
-      return "\(UntrustedText.name(voter.name)) (\(isProposer ? "proposes" : voter.state.inWords))"
-    }
-    let troubles = [
-      problem.map { "WRITES FAIL: \($0.replacing("_", with: " "))" },
-      duplicated.isEmpty ? nil : "Several members are named \(UntrustedText.list(duplicated))",
-    ].compactMap(\.self)
-    return ["Voters: \(states.joined(separator: ", "))"] + (troubles.isEmpty ? [] : [troubles.joined(separator: ". ")])
-  }
-}
-
-extension VoterState {
-  var inWords: String { rawValue.replacing("_", with: " ") }
-}
-
 extension Member {
-  fileprivate var isNoteworthy: Bool { status != .alive || convergence == .behind }
+  fileprivate var isNoteworthy: Bool { status != .alive || convergence ?? .current != .current || !alarms.isEmpty }
 
   fileprivate var cells: [String] {
     [
-      UntrustedText.name(name), address.description, status.rawValue, stamp.map { "\($0.value)" } ?? "-",
-      stamp.map { "\($0.generation)" } ?? "-", roundTrip.map(NodeStatistics.inMilliseconds) ?? "-",
+      UntrustedText.name(name), address.description, status.rawValue, presentStamp.map { "\($0.value)" } ?? "-",
+      presentStamp.map { "\($0.generation)" } ?? "-", roundTrip.map(NodeStatistics.inMilliseconds) ?? "-",
       isSelf ? "this node" : convergence?.rawValue ?? "-",
     ]
   }

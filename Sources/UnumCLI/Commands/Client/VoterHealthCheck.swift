@@ -6,6 +6,7 @@
 
 import Unum
 import UnumClient
+import UnumHTTP
 import UnumText
 
 struct VoterHealthCheck {
