@@ -83,7 +83,7 @@ public final class ClusterClient: ValueStore {
   /// - Parameters:
   ///   - configuration: the client's settings.
   ///   - eventLoopGroup: runs the connections, and must outlive the client.
-  ///   - logger: gets a warning when calls begin to use a node that is cut off from all other members. A watch reports
+  ///   - logger: gets a warning when calls begin to use a node that is cut off from the majority. A watch reports
   ///     ``ValueWatch/Warning/cutOff`` instead.
   /// - Throws: `invalid` if a setting cannot be used.
   public init(

@@ -52,7 +52,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
     case refused([NodeError])
     /// All ready nodes are behind the stamp that the watch last reported. This is the greatest stamp that they hold.
     case behind(Stamp)
-    /// Each node that answers is cut off from the other members, or is not ready.
+    /// Each node that answers is cut off from the majority, or is not ready.
     case cutOff
     /// This address is ignored, because its node belongs to a cluster with another name.
     case otherCluster(address: String)
@@ -65,7 +65,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
       case .behind(let stamp):
         "every node that answers is behind, with \(stamp.inWords) at most; the cluster may have started over"
       case .cutOff:
-        "every node that answers is cut off from the others or not ready, so the value may be stale or unknown"
+        "every node that answers is cut off from the majority or not ready, so the value may be stale or unknown"
       case .otherCluster(let address): "\(address) belongs to another cluster, and is ignored"
       }
     }
