@@ -3,6 +3,7 @@
 import ArgumentParser
 import UnumClient
 import UnumHTTP
+import UnumText
 
 /// The options and the logic that `unum set` and `unum add` share.
 struct WriteOptions: ParsableArguments {
@@ -79,6 +80,9 @@ struct WriteOptions: ParsableArguments {
     do throws(StoreError) {
       let result = try await client.write(write)
       if let warning = result.warning { Terminal.printError("warning: \(warning)") }
+      if write.copies == .all, let dead = result.receipt?.behind, !dead.isEmpty {
+        Terminal.printError("warning: dead members may lack the write: \(UntrustedText.list(dead)); see unum status")
+      }
       return etag ? result.stamp.text : options.line(result.stamp, result)
     } catch {
       // Scripts retry an add or a conditional write after status 1, so one that was applied must never exit with 1.
