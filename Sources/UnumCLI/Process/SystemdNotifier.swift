@@ -66,11 +66,17 @@ extension SystemdNotifier {
   private static func status(of server: UnumServer) -> String {
     let (node, stamp) = (server.node, server.node.current)
     guard node.readiness != .leaving else { return "STATUS=" }
-    let members = node.members.map(\.status).filter { $0 != .left && $0 != .replaced }
+    let members = node.members
+    let count = ValueCount(of: members, size: node.configuration.size)
     let value = node.lacksValue ? "No value yet" : "Value \(stamp.value), generation \(stamp.generation)"
-    return "STATUS=\(value); \(members.count { $0 != .dead }) of \(members.count) members active"
-      + (server.routes.warning.map { ". \(UntrustedText.visible($0, limit: .max))" } ?? "")
+    let dead = count.dead.isEmpty ? "" : "; dead: \(StatusText.folded(count.dead))"
+    let head = "\(value); \(members.count(where: \.isActive)) of \(count.all) members active\(dead)"
+    let sentences = [head, server.routes.warning].compactMap(\.self) + node.alarms.map(\.headline)
+    return "STATUS=" + UntrustedText.prefix(StatusText.printable(sentences.joined(separator: ". ")), bytes: statusLimit)
   }
+
+  /// The most bytes of a status. Systemd drops a message of more than 4,096, and with it a `READY=1`.
+  private static let statusLimit = 4000
 
   /// Sends the status whenever it has changed. Polls twice a second, so a flood of writes costs systemd nothing.
   private func reportStatus(of server: UnumServer, _ logger: Logger) async {

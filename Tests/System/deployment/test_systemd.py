@@ -49,7 +49,7 @@ def test_systemd_understands_every_line_and_finds_the_unit_confined(tmp_path, pa
 
 def test_a_node_has_started_when_it_is_ready_and_logs_to_the_journal(machine):
     assert machine.ask("GET /get").brief == (200, "42")
-    assert machine["StatusText"].startswith("Value 42, generation 0; 1 of 1 members active. Cut off")
+    until(lambda: machine["StatusText"].startswith("Value 42, generation 0; 1 of 1 members active. Alarm cut_off"))
     assert (machine["WatchdogUSec"], machine.run("stat -Lc %a /var/lib/unum")) == ("30s", "700")
     # Threads are counted, because `TasksMax` may have no effect in these namespaces.
     assert machine.ask("GET /trace").status == 200

@@ -14,8 +14,9 @@ struct HealthCommand: AsyncParsableCommand {
     commandName: "health",
     abstract: "Ask whether the local node, or a voter, is ready.",
     discussion: """
-      Prints one line. The exit status is 0 if the node is ready, and 1 if it is not or does not answer. With \
-      --cluster and no --http, it finds the node's port in /etc/default.
+      Prints one line, and the node's alarms if you may read. The exit status is 0 if the node is ready, even with \
+      alarms, and 1 if it is not or does not answer. With --cluster and no --http, it finds the node's port in \
+      /etc/default.
 
       With --voter it is 0 only if that voter is ready, holds its seat, and reaches a quorum. The voter itself is \
       asked. Any node can say where it is, but with a token and without TLS, give its own address. Addresses and \
@@ -61,10 +62,7 @@ struct HealthCommand: AsyncParsableCommand {
       configuration.timeout = HealthCommand.timeLimit
       let client = try ClusterClient(configuration)
       try trust.loadIfTyped(into: client)
-      return HealthCommand.say(try await client.readiness())
-    } catch let error as StoreError where error.code == .unavailable {
-      // The node's own message already begins with "not ready".
-      for failure in error.failures { HealthCommand.say(failure.refusal?.detail ?? "not ready: \(failure)") }
+      if try await report(on: client) { return }
     } catch let error as ConfigurationError {
       throw error
     } catch {
@@ -73,9 +71,36 @@ struct HealthCommand: AsyncParsableCommand {
     throw ExitCode.failure
   }
 
+  /// Prints the node's readiness and its alarms, and returns whether it is ready.
+  private func report(on client: ClusterClient) async throws -> Bool {
+    let deadline = ContinuousClock.now + HealthCommand.timeLimit
+    do {
+      HealthCommand.say(try await client.readiness())
+      await sayAlarms(of: client, until: deadline)
+      return true
+    } catch {
+      guard error.code == .unavailable else { throw error }
+      // The node's own message already begins with "not ready".
+      for failure in error.failures { HealthCommand.say(failure.refusal?.detail ?? "not ready: \(failure)") }
+      if error.failures.contains(where: \.isFromNode) { await sayAlarms(of: client, until: deadline) }
+      return false
+    }
+  }
+
+  /// Prints the alarms, if the node tells them in time. They decide nothing, so any failure here is ignored.
+  private func sayAlarms(of client: ClusterClient, until deadline: ContinuousClock.Instant) async {
+    // With UNUM_ADDR, the variables' token is meant for other nodes.
+    if !client.hasToken, ClusterClient.named([]).isEmpty {
+      _ = try? trust.load(into: client, defaultsOf: hasHTTPAddress ? nil : trust.localNode)
+    }
+    for alarm in (try? await client.alarms(within: deadline - .now)) ?? [] {
+      Terminal.say(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))
+    }
+  }
+
   private static func say(_ line: String) { Terminal.say(UntrustedText.visible(line, limit: .max)) }
 
-  /// The request's timeout: below the 3 s after which Docker kills its check. An answer takes a millisecond.
+  /// The time for all requests: below the 3 s after which Docker kills its check. An answer takes a millisecond.
   private static let timeLimit: Duration = .seconds(2)
 
   /// The address that `--http` or its variable gives, or else that of this machine's node of the cluster.
