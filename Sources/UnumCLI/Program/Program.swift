@@ -118,9 +118,8 @@ struct RootCommand: ParsableCommand {
     version: UnumNode.version,
     subcommands: [
       ServeCommand.self, LocalCommand.self, GetCommand.self, SetCommand.self, AddCommand.self, WatchCommand.self,
-      LockCommand.self, MembersCommand.self,
-      HistoryCommand.self, TopCommand.self, TraceCommand.self, KeygenCommand.self, KeysCommand.self,
-      HealthCommand.self,
+      LockCommand.self, StatusCommand.self, MembersCommand.self, HistoryCommand.self, TopCommand.self,
+      TraceCommand.self, KeygenCommand.self, HealthCommand.self,
     ],
     defaultSubcommand: ServeCommand.self)
 }

@@ -19,7 +19,7 @@ def cut_off(network, node, others):
     """Parts the first node from the others, but not from clients. It then holds 5, and they hold 6."""
     until(lambda: others[0].try_ask("POST /set/5?wait=3").status == 200)
     network.partition([node], others)
-    until(lambda: "no other member is active" in node.ask("GET /readyz").text, within=60)
+    until(lambda: node.ask("GET /readyz").fields["unum-state"] == "alone", within=60)
     until(lambda: others[0].try_ask("POST /set/6?wait=2").status == 200)
 
 
@@ -114,7 +114,7 @@ def test_a_dead_name_server_makes_a_command_slow_unless_it_has_an_address_and_is
     assert get("10.0.0.1", "one") == get("one", "10.0.0.1") == "42\n"
 
 
-@pytest.mark.parametrize("command", ["get", "set 5", "add 1", "watch", "members", "history", "top", "trace", "keys", "health --voter a"])
+@pytest.mark.parametrize("command", ["get", "set 5", "add 1", "watch", "members", "history", "top", "trace", "status", "health --voter a"])
 def test_each_command_keeps_to_the_cluster_that_it_is_given(node, command):
     before, done = node.stamp(), unum(f"{command} --cluster other {node.url}")
     assert done.returncode == 1 and "does not belong to the cluster" in done.stderr and node.stamp() == before

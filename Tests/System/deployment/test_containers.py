@@ -96,7 +96,7 @@ def test_the_first_pages_commands_make_a_cluster():
             run(line)
         await_members(NODES[:3], 3)
         share(NODES[:3], 5)
-        until(lambda: "Value 5, generation 1: 2 of 2 others are current" in NODES[2].ask("GET /members").text)
+        until(lambda: "Value 5, generation 1: 3 of 3 hold it" in NODES[2].ask("GET /members").text)
     finally:
         run("docker rm --force node1 node2 node3; docker network rm unum")
 
@@ -169,7 +169,7 @@ def test_encrypted_containers_change_their_key_and_are_still_restarted_after_a_c
         write_secret(tmp_path / "keys/keys", "\n".join(keys))
         compose("kill --signal HUP", files)
         until(lambda: compose("logs --no-color").count(" encrypts all datagrams") == 3 * step)
-    until(lambda: re.search("(?m)^3 active members use ", compose("exec -T node2 unum keys || true")))
+    until(lambda: re.search("(?m)^Keys: 3 active members use ", compose("exec -T node2 unum status || true")))
     share(NODES[:3], 19)
     os.kill(node["State"]["Pid"], signal.SIGKILL)
     until(lambda: inspect(node["Id"])["RestartCount"] == 1)

@@ -6,8 +6,9 @@ import socket
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.client import JSON
-from unum_harness.commands import run, unum
+from unum_harness.commands import run
 from unum_harness.hosts.namespaces import Host
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import meanwhile, until
@@ -22,9 +23,9 @@ def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
     one = start()
     lost = start("--join", one.address, "--advertise", "127.0.3.9:9")
     await_refusal(lost, f"member {one.address} cannot reach this node")
-    until(lambda: len(re.findall("cannot reach us at our advertised address; .*; see --advertise", lost.log())) > 1, within=60)
-    metrics = lost.metrics()
-    assert metrics["unum_advertised_address_unreachable"] == 1 and metrics["unum_advertised_address_failures_total"] >= 2
+    assert "127.0.3.9:9" in alarms.await_raised(lost, "address_unreachable")
+    assert re.search("Alarm address_unreachable: .*; see --advertise", lost.log())
+    assert lost.metrics()["unum_advertised_address_failures_total"] >= 2
     assert one.statuses() == {"n1": "alive"} and one.is_ready()
 
 
@@ -55,7 +56,8 @@ def test_a_node_with_another_cluster_name_waits_even_if_its_seed_answers_from_an
     node = start("--join", address, "--cluster", "mistyped")
     await_refusal(node, f"seed {address} belongs to a cluster with another name, other voters, ")
     assert "; see --cluster (CLUSTER_NAME), --voters (VOTERS), --initial" in node.ask("GET /readyz").text
-    assert node.metrics()["unum_seed_incompatible"] == 1 and f"error Not ready: seed {address} " in node.log() and len(seed.statuses()) == 1
+    assert "this node waits" in alarms.await_raised(node, "seed_incompatible")
+    assert f"error Alarm seed_incompatible: seed {address} " in node.log() and len(seed.statuses()) == 1
 
 
 def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_tells_it_the_value(start):
@@ -98,11 +100,11 @@ def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_data
     nodes = one, start("--join", one.address, keys=f"{first}\naccept\n", wrapper=["setsid"])
 
     def common_key():
-        uses = {tuple(re.findall(r".* active member.*", unum(f"keys {node.url}").stdout)) for node in nodes}
-        return len(uses) == 1 and len(use := uses.pop()) == 1 and use[0].startswith("2 ") and use[0]
+        uses = [member.get("key", "none") for node in nodes for member in node.ask("GET /status?format=json").json["members"]]
+        return uses == uses[:1] * 4 and uses[0]
 
     keys = [until(common_key)]
-    assert keys == ["2 active members use no key"] and "does not encrypt ours yet" in one.log()
+    assert keys == ["none"] and "does not encrypt ours yet" in one.log()
     for step, lines in enumerate([(first, "prefer"), (first,), (first, second), (second, first), (second,)], 1):
         for node in nodes:
             node.reload("keys", "\n".join(lines) + "\n")
@@ -110,6 +112,8 @@ def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_data
         # Only the first and the fourth step begin to use another key.
         keys.append(until(lambda: (key := common_key()) and (key != keys[-1]) == (step in (1, 4)) and key))
         assert one.ask(f"POST /set/{step}?wait=all").status == 200 and nodes[1].stamp() == f"{step}.{step}"
+        await_alarm = alarms.await_raised if len(lines) > 1 else alarms.await_ended
+        await_alarm(one, "key_change_unfinished", seen_by=nodes[1])
     for node in nodes:
         metrics = node.metrics()
         reasons = "encrypted", "unencrypted", "forged", "replayed"

@@ -54,6 +54,7 @@ ROUTES = {
     "/add/{amount}": "POST If-Match cluster format seen timeout wait",
     "/add": "POST If-Match cluster format seen timeout wait",
     "/notify/{value}/{generation}": "GET POST cluster for format lineage notifier then",
+    "/status": "GET cluster format",
     "/members": "GET all cluster format",
     "/watch": "GET Last-Event-ID after cluster flags format log members seen state",
     "/livez": "GET cluster format",
@@ -85,7 +86,7 @@ OPTIONS = {
     "top": "secrets-dir token-file ca-file",
     "trace": "last about json secrets-dir token-file ca-file",
     "keygen": "",
-    "keys": "secrets-dir token-file ca-file",
+    "status": "json secrets-dir token-file ca-file",
     "health": "http voter secrets-dir token-file ca-file",
 }
 

@@ -25,7 +25,7 @@ FORMS = [form for key in RAW_KEYS for form in (key, base64.b64encode(key), key.h
 PIECES = [CANARY.encode(), *(form[start:start + 12] for form in FORMS for start in range(len(form) - 11))]
 SECRET = re.compile(b"|".join(map(re.escape, PIECES)))
 PATHS = ["/", "/get", "/set/5", "/notify/5/9", "/members", "/metrics", "/livez", "/readyz", "/openapi.json", "/trace", "/nowhere"]
-PATHS += ["/history"]
+PATHS += ["/history", "/status"]
 
 
 def assert_clean(place, content):
@@ -94,8 +94,10 @@ def test_commands_with_a_right_file_a_wrong_one_and_a_broken_one(nodes, spawn, t
     variables = {"UNUM_TOKEN_FILE": str(tmp_path / "tokens"), "UNUM_ADDR": nodes[0].url}
     for text in (f"write {CANARY}-of-nobody\n", f"write\n{CANARY}-of-nobody\n", TOKENS):
         write_secret(tmp_path / "tokens", text)
-        statuses = [clean_status(*command.split(), **variables) for command in ("get", "set 6", "members", "keys", "trace", "history")]
+        statuses = [clean_status(*command.split(), **variables) for command in ("get", "set 6", "members", "trace", "history")]
         assert any(statuses) == (text != TOKENS)
+    # Two keys are an alarm, whose text names both.
+    assert clean_status("status", **variables) == 1
     watch = spawn("watch", **variables)
     until(lambda: "6" in watch.output().splitlines())
     assert_clean("the output of unum watch", watch.output())

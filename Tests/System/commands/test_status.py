@@ -1,0 +1,78 @@
+"""`unum status` and `/status`, and the other commands that show the same count and alarms."""
+
+import json
+
+import pytest
+
+from unum_harness.client import JSON
+from unum_harness.commands import complaint, outcome, unum, write_secret
+from unum_harness.waiting import until
+
+
+@pytest.fixture
+def three(start):
+    """Three nodes of a cluster of size 2, which all hold 5."""
+    first = start("--size", "2")
+    nodes = [first, *(start("--size", "2", "--join", first.address) for _ in range(2))]
+    until(lambda: first.ask("POST /set/5?wait=3").status == 200)
+    return nodes
+
+
+def test_the_command_and_the_route_say_the_same_and_the_status_follows_the_count(start):
+    first = start("--size", "2", "--alone").writable()
+    done = unum(["status", first.url])
+    assert done.returncode == 1 and "1 of 2 hold it; 1 missing from the size." in done.stdout
+    start("--size", "2", "--join", first.address)
+    until(lambda: unum(["status", first.url]).returncode == 0)
+    text = unum(["status", first.url]).stdout
+    assert text == first.ask("GET /status").text and text.startswith("Cluster unum is healthy.\n")
+    assert first.ask("POST /set/7?for=1h").status == 200
+    ours, its = json.loads(unum(["status", "--json", first.url]).stdout), first.ask("GET /status", JSON).json
+    assert ours.keys() == its.keys() and ours["stamp"] == its["stamp"] and ours["left_ms"] > 0
+    assert ours["summary"] == "2 of 2 hold it"
+
+
+def test_a_node_that_is_not_ready_says_why_and_shows_no_value(start):
+    done = unum(["status", start("--size", "3").url])
+    assert done.returncode == 1 and "NOT healthy. Not ready: " in done.stdout and "Value" not in done.stdout
+
+
+def test_a_node_that_hangs_costs_only_a_probe(start):
+    node = start()
+    node.process.pause()
+    assert "within 5" in complaint(unum(["status", node.url]), 2)
+
+
+def test_a_dead_member_beyond_the_size_is_named_without_its_value(three):
+    node = three[0]
+    assert outcome(unum(f"set 6 --wait all {node.url}")) == (0, "6", "")
+    three[2].kill()
+    until(lambda: len(node.alive()) == 2 and "dead: n3" in node.ask("GET /members").text)
+    done = unum(f"set 7 --wait all {node.url}")
+    assert (done.returncode, done.stdout) == (0, "7\n") and "dead members may lack the write: n3;" in done.stderr
+    status = node.ask("GET /status", JSON).json
+    assert status["healthy"] and status["summary"] == "2 of 2 hold it; dead: n3"
+    assert [member["value"] for member in status["members"]] == [7, 7, None]
+
+
+def test_a_waiting_status_outlasts_a_half_close_and_is_answered_in_a_stop(three):
+    node = three[0]
+    three[2].process.pause()
+    assert ": n3." in node.connect().send("GET /status").finish().answer().text
+    three[1].process.pause()
+    assert node.ask("POST /set/6").status == 200
+    connection = node.connect().send("GET /livez").send("GET /status")
+    assert connection.answer().status == 200
+    assert node.stop() == 0 and connection.answer().status in (200, 503)
+
+
+@pytest.mark.parametrize("size, status", [("1", 0), ("3", 1)])
+def test_health_shows_alarms_only_to_readers_and_keeps_its_status(start, tmp_path, size, status):
+    tokens = f"read {'r' * 24}"
+    node = start("--size", size, tokens=tokens, keys=unum("keygen").stdout + unum("keygen").stdout)
+    line, file = f"health --http 127.0.0.1:{node.port}", str(write_secret(tmp_path / "token", tokens))
+    until(lambda: "key_change_unfinished" in node.log() and unum(line).returncode == status)
+    for done in unum(f"{line} --token-file {file}"), unum(line, UNUM_TOKEN_FILE=file):
+        assert done.returncode == status and "\nAlarm key_change_unfinished: this node accepts" in done.stdout
+    for done in unum(line), unum(line, UNUM_TOKEN_FILE="/missing"), unum(line, UNUM_TOKEN_FILE=file, UNUM_ADDR="elsewhere"):
+        assert (done.returncode, done.stdout.count("\n"), done.stderr) == (status, 1, "")
