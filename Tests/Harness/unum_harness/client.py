@@ -230,18 +230,17 @@ class Client:
     def statuses(self, *fields):
         return {member["name"]: member["status"] for member in self.members(*fields)}
 
-    def alarms_by_member(self):
-        """The names of the alarms of each member that has any, from a status that all active members have answered."""
-        status = until(lambda: (found := self.ask("GET /status", JSON).json).get("count") and not found["count"]["unheard"] and found)
-        return {member["name"]: member["alarms"] for member in status["members"] if "alarms" in member}
-
     def alive(self):
         """The addresses of the members that it lists as alive, with its own; none while it does not answer."""
-        return {row.split()[1] for row in self.try_ask("GET /members").text.splitlines() if " alive " in row}
+        return {member["address"] for member in self._try_members() if member["status"] == "alive"}
 
     def advertised(self):
         """The address that it advertises now; None while it does not answer."""
-        return next((row.split()[1] for row in self.try_ask("GET /members").text.splitlines() if "this node" in row), None)
+        return next((member["address"] for member in self._try_members() if member["self"]), None)
+
+    def _try_members(self):
+        answer = self.try_ask("GET /members", JSON)
+        return answer.json["members"] if answer.status == 200 else []
 
     def consensus(self):
         return self.ask("GET /members", JSON).json["consensus"]

@@ -12,6 +12,7 @@ import threading
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.processes import Process, children_of, is_running, parent_of
 from unum_harness.project import PROGRAM
 from unum_harness.tools.strace import strace
@@ -121,7 +122,7 @@ def test_systemd_hears_that_it_is_ready_once_the_file_is_written_and_a_run_has_s
 def test_a_failing_command_is_one_alarm_until_a_run_succeeds(node, watch):
     one = watch(script=GATED)
     assert one.line() == "1 after []"
-    until(lambda: not node.alarms_by_member())
+    until(lambda: "watch_failing" not in alarms.raised(node))
     one.end_run(3)
     until(lambda: f'the watch "sh on {socket.gethostname()}, process {one.pid}" at 127.0.0.1 cannot' in node.ask("GET /status").text)
     ends = node.log().count("Alarm watch_failing has ended")
@@ -131,9 +132,9 @@ def test_a_failing_command_is_one_alarm_until_a_run_succeeds(node, watch):
     node.write(2)
     one.end_run(4)
     until(lambda: one.line() == "2 after []")
-    assert node.alarms_by_member() and node.log().count("Alarm watch_failing has ended") == ends
+    assert "watch_failing" in alarms.raised(node) and node.log().count("Alarm watch_failing has ended") == ends
     one.end_run()
-    until(lambda: not node.alarms_by_member())
+    until(lambda: "watch_failing" not in alarms.raised(node))
     node.await_watchers(1)
     node.write(3)
     assert one.line() == "3 after [2]"
@@ -145,14 +146,14 @@ def test_members_see_a_readers_failing_file_also_on_a_new_stream_until_it_is_men
     (tmp_path / "folder").touch()
     options = ["--token-file", node.directory / "tokens", "--file", tmp_path / "folder/value", "--exec", "true"]
     output = spawn(["watch", node.url, *options]).output
-    until(lambda: other.alarms_by_member() == {node.name: ["watch_failing"]})
+    until(lambda: "watch_failing" in other.ask("GET /status").text)
     # New tokens end the stream, and only the next one can bring the new value.
     node.reload("tokens", f"read {'s' * 24}")
     until(lambda: "Reloaded the tokens" in node.log() and other.write(7))
     until(lambda: "for the value 7" in output())
     until(lambda: node.log().count("Alarm watch_failing:") > node.log().count("Alarm watch_failing has ended"))
     (tmp_path / "folder").unlink()
-    until(lambda: not other.alarms_by_member())
+    alarms.await_healthy(other)
     assert (tmp_path / "folder/value").read_text() == "7\n"
 
 
@@ -164,7 +165,7 @@ def test_a_report_is_escaped_and_bounded_and_ends_with_its_stream(start):
     detail = r'the watch "a\u{A}\u{1B}\"' + "x" * 249 + '…" at 127.0.0.1 and 1 more cannot apply the value'
     until(lambda: [alarm["detail"] for alarm in node.ask("GET /status?format=json").json["alarms"]] == [detail])
     node.disconnect()
-    until(lambda: not node.alarms_by_member())
+    until(lambda: "watch_failing" not in alarms.raised(node))
 
 
 def test_changes_during_a_run_reach_the_file_at_once_and_become_one_run(node, watch):

@@ -8,6 +8,7 @@ import time
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
+from unum_harness import alarms
 from unum_harness.certificates import AUTHORITY, GOOD, Certificate, client_context, tls_options
 from unum_harness.client import JSON, request
 from unum_harness.commands import USAGE, complaint, outcome, run, tool, unum, write_secret
@@ -145,11 +146,10 @@ def test_sighup_takes_a_new_certificate_but_no_wrong_one_and_drops_no_connection
 def test_a_certificate_near_its_end_or_outside_its_dates_is_an_alarm_until_it_is_renewed(secure, start, tmp_path, days, words, renewal):
     node = secure(Certificate("localhost", issuer=AUTHORITY, days=days)).writable()
     other = start("--join", node.address)
-    until(lambda: other.alarms_by_member() == {node.name: ["certificate_expiring"]})
-    assert f"Alarm certificate_expiring: the certificate {words} 20" in node.log()
+    assert alarms.await_raised(node, "certificate_expiring", seen_by=other).startswith(f"the certificate {words} 20")
     renewed = Certificate("localhost", issuer=AUTHORITY, days=renewal)
     tls_options(tmp_path, renewed.chain, renewed.key_text())
-    until(lambda: not other.alarms_by_member())
+    alarms.await_healthy(other)
     assert serial(connect(node)) == renewed.serial
 
 
@@ -171,9 +171,9 @@ def test_refused_files_are_one_alarm_until_the_last_is_mended(secure, start, tmp
     until(lambda: "cannot use the new tokens and certificate," in node.ask("GET /status").text)
     node.reload("tokens", f"write {TOKEN}")
     until(lambda: "cannot use the new certificate," in node.ask("GET /status").text)
-    until(lambda: other.alarms_by_member() == {node.name: ["secrets_refused"]})
+    alarms.await_raised(node, "secrets_refused", seen_by=other)
     tls_options(tmp_path)
-    until(lambda: not other.alarms_by_member())
+    alarms.await_healthy(other)
     assert node.log().count("Alarm secrets_refused has ended") == 1
 
 
