@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.commands import run
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import until
@@ -199,5 +200,7 @@ def test_the_cure_that_the_log_names_for_a_stale_port_mapping_works(network):
     until(lambda: len(seed.alive()) == 2)
     node.kill()
     node = start_behind_mapping(new, "10.1.0.4")
+    assert "10.0.0.254:7946" in alarms.await_raised(node, "address_unreachable")
     gateway.run(until(lambda: re.search(r"run (conntrack .*) there", node.log()))[1])
     until(lambda: re.search(rf"(?m)^{new.name} .* alive ", seed.ask("GET /members").text) and node.is_ready())
+    alarms.await_ended(node, "address_unreachable", seen_by=seed)

@@ -31,11 +31,12 @@ def test_a_node_waits_for_a_look_up_that_hangs(network):
 
 def test_readyz_gives_the_present_reason(network):
     node = network.host("10.0.0.2/24").start("--join", "10.0.0.1")
-    until(lambda: node.ask("GET /readyz").brief == (200, "ready: no other member is active, so it goes on with its own copy"))
+    cut_off = 200, "ready: it is cut off: too few members are active, so it goes on with its own copy"
+    until(lambda: node.ask("GET /readyz").brief == cut_off)
     seed = network.host("10.0.0.1/24").start()
     until(lambda: node.ask("GET /readyz").brief == (200, "ready: has the cluster's value"))
     seed.kill()
-    until(lambda: "no other member is active" in node.ask("GET /readyz").text)
+    until(lambda: node.ask("GET /readyz").brief == cut_off)
 
 
 def test_writes_cross_a_firewall_that_blocks_udp_and_the_log_says_so(network):

@@ -6,6 +6,7 @@ import shutil
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.client import JSON
 from unum_harness.commands import UNKNOWN, outcome, unum
 from unum_harness.tools.strace import FOR_EVER, slow_syncs, syncs_take
@@ -42,7 +43,7 @@ def test_with_a_restored_disk_the_voters_refuse_to_write_until_one_with_the_newe
     for name in "bcd":
         assert "older value" in cluster[name].await_problem("below_known").text
         assert cluster[name].add().status == 503 and cluster[name].stamp() == newest.stamp
-    until(lambda: "a disk was restored from a copy" in cluster["b"].log())
+    until(lambda: "A disk was restored from a copy" in cluster["b"].log())
     cluster.start("a")
     assert succeeds(cluster["d"].add).json["value"] > newest.json["value"]
 
@@ -105,7 +106,7 @@ def test_a_start_on_an_empty_directory_while_a_voter_is_away_gets_no_seat_and_ta
     assert outcome(unum(f"health --voter {name} {cluster['d'].url}"))[:2] == (1, f"not voting: {name} reports its own state as no seat")
 
     # It has been asking for the seat for seconds by the time that it says so. It serves the value all the same.
-    until(lambda: "Voters: writes and linearizable reads fail" in empty.log())
+    alarms.await_raised(empty, "no_quorum")
     ready, value = empty.ask("GET /readyz"), empty.ask("GET /get")
     assert (ready.status, value.stamp, value.fields["unum-state"]) == (503, before.stamp, "ready") and "its seat" in ready.text
     assert empty.ask("POST /ofrep/v1/evaluate/flags/value").json["value"] == before.json["value"]
@@ -170,11 +171,16 @@ def test_disks_that_pause_for_half_a_minute_show_everywhere_and_then_work_again(
         for node in cluster:
             until(lambda: node.unable_voters() == {"b": "disk_hung", "c": "disk_hung"} and state_is(node, "b", "disk_hung"))
         assert "(the disk of b hangs, the disk of c hangs)" in cluster["d"].await_problem("no_majority").text
-        until(lambda: all(node.metrics()["unum_disk_failed"] and node.ask("GET /readyz").status != 200 for node in hung), within=40)
+        for node in hung:
+            alarms.await_raised(node, "disk_failed", seen_by=cluster["d"], within=40)
+            assert not node.is_ready()
+        assert "the disk of b hangs" in alarms.await_raised(cluster["a"], "no_quorum", seen_by=cluster["d"])
     cluster.settle()
     for name in "bc":
-        assert cluster[name].add().status == 200 and cluster[name].metrics()["unum_disk_failed"] == 0
-        assert state_is(cluster[name], name, "voting") and "The disk has recovered" in cluster[name].log()
+        assert cluster[name].add().status == 200 and state_is(cluster[name], name, "voting")
+        alarms.await_ended(cluster[name], "disk_failed")
+    alarms.await_ended(cluster["a"], "no_quorum")
+    alarms.await_healthy(cluster["d"])
 
 
 def test_a_disk_that_reports_an_error_shows_at_every_node(cluster):
@@ -183,6 +189,7 @@ def test_a_disk_that_reports_an_error_shows_at_every_node(cluster):
     for node in cluster:
         until(lambda: node.unable_voters() == {"c": "disk_failed"})
         assert "a, b can vote; the disk of c has failed" in unum(f"members {node.url}").stdout
+    assert "removed or renamed" in alarms.await_raised(cluster["c"], "disk_failed", seen_by=cluster["d"])
 
 
 # The network.
@@ -193,8 +200,7 @@ def test_a_firewall_between_the_voters_alone_shows_at_every_node_although_nobody
     nodes = network.cluster(5, "--voters", "h1,h2,h3", disks=True)
 
     def all_show(failing):
-        metrics = [node.metrics() for node in nodes]
-        return all((one["unum_consensus_failing"], one["unum_voters_active"] < 2) == (failing, failing) for one in metrics)
+        return all(bool(node.consensus().get("problem")) == (node.metrics()["unum_voters_active"] < 2) == failing for node in nodes)
 
     until(lambda: all_show(False))
     network.partition(*([voter] for voter in nodes[:3]))
@@ -202,6 +208,7 @@ def test_a_firewall_between_the_voters_alone_shows_at_every_node_although_nobody
     for node in nodes:
         answer = node.add()
         assert answer.problem == (503, "no_majority") and "is cut off" in answer.text
+    until(lambda: all("no_quorum" in alarms.raised(node) for node in nodes))
     network.heal()
     until(lambda: all_show(False) and nodes[4].write(5))
 

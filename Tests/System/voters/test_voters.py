@@ -13,6 +13,7 @@ import time
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.client import JSON
 from unum_harness.commands import NOT_APPLIED, REFUSED, UNKNOWN, WRONG_DISK, outcome, run, unum
 from unum_harness.hosts.loopback import ANY_PORTS
@@ -131,13 +132,17 @@ def test_a_local_cluster_with_voters_needs_no_set_up_and_leaves_nothing(network,
 # Mistakes in the set-up.
 
 
-def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat(cluster):
+def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat_while_the_first_runs(cluster):
     twin = cluster.start("twin", name="c")
     line = until(lambda: re.search(r".*the same voter's name, c;.*", cluster["a"].log()))[0]
     assert twin.address in line and cluster["c"].address in line and cluster["a"].consensus()["duplicated"] == ["c"]
     assert twin.add().status == 503
     assert [cluster[name].add().json["value"] for name in "abc"] == [43, 44, 45]
     assert cluster["a"].log().count("the same voter's name") == 1
+    alarms.await_raised(twin, "no_seat", seen_by=cluster["a"])
+    cluster.kill("c")
+    alarms.await_ended(twin, "no_seat")
+    alarms.await_healthy(cluster["a"])
 
 
 # Failures.
