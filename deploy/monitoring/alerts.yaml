@@ -22,18 +22,27 @@ groups:
           summary: "{{ $labels.instance }} is not ready"
           description: "Ask its /readyz for the reason. It answers /get only if it holds a value."
       - alert: UnumDiskFailed
-        expr: unum_disk_failed == 1
+        expr: unum_alarm{alarm="disk_failed"} == 1
         annotations:
           summary: "The disk of {{ $labels.instance }} failed or hangs"
           description: >-
             It takes no writes; reads and gossip continue. Repair the disk. After an error, restart the node too; a disk
             that only hangs is used again as soon as it answers.
-      - alert: UnumAddressRefused
-        expr: unum_advertised_address_unreachable == 1
-        for: 1m
+      - alert: UnumKeyChangeUnfinished
+        expr: unum_alarm{alarm="key_change_unfinished"} == 1
+        # Each change of keys raises this alarm for as long as its three steps take.
+        for: 1h
         annotations:
-          summary: "Members cannot reach {{ $labels.instance }} at its advertised address"
-          description: "Set ADVERTISE_ADDR to an address that leads to it."
+          summary: "{{ $labels.instance }} has accepted a second key, or plain datagrams, for an hour"
+          description: "Finish the change of keys. unum status shows who uses which key."
+      - alert: UnumAlarm
+        # All other alarms, including those of later releases.
+        expr: unum_alarm{alarm!~"disk_failed|key_change_unfinished"} == 1
+        # A node holds some alarms back for five seconds, and the alert should fire within a minute of the fault.
+        for: 45s
+        annotations:
+          summary: "{{ $labels.instance }} has the alarm {{ $labels.alarm }}"
+          description: "Ask that node with unum status, or see deploy/docs/Troubleshooting.md."
       - alert: UnumMembersDiffer
         # A node that lists fewer members than Prometheus can scrape of its cluster is in a partition.
         # Comparing the nodes' lists with each other would miss a partition into two halves, whose lists are equally
@@ -53,25 +62,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees {{ $value }} members, which is more than the cluster's size"
           description: "Both sides of a partition may confirm a majority. Raise CLUSTER_SIZE on all nodes."
-      - alert: UnumSecretsRefused
-        expr: unum_secrets_refused == 1
-        for: 1m
-        annotations:
-          summary: "{{ $labels.instance }} has refused its new {{ $labels.file }}"
-          description: "It keeps the old ones, so a token that you removed still works. Its log says why."
-      - alert: UnumMajorityLost
-        # Only nodes of a cluster with voters have these metrics.
-        expr: unum_voters_active < unum_voters / 2
-        for: 1m
-        annotations:
-          summary: "{{ $labels.instance }} reaches no majority of voters that can vote"
-          description: "It refuses writes, but answers /get. Its /members says why each voter cannot vote."
-      - alert: UnumConsensusFailing
-        expr: unum_consensus_failing == 1 and unum_voters_active > unum_voters / 2
-        for: 1m
-        annotations:
-          summary: "{{ $labels.instance }} reaches a majority of the voters, but cannot write"
-          description: "Its log says why: its disk has no seat yet, or a voter's disk was restored from a copy."
       - alert: UnumVoterCannotVote
         # Writes may still work, but the next fault stops them. All nodes report each voter, and one alert is enough.
         expr: >-
@@ -124,16 +114,6 @@ groups:
         annotations:
           summary: "Each write on {{ $labels.instance }} waits {{ $value | humanizeDuration }} for the disk"
           description: "Give it a disk with less to do."
-      - alert: UnumCertificateExpiring
-        # Two weeks before its end, or in the last quarter of a shorter life. cert-manager renews when a third is left.
-        expr: >-
-          unum_certificate_expiry_timestamp_seconds - time()
-          < clamp_max((unum_certificate_expiry_timestamp_seconds - unum_certificate_start_timestamp_seconds) / 4,
-          14 * 86400)
-        for: 1m
-        annotations:
-          summary: "The certificate of {{ $labels.instance }} expires soon, or has expired"
-          description: "Renew its files. If they are new already, the node's log says why it keeps the old ones."
       - alert: UnumClocksDiffer
         expr: unum_members_clock_ahead > 0
         annotations:

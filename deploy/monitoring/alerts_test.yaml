@@ -1,6 +1,6 @@
 # When each alert fires, and that it clears: promtool test rules alerts_test.yaml
 rule_files: [alerts.yaml]
-evaluation_interval: 1m
+evaluation_interval: 15s
 tests:
   - interval: 1m
     input_series:
@@ -36,12 +36,12 @@ tests:
       - {eval_time: 8m, alertname: UnumNotReady, exp_alerts: []}
   - interval: 1m
     input_series:
-      - {series: 'unum_disk_failed{instance="a"}', values: '1x4 0x10'}
+      - {series: 'unum_alarm{instance="a",alarm="disk_failed"}', values: '1x4 0x10'}
     alert_rule_test:
-      - eval_time: 1m
+      - eval_time: 0m
         alertname: UnumDiskFailed
         exp_alerts:
-          - exp_labels: {instance: a}
+          - exp_labels: {instance: a, alarm: disk_failed}
             exp_annotations:
               summary: "The disk of a failed or hangs"
               description: >-
@@ -50,16 +50,39 @@ tests:
       - {eval_time: 8m, alertname: UnumDiskFailed, exp_alerts: []}
   - interval: 1m
     input_series:
-      - {series: 'unum_advertised_address_unreachable{instance="a"}', values: '1x4 0x10'}
+      - {series: 'unum_alarm{instance="a",alarm="key_change_unfinished"}', values: '1x64 0x10'}
     alert_rule_test:
-      - eval_time: 3m
-        alertname: UnumAddressRefused
+      - {eval_time: 59m, alertname: UnumKeyChangeUnfinished, exp_alerts: []}
+      - eval_time: 60m
+        alertname: UnumKeyChangeUnfinished
         exp_alerts:
-          - exp_labels: {instance: a}
+          - exp_labels: {instance: a, alarm: key_change_unfinished}
             exp_annotations:
-              summary: "Members cannot reach a at its advertised address"
-              description: "Set ADVERTISE_ADDR to an address that leads to it."
-      - {eval_time: 8m, alertname: UnumAddressRefused, exp_alerts: []}
+              summary: "a has accepted a second key, or plain datagrams, for an hour"
+              description: "Finish the change of keys. unum status shows who uses which key."
+      - {eval_time: 68m, alertname: UnumKeyChangeUnfinished, exp_alerts: []}
+  # The first scrape misses a lost quorum, whose alarm is held back. The alarms of c have alerts of their own.
+  - interval: 15s
+    input_series:
+      - {series: 'unum_alarm{instance="a",alarm="no_quorum"}', values: '0 1x7 0x10'}
+      - {series: 'unum_alarm{instance="a",alarm="cut_off"}', values: '0x18'}
+      - {series: 'unum_alarm{instance="b",alarm="of_a_later_release"}', values: '1x8 0x10'}
+      - {series: 'unum_alarm{instance="c",alarm="disk_failed"}', values: '1x18'}
+      - {series: 'unum_alarm{instance="c",alarm="key_change_unfinished"}', values: '1x18'}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: UnumAlarm, exp_alerts: []}
+      - eval_time: 1m
+        alertname: UnumAlarm
+        exp_alerts:
+          - exp_labels: {instance: a, alarm: no_quorum}
+            exp_annotations:
+              summary: "a has the alarm no_quorum"
+              description: "Ask that node with unum status, or see deploy/docs/Troubleshooting.md."
+          - exp_labels: {instance: b, alarm: of_a_later_release}
+            exp_annotations:
+              summary: "b has the alarm of_a_later_release"
+              description: "Ask that node with unum status, or see deploy/docs/Troubleshooting.md."
+      - {eval_time: 3m, alertname: UnumAlarm, exp_alerts: []}
   # Two nodes lose each other. Other clusters are fine: in the same job, and with the same name elsewhere.
   - interval: 1m
     input_series:
@@ -201,32 +224,6 @@ tests:
               summary: "A replay on a ended in a different state from the node"
               description: "This is a bug in Unum. Please report it, with what /trace says."
       - {eval_time: 80m, alertname: UnumReplayDiffers, exp_alerts: []}
-  # Of three voters one is away, then two, and then all are back, but hold an older value than was shown.
-  - interval: 1m
-    input_series:
-      - {series: 'unum_voters{instance="a"}', values: '3x20'}
-      - {series: 'unum_voters_active{instance="a"}', values: '2x4 1x4 3x10'}
-      - {series: 'unum_consensus_failing{instance="a"}', values: '0x4 1x9 0x5'}
-    alert_rule_test:
-      - {eval_time: 4m, alertname: UnumMajorityLost, exp_alerts: []}
-      - eval_time: 8m
-        alertname: UnumMajorityLost
-        exp_alerts:
-          - exp_labels: {instance: a}
-            exp_annotations:
-              summary: "a reaches no majority of voters that can vote"
-              description: "It refuses writes, but answers /get. Its /members says why each voter cannot vote."
-      - {eval_time: 8m, alertname: UnumConsensusFailing, exp_alerts: []}
-      - {eval_time: 13m, alertname: UnumMajorityLost, exp_alerts: []}
-      - eval_time: 13m
-        alertname: UnumConsensusFailing
-        exp_alerts:
-          - exp_labels: {instance: a}
-            exp_annotations:
-              summary: "a reaches a majority of the voters, but cannot write"
-              description: >-
-                Its log says why: its disk has no seat yet, or a voter's disk was restored from a copy.
-      - {eval_time: 18m, alertname: UnumConsensusFailing, exp_alerts: []}
   # The disk of b hangs for a while, and two nodes say so. Another cluster has a healthy voter of that name.
   - interval: 1m
     input_series:
@@ -249,37 +246,10 @@ tests:
       - {eval_time: 8m, alertname: UnumVoterCannotVote, exp_alerts: []}
   - interval: 1m
     input_series:
-      # a lasts 40 minutes, and is renewed after 35. b and c are years old, with 13 and 15 days left.
-      - {series: 'unum_certificate_start_timestamp_seconds{instance="a"}', values: '0x34 2100x10'}
-      - {series: 'unum_certificate_expiry_timestamp_seconds{instance="a"}', values: '2400x34 4500x10'}
-      - {series: 'unum_certificate_start_timestamp_seconds{instance="b"}', values: '-99000000x10'}
-      - {series: 'unum_certificate_expiry_timestamp_seconds{instance="b"}', values: '1123200x10'}
-      - {series: 'unum_certificate_start_timestamp_seconds{instance="c"}', values: '-99000000x10'}
-      - {series: 'unum_certificate_expiry_timestamp_seconds{instance="c"}', values: '1296000x10'}
-    alert_rule_test:
-      - eval_time: 5m
-        alertname: UnumCertificateExpiring
-        exp_alerts:
-          - exp_labels: {instance: b}
-            exp_annotations:
-              summary: "The certificate of b expires soon, or has expired"
-              description: "Renew its files. If they are new already, the node's log says why it keeps the old ones."
-      - {eval_time: 28m, alertname: UnumCertificateExpiring, exp_alerts: []}
-      - eval_time: 33m
-        alertname: UnumCertificateExpiring
-        exp_alerts:
-          - exp_labels: {instance: a}
-            exp_annotations:
-              summary: "The certificate of a expires soon, or has expired"
-              description: "Renew its files. If they are new already, the node's log says why it keeps the old ones."
-      - {eval_time: 38m, alertname: UnumCertificateExpiring, exp_alerts: []}
-  - interval: 1m
-    input_series:
       - {series: 'unum_members{instance="a",status="alive"}', values: '3x20'}
       - {series: 'unum_members{instance="a",status="suspect"}', values: '1x20'}
       - {series: 'unum_members{instance="a",status="dead"}', values: '2x20'}
       - {series: 'unum_cluster_size{instance="a"}', values: '3x12 4x7'}
-      - {series: 'unum_secrets_refused{instance="a",file="tokens"}', values: '1x4 0x15'}
     alert_rule_test:
       - eval_time: 11m
         alertname: UnumSizeTooSmall
@@ -289,11 +259,3 @@ tests:
               summary: "a sees 4 members, which is more than the cluster's size"
               description: "Both sides of a partition may confirm a majority. Raise CLUSTER_SIZE on all nodes."
       - {eval_time: 15m, alertname: UnumSizeTooSmall, exp_alerts: []}
-      - eval_time: 3m
-        alertname: UnumSecretsRefused
-        exp_alerts:
-          - exp_labels: {instance: a, file: tokens}
-            exp_annotations:
-              summary: "a has refused its new tokens"
-              description: "It keeps the old ones, so a token that you removed still works. Its log says why."
-      - {eval_time: 8m, alertname: UnumSecretsRefused, exp_alerts: []}

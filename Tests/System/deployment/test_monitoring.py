@@ -6,11 +6,13 @@ import json
 import re
 import shutil
 import socket
+import time
 
 import httpx
 import pytest
 import yaml
 
+from unum_harness import alarms
 from unum_harness.commands import run, tool, write_secret
 from unum_harness.project import ROOT
 from unum_harness.tools import clock
@@ -19,8 +21,6 @@ from unum_harness.waiting import meanwhile, until
 
 MONITORING = ROOT / "deploy/monitoring"
 ALERTS = set(re.findall(r"- alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
-VOTERS_ALERTS = {"UnumMajorityLost", "UnumConsensusFailing", "UnumVoterCannotVote"}
-SETTINGS_ALERTS = {"UnumSizeTooSmall", "UnumSecretsRefused"}
 GRAPHS = [target for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"] for target in panel["targets"]]
 
 
@@ -69,6 +69,12 @@ def faster(text):
     return re.sub(r"(for: |interval: |\[)(\d+)([smh])\b", lambda it: f"{it[1]}{int(it[2]) * seconds[it[3]] * 50}ms", text)
 
 
+def name_of(alert):
+    """Most alarms share one alert, which these tests call by the alarm's name."""
+    labels = alert["labels"]
+    return labels["alarm"] if labels["alertname"] == "UnumAlarm" else labels["alertname"]
+
+
 class Prometheus:
     """It has the project's own files. Only the targets differ, and the times. The test moves to its host."""
 
@@ -104,9 +110,9 @@ class Prometheus:
         """The alerts that fire now. A fault so far must explain each, and its text must be for people."""
         alerts = [alert for alert in self.client.get("alerts").json()["data"]["alerts"] if alert["state"] == "firing"]
         for alert in alerts:
-            assert alert["labels"]["alertname"] in self.expected
+            assert name_of(alert) in self.expected
             assert not re.search(r"<no value>|<error|\d\.\d{4}", alert["annotations"]["summary"])
-        return {alert["labels"]["alertname"] for alert in alerts}
+        return set(map(name_of, alerts))
 
     def expect(self, *names):
         """Waits until each of these has fired. The slowest waits for 15 s, and then looks 15 s back."""
@@ -118,16 +124,31 @@ class Prometheus:
             print(f"of {names}, these did not fire: {missing}")
 
 
+def restart_in_turn(prometheus, nodes):
+    """A rolling restart raises no alarm, and fires no alert although alerts wait only a twentieth of their time."""
+    before = [alarms.logged(node) for node in nodes]
+    for node in nodes:
+        assert node.stop() == 0
+        node.start(keep_log=True)
+        nodes.await_whole()
+        alarms.await_healthy(node)
+        back = time.time()
+        until(lambda: len(prometheus.query(f"timestamp(unum_ready) > {back}")) == len(nodes))
+        until(lambda: not prometheus.query('ALERTS{alertname!="UnumSuspicions"}'))
+    assert [alarms.logged(node) for node in nodes] == before
+    assert prometheus.query('count_over_time(ALERTS{alertstate="firing", alertname!="UnumSuspicions"}[1h])') == []
+
+
 def break_one_after_the_other(prometheus, nodes, network):
     nodes[4].kill()
     network.partition(nodes[:2], nodes[2:4])
-    prometheus.expect("UnumDown", "UnumMembersDiffer")
+    prometheus.expect("UnumDown", "UnumMembersDiffer", "cut_off")
     # Each half takes a write, and then they meet again.
     assert nodes[0].write(1) and nodes[2].write(2)
     network.heal()
     prometheus.expect("UnumWritesOverwritten")
     nodes[4].start(ADVERTISE_ADDR="10.0.0.99")
-    prometheus.expect("UnumAddressRefused", "UnumNotReady")
+    prometheus.expect("address_unreachable", "UnumNotReady")
     # A clock that is more than two days ahead is reported, and this one stays that far ahead for only 15 s.
     library = clock.copy_library(network.directory / "faketime.so")
     nodes[4].start(**clock.variables(LD_PRELOAD=library, FAKETIME=f"+{2 * 86_400 + 15}s"))
@@ -164,6 +185,7 @@ def broken_all_at_once(nodes):
 def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has_data(network):
     nodes = network.cluster(5, "--size", 5, disks=True)
     prometheus = Prometheus(network, len(nodes))
+    restart_in_turn(prometheus, nodes)
     break_one_after_the_other(prometheus, nodes, network)
     with broken_all_at_once(nodes):
         prometheus.expect("UnumDatagramsRefused", "UnumConnectionsNearLimit", "UnumDiskSlow", "UnumDiskFailed", "UnumNotReady",
@@ -175,8 +197,9 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
     # A disk that has reported an error is used again only after a restart.
     nodes[3].start()
     until(lambda: not prometheus.firing(), within=90)
-    # Only a bug in the program can raise the first, and these nodes have no certificate.
-    assert ALERTS - VOTERS_ALERTS - SETTINGS_ALERTS - prometheus.expected == {"UnumReplayDiffers", "UnumCertificateExpiring"}
+    # Only a bug in the program can raise the first, and the second takes minutes even here. The tests below raise the others.
+    assert ALERTS - prometheus.expected == {
+        "UnumReplayDiffers", "UnumKeyChangeUnfinished", "UnumAlarm", "UnumSizeTooSmall", "UnumVoterCannotVote"}
 
 
 @pytest.mark.slow
@@ -185,7 +208,7 @@ def test_an_outgrown_size_and_a_refused_file_raise_their_alerts(network, tmp_pat
     nodes = network.cluster(2, "--size", 1, "--token-file", tokens)
     prometheus = Prometheus(network, len(nodes))
     write_secret(tokens, "write short")
-    prometheus.expect(*SETTINGS_ALERTS)
+    prometheus.expect("UnumSizeTooSmall", "secrets_refused")
 
 
 @pytest.mark.slow
@@ -193,18 +216,21 @@ def test_the_alerts_of_voters_fire_when_two_of_three_are_killed_and_when_they_re
     one, two, three, follower = nodes = network.cluster(4, "--voters", "h1,h2,h3", disks=True)
     until(lambda: all(node.write(1) and node.is_ready() for node in nodes))
     prometheus = Prometheus(network, len(nodes))
-    prometheus.expected |= {"UnumMembersDiffer", "UnumDown", "UnumMajorityLost", "UnumVoterCannotVote"}
+    restart_in_turn(prometheus, nodes)
+    prometheus.expected |= {"UnumMembersDiffer", "UnumDown", "no_quorum", "cut_off", "UnumVoterCannotVote"}
     three.kill()
     shutil.copytree(tmp_path / "h2", tmp_path / "copy")
     until(lambda: one.write(2))
     until(lambda: follower.value() == "2")
     one.kill()
     two.kill()
-    prometheus.expect("UnumDown", "UnumMajorityLost", "UnumVoterCannotVote")
+    prometheus.expect("UnumDown", "no_quorum", "cut_off", "UnumVoterCannotVote")
     shutil.copytree(tmp_path / "copy", tmp_path / "h2", dirs_exist_ok=True)
     two.start()
     until(lambda: two.value() == "2")
     three.start()
-    prometheus.expect("UnumConsensusFailing")
+    # A majority of the voters is back, but holds an older value than the follower has shown.
+    until(lambda: prometheus.query('ALERTS{alertstate="firing", alarm="no_quorum", instance="10.0.0.3:8080"}'))
+    assert "older value" in alarms.await_raised(three, "no_quorum")
     one.start()
     until(lambda: prometheus.firing() <= {"UnumSuspicions"}, within=60)
