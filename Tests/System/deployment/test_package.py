@@ -293,7 +293,7 @@ def scrape(network, host, token, folder):
 
 
 def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_clusters_and_a_fourth_host(network, add_host, made, tmp_path):
-    prepare, start, members, switch, trial, hand_out, revoke, token, backup, lose, restore = blocks(GUIDE / "Production.md")
+    prepare, start, members, switch, trial, hand_out, revoke, token, backup, lose, restore, status = blocks(GUIDE / "Production.md")
     assert (len(start), len(switch)) == (4, 3)
     hosts = [add_host(number) for number in (1, 2, 3)]
 
@@ -338,6 +338,7 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     copy_setup(folder, fourth := add_host(4))
     type_on([fourth], start + switch)
     try_switch(fourth, 4)
+    until(lambda: fourth.can(status[0].line))
     # An old host and an old client trust the new certificate, and the revoked token stays revoked.
     assert "node4 " in hosts[0].run("unum history --cluster shop")
     assert "does not know this token" in hosts[0].run("! unum get --secrets-dir /root/writer https://node4:8443 2>&1")
