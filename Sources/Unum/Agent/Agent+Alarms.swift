@@ -30,11 +30,11 @@ extension Agent {
     handle(.alarmsChanged(AlarmSet(kinds: raised.compactMap(\.kind))))
   }
 
-  /// The fault that this machine has refused to send a datagram in the last ten seconds. A node without members contacts
-  /// its seeds more often than that, so a lasting problem always shows. For a connected node only listed members
-  /// count, because the network of one that was lost long ago may be gone for good.
+  /// The fault that this machine has refused to send a datagram in the last four seconds. A node contacts missing seeds
+  /// every second, so a lasting problem always shows, and a single refusal ends before it is an alarm. For a connected
+  /// node only listed members count, because the network of one that was lost long ago may be gone for good.
   var sendingFault: Alarm? {
-    guard let refusal = datagrams.currentCounts.lastRefusal, .now - refusal.time < .seconds(10) else { return nil }
+    guard let refusal = datagrams.currentCounts.lastRefusal, .now - refusal.time < .seconds(4) else { return nil }
     let isListed = core.withLockedValue { $0.node?.claim(about: refusal.target) } != nil
     guard isListed || published.serving != .synchronised else { return nil }
     return Alarm(.sendRefused, "this machine refuses to send datagrams to \(refusal.target) (\(refusal.error))")
