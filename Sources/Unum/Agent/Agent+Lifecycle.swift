@@ -200,11 +200,12 @@ extension Agent {
     let bound = loop.scheduleTask(in: TimeAmount(configuration.given.leaveTimeout)) { [left] in
       _ = left.open()
     }
-    let isCutOff = core.withLockedValue { $0.node?.health.isCutOff } == true
+    // The node may be cut off without knowing it yet. Any member that hears of the leave also shows its stamp.
+    let hasPeers = published.serving != .first
     handle(.leaveRequested)
     await left.wait()
     bound.cancel()
-    if isCutOff, let write = core.withLockedValue({ $0.node?.replica.unreplicatedWrite }) {
+    if hasPeers, let write = core.withLockedValue({ $0.node?.replica.unreplicatedWrite }) {
       log.write(LogFormatter.onlyCopyLost(write))
     }
   }

@@ -340,7 +340,7 @@ extension Disk {
     return reason
   }
 
-  /// The disk's metrics. `hasFailed` comes from the node, which alone knows whether it has given up waiting for a sync.
+  /// The disk's series of `/metrics`.
   var metrics: [Metric] {
     let syncs = state.withLockedValue { $0.syncs }
     return [Metric(name: "unum_disk_fsync_seconds", help: "Latency of writing and syncing a stamp to disk.", syncs)]
