@@ -125,10 +125,8 @@ extension Cluster {
     case .pause(let host): pause(host)
     case .resume(let host): resume(host)
     case .leave(let host): leave(host)
-    case .set(let host, let value): handle(.setRequested(value, nextRequest()), on: host)
-    case .write(let host, let change, let isForced):
-      handle(.writeRequested(change, nextRequest(), isForced: isForced), on: host)
-    case .awaitCopies(let host, let goal): awaitCopies(goal, on: host)
+    case .set, .write, .awaitCopies, .askStatus: request(action)
+    case .setAlarms(let host, let alarms): handle(.alarmsChanged(alarms), on: host)
     case .notify(let host, let ahead, let value): notify(host, of: value, in: nodes[host].stamp.generation + ahead)
     case .notifyNearCeiling(let host, let gap, let value):
       notify(host, of: value, in: generation(gap, belowTheCeilingOf: host))
@@ -157,6 +155,17 @@ extension Cluster {
     case .rename(let host, let namesake): rename(host, as: namesake)
     case .powerCut(let next): powerCut = next
     case .forgeVote(let host, let voter): forgeVote(to: host, as: voter)
+    }
+  }
+
+  private mutating func request(_ action: Action) {
+    switch action {
+    case .set(let host, let value): handle(.setRequested(value, nextRequest()), on: host)
+    case .write(let host, let change, let isForced):
+      handle(.writeRequested(change, nextRequest(), isForced: isForced), on: host)
+    case .awaitCopies(let host, let goal): awaitCopies(goal, on: host)
+    case .askStatus(let host): handle(.statusRequested, on: host)
+    default: preconditionFailure("\(action) is not a client's request")
     }
   }
 
@@ -192,6 +201,7 @@ extension Cluster {
     case .fillDisk(let host, let isFull): hosts[host].disk?.isFull == !isFull
     case .slowDisk(let host, let delay): hosts[host].syncDelay != delay && (hosts[host].disk != nil || delay == .zero)
     case .pause(let host), .set(let host, _), .awaitCopies(let host, _), .notify(let host, _, _),
+      .askStatus(let host), .setAlarms(let host, _),
       .notifyNearCeiling(let host, _, _), .write(let host, _, _), .operate(let host, _, _, _), .forgeVote(let host, _):
       hosts[host].activity == .running
     case .renumber(let host):
@@ -223,7 +233,7 @@ extension Cluster {
       .loseNames, .slowNames, .misname, .end, .flood, .renumber, .detect, .share:
       true
     case .set, .awaitCopies, .notify, .notifyNearCeiling, .turnClock, .drift, .reset, .forget, .setIdleTimeout, .proxy,
-      .refuseHTTP, .write,
+      .askStatus, .setAlarms, .refuseHTTP, .write,
       .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .powerCut, .forgeVote,
       .slowDisk, .mount, .backUp, .restore:
       false

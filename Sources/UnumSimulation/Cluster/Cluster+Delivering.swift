@@ -27,7 +27,8 @@ extension Cluster {
         MembershipLog.Change(
           time: time, observer: host, address: address, from: from, to: to, reason: reason, wasRunning: wasRunning))
     case .answer(_, .copied(let receipt)): lastReceipt = receipt
-    case .publish, .retract, .answer, .readiness, .report, .publishMembers, .publishStatus, .confirmFresh: break
+    case .publishStatus(let round): statusRounds[host] = round
+    case .publish, .retract, .answer, .readiness, .report, .publishMembers, .confirmFresh: break
     }
   }
 

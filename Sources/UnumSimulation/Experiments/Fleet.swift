@@ -12,6 +12,8 @@ package struct Fleet: Sendable {
     /// All nodes start within a second, and know one seed.
     case start
     case write
+    /// A client asks one node for the status, and half of the nodes have alarms.
+    case status
     /// One process is killed.
     case kill
     /// One more node starts.
@@ -125,6 +127,7 @@ package struct Fleet: Sendable {
         cluster.run(for: .seconds(1) / nodes)
       }
     case .write: cluster.perform(.set(0, 1))
+    case .status: StatusCheck.run(on: &cluster, allowsUnheard: conditions.loss > 0)
     case .kill: cluster.perform(.crash(1))
     case .join: cluster.perform(.start(cluster.addHost(seeds: [[0]], settings: settings)))
     case .tenth: for host in stride(from: 1, to: nodes, by: 10) { cluster.perform(.crash(host)) }

@@ -22,6 +22,7 @@ package enum QuiescenceCheck {
       cluster.breaks(.quiescent, 0, "somebody was accused on a quiet network")
     }
     if cluster.violation == nil { checkAwareness(&cluster) }
+    if cluster.violation == nil { StatusCheck.run(on: &cluster) }
     if cluster.violation == nil { checkLeave(&cluster) }
   }
 

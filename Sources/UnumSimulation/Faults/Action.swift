@@ -27,6 +27,10 @@ package enum Action: Equatable, Sendable {
   case write(Int, Write.Change, isForced: Bool = false)
   /// A client waits until enough members have the host's current stamp.
   case awaitCopies(Int, CopyGoal)
+  /// A client asks this host for the cluster's status.
+  case askStatus(Int)
+  /// The host's process has these alarms from now on.
+  case setAlarms(Int, AlarmSet)
   /// Somebody outside the cluster posts a notify: a generation this far above the host's, and a value.
   case notify(Int, ahead: UInt64, Int64)
   /// A notify from outside, with a generation this far below the host's ceiling; above it if negative.

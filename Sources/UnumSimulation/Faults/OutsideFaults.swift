@@ -74,6 +74,9 @@ enum OutsideFaults {
         if episodes.generator.chance(0.3) { episodes.add(.set((host + 1) % episodes.hosts, value + 1), at: begin) }
         episodes.add(
           .awaitCopies(host, episodes.generator.chance(0.5) ? .majority : .all), at: begin + .microseconds(1))
+        // A status shares the rate limit of that wait.
+        episodes.add(.setAlarms(host, AlarmSet(rawValue: UInt32(value % 4))), at: begin)
+        if value % 3 == 0 { episodes.add(.askStatus(host), at: begin + .microseconds(value)) }
       case .notifies: episodes.add(.notify(host, ahead: UInt64(episodes.generator.below(3)), value), at: begin)
       default:
         episodes.add(.set(host, value), at: begin)

@@ -160,7 +160,7 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case votersAreShownTruly
     /// If the cluster has a size and more than half of its nodes run, each of them confirms a majority for its write.
     case majorityIsReached
-    /// Every node learns that every other holds what it holds.
+    /// Every node learns that every other holds what it holds. A status shows that, and exactly the members' alarms.
     case allAreCurrent
     /// All nodes keep agreeing, and nobody is accused.
     case quiescent

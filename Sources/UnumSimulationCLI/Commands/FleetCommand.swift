@@ -93,6 +93,7 @@ extension Fleet.Situation {
     switch self {
     case .start: "all start"
     case .write: "one write"
+    case .status: "one status"
     case .kill: "one is killed"
     case .join: "one joins"
     case .tenth: "a tenth is killed"

@@ -17,6 +17,24 @@ import UnumCore
     #expect(result.duration < .seconds(1))
   }
 
+  @Test func `a status asks 400 members a second`() throws {
+    let result = try Fleet(nodes: 1000).play(.status)
+    #expect((Duration.milliseconds(2300)...Duration.milliseconds(2400)).contains(result.duration))
+  }
+
+  @Test func `a status after a mass start is complete, although most members only presume each other`() throws {
+    var cluster = Cluster(seed: 1)
+    cluster.checkOnlyStampsAndLoad()
+    // The first host asks, so it must not be the seed, which verifies everybody.
+    for _ in 0..<300 { cluster.addHost(seeds: [[299]], settings: Settings()) }
+    for host in (0..<300).reversed() { cluster.perform(.start(host)) }
+    cluster.run(for: .seconds(6))
+    let isAcquainted = cluster.isAcquainted
+    #expect(isAcquainted)
+    StatusCheck.run(on: &cluster)
+    try cluster.check()
+  }
+
   @Test func `a partition heals without false suspicions`() throws {
     let result = try Fleet(nodes: 200).play(.heal)
     #expect(result.falseSuspicions < 2)

@@ -251,6 +251,9 @@ enum MemberBugs {
         return event.retold { $0.stamp = .initial }
       })
     },
+    PlantedBug("acks say nothing of alarms", .allAreCurrent, onlyIt: true) { bug in
+      bug.plant(on: 1) { _, effects in effects.retold { message, _ in message.alarms = [] } }
+    },
     PlantedBug("a probe waits for less than a round trip", .quiescent, onlyIt: true) { bug in
       bug.settings = { host, settings in
         var settings = settings

@@ -44,6 +44,8 @@ package enum FutureWireFormat {
       // A record begins with its size.
       bytes[position] += UInt8(moreOfRecord)
     }
+    // Bytes in the place of withheld alarms would be read as alarms, so no version may add any.
+    guard message.alarms != nil else { return }
     // The body sits between its size, which follows the sender's address and any timer, and the number of records.
     let timer = message.stamp.timer == nil ? 0 : timerSize
     let size = Wire.addressOffset + Wire.size(of: message.sender.address) + timer
@@ -62,7 +64,7 @@ package enum FutureWireFormat {
   private static let timerSize = 16
 
   /// The flag that announces the added bytes of a body.
-  private static let announcement: UInt16 = 0x1000
+  private static let announcement: UInt16 = 0x2000
 
   // The bytes that further fields would take. Those of a body are enough to be mistaken for any optional field.
   private static let moreOfBody = 11

@@ -22,6 +22,8 @@ extension Action {
     case .set(let host, let value): "a client sets \(value) on n\(host)"
     case .write(let host, let change, let isForced):
       "a client asks n\(host) to \(change.inWords)\(isForced ? ", forced" : "")"
+    case .askStatus(let host): "a client asks n\(host) for the status"
+    case .setAlarms(let host, let alarms): "n\(host) has the alarms \(alarms.names)"
     case .awaitCopies(let host, let goal): "a client waits for copies of n\(host)'s value (\(goal))"
     case .notify(let host, let ahead, let value):
       "somebody outside notifies n\(host) of \(value), \(ahead) generations ahead"
