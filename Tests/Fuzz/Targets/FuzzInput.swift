@@ -112,6 +112,7 @@ struct FuzzInput {
     message.sender.cookie = bits & 16 == 0 ? FuzzInput.cookie : integer()
     message.lineage = lineage()
     message.timeLeft = message.stamp.timer?.duration
+    if message.body == .ack { message.alarms = bits >> 5 == 7 ? nil : AlarmSet(rawValue: UInt32(bits >> 5) << 10) }
     var room = Wire.maximumPlainSize - Wire.size(of: message)
     for _ in 0..<below(24) {
       let record = record(near: clock)

@@ -17,12 +17,15 @@ struct NodeRules {
   private var nonces: Set<UInt64> = []
   private var published: Stamp
   private var unanswered: Set<RequestID> = []
+  /// The last round of the status that a client waits for, and the last that has ended.
+  private var wantedRound: UInt64 = 0
+  private var finishedRound: UInt64 = 0
   private var isReady = false
   private var isAskedToLeave = false
 
   init(_ node: Node) { published = node.stamp }
 
-  var owesAnswers: Bool { !unanswered.isEmpty }
+  var owesAnswers: Bool { !unanswered.isEmpty || finishedRound < wantedRound }
 
   /// What a rule must know about the node from before the event.
   struct Before {
@@ -41,6 +44,10 @@ struct NodeRules {
   mutating func check(_ event: Event, _ before: Before, effects: [Effect], _ node: Node) throws(BrokenRule) {
     let owed = unanswered.count
     note(event)
+    if event == .statusRequested {
+      wantedRound = node.wantedStatusRound
+      try expect(wantedRound > finishedRound, "a round that is over answers a new request")
+    }
     for effect in effects { try check(effect, node) }
     try expect(node.stamp == published, "\(node.stamp) is held and \(published) was published")
     // Whatever lineages liars make up, each write is overwritten, unknown or neither, and counted once.
@@ -94,7 +101,10 @@ struct NodeRules {
       try expect(address.isReachable && http.high == address.high && http.low == address.low, "notify to \(http)")
     case .dial(let address, let http):
       try expect(http.high == address.high && http.low == address.low, "tries the port \(http) of \(address)")
-    case .publishMembers, .publishStatus, .confirmFresh: break
+    case .publishStatus(let round):
+      try expect(round == finishedRound + 1 && round <= wantedRound, "nobody waits for round \(round) of the status")
+      finishedRound = round
+    case .publishMembers, .confirmFresh: break
     case .keepConnections(let members):
       try expect(members.count <= node.settings.sentinels, "monitors \(members.count) members")
     case .notify(.peer, _, _), .resolve, .readiness, .report, .store: break
@@ -132,6 +142,8 @@ struct NodeRules {
     for case .send(let answer, source) in effects
     where answer.count <= Wire.kindOffset || Message.Kind(rawValue: answer[Wire.kindOffset])?.isRequest == false {
       size += answer.count
+      let alarms = (try? Wire.decode(answer, cluster: FuzzInput.cluster))?.alarms ?? []
+      try expect(alarms.isEmpty, "an unverified peer is told the alarms")
     }
     try expect(size <= bytes.count, "\(size) bytes in answer to an unverified peer's \(bytes.count)")
   }

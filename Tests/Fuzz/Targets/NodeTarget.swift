@@ -114,8 +114,10 @@ struct History {
 
   private mutating func unusualEvent() -> Event {
     switch input.below(8) {
-    case 0...2: .connectionEnded(input.address())
-    case 3, 4: .notifyDelivered(input.address())
+    case 0, 1: .connectionEnded(input.address())
+    case 2: .statusRequested
+    case 3: .alarmsChanged(AlarmSet(rawValue: UInt32(input.byte()) << 8))
+    case 4: .notifyDelivered(input.address())
     case 5: .portAnswered(input.address(), isOpen: input.flag())
     case 6: .leaveRequested
     default: .moved(to: Identity(address: input.address(), name: "n", httpPort: 8080))
