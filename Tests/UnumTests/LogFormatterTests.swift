@@ -105,24 +105,10 @@ import UnumCore
       ),
       (.ready(.synchronised), .init(.info, "Ready: this node shares the value with other members")),
       (.ready(.first), .init(.info, "Ready: this is the first node")),
-      (.ready(.alone), .init(.warning, "Ready, alone: no other member is active; still trying to reach them")),
+      (.ready(.alone), .init(.warning, "Ready, alone: too few members are active; still trying to reach the others")),
       (
         .stalled(.milliseconds(1240)),
         .init(.warning, "This process did not run for 1.2 s; no member is suspected because of it")
-      ),
-      (
-        .advertisedAddressRefused(by: two, .unreachable),
-        .init(
-          .error,
-          "Member 10.0.0.2:7946 cannot reach us at our advertised address; "
-            + "advertise an address that leads here", about: [.advertise])
-      ),
-      (
-        .advertisedAddressRefused(by: two, .taken),
-        .init(
-          .error,
-          "Member 10.0.0.2:7946 finds another process at our advertised address; "
-            + "advertise an address that leads here", about: [.advertise])
       ),
       (
         .seedUnresolved(seed: 0, failure: "Name or service not known"),

@@ -153,7 +153,7 @@ struct Harness {
       case .storeVotes(let votes, let stamp, _): (hosts[index].disk, isStoring) = ((votes, stamp), true)
       case .left: hosts[index].isRunning = false
       case .notify, .keepConnections, .dial, .publish, .retract, .answer, .readiness, .report, .store, .publishMembers,
-        .confirmFresh:
+        .publishStatus, .confirmFresh:
         break
       }
     }

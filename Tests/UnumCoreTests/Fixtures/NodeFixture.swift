@@ -19,6 +19,7 @@ struct Peer: Equatable {
   var isAuthoritative = true
   var isHeldBack = false
   var isLossy = false
+  var alarms: AlarmSet? = []
   /// What marks its datagrams to the node under test.
   var cookie: UInt64
 
@@ -43,6 +44,7 @@ struct Peer: Equatable {
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body, rumours: rumours)
     message.lineage = lineage
     message.timeLeft = timeLeft
+    if body == .ack { message.alarms = alarms }
     return message
   }
 }

@@ -117,7 +117,7 @@ struct Transcript {
     case .answer(_, let answer): return shown.contains("answer") ? "answers \(text(answer))" : nil
     case .notify(let target, let stamp, _):
       return shown.contains("notify") ? "notifies \(text(target)) \(text(stamp))" : nil
-    case .publishMembers, .confirmFresh: return nil
+    case .publishMembers, .publishStatus, .confirmFresh: return nil
     case .keepConnections(let members):
       return shown.contains("monitor") ? "monitors \(members.map(name).joined(separator: " "))" : nil
     case .dial(let member, _): return shown.contains("monitor") ? "tries the port of \(name(member))" : nil
@@ -150,12 +150,8 @@ struct Transcript {
     case .ready(let readiness): "is ready: \(readiness)"
     case .summary: "summary"
     case .stalled(let duration): "was stopped for \(duration.microseconds / 1000) ms"
-    case .advertisedAddressRefused(let by, let refused): "is told by \(name(by)): address \(refused)"
-    case .advertisedAddressReached(let by): "is at its address again, \(by.map(name) ?? "nobody") says"
     case .seedUnresolved(let seed, let failure): "seed \(seed) does not resolve: \(failure)"
     case .noSeedAnswered(let attempts): "no seed answered \(attempts) attempts"
-    case .heldBack(let obstacle): "is held back by \(name(obstacle.node)): \(obstacle.why)"
-    case .goesOn(let obstacle): "goes on without \(name(obstacle.node)): \(obstacle.why)"
     case .withoutMajority(let met, let needed): "has met \(met) of the \(needed) nodes that it waits for"
     case .unknownGroup(let address, let member): "has not known \(name(member)), which came with \(name(address))"
     case .sizeTooSmall(let size): "has more than \(size) members"
@@ -163,8 +159,6 @@ struct Transcript {
     case .consensus(.seated): "has its seat"
     case .consensus(.proposing(let ballot)): "is the proposer of ballot \(ballot)"
     case .consensus(let news): "\(news)"
-    case .storeFailed(let reason): "has a disk that failed: \(reason)"
-    case .storeRecovered: "has a disk that works again"
     case .refuted(let status, let incarnation): "refutes \(status.rawValue), now #\(text(incarnation))"
     }
   }

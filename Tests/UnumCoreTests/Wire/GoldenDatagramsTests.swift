@@ -60,6 +60,8 @@ import Testing
       ("timed", changed(.gossip) { ($0.stamp, $0.timeLeft) = (timed, .milliseconds(61_500)) }),
       ("challenge", changed(.ack) { $0.challenge = 0x7172_7374_7576_7778 }), ("storing", storing),
       ("stored", changed(.gossip) { $0.sender.durability = .stored }), ("held_back", starting),
+      ("alarms", changed(.ack) { $0.alarms = AlarmSet(kinds: [.diskFailed, .cutOff, .keyChangeUnfinished]) }),
+      ("alarms_withheld", changed(.ack) { $0.alarms = nil }),
       ("evidence", message(.gossip, [dead])),
       ("first_pull", message(.pull(after: nil, buckets: (0..<128).map { $0 }))),
     ]

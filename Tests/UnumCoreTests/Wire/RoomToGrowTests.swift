@@ -82,7 +82,8 @@ import Testing
 
   @Test(arguments: [0, 0xAB] as [UInt8])
   func `any number of extra bytes in a body is ignored`(filler: UInt8) {
-    for message in Self.withOptionalFields {
+    // No version adds bytes to the body of an ack that withholds its alarms.
+    for message in Self.withOptionalFields where message.alarms != nil {
       let timer = message.stamp.timer == nil ? 0 : Wire.timerSize + 4
       let start = Wire.addressOffset + Wire.size(of: message.sender.address) + timer
       let room = Wire.maximumSize - Wire.encode(message, cluster: Self.cluster).count
@@ -100,7 +101,7 @@ import Testing
 
   @Test func `flags beside the size of a body are ignored, and critical ones refused`() {
     for message in Self.messages {
-      for bit in [16, 32, 64, 128] as [UInt8] {
+      for bit in [32, 64, 128] as [UInt8] {
         let read = Self.read(message) { $0[Self.bodySize] |= bit }
         #expect(read == (bit < 64 ? .success(message) : .failure(DecodeError(.unsupported))), "\(bit)")
       }
@@ -110,6 +111,8 @@ import Testing
   @Test func `a field that is announced and missing makes a datagram malformed`() throws {
     let ack = try #require(Self.messages.first { $0.body == .ack })
     #expect(Self.read(ack) { $0[Self.bodySize] |= 8 } == .failure(DecodeError(.malformed)))
+    let halfOfAlarms = Self.read(ack) { $0.replaceSubrange(Self.bodySize..<Self.body, with: [16, 2, 0, 1]) }
+    #expect(halfOfAlarms == .failure(DecodeError(.malformed)))
     #expect(Self.read(ack) { $0[Wire.flagsOffset] |= 24 } == .failure(DecodeError(.malformed)))
   }
 

@@ -131,10 +131,11 @@ import Testing
     let contact = fixture.handle(.resolved(seed: 0, [Peer(5).address], failure: nil)).sent(.join)[0]
     var owner = Peer(0)
     owner.incarnation = fixture.own.incarnation - 5
-    let effects = fixture.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: contact.message.nonce)
-    #expect(effects.reports == [.advertisedAddressRefused(by: Peer(5).address, .taken)])
     // A notice that answers no join of ours is ignored.
-    #expect(fixture.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: 99).reports == [])
+    fixture.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: 99)
+    #expect(fixture.node.health.addressComplaint == nil)
+    fixture.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: contact.message.nonce)
+    #expect(fixture.node.health.addressComplaint == AddressComplaint(why: .taken, by: Peer(5).address))
   }
 
   @Test func `a claim in a short datagram draws neither a ping nor a notice`() {
@@ -173,8 +174,8 @@ import Testing
     #expect(fixture.status.readiness == nil)
     var owner = Peer(0)
     owner.incarnation = fixture.own.incarnation + 5
-    let effects = fixture.receive(.notice(.taken), from: owner, source: owner.address, nonce: contact.message.nonce)
-    #expect(effects.reports == [.advertisedAddressRefused(by: owner.address, .taken)])
+    fixture.receive(.notice(.taken), from: owner, source: owner.address, nonce: contact.message.nonce)
+    #expect(fixture.node.health.addressComplaint == AddressComplaint(why: .taken, by: owner.address))
     #expect(fixture.status.readiness == nil)
   }
 

@@ -78,7 +78,8 @@ import Testing
     var voting = VoterFixture.seated()
     voting.fixture.syncsAtOnce = false
     voting.hear(.prepare(higher), from: 2)
-    #expect(voting.fixture.handle(.storeFailed("no room")).reports.contains(.storeFailed("no room")))
+    _ = voting.fixture.handle(.storeFailed("no room"))
+    #expect(voting.fixture.node.health.diskFailure == "no room")
     let later = voting.fixture.handle(.stored) + voting.hear(.accept(higher, next), from: 2)
     #expect(later.votes.isEmpty && later.storedVotes.isEmpty && voting.states?.first == .diskFailed)
     #expect(voting.ask(.add(1)).answers == [.notReady(.notStoring("no room"))])
@@ -93,10 +94,11 @@ import Testing
     voting.pass(1)
     #expect(voting.hear(.poll(nonce: 1), from: 1).pollAnswers.map(\.disk) == [.hung])
     let reason = "no answer for 30 s"
-    #expect(voting.pass(27_000).reports.contains(.storeFailed(reason)) && voting.states?.first == .diskHung)
+    voting.pass(27_000)
+    #expect(voting.fixture.node.health.diskFailure == reason && voting.states?.first == .diskHung)
     #expect(voting.ask(.add(1)).answers == [.notReady(.notStoring(reason))])
     let late = voting.fixture.handle(.stored)
-    #expect(late.votes.map(\.promised) == [higher] && late.reports.contains(.storeRecovered))
+    #expect(late.votes.map(\.promised) == [higher] && voting.fixture.node.health.diskFailure == nil)
     #expect(voting.fixture.node.readinessState == .ready(.synchronised) && voting.states?.first == .voting)
     #expect(voting.hear(.accept(higher, next), from: 2).storedVotes.count == 1)
   }

@@ -289,19 +289,21 @@ import Testing
 
   // MARK: Reports
 
-  @Test func `a lost majority is reported once it has lasted, and so is its end`() throws {
+  @Test func `a lost majority is a fault until a second voter answers again`() {
     var voting = VoterFixture.seated()
-    #expect((voting.bury(Peer(1), Peer(2)) + voting.pass(2999)).consensusReports.isEmpty)
-    #expect(
-      voting.pass(10_000).consensusReports == [.failing(.noMajority, voters: try #require(voting.status?.voters))])
-    #expect(voting.fixture.join([Peer(21, named: "p1")]).consensusReports.isEmpty)
-    #expect(voting.report(VoterFixture.answer(1), from: Peer(21, named: "p1")).consensusReports == [.recovered])
+    voting.bury(Peer(1), Peer(2))
+    voting.pass(10_000)
+    #expect(voting.fixture.node.health.consensus?.problem == .noMajority)
+    #expect(voting.fixture.node.health.consensus?.voters.map(\.state) == [.voting, .away, .away])
+    voting.fixture.join([Peer(21, named: "p1")])
+    #expect(voting.fixture.node.health.consensus?.problem == .noMajority)
+    voting.report(VoterFixture.answer(1), from: Peer(21, named: "p1"))
+    #expect(voting.fixture.node.health.consensus?.problem == nil)
   }
 
-  @Test func `a problem that passes quickly is not reported`() {
+  @Test func `a duplicate name that passes quickly is not reported`() {
     var voting = VoterFixture.seated()
-    let effects = voting.bury(Peer(1), Peer(2)) + voting.pass(1000) + voting.fixture.join([Peer(21, named: "p1")])
-    voting.report(VoterFixture.answer(1), from: Peer(21, named: "p1"))
+    let effects = voting.fixture.join([Peer(21, named: "p2")]) + voting.pass(1000) + voting.bury(Peer(2))
     #expect((effects + voting.pass(5000)).consensusReports.isEmpty)
   }
 

@@ -30,10 +30,6 @@ import Testing
     }
   }
 
-  private static func reports(_ effects: [Effect]) -> [IncompatiblePeer.Why] {
-    effects.reports.compactMap { if case .heldBack(let obstacle) = $0 { obstacle.why } else { nil } }
-  }
-
   @Test(arguments: [
     (Self.otherVersion, IncompatiblePeer.Why.version(9)), (Header(version: 9, cluster: 0).bytes, .version(9)),
     (Header(cluster: Hash.of("other")).bytes, .cluster),
@@ -44,7 +40,7 @@ import Testing
     var fixture = Self.fixture()
     #expect(fixture.handle(.setRequested(1, RequestID(1))).answers.isEmpty, "it waits for the value")
     let effects = Self.receive(bytes, on: &fixture)
-    #expect(Self.reports(effects) == [why])
+    #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(why, Self.seed.address))
     #expect(
       effects.answers == [.notReady(.heldBack(IncompatiblePeer(why, Self.seed.address)))], "the write that waited")
     #expect(effects.contains(.readiness(.heldBack(IncompatiblePeer(why, Self.seed.address)))))
@@ -79,8 +75,8 @@ import Testing
   @Test func `a node that went on alone stays ready, and says what it goes on without`() {
     var fixture = Self.fixture()
     fixture.pass(.seconds(4))
-    let effects = Self.receive(Self.otherVersion, on: &fixture)
-    #expect(effects.reports == [.goesOn(without: IncompatiblePeer(.version(9), Self.seed.address))])
+    Self.receive(Self.otherVersion, on: &fixture)
+    #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.version(9), Self.seed.address))
     #expect(fixture.node.readinessState == .ready(.alone))
   }
 
@@ -105,6 +101,7 @@ import Testing
     for _ in 0..<2 { _ = fixture.handle(.received(Self.otherVersion, from: Peer(2).address)) }
     fixture.pass(.seconds(4))
     #expect(fixture.node.readinessState == .ready(.alone))
+    #expect(fixture.node.health.incompatiblePeer == nil)
     var alone = Self.fixture { $0.startsAlone = true }
     // The seed answers each join like this.
     var told: [Report] = []
@@ -113,7 +110,8 @@ import Testing
       told += alone.pass(.seconds(2)).reports
     }
     told.removeAll { if case .summary = $0 { true } else { false } }
-    #expect(told == [.goesOn(without: IncompatiblePeer(.version(9), Self.seed.address)), .ready(.alone)])
+    #expect(told == [.ready(.alone)])
+    #expect(alone.node.health.incompatiblePeer == IncompatiblePeer(.version(9), Self.seed.address))
     #expect(alone.node.readinessState == .ready(.alone))
   }
 
@@ -161,15 +159,32 @@ import Testing
     #expect(fixture.node.readinessState == .ready(.synchronised))
   }
 
-  @Test func `an obstacle is reported at once, and then more and more rarely`() {
+  @Test func `a foreign seed is a fault of a ready node for ten seconds, or until it is a member`() {
     var fixture = Self.fixture()
-    var times: [Int64] = []
-    for second in 0..<600 {
-      let effects = fixture.handle(.received(Self.otherVersion, from: Self.seed.address))
-      if !Self.reports(effects).isEmpty { times.append(Int64(second)) }
-      fixture.pass(.seconds(1))
-    }
-    #expect(times == [0, 10, 30, 70, 150, 310])
+    fixture.join([Peer(2)])
+    _ = fixture.handle(.dropped(.encrypted, from: Self.seed.address))
+    var mended = fixture
+    mended.join([Self.seed])
+    #expect(mended.node.health.incompatiblePeer == nil)
+    fixture.pass(.milliseconds(9_999))
+    #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.otherKey, Self.seed.address))
+    #expect(fixture.node.readinessState == .ready(.synchronised))
+    fixture.pass(.milliseconds(1))
+    _ = fixture.handle(.timePassed)
+    #expect(fixture.node.health.incompatiblePeer == nil)
+  }
+
+  @Test func `a foreign seed that starts late is a fault without a gap`() {
+    var harness = Harness()
+    harness.start("a")
+    harness.start("b", seeds: ["a", "c"])
+    harness.run(.seconds(30))
+    harness.change = { $0.cluster = "other" }
+    harness.start("c")
+    harness.run(.seconds(3))
+    let seed = IncompatiblePeer(.cluster, Harness.address("c"))
+    let hasGap = harness.run(atMost: .seconds(120)) { $0["b"].health.incompatiblePeer != seed }
+    #expect(!hasGap && harness["b"].readinessState == .ready(.synchronised))
   }
 
   @Test func `a seed of another version is reported as silent only once it is gone`() {
@@ -250,6 +265,7 @@ import Testing
     #expect(effects.contains(.readiness(.heldBack(IncompatiblePeer(.heldBack, member.address)))))
     fixture.pass(.seconds(10))
     #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.heldBack, member.address)))
+    #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.heldBack, member.address))
     // It saw no such seed itself, so it says nothing, or two would wait for each other for ever.
     member.isHeldBack = false
     let ack = fixture.receive(.ping(target: Peer(0).address), from: member, nonce: 1).sent(.ack)

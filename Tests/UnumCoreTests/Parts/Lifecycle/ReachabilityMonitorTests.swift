@@ -3,7 +3,7 @@ import Testing
 @testable import UnumCore
 
 @Suite struct ReachabilityMonitorTests {
-  private static let told = Report.advertisedAddressRefused(by: Peer(1).address, .unreachable)
+  private static let told = AddressComplaint(why: .unreachable, by: Peer(1).address)
 
   /// A node that lists a member, which has answered its join but does not ping it.
   private static func fixture() -> NodeFixture {
@@ -43,23 +43,22 @@ import Testing
       fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0].message.nonce
     }
     for nonce in nonces { fixture.receive(.ack, from: Peer(2), nonce: nonce) }
-    for _ in 0..<3 { #expect(fixture.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[0]).reports == []) }
+    for _ in 0..<3 { fixture.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[0]) }
+    #expect(fixture.node.health.addressComplaint == nil)
     let effects = fixture.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[1])
-    #expect(effects.reports == [.advertisedAddressRefused(by: Peer(2).address, .unreachable)])
     #expect(effects.contains(.readiness(.unreachable(.unreachable, by: Peer(2).address))))
     #expect(fixture.status.counters.addressNotices == 2)
     // A notice that answers no join of ours is ignored.
-    #expect(fixture.receive(.notice(.taken), from: Peer(2), nonce: 99).reports == [])
+    fixture.receive(.notice(.taken), from: Peer(2), nonce: 99)
+    #expect(fixture.node.health.addressComplaint == AddressComplaint(why: .unreachable, by: Peer(2).address))
   }
 
-  @Test func `a node that no member reaches says so within three seconds, and then more and more rarely`() {
+  @Test func `a node that no member reaches says so within three seconds, and does not take it back`() {
     var fixture = Self.fixture()
     let line = Self.refused(&fixture, for: .seconds(600))
-    let told = line.filter { $0.effect == .report(Self.told) }.map { $0.at / 1_000 }
-    #expect(told.first.map { $0 < 3 } ?? false)
-    let gaps = zip(told.dropFirst(), told).map { $0 - $1 }
-    #expect(zip(gaps, [5, 10, 20, 40, 80, 160]).allSatisfy { ($1...$1 + 6).contains($0) }, "\(gaps)")
-    #expect(gaps.count == 6)
+    let changes = line.filter { if case .readiness = $0.effect { true } else { false } }.map(\.at)
+    #expect(changes.count == 1 && changes[0] < 3_000)
+    #expect(fixture.node.health.addressComplaint == Self.told)
     #expect(fixture.status.addressProblem == .unreachable)
     #expect(fixture.node.readinessState == .unreachable(.unreachable, by: Peer(1).address))
     #expect(fixture.status.counters.addressNotices > 100)
@@ -91,15 +90,14 @@ import Testing
     fixture.receive(.join, from: Peer(1), nonce: 1, wantsIntroduction: true, padded: Wire.introductionSize)
     #expect(fixture.status.addressProblem == .unreachable)
     let effects = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
-    #expect(effects.reports == [.advertisedAddressReached(by: Peer(1).address)])
+    #expect(fixture.node.health.addressComplaint == nil)
     let state = fixture.status.readiness.map { DetailedReadiness.ready($0) }
     #expect(effects.contains { if case .readiness(let told) = $0 { told == state } else { false } })
     #expect(fixture.status.addressProblem == nil)
-    #expect(fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).reports == [])
     // If the address is refused again, the node reports that at once.
     fixture.pass(.seconds(6))
-    let again = Self.refused(&fixture, for: .seconds(15)).filter { $0.effect == .report(Self.told) }
-    #expect(!again.isEmpty)
+    _ = Self.refused(&fixture, for: .seconds(15))
+    #expect(fixture.node.health.addressComplaint == Self.told)
   }
 
   @Test func `a node that moves leaves its address problem behind`() {
@@ -116,9 +114,9 @@ import Testing
     _ = Self.refused(&fixture, for: .seconds(4))
     fixture.answering = []
     let line = fixture.timeline(.seconds(40))
-    let ended = line.first { $0.effect == .report(.advertisedAddressReached(by: nil)) }?.at ?? 0
+    let ended = line.first { if case .readiness(.ready) = $0.effect { true } else { false } }?.at ?? 0
     #expect((25_000...36_000).contains(ended), "\(ended)")
-    #expect(line.contains { if case .readiness(.ready) = $0.effect { $0.at >= ended } else { false } })
+    #expect(fixture.node.health.addressComplaint == nil)
     #expect(fixture.status.addressProblem == nil)
   }
 
@@ -139,8 +137,8 @@ import Testing
     for (why, isBelieved) in [(AdvertisedAddressProblem.unreachable, false), (.taken, true)] {
       var fixture = Self.fixture()
       let contact = fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
-      let effects = fixture.receive(.notice(why), from: Peer(2), nonce: contact.message.nonce)
-      #expect(effects.reports.isEmpty == !isBelieved)
+      fixture.receive(.notice(why), from: Peer(2), nonce: contact.message.nonce)
+      #expect(fixture.node.health.addressComplaint?.by == (isBelieved ? Peer(2).address : nil))
       #expect(fixture.status.addressProblem == (isBelieved ? why : nil))
     }
   }
@@ -167,7 +165,7 @@ import Testing
     var reachability = ReachabilityMonitor(at: Instant(microseconds: 0))
     func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
     for (second, member) in [(1, 1), (2, 2)] {
-      _ = reachability.noticed(.unreachable, by: Peer(member).address, among: 2, at: at(Int64(second)))
+      reachability.noticed(.unreachable, by: Peer(member).address, among: 2, at: at(Int64(second)))
     }
     #expect(reachability.complaint?.by == Peer(2).address)
     for number in 1...3 {
@@ -181,7 +179,7 @@ import Testing
   @Test func `a further notice makes the count of answers start over`() {
     var reachability = ReachabilityMonitor(at: start)
     for member in [1, 2, 1] {
-      _ = reachability.noticed(.unreachable, by: Peer(member).address, among: 2, at: start)
+      reachability.noticed(.unreachable, by: Peer(member).address, among: 2, at: start)
       for _ in 1...2 where member == 2 {
         reachability.answered(by: Peer(1).address)
         #expect(reachability.listing() == nil)
@@ -189,28 +187,6 @@ import Testing
     }
     reachability.answered(by: Peer(1).address)
     #expect(reachability.listing() == nil)
-  }
-
-  @Test func `reports of an address problem back off to one every ten minutes`() {
-    var reachability = ReachabilityMonitor(at: Instant(microseconds: 0))
-    let told = (1...40_000).filter { second in
-      let now = Instant(microseconds: Int64(second) * 1_000_000)
-      return reachability.noticed(.unreachable, by: Peer(1).address, among: 1, at: now)
-    }
-    let gaps = zip(told.dropFirst(), told).map { $0 - $1 }
-    #expect(gaps.prefix(9) == [5, 10, 20, 40, 80, 160, 320, 600, 600] && gaps.allSatisfy { $0 <= 600 })
-  }
-
-  @Test func `an address problem that returns is reported at once, however long it lasted before`() {
-    var reachability = ReachabilityMonitor(at: Instant(microseconds: 0))
-    var outbox = Outbox()
-    func isTold(at second: Int64) -> Bool {
-      let now = Instant(microseconds: second * 1_000_000)
-      return reachability.noticed(.unreachable, by: Peer(1).address, among: 1, at: now)
-    }
-    #expect((1...1_000).count { isTold(at: $0) } > 5)
-    reachability.reached(by: Peer(1).address, at: Instant(microseconds: 1_000_000_000), into: &outbox)
-    #expect((1_001...1_010).contains { isTold(at: $0) })
   }
 
   @Test func `a node that is alone or leaving does not check its address`() {

@@ -159,7 +159,7 @@ import Testing
     fixture.join([Self.newcomer(2)])
     Self.expectReady(&fixture, .synchronised, after: 3_000)
     var told = Self.lookedUp { $0.size = 5 }
-    #expect(Self.readiness(told.join([Peer(2)])) == [.synchronised])
+    #expect(Self.readiness(told.join([Peer(2)])) == [.alone])
   }
 
   /// It may lose the majority again, and readiness is never taken back.
@@ -179,7 +179,7 @@ import Testing
     #expect(fixture.handle(.setRequested(8, RequestID(1))).answers == [.notReady(.withoutMajority(met: 1, needed: 2))])
     var joined = fixture
     #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])
-    Self.expectReady(&fixture, seeds.isEmpty ? .first : .alone, after: 50_000)
+    Self.expectReady(&fixture, .alone, after: 50_000)
   }
 
   @Test func `it waits without limit while a seed has another key, unless a majority has ours`() {
@@ -208,7 +208,10 @@ import Testing
       },
       Self.lookedUp { $0.size = 1 },
     ]
-    for var fixture in stages { Self.expectReady(&fixture, .alone, after: 3_000) }
+    for var fixture in stages {
+      let expected: Connectivity = fixture.node.settings.size == 1 ? .first : .alone
+      Self.expectReady(&fixture, expected, after: 3_000)
+    }
     var notified = Self.lookedUp { $0.size = 3 }
     notified.pass(.seconds(5))
     let effects = notified.handle(.notified(Stamp(generation: 1, value: 7), by: "it", RequestID(1)))

@@ -93,6 +93,18 @@ import Testing
     }
   }
 
+  @Test func `a wait for all that succeeds names the dead, but not those that left or were replaced`() throws {
+    var fixture = NodeFixture.settled(4) { $0.size = 2 }
+    fixture.answering.removeLast(3)
+    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    fixture.pass(.seconds(30))
+    fixture.join([Peer(14, named: "p4")])
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    let effects = fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
+    let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
+    #expect(receipt.outcome == .copied && receipt.behind == ["p3"])
+  }
+
   @Test func `a node that restarts at a new address does not count twice`() throws {
     var (_, fixture) = write(.majority, answering: 1, for: .milliseconds(300))
     fixture.answering = []

@@ -132,8 +132,9 @@ import Testing
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     #expect(fixture.pass(Settings.diskTimeout - .seconds(1)).answers.isEmpty)
     #expect(fixture.pass(.seconds(2)).answers == [.notStored("no answer for 30 s")])
+    #expect(fixture.node.health.diskFailure == "no answer for 30 s")
     let late = fixture.handle(.stored)
-    #expect(late.published.isEmpty && late.answers.isEmpty && late.reports.contains(.storeRecovered))
+    #expect(late.published.isEmpty && late.answers.isEmpty && fixture.node.health.diskFailure == nil)
     #expect(fixture.node.readinessState == .ready(.synchronised))
     #expect(
       fixture.handle(.setRequested(4, RequestID(2))).contains {
@@ -146,8 +147,10 @@ import Testing
     var fixture = fixture()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     fixture.pass(.seconds(31))
-    #expect(fixture.handle(.storeFailed("no room")).reports.contains(.storeFailed("no room")))
-    #expect(fixture.handle(.stored).reports.isEmpty && fixture.node.readinessState == .notStoring("no room"))
+    _ = fixture.handle(.storeFailed("no room"))
+    #expect(fixture.node.health.diskFailure == "no room")
+    _ = fixture.handle(.stored)
+    #expect(fixture.node.health.diskFailure == "no room" && fixture.node.readinessState == .notStoring("no room"))
   }
 
   @Test func `the number of writes that wait for the disk is limited`() {
@@ -168,7 +171,7 @@ import Testing
   @Test func `the first failure of a disk is the one that people are told`() {
     var fixture = fixture()
     _ = fixture.handle(.storeFailed("no room"))
-    #expect(
-      fixture.handle(.storeFailed("later")).reports.isEmpty && fixture.node.readinessState == .notStoring("no room"))
+    _ = fixture.handle(.storeFailed("later"))
+    #expect(fixture.node.health.diskFailure == "no room" && fixture.node.readinessState == .notStoring("no room"))
   }
 }

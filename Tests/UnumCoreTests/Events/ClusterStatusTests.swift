@@ -1,0 +1,61 @@
+// The one count, and when a cluster is healthy.
+
+import Foundation
+import Testing
+
+@testable import UnumCore
+
+@Suite struct ClusterStatusTests {
+  private static let own = Member(name: "n0", address: Peer(0).address, isSelf: true)
+
+  private func member(_ number: Int, _ status: MemberStatus, _ convergence: Convergence? = nil, alarms: [String] = [])
+    -> Member
+  {
+    var member = Member(name: "n\(number)", address: Peer(number).address, status: status, convergence: convergence)
+    member.alarms = alarms
+    return member
+  }
+
+  private func status(
+    _ others: Member..., size: Int? = nil, stamp: Stamp? = .initial, own: [Alarm] = [], voter: VoterState = .voting,
+    isReady: Bool = true
+  ) -> ClusterStatus {
+    ClusterStatus(
+      cluster: "unum", size: size, stamp: stamp, timeLeft: .seconds(2), members: [Self.own] + others, own: own,
+      voters: [VoterStatus(name: "n0", state: voter)], proposer: nil, warning: nil, isReady: isReady)
+  }
+
+  @Test(arguments: [(nil, 4, 0), (3, 4, 0), (5, 5, 0), (7, 7, 2)] as [(Int?, Int, Int)])
+  func `all is the size, or the active members if they are more`(size: Int?, all: Int, missing: Int) {
+    let members = [
+      Self.own, member(1, .suspect, .current), member(2, .alive, .behind), member(3, .alive, .unheard),
+      member(4, .dead), member(5, .left), member(6, .replaced),
+    ]
+    let count = ValueCount(of: members, size: size)
+    #expect(count.holding == 2 && count.all == all && count.missing == missing)
+    #expect([count.behind, count.unheard, count.dead] == [["n2"], ["n3"], ["n4"]])
+  }
+
+  @Test func `dead members beyond the size do not make a cluster unhealthy`() {
+    #expect(status(member(1, .alive, .current), member(2, .dead), size: 2).isHealthy)
+    #expect(!status(member(1, .alive, .current), member(2, .dead), size: 3).isHealthy)
+  }
+
+  @Test func `each fault by itself makes a cluster unhealthy`() {
+    #expect(status().isHealthy)
+    #expect(!status(member(1, .alive, .behind)).isHealthy)
+    #expect(!status(member(1, .alive, .unheard), size: 1).isHealthy)
+    #expect(!status(member(1, .alive, .current, alarms: ["alarm_17"])).isHealthy)
+    #expect(!status(own: [Alarm(.cutOff, "facts")]).isHealthy)
+    #expect(!status(voter: .noSeat).isHealthy)
+    #expect(!status(isReady: false).isHealthy)
+    #expect(!status(stamp: nil).isHealthy && status(stamp: nil).count == nil)
+  }
+
+  @Test func `each alarm is listed once with its members, also in JSON`() throws {
+    let status = status(member(1, .alive, .current, alarms: ["cut_off", "alarm_17"]), own: [Alarm(.cutOff, "facts")])
+    #expect(status.alarms.map(\.kind) == [.cutOff, nil] && status.alarms.map(\.detail) == ["facts", nil])
+    #expect(status.alarms.map { status.members(with: $0).map(\.name) } == [["n0", "n1"], ["n1"]])
+    #expect(try JSONDecoder().decode(ClusterStatus.self, from: JSONEncoder().encode(status)) == status)
+  }
+}

@@ -1,0 +1,171 @@
+// A client asks for the cluster's status: whom the node pings, how often, and what it makes of the answers.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct StatusPollerTests {
+  private static let cutOff = AlarmSet(kinds: [.cutOff])
+
+  /// A node that probes nobody, so that all its pings are for clients.
+  private static func quiet(_ peers: Int) -> NodeFixture {
+    var fixture = NodeFixture.crowded(peers)
+    fixture.node.detector.probe.stop()
+    fixture.pass(.seconds(6))
+    return fixture
+  }
+
+  @Test func `a round asks each member once and shows its alarms, and then nothing is sent`() {
+    var fixture = Self.quiet(3)
+    fixture.answering[1].alarms = Self.cutOff
+    let effects = fixture.ask()
+    #expect(effects.pinged == fixture.answering.map(\.address) && effects.rounds == [1])
+    #expect(fixture.polled.map(\.convergence) == [nil, .current, .current, .current])
+    #expect(fixture.polled.map(\.alarms) == [[], [], ["cut_off"], []])
+    let later = fixture.pass(.seconds(10))
+    #expect(later.pinged.isEmpty && later.rounds.isEmpty)
+    #expect(fixture.node.replica.poller.deadline == .distantFuture)
+  }
+
+  @Test func `clients share a round`() {
+    var fixture = Self.quiet(3)
+    let effects = (1...100).flatMap { _ in fixture.handle(.statusRequested) } + fixture.pass(.seconds(3))
+    #expect(effects.pinged.count == 3 && effects.rounds == [1] && fixture.node.wantedStatusRound == 1)
+  }
+
+  @Test func `a client that asks in a loop costs a member one ping a second, and sees an alarm end`() {
+    var fixture = Self.quiet(1)
+    fixture.answering[0].alarms = Self.cutOff
+    fixture.ask()
+    fixture.answering[0].alarms = []
+    let effects = (1...99).flatMap { _ in fixture.ask() }
+    #expect(effects.pinged.isEmpty && effects.rounds.count == 99 && fixture.polled[1].alarms == ["cut_off"])
+    #expect(fixture.ask().pinged.count == 1 && fixture.polled[1].alarms.isEmpty)
+  }
+
+  @Test func `a reply does not serve for a later stamp, or for another process`() {
+    var fixture = Self.quiet(2)
+    fixture.ask()
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    #expect(fixture.ask().pinged.count == 2)
+    fixture.answering[0].incarnation += 1
+    fixture.receive(from: fixture.answering[0], rumours: [fixture.answering[0].record()])
+    fixture.pass(.milliseconds(100))
+    #expect(fixture.ask().pinged == [Peer(1).address])
+  }
+
+  @Test func `a round pings 64 members at once, and then 400 a second`() {
+    var fixture = Self.quiet(500)
+    #expect(fixture.handle(.statusRequested).pinged.count == 64)
+    #expect(fixture.pass(.seconds(1)).pinged.count == 400)
+    let rest = fixture.pass(.milliseconds(100))
+    #expect(rest.pinged.count == 36 && rest.rounds == [1])
+  }
+
+  @Test func `the rate limit also holds if each request follows a write`() {
+    var fixture = Self.quiet(60)
+    let effects = (1...100).flatMap { fixture.handle(.setRequested(5, RequestID(UInt64($0)))) + fixture.ask() }
+    #expect((400...464).contains(effects.pinged.count))
+  }
+
+  @Test func `a waiting write gets its pings during a round, which ends all the same`() {
+    var fixture = Self.quiet(100)
+    fixture.answering = []
+    fixture.ask()
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    let wait = Event.copiesWanted(fixture.node.stamp, .all, within: .seconds(10), RequestID(2))
+    #expect(fixture.handle(wait).pinged.count == 64)
+    #expect(fixture.pass(.milliseconds(10)).pinged.isEmpty, "the round waits for the rate limit")
+    #expect(fixture.pass(.seconds(2)).rounds == [1])
+  }
+
+  @Test func `a silent member is asked six times, and is unheard whatever it has said before`() {
+    var fixture = Self.quiet(2)
+    fixture.ask(thenWait: .seconds(1))
+    fixture.answering.removeLast()
+    let effects = fixture.ask(thenWait: .milliseconds(1_499))
+    #expect(effects.sent(.ping, to: Peer(2).address).count == 6 && effects.pinged.count == 7 && effects.rounds.isEmpty)
+    #expect(fixture.pass(.milliseconds(1)).rounds == [2])
+    #expect(fixture.member(Peer(2))?.convergence == .current && fixture.polled[2].convergence == .unheard)
+  }
+
+  @Test func `a round does not wait for a member that has left`() {
+    var fixture = Self.quiet(2)
+    fixture.answering.removeLast()
+    fixture.ask()
+    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    #expect(fixture.pass(.milliseconds(10)).rounds == [1] && fixture.polled[2].convergence == nil)
+  }
+
+  @Test func `a member that joins during a round is unheard, because its alarms are unknown`() {
+    var fixture = Self.quiet(1)
+    _ = fixture.handle(.statusRequested)
+    fixture.join([Peer(2)])
+    fixture.pass(.milliseconds(10))
+    #expect(fixture.member(Peer(2))?.convergence == .current && fixture.polled[2].convergence == .unheard)
+  }
+
+  @Test func `a member that withholds its alarms is asked again`() {
+    var fixture = Self.quiet(1)
+    fixture.answering[0].alarms = nil
+    #expect(fixture.ask().rounds.isEmpty)
+    fixture.answering[0].alarms = Self.cutOff
+    #expect(fixture.pass(.milliseconds(250)).rounds == [1] && fixture.polled[1].alarms == ["cut_off"])
+  }
+
+  @Test(arguments: [
+    (Stamp(generation: 0, value: 43), Convergence.behind), (Stamp(generation: 1, value: 0), .current),
+    (Stamp(generation: Stamp.maximumGeneration, value: 0), .unheard), (.least, .unheard),
+  ])
+  func `only a stamp that we would take counts as a later one`(stamp: Stamp, expected: Convergence) throws {
+    var fixture = Self.quiet(1)
+    var peer = fixture.answering.removeLast()
+    peer.stamp = stamp
+    peer.isAuthoritative = false
+    let ping = try #require(fixture.ask().sent(.ping).first)
+    fixture.receive(.ack, from: peer, nonce: ping.message.nonce)
+    fixture.pass(.seconds(2))
+    #expect(fixture.node.polledStatus(of: .initial, at: fixture.now).members[1].convergence == expected)
+  }
+
+  @Test func `a presumed member gets four pings a second, however often clients write and ask`() throws {
+    var fixture = Self.quiet(70)
+    let crowd = (1000..<1030).map { Peer($0) }
+    fixture.answering += crowd
+    fixture.receive(from: Peer(1), rumours: crowd.map { $0.record() })
+    fixture.pass(.milliseconds(800))
+    let victim = try #require(crowd.first { fixture.node.context.isPresumed($0.address) }).address
+    fixture.answering.removeAll { $0.address == victim }
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    var effects = fixture.handle(.copiesWanted(fixture.node.stamp, .all, within: .seconds(2), RequestID(2)))
+    for _ in 1...99 { effects += fixture.ask() }
+    #expect((1...4).contains(effects.sent(.ping, to: victim).count))
+  }
+
+  @Test func `a write during a round changes nothing for its clients, and later ones get the next round`() {
+    var fixture = Self.quiet(2)
+    _ = fixture.handle(.statusRequested)
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    #expect(fixture.ask().rounds == [1] && fixture.node.wantedStatusRound == 2)
+    let first = fixture.node.polledStatus(of: .initial, at: fixture.now)
+    #expect(first.stamp == .initial && first.convergence.current == 2)
+    #expect(fixture.pass(.seconds(1)).rounds == [2])
+    #expect(fixture.polled.map(\.convergence) == [nil, .current, .current])
+  }
+}
+
+extension NodeFixture {
+  /// Asks for the status, and lets time pass: by default enough for a round in which all answer.
+  @discardableResult
+  fileprivate mutating func ask(thenWait time: Duration = .milliseconds(10)) -> [Effect] {
+    handle(.statusRequested) + pass(time)
+  }
+
+  /// The members as the last round has found them, this node first.
+  fileprivate var polled: [Member] { node.polledStatus(of: node.stamp, at: now).members }
+}
+
+extension [Effect] {
+  fileprivate var pinged: [Address] { sent(.ping).map(\.to) }
+  fileprivate var rounds: [UInt64] { compactMap { if case .publishStatus(let round) = $0 { round } else { nil } } }
+}

@@ -1,0 +1,43 @@
+// Alarms on the wire: which datagrams have them, and what their bits mean.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct AlarmSetTests {
+  private static let alarms = AlarmSet(kinds: [.noQuorum])
+
+  private func ack(to peer: Peer, _ fixture: inout NodeFixture) throws -> Sent {
+    try #require(fixture.receive(.ping(target: Peer(0).address), from: peer, nonce: 1).sent(.ack).first)
+  }
+
+  @Test func `each bit keeps its meaning, and an unknown one has a number`() {
+    let names = [
+      "disk_failed", "no_quorum", "no_seat", "address_unreachable", "send_refused", "cut_off", "seed_incompatible",
+      "cannot_force", "watch_failing", "secrets_refused", "certificate_expiring", "key_change_unfinished", "alarm_31",
+    ]
+    #expect(AlarmSet(rawValue: 0x8000_0FFF).names == names)
+    for kind in Alarm.Kind.allCases { #expect(AlarmSet(kinds: [kind]).names == [kind.rawValue]) }
+  }
+
+  @Test func `only acks have alarms, in four bytes, and in none while there is no alarm`() throws {
+    var fixture = NodeFixture.crowded(2)
+    #expect(fixture.handle(.alarmsChanged(Self.alarms)).isEmpty)
+    let raised = try ack(to: Peer(1), &fixture)
+    let others = fixture.pass(.seconds(1)).sent
+    #expect(!others.isEmpty && others.allSatisfy { $0.message.alarms?.isEmpty == true })
+    _ = fixture.handle(.alarmsChanged([]))
+    let ended = try ack(to: Peer(1), &fixture)
+    #expect(raised.message.alarms == Self.alarms && raised.message.inWords.hasSuffix("; alarms: no_quorum"))
+    #expect(ended.message.alarms?.isEmpty == true && ended.size == raised.size - 4)
+  }
+
+  @Test func `an unverified peer is not told which alarms there are`() throws {
+    var fixture = NodeFixture.crowded(2)
+    let stranger = Peer(9)
+    let before = try ack(to: stranger, &fixture)
+    _ = fixture.handle(.alarmsChanged(Self.alarms))
+    let after = try ack(to: stranger, &fixture)
+    #expect(before.message.alarms?.isEmpty == true && after.message.alarms == nil && after.size == before.size)
+  }
+}

@@ -1,0 +1,85 @@
+// Which facts make which alarm, and its words.
+
+import Foundation
+import Testing
+
+@testable import Unum
+@testable import UnumCore
+
+@Suite struct AlarmFormatterTests {
+  private let address = Address(ipv4: 0x0A00_0001, port: 7946)
+
+  /// The faults of a healthy node after this change.
+  private func faults(
+    size: Int? = nil, source: AdvertisedAddress.Source = .bound, keys: KeyRing<ClusterKey>? = nil,
+    _ change: (inout HealthSnapshot) -> Void = { _ in }
+  ) -> [Alarm] {
+    var configuration = TestNode.configuration()
+    configuration.size = size
+    var health = HealthSnapshot(readiness: .ready(.first), isCutOff: false, activeCount: 1, latest: .initial)
+    change(&health)
+    return AlarmFormatter(configuration: configuration, advertised: AdvertisedAddress(address: address, source: source))
+      .faults(in: health, keys: keys)
+  }
+
+  private func expect(_ faults: [Alarm], _ kind: Alarm.Kind, says words: String, at: SourceLocation = #_sourceLocation)
+  {
+    #expect(faults.map(\.kind) == [kind], sourceLocation: at)
+    #expect(faults.map { "\($0.headline). \($0.remedy)" }.joined().contains(words), sourceLocation: at)
+  }
+
+  private func consensus(_ problem: ConsensusProblem?) -> ConsensusStatus {
+    ConsensusStatus(
+      voters: [VoterStatus(name: "n2", state: .away)], duplicated: [], problem: problem, ballot: 1, round: 1,
+      outcomes: OutcomeCounts())
+  }
+
+  @Test func `the disk and the voters say what is wrong with them`() {
+    #expect(faults { $0.consensus = consensus(nil) }.isEmpty)
+    expect(faults { $0.diskFailure = "no room" }, .diskFailed, says: "the disk failed (no room)")
+    expect(faults { $0.consensus = consensus(.noMajority) }, .noQuorum, says: "no quorum (n2 is away)")
+    expect(faults { $0.consensus = consensus(.disksLost) }, .noQuorum, says: "Stop the writers")
+    expect(faults { $0.consensus = consensus(.noSeat) }, .noSeat, says: "has a new disk")
+  }
+
+  @Test func `a cut-off node says what it lacks`() {
+    expect(faults { $0.isCutOff = true }, .cutOff, says: "no other member is active")
+    expect(faults(size: 5) { ($0.isCutOff, $0.activeCount) = (true, 2) }, .cutOff, says: "2 of 5 members are active")
+    expect(faults { ($0.isCutOff, $0.consensus) = (true, consensus(nil)) }, .cutOff, says: "no majority of the voters")
+  }
+
+  @Test func `the advice about an address depends on the complaint, and on where the address came from`() {
+    let unreachable = AddressComplaint(why: .unreachable, by: address)
+    let bound = faults { $0.addressComplaint = unreachable }
+    expect(bound, .addressUnreachable, says: "cannot reach this node at its advertised address 10.0.0.1:7946")
+    expect(bound, .addressUnreachable, says: "leads to the node; see the setting advertise")
+    expect(faults(source: .configured) { $0.addressComplaint = unreachable }, .addressUnreachable, says: "--dport 7946")
+    let taken = faults { $0.addressComplaint = AddressComplaint(why: .taken, by: address) }
+    expect(taken, .addressUnreachable, says: "find another process")
+  }
+
+  @Test func `a node says whether it waits for an incompatible seed`() {
+    let peer = IncompatiblePeer(.otherKey, address)
+    expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "goes on without it. Change a key")
+    let held = faults { ($0.incompatiblePeer, $0.readiness) = (peer, .heldBack(peer)) }
+    expect(held, .seedIncompatible, says: "waits for a member")
+  }
+
+  @Test func `a node says until when it cannot force a write`() {
+    expect(faults { $0.forceObstacle = .beforeRelease }, .cannotForce, says: "clock is set")
+    let ahead = faults {
+      $0.forceObstacle = .stampAhead(milliseconds: 5_000)
+      $0.latest = Stamp(generation: 2_000_000_000_123, value: 1)
+    }
+    expect(ahead, .cannotForce, says: "until 2033-05-18T03:33:20")
+  }
+
+  @Test func `a change of keys is finished when one key is required`() throws {
+    let (one, two) = (try EncryptionFixtures.key(1), try EncryptionFixtures.key(2))
+    #expect(faults(keys: KeyRing([one])).isEmpty)
+    expect(faults(keys: KeyRing([one, two])), .keyChangeUnfinished, says: "key \(one.id) and key \(two.id)")
+    for mode in [EncryptionMode.accept, .prefer] {
+      expect(faults(keys: KeyRing([one], mode: mode)), .keyChangeUnfinished, says: "and plain datagrams")
+    }
+  }
+}
