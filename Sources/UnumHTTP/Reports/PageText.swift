@@ -19,8 +19,9 @@ enum PageText {
       "warning": escaped(overview.warning ?? ""), "value": overview.stamp.map { String($0.value) } ?? "?",
       "generation": overview.stamp.map { String($0.generation) } ?? "?",
       "countdown": MembersText.timer(status.stamp, status.timeLeft),
-      "copies": MembersText.convergence(overview), "voters": escaped(MembersText.voters(status)),
-      "members": status.members.map(row).joined(),
+      "copies": escaped(MembersText.convergence(overview)), "voters": escaped(MembersText.voters(status)),
+      "alarms": overview.alarms.map(alarmItem).joined(),
+      "members": status.members.sorted { rank($0) < rank($1) }.map(row).joined(),
       "lines": lines.reversed().map(item).joined(),
     ])
   }
@@ -74,13 +75,23 @@ enum PageText {
       .joined()
   }
 
+  private static func alarmItem(_ alarm: Alarm) -> String {
+    "<li><b>\(escaped(alarm.headline))</b><p>\(escaped(alarm.remedy)).</p>"
+  }
+
+  /// Members in trouble come first. Nobody was asked for this page, so an unheard member is not in trouble.
+  private static func rank(_ member: Member) -> Int {
+    member.status == .suspect || member.status == .dead || member.convergence == .behind ? 0 : 1
+  }
+
   private static func row(_ member: Member) -> String {
     func cell(_ text: String?, _ name: String = "") -> String { "<td class=\"\(name)\">\(escaped(text ?? "–"))" }
     let status = member.status.rawValue
     let name = UntrustedText.visible(member.name) + (member.role.map { " (\($0.rawValue))" } ?? "")
     return "<tr>" + cell(name) + cell("\(member.address)", "more") + cell(status, status)
       + cell(member.version ?? "unknown", "more")
-      + cell(member.stamp.map { String($0.value) }) + cell(member.stamp.map { String($0.generation) }, "more")
+      + cell(member.presentStamp.map { String($0.value) })
+      + cell(member.presentStamp.map { String($0.generation) }, "more")
       + cell(member.roundTrip.map { "\($0.inMilliseconds) ms" }, "more")
       + cell(member.isSelf ? "this node" : member.convergence?.rawValue)
   }

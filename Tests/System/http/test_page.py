@@ -14,11 +14,13 @@ from selenium.webdriver.common.keys import Keys
 
 from unum_harness.certificates import tls_options
 from unum_harness.commands import run, tool
+from unum_harness.project import PROGRAM
 from unum_harness.tools.browser import Browser
 from unum_harness.waiting import meanwhile, until
 
 TOKEN = "0123456789abcdefghijkl"
 BEARER = f"Authorization: Bearer {TOKEN}"
+PHONE = {"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": True}
 
 
 @pytest.fixture
@@ -70,7 +72,7 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
     pages, addresses = local
     victim = start("--cluster", "local", "--size", "5", "--join", addresses[0], name="victim")
     first, last = browse(pages[0]), browse(pages[4])
-    until(lambda: "6 of 6 active members" in last["copies"].text)
+    until(lambda: "6 of 6 hold it" in last["copies"].text)
     # By keyboard alone: the first stop is the field.
     first.switch_to.active_element.send_keys(Keys.TAB)
     first.switch_to.active_element.send_keys("-12", Keys.ENTER)
@@ -80,7 +82,7 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
 
     victim.kill()
     until(lambda: last.all("td.dead") and "its port refuses connections" in last["tape"].text)
-    until(lambda: "5 of 5 active members" in last["copies"].text)
+    until(lambda: "5 of 5 hold it; dead: victim" in last["copies"].text)
     until(lambda: "–" not in last["datagrams"].text + last["unanswered"].text)
     first["new"].send_keys("99999999999999999999", Keys.ENTER)
     until(lambda: "is not" in first["receipt"].text)
@@ -109,7 +111,7 @@ def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start
 
 def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_has_a_readable_history(start, browse, tmp_path):
     node = start("--cluster", "shop").writable()
-    page = browse(node.url, setDeviceMetricsOverride={"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": True})
+    page = browse(node.url, setDeviceMetricsOverride=PHONE)
     for name, text in ("for", "1h30m"), ("then", "-2"), ("new", "1" + Keys.ENTER):
         page[name].send_keys(text)
     until(lambda: page.title == "shop: 1 · Unum" and page["new"].get_attribute("value") == "")
@@ -126,6 +128,11 @@ def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_
     page.all("#value")[0].screenshot(str(tmp_path / "value.png"))
 
 
+def rows(page):
+    """The name, status, value and copy that the user sees of each member."""
+    return page.each("#rows tr", "[...it.querySelectorAll('td:not(.more)')].map(cell => cell.innerText)")
+
+
 def see(page, words, picture):
     """Waits until the page's state begins with these words. Only "Live" may look well."""
     until(lambda: page["link"].text.startswith(words))
@@ -134,7 +141,7 @@ def see(page, words, picture):
 
 
 @pytest.mark.parametrize("size", [["--size", "4"], []], ids=["with a size", "without"])
-def test_the_page_is_live_only_with_a_majority_and_only_the_dead_are_red(start, browse, tmp_path, size):
+def test_the_page_is_live_only_while_all_hold_the_value_and_lists_the_dead_first(start, browse, tmp_path, size):
     node = start(*size, name="node10")
     others = [start(*size, "--join", node.address, name=name) for name in ("Node9", "web", "node2")]
     page = browse(node.writable().url)
@@ -146,12 +153,73 @@ def test_the_page_is_live_only_with_a_majority_and_only_the_dead_are_red(start, 
     see(page, "Live", tmp_path / "healthy.png")
     others[0].kill()
     until(lambda: page.colours() == ["green", "red", "green", "green"])
-    see(page, "Live", tmp_path / "dead.png")
+    see(page, "Not healthy: 3 of 4 hold it; dead: Node9" if size else "Live", tmp_path / "dead.png")
+    assert rows(page)[0] == ["Node9", "dead", "–", "–"]
     others[1].kill()
-    see(page, "No majority: 2 of 4 members are active", tmp_path / "minority.png")
-    others[2].kill()
-    see(page, "Cut off", tmp_path / "alone.png")
-    assert "Cut off" in node.ask("GET /", "Accept: text/html").text.partition("<main>")[0]
+    if not size:
+        others[2].kill()
+    until(lambda: "Alarm cut_off on" in page["alarms"].text and "This node: " in page["alarms"].text)
+    see(page, "Not healthy", tmp_path / "cut-off.png")
+    assert "Alarm cut_off" in node.ask("GET /", "Accept: text/html").text.partition("<main>")[0]
+
+
+def test_another_members_alarm_is_at_the_top_of_a_phone_until_it_ends(start, browse, tmp_path):
+    new, old = (run([PROGRAM, "keygen"]).strip() for _ in range(2))
+    node = start(name="a", keys=new)
+    other = start("--join", node.address, name="web<i>.frankfurt.example.com", keys=f"{new}\n{old}\n", wrapper=["setsid"])
+    page = browse(node.writable().url, setDeviceMetricsOverride=PHONE)
+    until(lambda: page["alarms"].text.startswith(f"Alarm key_change_unfinished on {other.name}\nWhen all members use the new key"))
+    until(lambda: page.colours() == ["green", "red"])
+    see(page, "Not healthy", tmp_path / "alarm.png")
+    assert page["alarms"].location["y"] < page["value"].location["y"]
+    node.ask(f"POST /set/{-2**63}")
+    until(lambda: rows(page)[0] == [f"{other.name}\nkey_change_unfinished", "alive", str(-2**63), "current"])
+    assert max(page.each("#rows td.copy", "it.offsetHeight")) < 30, "a value is broken across lines"
+    assert page.each("html, #members .wide", "it.scrollWidth - it.clientWidth") == [0, 0]
+    other.reload("keys", new)
+    see(page, "Live", tmp_path / "mended.png")
+    assert not page["alarms"].is_displayed()
+
+
+# Holds back each request for /status in `held`, until the test lets it pass or fail.
+HOLD_STATUS = """
+  window.held = [];
+  const send = fetch;
+  fetch = async (path, options) => {
+    if (path === "/status") await new Promise((pass, fail) => held.push({ pass, fail }));
+    return send(path, { ...options, signal: null });
+  };"""
+
+
+def test_the_page_asks_for_one_status_at_a_time_and_shows_no_copy_that_it_has_not_confirmed(start, browse, tmp_path):
+    node = start(name="a")
+    start("--join", node.address, name="b")
+    page = browse(node.writable().url)
+    until(lambda: page.colours() == ["green"] * 2)
+    page.execute_script(HOLD_STATUS)
+    for value in "1", "2", "3":
+        node.ask(f"POST /set/{value}")
+        until(lambda: page["number"].text == value and page.colours() == ["grey"] * 2)
+    assert rows(page)[1] == ["b", "alive", "", ""] and until(lambda: page.execute_script("return held.length")) == 1
+    page.execute_script("held.pop().pass()")
+    until(lambda: rows(page)[1] == ["b", "alive", "3", "current"] and page.execute_script("return held.length"))
+    page.execute_script("held.pop().fail()")
+    see(page, "No status", tmp_path / "no-status.png")
+    until(lambda: page.colours() == ["grey"] * 2)
+
+
+def test_a_hidden_page_follows_the_value_and_asks_for_no_status(start, browse):
+    node = start().writable()
+    page = browse(node.url)
+    until(lambda: page.colours() == ["green"])
+    page.minimize_window()
+    until(lambda: page.execute_script("return document.hidden"))
+    page.execute_script(HOLD_STATUS)
+    node.ask("POST /set/1?for=1s&then=2")
+    until(lambda: page.title == "unum: 2 · Unum")
+    assert page.execute_script("return held.length") == 0
+    page.maximize_window()
+    until(lambda: page.execute_script("return held.length"))
 
 
 def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp_path):
@@ -166,6 +234,7 @@ def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp
     page.save_screenshot(tmp_path / "suspect.png")
     node.process.pause()
     see(page, "No connection since", tmp_path / "unreachable.png")
+    until(lambda: "green" not in page.colours())
 
 
 def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(loopback, start, browse, tmp_path):
@@ -177,9 +246,10 @@ def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(loopback, start
     see(page, "Live", tmp_path / "voters.png")
     others[0].kill()
     until(lambda: page["voters"].get_attribute("class") == "bad")
-    see(page, "Live", tmp_path / "voter-away.png")
+    see(page, "Not healthy", tmp_path / "voter-away.png")
     others[1].kill()
-    see(page, "Writes fail: the voters have no quorum", tmp_path / "no-quorum.png")
+    until(lambda: "Alarm no_quorum on a" in page["alarms"].text)
+    see(page, "Not healthy", tmp_path / "no-quorum.png")
 
 
 def test_the_script_makes_the_picture_of_the_readme(tmp_path):
@@ -214,7 +284,7 @@ def test_the_page_fits_a_phone_and_is_dark_in_the_dark(local, browse):
     phone = browse(
         local[0][0], setDeviceMetricsOverride={"width": 390, "height": 844, "deviceScaleFactor": 2, "mobile": True},
         setEmulatedMedia={"features": [{"name": "prefers-color-scheme", "value": "dark"}]})
-    until(lambda: "5 of 5 active members" in phone["copies"].text)
+    until(lambda: "5 of 5 hold it" in phone["copies"].text)
     assert phone.execute_script("return document.documentElement.scrollWidth") <= 390
     assert phone.execute_script("return getComputedStyle(document.body).backgroundColor") == "rgb(20, 25, 30)"
 
@@ -230,7 +300,7 @@ def test_the_page_says_when_its_node_is_gone_and_is_live_again_when_it_returns(n
     for _ in range(2):
         until(lambda: page["link"].text == "Live" and page["number"].text == "42" and not page.all("body.stale"))
         node.stop()
-        until(lambda: "this page is out of date" in page["link"].text and page.all("body.stale"))
+        until(lambda: "this page is out of date" in page["link"].text and page.all("body.stale") and page.colours() == ["grey"])
         node.start()
 
 

@@ -1,5 +1,6 @@
 "use strict";
-// Keeps the page up to date. It asks only the node that it came from, so all that it shows is what this node knows.
+// Keeps the page up to date. It asks only the node that it came from. /members answers at once with what that node knows;
+// /status has the count, the copies and the alarms, and takes longer because the node asks its members.
 
 const byId = id => document.getElementById(id);
 /** An application may have mounted the routes under a prefix. */
@@ -11,8 +12,9 @@ const milliseconds = time => time == null ? "–" : `${time < 10 ? time.toFixed(
 /** A node sends a heartbeat at least every 4 s. After two missed ones it is hung or unreachable. */
 const longestSilence = 9000;
 
-/** The last answer of /members, the stamp that the page shows, and since when. */
-let view = null, shown = "", changed = 0;
+/** The last answers of /members and /status, and the stamp that the page shows. */
+let view = null, report = null, shown = "";
+
 /** Asks the node. If it wants a token, the user enters one, which is kept until the tab is closed. */
 async function ask(path, options = {}) {
   const token = sessionStorage.getItem("token");
@@ -38,7 +40,6 @@ function useToken(event) {
 
 /** The greatest stamp that this page has seen. A write sends it as seen=, so it is ordered after what the user saw. */
 let seen = null;
-let timer = 0;
 
 // The value
 
@@ -79,7 +80,7 @@ function showValue(stamp) {
   if (isNewer(stamp, seen)) seen = stamp;
   if (shown === stampText(stamp)) return;
   shown = stampText(stamp);
-  changed = performance.now();
+  showConfirmed();
   byId("number").textContent = stamp.text;
   byId("number").classList.toggle("long", stamp.text.length > 7);
   showTitle();
@@ -91,6 +92,7 @@ function showTitle() { document.title = `${byId("cluster").textContent}: ${byId(
 /** The node has started anew, and waits for the cluster's value. */
 function showNoValue() {
   shown = "";
+  showConfirmed();
   showCountdown({});
   byId("number").textContent = "?";
 }
@@ -165,10 +167,12 @@ function roundTrips() {
 /** The class that gives a member its colour. */
 function appearance(member) {
   if (member.status !== "alive") return member.status;
+  if (member.alarms.length) return "alarmed";
   return member.self || member.convergence === "current" ? "holds" : "lacks";
 }
 
 const shapes = {
+  alarmed: "M0-1.1L1.1 0L0 1.1L-1.1 0Z",
   alive: "M-1 0a1 1 0 1 0 2 0a1 1 0 1 0-2 0", suspect: "M0-1.1L1.1.9H-1.1Z", dead: "M-.8-.8L.8.8M.8-.8L-.8.8",
   replaced: "M-.8-.8L.8.8M.8-.8L-.8.8", left: "M-.6 0a.6.6 0 1 0 1.2 0a.6.6 0 1 0-1.2 0",
 };
@@ -181,7 +185,7 @@ function drawn(name, attributes) {
 }
 
 function drawRing(members) {
-  const size = Math.min(13, 250 / Math.max(members.length, 1));
+  const size = Math.min(13, 190 / Math.max(members.length, 1));
   const isNamed = members.length <= 16;
   members.forEach((member, index) => {
     let node = nodes.get(member.address);
@@ -194,35 +198,58 @@ function drawRing(members) {
     }
     const angle = index / members.length * 2 * Math.PI - Math.PI / 2;
     node.group.setAttribute("transform", `translate(${80 * Math.cos(angle)} ${80 * Math.sin(angle)})`);
-    node.shape.setAttribute("d", shapes[member.status] || shapes.alive);
+    node.shape.setAttribute("d", shapes[appearance(member)] || shapes.alive);
     node.shape.setAttribute("transform", `scale(${size})`);
     node.shape.setAttribute("stroke-width", (isActive(member) ? 1 : 2) / size);
     node.shape.setAttribute("class", appearance(member));
     node.halo.setAttribute("r", member.self ? size + 3 : 0);
     node.text.setAttribute("y", size + 9);
     node.text.textContent = isNamed ? member.name.slice(0, 12) : "";
-    node.title.textContent = `${member.name}, ${member.status}, ${member.text ?? "value unknown"}`;
+    node.title.textContent = [member.name, member.status, ...member.alarms].join(", ");
   });
   const listed = new Set(members.map(member => member.address));
   for (const [address, node] of nodes) if (!listed.has(address)) { node.group.remove(); nodes.delete(address); }
   byId("ring").replaceChildren(...members.map(member => nodes.get(member.address).group));
 }
 
-function cell(text, name) {
-  const element = document.createElement("td");
-  element.textContent = text ?? "–";
+function textElement(tag, text, name) {
+  const element = document.createElement(tag);
+  element.textContent = text;
   if (name) element.className = name;
   return element;
 }
 
+function cell(text, name) { return textElement("td", text ?? "–", name); }
+
 function row(member) {
   const element = document.createElement("tr");
+  const name = cell(member.name + (member.role ? ` (${member.role})` : ""));
+  name.append(...member.alarms.map(alarm => textElement("small", alarm)));
   element.append(
-    cell(member.name + (member.role ? ` (${member.role})` : "")), cell(member.address, "more"),
-    cell(member.status, member.status), cell(member.version ?? "unknown", "more"),
-    cell(member.text), cell(member.generation, "more"), cell(milliseconds(member.rtt_ms), "more"),
-    cell(member.self ? "this node" : member.convergence));
+    name, cell(member.address, "more"), cell(member.status, member.status), cell(member.version ?? "unknown", "more"),
+    cell(member.text, "copy"), cell(member.generation, "more copy"), cell(milliseconds(member.rtt_ms), "more"),
+    cell(member.self ? "this node" : member.convergence, `copy ${member.convergence ?? ""}`));
   return element;
+}
+
+/** A member with the copy and the alarms that /status has found. Only a member that has answered has a value. */
+function withReply(member, reply) {
+  const isHeard = isActive(member) && reply && isActive(reply) && reply.convergence !== "unheard";
+  if (isHeard) return { alarms: [], ...reply, status: member.status };
+  return { ...member, text: null, generation: null, alarms: [], convergence: isActive(member) ? "unheard" : null };
+}
+
+/** Members with alarms come first, then others in trouble. Those that left or were replaced come last. */
+function rank(member) {
+  return { alarmed: 0, suspect: 1, lacks: 1, dead: 2, holds: 3 }[appearance(member)] ?? 4;
+}
+
+function showMembers() {
+  if (!view) return;
+  const replies = new Map(report?.members.map(member => [member.address, member]));
+  const members = view.members.map(member => withReply(member, replies.get(member.address)));
+  drawRing(members);
+  byId("rows").replaceChildren(...members.sort((a, b) => rank(a) - rank(b)).map(row));
 }
 
 /** A node may come back without voters, at the same address. */
@@ -240,16 +267,8 @@ function show(answer) {
   if (answer.stamp) showValue(answer.stamp); else showNoValue();
   showTitle();
   view = answer;
-  if (isConnected) showLink(answer.warning ?? "Live", answer.warning ? "warning" : "live");
   showWriter();
-  const { current, behind, unheard } = answer.convergence, others = current + behind + unheard;
-  const text = !answer.stamp ? "This node does not know the value yet" : others ? `${current + 1} of ${others + 1} active members hold ${answer.stamp.text}`
-    : "No other active member is known";
-  // No time is shown: we learn the members' values from their pings, seconds after the values arrived.
-  byId("copies").textContent = `${text}.`;
-  byId("ring").setAttribute("aria-label", text);
-  drawRing(answer.members);
-  byId("rows").replaceChildren(...answer.members.map(row));
+  showMembers();
   const trips = roundTrips();
   byId("trips").textContent = trips.length
     ? `${milliseconds(trips[trips.length >> 1])}, ${milliseconds(trips[trips.length - 1])}` : "–";
@@ -259,22 +278,111 @@ function show(answer) {
   byId("writes").textContent = `${numbers.format(answer.sets)}; ${range}`;
 }
 
-async function refresh() {
-  clearTimeout(timer);
-  try {
-    const answer = await ask("/members", { signal: AbortSignal.timeout(longestSilence) });
-    if (answer.ok) show(await answer.json());
-  } catch { /* watch() reports a lost connection. */ }
-  clearTimeout(timer);
-  timer = setTimeout(refresh, pause());
+// The status
+
+/** How many members an alarm names, as in `unum status`. The table has all of them. */
+const mostNames = 5;
+/** False from when the page may have missed something until the next answer of /status. */
+let isFresh = false;
+
+/** Nothing is green, and no copy is shown, unless the last status is fresh and about the value on the page. */
+function showConfirmed() {
+  const isConfirmed = isFresh && report.stamp && stampText(report.stamp) === shown;
+  document.body.classList.toggle("unconfirmed", !isConfirmed);
 }
 
-/** The polling interval: short while a value spreads, otherwise long and in proportion to the number of members. */
-function pause() {
-  if (document.hidden) return 5000;
-  const size = view ? view.members.length : 1;
-  const isSpreading = view && view.convergence.behind + view.convergence.unheard > 0 && performance.now() - changed < 5000;
-  return isSpreading ? Math.max(60, size) : Math.max(1000, size * 5);
+function expireStatus() {
+  isFresh = false;
+  showConfirmed();
+}
+
+function alarmItem(alarm) {
+  const names = report.members.filter(member => member.alarms?.includes(alarm.name)).map(member => member.name);
+  const more = names.length > mostNames ? ` and ${names.length - mostNames} more` : "";
+  const element = document.createElement("li");
+  element.append(textElement("b", `Alarm ${alarm.name} on ${names.slice(0, mostNames).join(", ")}${more}`));
+  if (alarm.detail) element.append(textElement("p", `This node: ${alarm.detail}.`));
+  element.append(textElement("p", `${alarm.remedy}.`));
+  return element;
+}
+
+/** The same alarms are left alone, so that the user can select their text. */
+function showAlarms() {
+  const items = report.alarms.map(alarmItem);
+  if (items.map(item => item.textContent).join("") !== byId("alarms").textContent) byId("alarms").replaceChildren(...items);
+}
+
+/** What the page says in place of "Live"; null if all is well. */
+function trouble({ warning, healthy, count, summary, alarms }) {
+  if (warning || healthy) return warning ?? null;
+  if (!count || count.holding < count.all) return `Not healthy: ${summary}`;
+  return `Not healthy: ${alarms.length ? "see the alarms" : "a voter cannot vote"}`;
+}
+
+function showStatus(answer) {
+  report = answer;
+  isFresh = isConnected;
+  const { stamp, summary } = answer, problem = trouble(answer);
+  const count = (stamp ? `Value ${stamp.text}, generation ${stamp.generation}: ` : "") + `${summary}.`;
+  byId("copies").textContent = count;
+  byId("ring").setAttribute("aria-label", count);
+  if (isConnected) showLink(problem ?? "Live", problem ? "warning" : "live");
+  showAlarms();
+  showMembers();
+  showConfirmed();
+}
+
+// Polling
+
+const memberCount = () => view?.members.length ?? 1;
+const sleep = time => new Promise(resolve => setTimeout(resolve, time));
+
+/** The JSON at a path; null after a failure. A status may wait for two rounds of pings, each of 5 ms for a member. */
+async function load(path) {
+  try {
+    const answer = await ask(path, { signal: AbortSignal.timeout(longestSilence + memberCount() * 10) });
+    return answer.ok ? await answer.json() : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Returns a function that runs `update` now and then periodically: never twice at a time, and not in a hidden tab. */
+function poller(update) {
+  let timer = 0, isBusy = false, isWanted = false;
+  return async function poll() {
+    clearTimeout(timer);
+    isWanted = true;
+    if (isBusy || document.hidden) return;
+    isWanted = false;
+    isBusy = true;
+    await update().catch(reportError);
+    // A burst of changes shares one request.
+    await sleep(Math.max(60, memberCount()));
+    isBusy = false;
+    // Each status pings all members, so an idle page costs its node 100 pings a second at most.
+    timer = setTimeout(poll, isWanted ? 0 : Math.max(2000, memberCount() * 10));
+  };
+}
+
+const pollMembers = poller(async () => {
+  const answer = await load("/members");
+  if (answer) show(answer);
+});
+
+const pollStatus = poller(async () => {
+  const answer = await load("/status");
+  if (answer) {
+    showStatus(answer);
+    return measure();
+  }
+  expireStatus();
+  if (isConnected) showLink("No status from the node: the count and the alarms are out of date", "warning");
+});
+
+function refresh() {
+  pollMembers();
+  pollStatus();
 }
 
 // The log
@@ -340,26 +448,26 @@ async function refreshHistory() {
 
 const samples = [];
 
+/** Runs between two requests for the status, whose pings would count as lost while they are under way. */
 async function measure() {
-  if (!document.hidden) {
-    try {
-      const answer = await ask("/metrics"), text = answer.ok ? await answer.text() : "";
-      const sum = pattern => [...text.matchAll(pattern)].reduce((total, found) => total + Number(found[1]), 0);
-      if (text) samples.push({
-        time: performance.now(),
-        sent: sum(/^unum_datagrams_total\{.*"sent"\} (\d+)$/gm),
-        received: sum(/^unum_datagrams_total\{.*"received"\} (\d+)$/gm),
-        pings: sum(/^unum_datagrams_total\{kind="ping",direction="sent"\} (\d+)$/gm),
-        acks: sum(/^unum_datagrams_total\{kind="ack",direction="received"\} (\d+)$/gm),
-      });
-      if (samples.length) showRates();
-    } catch { /* watch() reports a lost connection. */ }
-  }
-  setTimeout(measure, 5000);
+  if (document.hidden || samples.length && performance.now() - samples.at(-1).time < 5000) return;
+  try {
+    const answer = await ask("/metrics", { signal: AbortSignal.timeout(longestSilence) });
+    const text = answer.ok ? await answer.text() : "";
+    const sum = pattern => [...text.matchAll(pattern)].reduce((total, found) => total + Number(found[1]), 0);
+    if (text) samples.push({
+      time: performance.now(),
+      sent: sum(/^unum_datagrams_total\{.*"sent"\} (\d+)$/gm),
+      received: sum(/^unum_datagrams_total\{.*"received"\} (\d+)$/gm),
+      pings: sum(/^unum_datagrams_total\{kind="ping",direction="sent"\} (\d+)$/gm),
+      acks: sum(/^unum_datagrams_total\{kind="ack",direction="received"\} (\d+)$/gm),
+    });
+    if (samples.length) showRates();
+  } catch { /* watch() reports a lost connection. */ }
 }
 
 function showRates() {
-  while (samples.length > 13) samples.shift();
+  while (samples.length > 2 && performance.now() - samples[0].time > 60000) samples.shift();
   const last = samples[samples.length - 1], before = samples[samples.length - 2];
   // A node that was started again counts from zero.
   if (!before || last.sent < before.sent) { samples.splice(0, samples.length - 1); return; }
@@ -379,7 +487,7 @@ function showLink(text, kind = "") {
   byId("link").className = kind;
 }
 
-/** Only the next answer of /members can tell whether the page is live. */
+/** Only the next answer of /status can tell whether the page is live. */
 function connected(isNow) {
   const page = document.body.classList;
   if (isNow) showLink("Connected");
@@ -417,6 +525,7 @@ async function watch() {
   } catch { /* The page says that it is out of date. */ }
   clearTimeout(deadline);
   isConnected = false;
+  expireStatus();
   if (isLocked) showLink("Waiting for a token");
   else connected(false);
   setTimeout(watch, 1000);
@@ -425,7 +534,7 @@ async function watch() {
 function take(event) {
   const [, name, data] = /^event: (.*)\ndata: (.*)$/m.exec(event) ?? [];
   if (name === "value") { showValue(JSON.parse(data)); refresh(); }
-  if (name === "member" || name === "state") { clearTimeout(timer); timer = setTimeout(refresh, 20); }
+  if (name === "member" || name === "state") refresh();
   if (name === "log") showLine(JSON.parse(data));
 }
 
@@ -435,6 +544,5 @@ byId("new").addEventListener("input", () => { basis = byId("new").value ? basis 
 byId("read").addEventListener("click", readLinearizable);
 byId("access").addEventListener("submit", useToken);
 byId("history").addEventListener("toggle", refreshHistory);
-document.addEventListener("visibilitychange", () => { if (!document.hidden) refresh(); });
+document.addEventListener("visibilitychange", () => { expireStatus(); refresh(); });
 watch();
-measure();
