@@ -157,7 +157,8 @@ def test_a_read_shows_a_new_state_at_once_although_the_value_is_the_same_and_dra
     until(lambda: node.ask("GET /get").fields["unum-state"] == "alone")
 
 
-def test_a_browser_gets_a_page_curl_a_text_and_a_tool_the_description(node):
+def test_a_browser_gets_a_page_curl_a_text_and_a_tool_the_description(start):
+    node = start(name="Node1").writable()
     node.ask("POST /set/-5")
     page, again = (node.ask("GET /", "Accept: text/html,*/*;q=0.8") for _ in range(2))
     assert page.fields["content-type"].startswith("text/html") and len(page.text) < 40_000
