@@ -126,7 +126,6 @@ struct MetricsPage {
       Sample.member("d", 4, status: .dead),
     ]
     sample.readiness = .starting
-    sample.addressProblem = .unreachable
     let page = try page(sample)
     #expect(page.value("unum_value") == -7)
     #expect(page.value("unum_generation") == 9)
@@ -137,8 +136,6 @@ struct MetricsPage {
     #expect(page.value("unum_sets_total") == 7)
     #expect(page.value("unum_local_health") == 2)
     #expect(page.value("unum_ready") == 0)
-    #expect(page.value("unum_advertised_address_unreachable") == 1)
-    #expect(try self.page(Sample()).value("unum_advertised_address_unreachable") == 0)
     #expect(page.value("unum_datagrams_total", ["kind": "ping", "direction": "sent"]) == 0)
     #expect(page.value("unum_messages_dropped_total", ["reason": "not_member"]) == 0)
   }

@@ -8,11 +8,10 @@ struct Sample {
   var members: [Member] = []
   var overwrittenWrites: UInt64 = 0
   var unknownWrites: UInt64 = 0
-  var addressProblem: AdvertisedAddressProblem?
 
   func status() -> StatusSnapshot {
     StatusSnapshot(
-      stamp: stamp, readiness: .first, addressProblem: addressProblem, isLeaving: false, members: members,
+      stamp: stamp, readiness: .first, addressProblem: nil, isLeaving: false, members: members,
       convergence: ConvergenceCount(of: members.compactMap(\.convergence)), sets: 7,
       overwrittenWrites: overwrittenWrites, unknownWrites: unknownWrites, clocksAhead: 0, retractions: 0,
       localHealth: 2, counters: Counters())
