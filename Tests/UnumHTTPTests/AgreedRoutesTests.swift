@@ -155,7 +155,7 @@ private struct TestServer {
     }
     #expect(try await one.ask("POST /add/1", json).has(503, #""reason":"not_bootstrapped""#))
     #expect(try await one.ask("GET /get").has(200, "42", tag: "0.42"))
-    #expect(try await one.ask("GET /metrics").has(200, "\nunum_consensus_failing 1\n"))
+    #expect(try await one.ask("GET /status").has(200, "is NOT healthy"))
     try await one.stop()
   }
 

@@ -52,6 +52,17 @@ enum MembersText {
   /// One line about the voters; empty without any.
   static func voters(_ status: StatusSnapshot) -> String { status.consensus.map { $0.summary + "\n" } ?? "" }
 
+  /// Why a ready node's value or writes are in doubt, where no alarm says so: the fault is only seconds old, or without
+  /// a size nobody can tell whether the dead members should run.
+  static func doubt(_ status: StatusSnapshot, size: Int?, alarms: [Alarm]) -> String? {
+    guard !alarms.contains(where: { [.cutOff, .noQuorum, .noSeat].contains($0.kind) }) else { return nil }
+    if let problem = status.consensus?.problem { return "Writes fail: \(problem.inWords)" }
+    if status.readiness == .alone { return "Cut off: too few members are active, so the value may be out of date" }
+    let count = ValueCount(of: status.members, size: nil)
+    guard size == nil, status.consensus == nil, count.dead.count >= count.all else { return nil }
+    return "Half or more of the members are dead; only a stated size can tell whether this node is cut off"
+  }
+
   /// A warning that the cluster has outgrown its size; nil if it has not.
   static func sizeWarning(_ status: StatusSnapshot, size: Int?) -> String? {
     let active = status.members.count(where: \.isActive)

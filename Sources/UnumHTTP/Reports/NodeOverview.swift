@@ -38,6 +38,6 @@ struct NodeOverview {
     return ClusterStatus(
       cluster: cluster, size: size, stamp: stamp, timeLeft: status.timeLeft, members: members, own: alarms,
       voters: status.consensus?.voters ?? [], proposer: status.consensus?.proposer, warning: warning,
-      isReady: status.readiness != nil)
+      isReady: status.readiness ?? .alone != .alone && status.consensus?.problem == nil)
   }
 }

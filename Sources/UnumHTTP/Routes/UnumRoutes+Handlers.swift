@@ -103,7 +103,8 @@ extension UnumRoutes {
     let size = node.configuration.size
     let own = [
       readiness.isReady
-        ? nil : node.configuration.message("Not ready: \(readiness.inWords)", about: readiness.settings),
+        ? MembersText.doubt(status, size: size, alarms: node.alarms)
+        : node.configuration.message("Not ready: \(readiness.inWords)", about: readiness.settings),
       MembersText.sizeWarning(status, size: size).map { node.configuration.message($0, about: [.size]) },
     ].compactMap(\.self)
     return own.isEmpty ? nil : own.joined(separator: ". ")

@@ -10,7 +10,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
 
   /// The cluster's name.
   public let cluster: String
-  /// Whether the asked node is ready, all hold the value, every voter can vote, and no member has an alarm.
+  /// Whether the asked node can write, all hold the value, every voter can vote, and no member has an alarm.
   public let isHealthy: Bool
   /// The stamp that the node held when it was asked; nil if it did not know the value.
   public let stamp: Stamp?
@@ -33,7 +33,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
 
   /// - Parameters:
   ///   - own: the alarms of the asked node. Those of the others are in `members`.
-  ///   - isReady: false while the asked node waits for the cluster's value, when it may list no member but itself.
+  ///   - isReady: whether the asked node is connected and can write. A fault may be too young to be an alarm.
   package init(
     cluster: String, size: Int?, stamp: Stamp?, timeLeft: Duration?, members: [Member], own: [Alarm],
     voters: [VoterStatus], proposer: String?, warning: String?, isReady: Bool = true

@@ -76,3 +76,13 @@ def test_health_shows_alarms_only_to_readers_and_keeps_its_status(start, tmp_pat
         assert done.returncode == status and "\nAlarm key_change_unfinished: this node accepts" in done.stdout
     for done in unum(line), unum(line, UNUM_TOKEN_FILE="/missing"), unum(line, UNUM_TOKEN_FILE=file, UNUM_ADDR="elsewhere"):
         assert (done.returncode, done.stdout.count("\n"), done.stderr) == (status, 1, "")
+
+
+def test_a_node_that_has_lost_all_others_is_unhealthy_before_its_alarm(start):
+    node = start()
+    other = start("--join", node.address)
+    until(lambda: len(node.alive()) == 2)
+    other.kill()
+    until(lambda: len(node.alive()) == 1)
+    text = node.ask("GET /status").text
+    assert "NOT healthy" in text and "the value may be out of date" in text
