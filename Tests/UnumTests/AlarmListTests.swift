@@ -44,6 +44,14 @@ import UnumCore
     #expect(logged == [0, 5, 10] && list.raised.map(\.detail) == ["12"])
   }
 
+  @Test func `an alarm that flaps does not flood the log`() {
+    var list = AlarmList()
+    let logged = (0...9 as ClosedRange<Int64>).filter {
+      !list.update($0 % 2 == 0 ? [Alarm(.watchFailing, "facts")] : [], at: at($0 * 1000)).isEmpty
+    }
+    #expect(logged == [0, 1, 6, 7])
+  }
+
   @Test func `another member sees an alarm begin and end`() async throws {
     let (one, two) = try await TestNode.pair()
     let fault = NIOLockedValueBox<Alarm?>(nil)

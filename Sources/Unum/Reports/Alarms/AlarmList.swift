@@ -5,16 +5,18 @@ import UnumCore
 
 struct AlarmList {
   private struct Entry {
-    var fault: Alarm
-    let since: Instant
-    /// The alarm as the log has it, and when that line was written; nil while the fault is too young.
-    var logged: (alarm: Alarm, time: Instant)?
+    /// When the present fault began.
+    var since: Instant?
+    var raised: Alarm?
+    /// The alarm as the log has it. It lags behind while lines are limited.
+    var logged: Alarm?
+    var quietUntil = Instant(microseconds: 0)
   }
 
   private var entries: [Alarm.Kind: Entry] = [:]
 
   /// The alarms, in the order of their kinds.
-  var raised: [Alarm] { Alarm.Kind.allCases.compactMap { entries[$0]?.logged == nil ? nil : entries[$0]?.fault } }
+  var raised: [Alarm] { Alarm.Kind.allCases.compactMap { entries[$0]?.raised } }
 
   /// Takes all present faults, and returns the lines for the log.
   mutating func update(_ faults: [Alarm], at now: Instant) -> [LogLine] {
@@ -23,21 +25,21 @@ struct AlarmList {
   }
 
   private mutating func update(_ kind: Alarm.Kind, to fault: Alarm?, at now: Instant) -> LogLine? {
-    guard let fault else {
-      guard entries.removeValue(forKey: kind)?.logged != nil else { return nil }
+    var entry = entries[kind] ?? Entry()
+    defer { entries[kind] = fault == nil && entry.quietUntil <= now ? nil : entry }
+    entry.since = fault == nil ? nil : entry.since ?? now
+    entry.raised = entry.since.flatMap { $0 + kind.delay <= now ? fault : nil }
+    guard entry.raised != entry.logged, entry.raised == nil || entry.quietUntil <= now else { return nil }
+    entry.logged = entry.raised
+    guard let alarm = entry.raised else {
       // A warning, or a log that shows only warnings would never show the end.
       return LogLine(.warning, "Alarm \(kind.rawValue) has ended").event("alarm_ended", ["alarm": kind.rawValue])
     }
-    var entry = entries[kind] ?? Entry(fault: fault, since: now)
-    defer { entries[kind] = entry }
-    entry.fault = fault
-    let due = entry.logged.map { $0.time + AlarmList.logSpacing } ?? entry.since + kind.delay
-    guard entry.logged?.alarm != fault, due <= now else { return nil }
-    entry.logged = (fault, now)
-    return LogLine(kind.level, "\(fault.headline). \(fault.remedy)").event("alarm_raised", ["alarm": kind.rawValue])
+    entry.quietUntil = now + AlarmList.logSpacing
+    return LogLine(kind.level, "\(alarm.headline). \(alarm.remedy)").event("alarm_raised", ["alarm": kind.rawValue])
   }
 
-  /// The least time between two lines about an alarm whose facts keep changing: as often as the member log's lines.
+  /// The least time between two lines that raise one kind, if it flaps or its facts change: that of the member log.
   private static let logSpacing: Duration = .seconds(5)
 }
 
