@@ -236,6 +236,7 @@ package struct Node: Equatable, Sendable {
     case .arrived(let member):
       lifecycle.memberArrived(member, context, into: &outbox)
       gossip.membersChanged(byArrival: true, context)
+      replica.poller.memberArrived(member)
       replica.copies.memberJoined(member, context)
       summaries.changed(member)
     case .gone(let member, let isDead):

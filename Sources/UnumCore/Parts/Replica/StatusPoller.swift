@@ -24,7 +24,7 @@ struct StatusPoller: Equatable, Sendable {
   private struct Round: Equatable, Sendable {
     let stamp: Stamp
     let until: Instant
-    /// The members that were active at the start, in address order.
+    /// The members to ask, in address order.
     var entries: [Entry]
     /// The next entry of this pass.
     var cursor = 0
@@ -44,13 +44,21 @@ struct StatusPoller: Equatable, Sendable {
   private(set) var deadline = Instant.distantFuture
   private var nextPassAt = Instant.distantFuture
 
-  /// A member's reply in the last finished round; nil if it was silent, or became active after the round began.
+  /// A member's reply in the last finished round; nil if it was silent, or became active later.
   func reply(of member: Address) -> Reply? { result.index(of: member).flatMap { result[$0].reply } }
 
   /// Lets a client share the present round if that asks for this stamp, and otherwise the next one.
   mutating func request(for stamp: Stamp, at now: Instant) {
     wanted = max(wanted, finished + (round?.stamp ?? stamp == stamp ? 1 : 2))
     if round == nil { deadline = now }
+  }
+
+  /// Adds a newcomer to the present round, or a fleet with steady joins would never have a complete status.
+  mutating func memberArrived(_ address: Address) {
+    guard let entries = round?.entries, entries.index(of: address) == nil else { return }
+    let index = BinarySearch.first(below: entries.count) { entries[$0].address > address }
+    round?.entries.insert(Entry(address: address), at: index)
+    if let cursor = round?.cursor, index < cursor { round?.cursor += 1 }
   }
 
   /// Takes a member's ack. A member that has yet to verify us may withhold its stamp or its alarms, and is asked again.

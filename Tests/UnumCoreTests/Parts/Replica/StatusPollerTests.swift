@@ -97,12 +97,12 @@ import Testing
     #expect(fixture.pass(.milliseconds(10)).rounds == [1] && fixture.polled[2].convergence == nil)
   }
 
-  @Test func `a member that joins during a round is unheard, because its alarms are unknown`() {
+  @Test func `a member that joins during a round is asked too`() {
     var fixture = Self.quiet(1)
     _ = fixture.handle(.statusRequested)
     fixture.join([Peer(2)])
-    fixture.pass(.milliseconds(10))
-    #expect(fixture.member(Peer(2))?.convergence == .current && fixture.polled[2].convergence == .unheard)
+    #expect(fixture.pass(.milliseconds(300)).rounds == [1])
+    #expect(fixture.polled[2].convergence == .current)
   }
 
   @Test func `a member that withholds its alarms is asked again`() {
