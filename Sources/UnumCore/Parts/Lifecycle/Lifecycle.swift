@@ -37,7 +37,8 @@ struct Lifecycle: Equatable, Sendable {
 
   /// A seed that this node cannot understand, or else the member that holds it back.
   func incompatiblePeer(_ context: Context) -> IncompatiblePeer? {
-    let seed = foreignSeeds.first { context.time < $0.until && !context.isActive($0.peer.node) }?.peer
+    let seed = foreignSeeds.filter { context.time < $0.until }.map(\.peer)
+      .first { book.isSeed($0.node) && !context.isActive($0.node) }
     return if seed == nil, case .heldBack(let peer) = readiness { peer } else { seed }
   }
 
