@@ -67,13 +67,16 @@ extension Alarm.Kind {
     case .noSeat: "Start a majority of the other voters, and stop any second node with this voter's name"
     case .addressUnreachable: "Let UDP through to the advertised address, or advertise one that leads to the node"
     case .sendRefused: "Check the machine's firewall and routes, and the address that the node binds"
-    case .cutOff: "Start the missing nodes, or let UDP pass to them. If they are gone for good, state a lower size"
+    case .cutOff: "Start the missing nodes, and check the seeds and UDP. If they are gone for good, state the new size"
     case .seedIncompatible: "Give both nodes the same cluster name, voters and keys, or remove that seed"
-    case .cannotForce: "Correct the clocks of all nodes. Writes stay plain until the clock has passed the generation"
-    case .watchFailing: "Read the log of that watch, and mend its command or its file"
+    case .cannotForce:
+      "Correct the clocks of all nodes. Writes stay plain until the time that the node's own status names"
+    case .watchFailing:
+      "Mend the command or the file of that watch. Its node's own status names it, and its log says why"
     case .secretsRefused: "Mend the file; the node's log says what is wrong with it"
     case .certificateExpiring: "Renew the certificate's files, which the node takes without a restart"
-    case .keyChangeUnfinished: "When all members use the new key, leave only that key in each key file"
+    case .keyChangeUnfinished:
+      "When all members use the new key, leave only that key in each key file, and require encryption"
     }
   }
 }

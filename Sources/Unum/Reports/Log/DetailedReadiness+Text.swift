@@ -83,7 +83,8 @@ extension IncompatiblePeer {
       "Change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. "
         + "make it the first, 3. remove the old one"
     case .version: "Run releases that speak the same version on both nodes, or remove that seed"
-    case .cluster, .heldBack: nil
+    case .heldBack: "Read that member's log, which names the seed"
+    case .cluster: nil
     }
   }
 }

@@ -243,7 +243,7 @@ extension LogFormatter {
   static func onlyCopyLost(_ write: Stamp) -> LogLine {
     LogLine(
       .warning,
-      "This node stops while it is cut off, and may have the only copy of \(write.inWords): no disk and no other "
+      "This node stops, and may have the only copy of \(write.inWords): no disk and no other "
         + "member was seen to hold that write. Write it again on a node that is connected"
     ).event("write_unreplicated", write)
   }
