@@ -105,7 +105,7 @@ import UnumCore
       ),
       (.ready(.synchronised), .init(.info, "Ready: this node shares the value with other members")),
       (.ready(.first), .init(.info, "Ready: this is the first node")),
-      (.ready(.alone), .init(.warning, "Ready, alone: too few members are active; still trying to reach the others")),
+      (.ready(.alone), .init(.notice, "Ready, alone: too few members are active; still trying to reach the others")),
       (
         .stalled(.milliseconds(1240)),
         .init(.warning, "This process did not run for 1.2 s; no member is suspected because of it")

@@ -122,7 +122,7 @@ package struct LogFormatter: Sendable {
     switch readiness {
     case .synchronised: LogLine(.info, "Ready: this node shares the value with other members")
     case .first: LogLine(.info, "Ready: this is the first node")
-    case .alone: LogLine(.warning, "Ready, alone: too few members are active; still trying to reach the others")
+    case .alone: LogLine(.notice, "Ready, alone: too few members are active; still trying to reach the others")
     }
   }
 
