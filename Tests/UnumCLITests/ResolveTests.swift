@@ -210,9 +210,9 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
 
   @Test(arguments: [
     ("log-level", "loud"), ("log-level", ""), ("log-format", "xml"), ("report-interval", "-1"),
-    ("report-interval", "0.5"),
-    ("report-interval", "86401"), ("report-interval", "5s"), ("report-interval", "9223372036854775808"),
-    ("alone", "maybe"), ("alone", ""), ("drain", "-1"), ("drain", "1m"), ("connections-per-client", "0"),
+    ("report-interval", "0,5"),
+    ("report-interval", "86401"), ("report-interval", "5x"), ("report-interval", "9223372036854775808"),
+    ("alone", "maybe"), ("alone", ""), ("drain", "-1"), ("drain", "2d"), ("connections-per-client", "0"),
     ("connections-per-client", "6%"), ("watchers", "0"), ("allowed-host", "unum.example:8080"),
     ("initial", "1.5"), ("initial", "9223372036854775808"), ("allowed-origin", "*"), ("allowed-origin", "a.example"),
     ("allowed-origin", "https://a.example/"), ("allowed-origin", "https://*.example"),
@@ -248,6 +248,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   }
 
   @Test func reportsMayBeTurnedOff() throws {
+    #expect(try agent(["report-interval": "1.5m"]).settings.reportInterval == .seconds(90))
     #expect(try agent(["report-interval": "0"]).settings.reportInterval == .zero)
   }
 

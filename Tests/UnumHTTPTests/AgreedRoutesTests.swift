@@ -59,10 +59,10 @@ private struct TestServer {
     #expect(try await one.ask("POST /add/1", "Idempotency-Key: k", json).has(400, #""idempotency_key""#))
     #expect(try await one.ask("POST /set/1", #"If-Match: "0.42", "1.5""#).has(400, "one ETag"))
     #expect(try await one.ask("POST /set/1", #"If-Match: "0.42""#, #"If-Match: "1.5""#).has(400, "one ETag"))
-    #expect(try await one.ask("GET /get?linearizable=yes").has(400, "true, false or empty"))
-    #expect(try await one.ask("POST /add/1?timeout=121s").has(400, "at most 120 s"))
-    #expect(try await one.ask("POST /set/1?wait=all&timeout=0").has(400, "above 0"))
-    #expect(try await one.ask("GET /get?linearizable&timeout=soon").has(400, "at most 120 s"))
+    #expect(try await one.ask("GET /get?linearizable=maybe").has(400, "true, false or empty"))
+    #expect(try await one.ask("POST /add/1?timeout=121s").has(400, "from 1ms to 2m"))
+    #expect(try await one.ask("POST /set/1?wait=all&timeout=0").has(400, "from 1ms to 2m"))
+    #expect(try await one.ask("GET /get?linearizable&timeout=soon").has(400, "from 1ms to 2m"))
     #expect(try await one.ask("GET /get?timeout=1s").has(400, "only with linearizable"))
     let failed = try await one.ask("POST /set/1", #"If-Match: "0.1""#, json)
     #expect(failed.has(412, #""condition_failed""#, tag: "0.42") && failed.body.contains(#""value":42"#))
@@ -102,7 +102,7 @@ private struct TestServer {
   }
 
   @Test(arguments: [
-    "set/1?for=999ms", "set/1?for=2592000001ms", "set/1?for=", "set/1?for=1.5h", "set/1?then=0", "set/1?for=1h&then=x",
+    "set/1?for=999ms", "set/1?for=2592000001ms", "set/1?for=", "set/1?for=1,5h", "set/1?then=0", "set/1?for=1h&then=x",
     "set/bit-3/on?for=1h", "set/bit-64/on", "set/bit-03/on", "set/bit-3/1", "add/1?for=1h", "notify/1/9?for=1h",
     "notify/1/9?then=0", "notify/1/9?for=0&then=0",
   ])

@@ -18,8 +18,8 @@ struct OptionValue {
 
   /// The most characters of a value that a message shows, so that the line fits a screen.
   private static let shownLength = 80
-  /// The limit on options in seconds: a day. Nobody wants log lines less often than that, or waits longer for a stop.
-  private static let maximumSeconds = 86_400
+  /// The times of a node's options. Nobody wants log lines less often than daily, or waits longer for a stop.
+  private static let upToADay = Duration.zero...Duration.seconds(86_400)
   /// The limit on options in megabytes, far above any real need.
   private static let maximumMegabytes = 4096
 
@@ -31,6 +31,9 @@ struct OptionValue {
     isHidden =
       mayBeSecret && text.utf8.count >= AccessTokens.minimumLength && !looksLikePath && !SecretRedactor.isName(text)
   }
+
+  /// The value of a flag that takes no secret.
+  init(_ text: String, of flag: String) { self.init(text, from: .flag(flag), mayBeSecret: false) }
 
   /// The option as given, for messages: `--bind 10.0.0.300` or `BIND_ADDR=10.0.0.300`.
   var description: String {
@@ -131,8 +134,8 @@ struct OptionValue {
   }
 
   func isYes() throws(ConfigurationError) -> Bool {
-    enum YesOrNo: String, CaseIterable { case yes, no }
-    return try choice(of: YesOrNo.self) == .yes
+    guard let isOn = Bool(switchText: text) else { throw error("neither on nor off", remedy: "give yes or no") }
+    return isOn
   }
 
   /// Parses the initial stamp: a value, which gets generation 0, or with voters also `<generation>.<value>`.
@@ -151,25 +154,21 @@ struct OptionValue {
     return stamp
   }
 
-  /// Parses a count of at least one.
-  func count() throws(ConfigurationError) -> Int {
-    guard let count = Int(text), count > 0 else {
-      throw error("not a number above 0", remedy: "give a whole number, 1 or more")
+  func count(in range: ClosedRange<Int> = 1...Int.max) throws(ConfigurationError) -> Int {
+    guard let count = Int(countText: text, in: range) else {
+      let end = range.upperBound == .max ? "up" : "to \(range.upperBound)"
+      throw error("not a possible number", remedy: "give a whole number from \(range.lowerBound) \(end)")
     }
     return count
   }
 
-  func seconds() throws(ConfigurationError) -> Duration {
-    .seconds(try number(of: "seconds", OptionValue.maximumSeconds))
+  func time(in range: ClosedRange<Duration> = OptionValue.upToADay) throws(ConfigurationError) -> Duration {
+    guard let time = Duration(text: text, in: range) else {
+      throw error("not \(range.inWords)", remedy: "give one such as 1500ms, 30s or 1.5m")
+    }
+    return time
   }
 
   /// Parses megabytes of 2^20 bytes, and returns bytes.
-  func megabytes() throws(ConfigurationError) -> Int { try number(of: "MB", OptionValue.maximumMegabytes) << 20 }
-
-  private func number(of unit: String, _ most: Int) throws(ConfigurationError) -> Int {
-    guard let number = Int(text), (0...most).contains(number) else {
-      throw error("not a number of \(unit)", remedy: "give a whole number from 0 to \(most)")
-    }
-    return number
-  }
+  func megabytes() throws(ConfigurationError) -> Int { try count(in: 0...OptionValue.maximumMegabytes) << 20 }
 }

@@ -144,18 +144,18 @@ extension Setting {
       help: "Clients that may wait for changes at once; each takes 10 KB."
     ) { $0.server.routes.watchers = try $1.count() },
     Setting(
-      "drain", .text("seconds"), variable: "DRAIN_SECONDS", default: "0",
-      help: "Seconds to keep serving after a signal, while /readyz already says 503."
-    ) { $0.server.drainTime = try $1.seconds() },
+      "drain", .text("time"), variable: "DRAIN_SECONDS", default: "0",
+      help: "Time to keep serving after a signal, while /readyz already says 503."
+    ) { $0.server.drainTime = try $1.time() },
   ]
 
   static let diagnostics: [Setting] = [
     logLevel,
     logFormat,
     Setting(
-      "report-interval", .text("seconds"), variable: "REPORT_INTERVAL", default: "5",
-      help: "Seconds between log lines of members and state; 0 means never."
-    ) { $0.node.reportInterval = try $1.seconds() },
+      "report-interval", .text("time"), variable: "REPORT_INTERVAL", default: "5",
+      help: "Time between log lines of members and state; 0 means never."
+    ) { $0.node.reportInterval = try $1.time() },
     Setting(
       "trace-from", .choice("clients", of: TraceAccess.self), variable: "TRACE_FROM", default: "loopback",
       help: "Who may ask for /trace: loopback (this machine) or any."

@@ -7,7 +7,6 @@ import Logging
 import NIOPosix
 import Unum
 import UnumClient
-import UnumHTTP
 import UnumText
 
 /// The options of `get`, `set`, `add`, `watch` and `members`.
@@ -171,40 +170,5 @@ extension StoreError {
       "for another name": "use a host from its subjectAltName, or give the node a certificate that has this one",
     ]
     return "\(self); \(remedies.first { description.contains($0.key) }?.value ?? "name others, or set UNUM_ADDR")"
-  }
-}
-
-extension DurationText {
-  /// Parses a duration option. As in the HTTP API, a bare number means seconds.
-  static func time(_ flag: String, _ text: String, atMost longest: Duration) throws(ConfigurationError) -> Duration {
-    guard let time = time(!text.contains(where: \.isLetter) ? text + "s" : text, atMost: longest) else {
-      throw ConfigurationError(
-        given: "\(flag) \(text)", problem: "not a time of at most \(DurationText.seconds(longest))",
-        remedy: "give one such as 500ms or 30s")
-    }
-    return time
-  }
-
-  /// Parses the duration of a timed write.
-  static func timeOfTimer(_ flag: String, _ text: String) throws(ConfigurationError) -> Duration {
-    let range = Stamp.Timer.durations
-    guard let time = try? time(flag, text, atMost: range.upperBound), range.contains(time) else {
-      throw ConfigurationError(
-        given: "\(flag) \(text)", problem: "not a time from 1 s to 30 days",
-        remedy: "give one such as 10s, 30m, 2h or 7d"
-      )
-    }
-    return time
-  }
-
-  /// Parses the `--timeout` of an operation that waits only for the voters.
-  static func timeForVoters(_ text: String) throws(ConfigurationError) -> Duration {
-    let time = try time("--timeout", text, atMost: WaitTime.longestForVoters)
-    guard time >= .milliseconds(1) else {
-      throw ConfigurationError(
-        given: "--timeout \(text)", problem: "no voter can answer in that time", remedy: "give one such as 500ms or 30s"
-      )
-    }
-    return time
   }
 }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Unum
 
 /// Ways to print a value as its 64 bits, in two's complement. `unum set` reads the first two.
 enum BitNotation: EnumerableFlag {
@@ -14,7 +15,7 @@ enum BitNotation: EnumerableFlag {
 
   /// Parses the value of `--bit`.
   static func number(ofBit text: String) throws(ConfigurationError) -> Int {
-    guard let number = Int(text), (0..<Int64.bitWidth).contains(number) else {
+    guard let number = Int(countText: text), number < Int64.bitWidth else {
       throw ConfigurationError(given: "--bit \(text)", problem: "not a bit", remedy: "give a number from 0 to 63")
     }
     return number

@@ -7,6 +7,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import SystemPackage
 import UnixSignals
+import Unum
 
 final class Supervisor: Sendable {
   enum Phase: Equatable {
@@ -92,7 +93,7 @@ final class Supervisor: Sendable {
     } else {
       let killed = run.description
       run.killAll()
-      Terminal.printError("killed \(killed), still running \(DurationText.seconds(Self.grace)) after SIGTERM")
+      Terminal.printError("killed \(killed), still running \(Self.grace.inWords) after SIGTERM")
     }
     // A process may outlast SIGKILL, as in a write to a slow disk. The lock must not be released before it is gone.
     while !(await empties(run, within: Self.grace)), run.watchdog != nil {}

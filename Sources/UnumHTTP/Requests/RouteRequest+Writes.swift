@@ -30,7 +30,7 @@ extension RouteRequest {
     guard hasVoters || route == .set && fields["if-match"] == nil else { throw RouteError(.noVoters) }
     var write = Write(try change(), ifCurrent: try condition())
     write.timeout = try timeout(hasVoters: hasVoters)
-    write.copies = try copies()
+    write.copies = try parameter("wait", is: "majority, all or a number of members") { CopyGoal(text: $0) }
     write.isForced = try isOn("force")
     return write
   }
@@ -74,10 +74,7 @@ extension RouteRequest {
 
   /// Parses `for=` and `then=`. The second needs the first.
   private func timer() throws(RouteError) -> (duration: Duration?, then: Int64?) {
-    let duration = try parameter("for", is: "a time from 1s to 30d in whole ms, s, m, h and d, as in 1h30m") { text in
-      let allowed = Stamp.Timer.durations
-      return WaitTime.parse(text, longest: allowed.upperBound).flatMap { allowed.contains($0) ? $0 : nil }
-    }
+    let duration = try time("for", in: Stamp.Timer.durations)
     let then = try parameter("then", is: RouteRequest.valueForms) { Int64(valueText: $0) }
     guard duration != nil || then == nil else {
       throw .badRequest("Nothing was done: then= needs for=, the time after which it follows, as in for=30m&then=0.")
@@ -122,14 +119,6 @@ extension RouteRequest {
     return stamp
   }
 
-  /// How many members must hold a write before it is answered; nil for none.
-  private func copies() throws(RouteError) -> CopyGoal? {
-    try parameter("wait", is: "majority, all or a number of members") { text -> CopyGoal? in
-      text == "majority"
-        ? .majority : text == "all" ? .all : Int(text).flatMap { $0 > 0 && text.first != "+" ? .count($0) : nil }
-    }
-  }
-
   func notify() throws(RouteError) -> Notify {
     guard arguments.count == 2 else {
       throw .badRequest("A notify is /notify/<value>/<generation>?notifier=<name>, with exactly these two numbers.")
@@ -160,8 +149,9 @@ extension RouteRequest {
 
   /// How long the node may wait for the voters and then for copies; nil if the client does not say.
   func timeout(hasVoters: Bool) throws(RouteError) -> Duration? {
-    guard let time = try time("timeout", longest: hasVoters ? Settings.longestConsensusTimeout : WaitTime.longest)
-    else { return nil }
+    guard let time = try time("timeout", in: hasVoters ? WaitTime.forVoters : WaitTime.withoutVoters) else {
+      return nil
+    }
     guard try isLinearizable() || isWrite else {
       throw .badRequest(
         "Nothing was done: a read takes timeout= only with linearizable. To wait for a change, give after= and wait=.")
@@ -175,8 +165,4 @@ extension RouteRequest {
   }
 
   func isLinearizable() throws(RouteError) -> Bool { try isOn("linearizable") }
-
-  func isOn(_ name: String) throws(RouteError) -> Bool {
-    try parameter(name, is: "true, false or empty") { $0.isEmpty ? true : Bool($0) } ?? false
-  }
 }

@@ -120,10 +120,13 @@ final class RouteRequest: Sendable {
     try parameter(name, is: "<generation>.<value>, as in the ETag of an answer") { Stamp(text: $0) }
   }
 
-  func time(_ name: String, longest: Duration = WaitTime.longest) throws(RouteError) -> Duration? {
-    try parameter(name, is: "a whole number of s, ms or m, at most \(longest.inWords), as in 30s or 1500ms") {
-      WaitTime.parse($0, longest: longest)
-    }
+  func time(_ name: String, in range: ClosedRange<Duration>) throws(RouteError) -> Duration? {
+    try parameter(name, is: "\(range.inWords), as in 1500ms, 30s or 1.5m") { Duration(text: $0, in: range) }
+  }
+
+  /// Parses a switch. Its name alone turns it on.
+  func isOn(_ name: String) throws(RouteError) -> Bool {
+    try parameter(name, is: "true, false or empty") { $0.isEmpty ? true : Bool(switchText: $0) } ?? false
   }
 
   func quoted(_ text: String) -> String { "\"\(UntrustedText.visible(text))\"" }

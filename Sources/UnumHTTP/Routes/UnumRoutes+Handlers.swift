@@ -208,7 +208,7 @@ extension UnumRoutes {
     // Most reads need none of the steps below, whose closures would double their allocations.
     if request.target.parameters.isEmpty, let stamp = node.knownStamp { return try read(stamp, for: request) }
     let after = try request.stamp("after")
-    let wait = try request.time("wait")
+    let wait = try request.time("wait", in: WaitTime.withoutVoters)
     guard after != nil || wait == nil else {
       throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
     }
@@ -252,8 +252,8 @@ extension UnumRoutes {
   private func check(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     let isExpected = try request.expectation()
     let status = try request.parameter("else", is: "a status from 400 to 499, or 503") { text in
-      UInt16(text).flatMap {
-        (400..<500).contains($0) || $0 == 503 ? HTTPResponse.Status(code: Int($0), reasonPhrase: "Check Failed") : nil
+      Int(countText: text).flatMap {
+        (400..<500).contains($0) || $0 == 503 ? HTTPResponse.Status(code: $0, reasonPhrase: "Check Failed") : nil
       }
     }
     return try withStamp { stamp throws(RouteError) in
@@ -303,15 +303,16 @@ extension UnumRoutes {
   private func watch(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     var topics = ChangeKinds.value
     for (name, topic) in [("state", ChangeKinds.readiness), ("members", .members), ("log", .log)]
-    where request[name] != nil {
+    where try request.isOn(name) {
       topics.insert(topic)
     }
-    if request["flags"] != nil { topics.insert(.readiness) }
+    let isForFlags = try request.isOn("flags")
+    if isForFlags { topics.insert(.readiness) }
     let after = try request.stamp("after")
     // A browser that reconnects repeats the target unchanged, and says in this field how far it got. A flag provider
     // shows whatever this node holds, so it must hear of each change even if the cluster has started over.
-    let last = request["flags"] != nil ? nil : request.fields["last-event-id"].flatMap { Stamp(text: $0) }
-    let position = StreamPosition(topics: topics, isForFlags: request["flags"] != nil, seen: last ?? after)
+    let last = isForFlags ? nil : request.fields["last-event-id"].flatMap { Stamp(text: $0) }
+    let position = StreamPosition(topics: topics, isForFlags: isForFlags, seen: last ?? after)
     return try catchUp(for: request) { [self] _ throws(RouteError) in
       var response = RouteResponse(type: EventStream.mediaType)
       response.fields.add(clusterField)
@@ -340,8 +341,7 @@ extension UnumRoutes {
         about: [.showsTraces])
     }
     // A minute is what people mean by "just now".
-    let last = try request.time("last", longest: WaitTime.longestTrace) ?? .seconds(60)
-    guard last > .zero else { throw .badRequest("last= is a time above 0, as in 60s.") }
+    let last = try request.time("last", in: WaitTime.ofTrace) ?? .seconds(60)
     do {
       let trace = try node.trace(last: last, about: request["about"])
       return .ready(TraceText.response(trace, about: request["about"], request.format))

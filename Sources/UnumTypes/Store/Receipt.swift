@@ -9,6 +9,13 @@
   /// This many members. For 1 or less, the node itself is enough.
   case count(Int)
 
+  /// Parses `?wait=` or `--wait`.
+  package init?(text: String) {
+    let named = [CopyGoal.majority, .all].first { $0.text == text }
+    guard let goal = named ?? Int(countText: text, in: 1...Int.max).map(CopyGoal.count) else { return nil }
+    self = goal
+  }
+
   /// The goal as it is written in `?wait=`.
   package var text: String {
     switch self {

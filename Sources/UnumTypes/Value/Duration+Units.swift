@@ -1,6 +1,11 @@
 // Durations in the units that the protocol, JSON and people use.
 
 extension Duration {
+  /// The units that people read and write, the largest first.
+  static let units: [(name: String, milliseconds: UInt32)] = [
+    ("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1),
+  ]
+
   /// The whole microseconds in this duration, rounded towards zero.
   @inlinable package var microseconds: Int64 {
     // Nearly all durations are below nine seconds and fit. This saves two 128-bit divisions, a tenth of all work.
@@ -26,9 +31,8 @@ extension Duration {
 
   /// A timer's duration as people give it: in the largest unit that divides it, as in `30m` or `1500ms`.
   package var inLargestUnit: String {
-    let units: [(name: String, size: UInt32)] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)]
-    let unit = units.first { wholeMilliseconds.isMultiple(of: $0.size) } ?? ("ms", 1)
-    return "\(wholeMilliseconds / unit.size)\(unit.name)"
+    let unit = Self.units.first { wholeMilliseconds.isMultiple(of: $0.milliseconds) } ?? ("ms", 1)
+    return "\(wholeMilliseconds / unit.milliseconds)\(unit.name)"
   }
 
   /// What is left of a timer, rounded up to seconds, as in `1h 29m 5s`.

@@ -18,7 +18,7 @@ TWICE = "given more than once; give it only once"
     *((line, "") for line in (
         "serve --http x", "--name", "--join ''", "--name 'two\nlines' --bind 'x\ny'", "local --nodes 0", "local --nodes 101",
         "local --nodes many", "local --http-port 65536", "local --log-format xml",
-        "set x", "set", "get 'a b'", "set 5 --wait most", "trace --last soon")),
+        "set x", "set", "get 'a b'", "set 5 --wait most", "set 5 --wait=-3", "set 5 --wait 0", "trace --last soon")),
     *(("--port 8080", ours) for ours in ("--http :<port>", "--bind :<port>", "--join <host>")),
     ("serve --seeds a", "--join <host[:port],…>"), ("--cluster-addr a", "--join <host[:port],…>"), ("local --port 1", "--http-port <port>"),
     ("--jion a", "Did you mean '--join'? (see unum help serve)"), ("--loglevel info", "Did you mean '--log-level'?"),
@@ -27,10 +27,10 @@ TWICE = "given more than once; give it only once"
     ("set -5 --wait all --wait 1", TWICE), ("watch --json --json", TWICE), ("health --http=:1 --http=:2", TWICE),
     ("--join none --join a", "none together with hosts"), ("--notify=a,None", "none together with hosts"),
     ("--join a --join ''", "names no host"), ("--allowed-host a:1 --allowed-host b", "is not a host name alone"),
-    ("trace --last 1h", "--last 1h: not a time of at most 600 s; "), ("set 5 --wait all --timeout 1h", "not a time of at most 300 s; "),
+    ("trace --last 1h", "--last 1h: not a time from 1ms to 10m; "), ("set 5 --wait all --timeout 1h", "not a time from 0 to 5m; "),
     ("watch --bit 64", "--bit 64: not a bit; give a number from 0 to 63"), ("watch --bit=-1", "not a bit"),
     ("add x", "as in unum add 5"), ("set 5 --if 5", "--if 5: not a stamp"), ("get --etag --json", "--etag or --json"),
-    ("add 1 --etag --json", "--etag or --json"), ("add 1 --timeout 3m", "at most 120 s"), ("set 1 --timeout 0", "--timeout 0: "),
+    ("add 1 --etag --json", "--etag or --json"), ("add 1 --timeout 3m", "from 1ms to 2m"), ("set 1 --timeout 0", "--timeout 0: "),
     ("get --timeout 1s", "add --linearizable"), ("health 127.0.0.1", "only for --voter"), ("--name a --voters a,b,c", "--data"),
     ("local --voters a,b,c", "give 1, 3 or 5"), ("local --voters 2", "give 1, 3 or 5"), ("local --voters 3 --voters 1", TWICE),
     ("local --nodes 2 --voters 3", "more voters than nodes"), ("--name a --voters a,b,a", "--voters")])

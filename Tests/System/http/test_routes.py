@@ -31,6 +31,19 @@ def test_a_notify_is_merged_and_the_greater_of_two_values_in_a_generation_wins(s
     until(lambda: re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()) and f"Notifier: {'é' * 32} client=" in node.log())
 
 
+def test_a_time_may_have_a_fraction(start):
+    assert start().writable().ask("POST /set/1?for=1.5h&then=0").stamp == "2.1.5400000.0"
+
+
+def test_a_stream_leaves_out_what_is_switched_off(start):
+    node = start().writable()
+    stream = node.watch("?members=false&log=no&state=0&flags=off")
+    start("--join", node.address)
+    until(lambda: len(node.members()) == 2)
+    node.stop()
+    assert {event["event"] for event in stream} == {"value"}
+
+
 ERRORS = {
     (400, "bad_request"): [
         *(f"POST /set/{value}" for value in ["abc", LARGEST + 1, "1.5", "5/6", "%35%00", "%D9%A3"]),
@@ -41,6 +54,7 @@ ERRORS = {
             "7", "7/3/4", "x/3", "7/x", "7/-1", f"7/{2**64}", f"{LARGEST + 1}/3", "7/3?wait=all", "7/3?lineage=0",
             "7/3?lineage=" + "g" * 32]),
         *(f"GET /get?{query}" for query in ["after=x", "after=1.1&wait=x", "after=1.1&wait=301s", "wait=1s", "format=xml"]),
+        *(f"GET /watch?{switch}=maybe" for switch in ["members", "log", "state", "flags"]),
         "GET /watch?after=x", "GET /watch?seen=x", "GET /trace?last=x", "GET /trace?last=11m"],
     (400, "unknown_parameter"): [
         "GET /get?sen=1.5", "POST /set/5?wiat=all", "POST /set/5?after=1.1",

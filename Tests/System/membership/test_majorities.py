@@ -57,7 +57,7 @@ def test_a_forced_switch_stays_thrown_although_a_host_that_was_cut_off_wrote_mor
 def test_force_may_be_spelled_out_or_turned_off(start):
     node = start().writable()
     assert node.ask("POST /set/1?force=false").stamp == "2.1"
-    assert node.ask("POST /set/1?force=no").status == 400
+    assert node.ask("POST /set/1?force=maybe").status == 400
     before = time.time()
     assert int(node.ask("POST /set/1?force=true").stamp.split(".")[0]) >= int(before * 1000)
 

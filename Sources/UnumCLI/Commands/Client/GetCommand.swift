@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import UnumClient
+import UnumHTTP
 
 struct GetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -27,7 +28,7 @@ struct GetCommand: AsyncParsableCommand {
       throw ConfigurationError(
         given: "--timeout \(timeout)", problem: "a plain read waits for nobody", remedy: "add --linearizable")
     }
-    let time = try timeout.map(DurationText.timeForVoters)
+    let time = try timeout.map { try OptionValue($0, of: "--timeout").time(in: WaitTime.forVoters) }
     try await options.withClient(addresses) { client in
       let reading =
         try await linearizable ? client.readLinearizableWithTimeLeft(timeout: time) : client.readWithTimeLeft()

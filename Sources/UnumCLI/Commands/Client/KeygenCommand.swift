@@ -24,7 +24,7 @@ struct KeygenCommand: ParsableCommand {
 
   func run() throws {
     if let directory {
-      let secrets = try SecretsDirectory(OptionValue(directory, from: .flag("keygen"), mayBeSecret: false))
+      let secrets = try SecretsDirectory(OptionValue(directory, of: "keygen"))
       try Self.fill(secrets)
       try Terminal.answer(Self.nextSteps(with: secrets))
     } else {

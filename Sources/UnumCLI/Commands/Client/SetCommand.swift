@@ -53,7 +53,7 @@ struct SetOptions: ParsableArguments {
     if let bit { return try change(ofBit: bit, to: word) }
     let value = try WriteOptions.value(word, asIn: "unum set 5")
     guard let duration else { return .set(value) }
-    let time = try DurationText.timeOfTimer("--for", duration)
+    let time = try OptionValue(duration, of: "--for").time(in: Stamp.Timer.durations)
     guard let then else { return .setTimed(value, for: time, then: nil) }
     guard let next = Int64(valueText: then) else {
       throw ConfigurationError(given: "--then \(then)", problem: "not a value", remedy: "give a 64-bit integer")

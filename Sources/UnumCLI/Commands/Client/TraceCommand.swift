@@ -23,7 +23,7 @@ struct TraceCommand: AsyncParsableCommand {
   @OptionGroup var trust: TrustOptions
 
   func run() async throws {
-    let time = try DurationText.time("--last", last, atMost: WaitTime.longestTrace)
+    let time = try OptionValue(last, of: "--last").time(in: WaitTime.ofTrace)
     try await ClusterClient.run(addresses, trust: trust) { client in
       for try await line in try await client.trace(last: time, about: about, as: json ? .json : .text) {
         guard try Terminal.answer(line) else { return }

@@ -54,7 +54,7 @@ struct WriteOptions: ParsableArguments {
   private func stamp() throws(ConfigurationError) -> Stamp? {
     guard let condition else { return nil }
     guard let stamp = Stamp(text: condition) else {
-      throw OptionValue(condition, from: .flag("--if"), mayBeSecret: false)
+      throw OptionValue(condition, of: "--if")
         .error("not a stamp", remedy: "give <generation>.<value>, as unum get --etag prints it")
     }
     return stamp
@@ -62,7 +62,7 @@ struct WriteOptions: ParsableArguments {
 
   private func goal() throws(ConfigurationError) -> CopyGoal? {
     guard let wait else { return nil }
-    guard let goal = ["majority": CopyGoal.majority, "all": .all][wait] ?? Int(wait).map(CopyGoal.count) else {
+    guard let goal = CopyGoal(text: wait) else {
       throw ConfigurationError(given: "--wait \(wait)", problem: "not understood", remedy: "give majority, all or 3")
     }
     return goal
@@ -71,8 +71,7 @@ struct WriteOptions: ParsableArguments {
   /// Parses `--timeout`. The node checks it again, because only the node knows whether there are voters.
   private func time() throws(ConfigurationError) -> Duration? {
     guard let timeout else { return nil }
-    return try wait == nil
-      ? DurationText.timeForVoters(timeout) : DurationText.time("--timeout", timeout, atMost: WaitTime.longest)
+    return try OptionValue(timeout, of: "--timeout").time(in: wait == nil ? WaitTime.forVoters : WaitTime.withoutVoters)
   }
 
   /// Sends the write, and returns the line to print.

@@ -91,7 +91,7 @@ final class Lease: Sendable {
     repeat {
       count += 1
       if count == 3 {
-        report("writes take too long for a lock of \(DurationText.seconds(duration)); raise --for; still trying")
+        report("writes take too long for a lock of \(duration.inWords); raise --for; still trying")
       }
       stamp = try await claim(value, on: stamp, every: round, outlastsRefusals: false) { timeout }
     } while isTooLateToStart
@@ -137,7 +137,7 @@ final class Lease: Sendable {
   var causeOfLoss: String {
     state.withLockedValue { state in
       if let pause = state.pause {
-        let seconds = DurationText.seconds(.milliseconds(Int(pause / .milliseconds(1))))
+        let seconds = Duration.milliseconds(Int(pause / .milliseconds(1))).inWords
         return "this machine slept, or this process was stopped, for \(seconds)"
       }
       return state.other.map { "the value has become \($0.value)" }
@@ -164,7 +164,7 @@ final class Lease: Sendable {
     }
     if let verdict { return verdict.sent == nil && !verdict.hasOtherCopies ? verdict.stamp : nil }
     let failure = rest > .zero ? "could not keep the lock for --at-least" : "could not release the lock"
-    if taken != nil { report("\(failure); its timer of \(DurationText.seconds(duration)) will free it") }
+    if taken != nil { report("\(failure); its timer of \(duration.inWords) will free it") }
     return nil
   }
 

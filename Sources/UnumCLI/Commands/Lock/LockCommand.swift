@@ -60,8 +60,9 @@ struct LockCommand: AsyncParsableCommand {
     guard let command = ExternalCommand.after(Self.beginsCommand) else {
       throw ConfigurationError(given: "lock", problem: "names no command", remedy: "give one after --")
     }
-    let (duration, limit) = (try leaseDuration(), try waitLimit())
-    let least = try atLeast.map { try DurationText.timeOfTimer("--at-least", $0) } ?? .zero
+    let duration = try OptionValue(self.duration, of: "--for").time(in: Stamp.Timer.durations.lowerBound...Self.longest)
+    let limit = try waitLimit()
+    let least = try atLeast.map { try OptionValue($0, of: "--at-least").time(in: Stamp.Timer.durations) } ?? .zero
     try trust.requireOneCluster(given: addresses)
     try await ClusterClient.run(addresses, trust: trust) { client in
       let lease = Lease(for: duration, in: client) { Terminal.printError($0) }
@@ -75,20 +76,9 @@ struct LockCommand: AsyncParsableCommand {
     }
   }
 
-  private func leaseDuration() throws(ConfigurationError) -> Duration {
-    guard let time = try? DurationText.time("--for", duration, atMost: Self.longest),
-      Stamp.Timer(duration: time, then: 0)?.duration == time
-    else {
-      throw ConfigurationError(
-        given: "--for \(duration)", problem: "not a time from 1 s to 1 h, in whole milliseconds",
-        remedy: "give one such as 10s; the lock is renewed for as long as the command runs")
-    }
-    return time
-  }
-
   private func waitLimit() throws(ConfigurationError) -> Duration? {
     guard let timeout else { return noWait ? Self.answerLimit : nil }
-    let time = try DurationText.time("--timeout", timeout, atMost: Self.longest)
+    let time = try OptionValue(timeout, of: "--timeout").time(in: Duration.zero...Self.longest)
     guard time > .zero, !noWait else {
       throw ConfigurationError(
         given: "--timeout \(timeout)", problem: "there is no wait to limit", remedy: "give a time above 0, or --no-wait"

@@ -50,7 +50,7 @@ final class LockWaiter: Sendable {
     let obstacle = obstacle.withLockedValue { $0 }
     if obstacle == nil { Terminal.printError("the voters, or the name servers, have not answered") }
     guard obstacle != .holder || !isQuiet else { return nil }
-    let time = waits ? limit.map { " within \(DurationText.seconds($0))" } : nil
+    let time = waits ? limit.map { " within \($0.inWords)" } : nil
     Terminal.printError("did not get the lock\(time ?? ""), so the command has not run")
     return nil
   }

@@ -19,7 +19,7 @@ struct LocalCommand: AsyncParsableCommand {
   /// The allowed number of nodes. More would still run well, but nobody could read the output.
   private static let limits = 1...100
 
-  @Option(help: ArgumentHelp("Number of nodes, 1 to 100.", valueName: "count")) var nodes = 5
+  @Option(help: ArgumentHelp("Number of nodes, 1 to 100.", valueName: "count")) var nodes = "5"
   @Option(help: ArgumentHelp("How many of them vote: 1, 3 or 5. Their disks are temporary.", valueName: "count"))
   var voters: String?
   /// The first node's HTTP port. The default is where the other commands look for a node.
@@ -31,8 +31,9 @@ struct LocalCommand: AsyncParsableCommand {
   @Option(help: Setting.logFormat.argumentHelp(), completion: Setting.logFormat.completion) var logFormat: String?
 
   func run() async throws {
-    try check()
-    let voters = try voterCount()
+    let nodes = try OptionValue(self.nodes, of: "--nodes").count(in: LocalCommand.limits)
+    try checkPorts(for: nodes)
+    let voters = try voterCount(among: nodes)
     var defaults = ServeConfiguration()
     defaults.log.level = .warning
     let options = OptionSources.ofProcess([Setting.logLevel.name: logLevel, Setting.logFormat.name: logFormat])
@@ -50,10 +51,7 @@ struct LocalCommand: AsyncParsableCommand {
     }
   }
 
-  private func check() throws(ConfigurationError) {
-    guard LocalCommand.limits.contains(nodes) else {
-      throw ConfigurationError(given: "--nodes \(nodes)", problem: "out of range", remedy: "give 1 to 100")
-    }
+  private func checkPorts(for nodes: Int) throws(ConfigurationError) {
     guard httpPort == 0 || (1...65_536 - nodes).contains(httpPort) else {
       throw ConfigurationError(
         given: "--http-port \(httpPort)", problem: "there is no room for \(nodes - 1) more ports after it",
@@ -62,10 +60,10 @@ struct LocalCommand: AsyncParsableCommand {
   }
 
   /// How many nodes vote; 0 without the option.
-  private func voterCount() throws(ConfigurationError) -> Int {
+  private func voterCount(among nodes: Int) throws(ConfigurationError) -> Int {
     guard let voters else { return 0 }
-    let given = OptionValue(voters, from: .flag("--voters"), mayBeSecret: false)
-    guard let count = Int(given.text), UnumNode.Configuration.voterCounts.contains(count) else {
+    let given = OptionValue(voters, of: "--voters")
+    guard let count = Int(countText: voters), UnumNode.Configuration.voterCounts.contains(count) else {
       throw given.error("not a possible number of voters", remedy: "give 1, 3 or 5; unum local names the nodes itself")
     }
     guard count <= nodes else {

@@ -76,7 +76,7 @@ final class ExecRunner: Sendable {
         failure = Failure(value: stamp.value, pause: pause, retry: .now + pause)
         let text = "\(command.name) \(problem), for the value \(stamp.value)"
         lastProblem.withLockedValue { $0 = text }
-        Terminal.printError("\(text); trying again within \(DurationText.seconds(pause))")
+        Terminal.printError("\(text); trying again within \(pause.inWords)")
         timers.addTask { if (try? await Task.sleep(for: pause)) != nil { self.wakeups.continuation.yield() } }
       }
     }
@@ -90,7 +90,7 @@ final class ExecRunner: Sendable {
     ]
     do {
       return switch try await supervisor.run(command, adding: variables, timeout: timeout) {
-      case (_, isLate: true): "took longer than \(DurationText.seconds(timeout)) (--timeout)"
+      case (_, isLate: true): "took longer than \(timeout.inWords) (--timeout)"
       case (.exited(0), _): nil
       case (.exited(let status), _): "failed with status \(status)"
       case (.signaled(let number), _): "was ended by signal \(number)"

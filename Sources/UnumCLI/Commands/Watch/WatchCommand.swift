@@ -69,10 +69,7 @@ struct WatchCommand: AsyncParsableCommand {
       throw ConfigurationError(given: "--timeout \(timeout)", problem: "there is no command", remedy: "add --exec")
     }
     // There is always a limit, because a run that hangs would hold up all later values.
-    let limit = try DurationText.time("--timeout", timeout ?? "60s", atMost: .seconds(86_400))
-    guard limit > .zero else {
-      throw ConfigurationError(given: "--timeout 0", problem: "no command is that quick", remedy: "give more time")
-    }
+    let limit = try OptionValue(timeout ?? "60s", of: "--timeout").time(in: .milliseconds(1)...Duration.seconds(86_400))
     return ExecRunner(command, timeout: limit, supervisor: supervisor)
   }
 

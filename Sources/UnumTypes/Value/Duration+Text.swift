@@ -1,0 +1,36 @@
+// A duration as people write it. All HTTP parameters and all options share this parser.
+
+extension Duration {
+  /// Parses `500ms`, `1.5h`, `1h30m`, or seconds without a unit; nil for anything else, or outside the range.
+  /// Each part is rounded up to whole milliseconds, so that no timer ends early.
+  package init?(text: String, in range: ClosedRange<Duration>) {
+    var rest = Substring(text.contains(where: \.isLetter) ? text : text + "s")
+    var sum = Duration.zero
+    while !rest.isEmpty, sum <= range.upperBound {
+      let number = rest.prefix { !$0.isLetter }
+      let name = rest[number.endIndex...].prefix(while: \.isLetter)
+      guard let unit = Self.units.first(where: { $0.name == name }),
+        let milliseconds = Self.product(of: number, and: unit.milliseconds)
+      else { return nil }
+      sum += .milliseconds(milliseconds)
+      rest = rest[name.endIndex...]
+    }
+    guard range.contains(sum) else { return nil }
+    self = sum
+  }
+
+  /// Multiplies a decimal number, and rounds up. Integers keep 1.1 s at exactly 1,100 ms, which a `Double` would not.
+  private static func product(of number: Substring, and factor: UInt32) -> Int64? {
+    let parts = number.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
+    guard !parts.contains(""), let digits = Int(countText: parts.joined()) else { return nil }
+    let fraction = parts.dropFirst().joined()
+    return Int64(exactly: fraction.reduce(Int128(digits) * Int128(factor)) { product, _ in (product + 9) / 10 })
+  }
+}
+
+extension ClosedRange<Duration> {
+  /// The range as errors describe it, as in `a time from 1s to 30d`.
+  package var inWords: String {
+    "a time from \(lowerBound == .zero ? "0" : lowerBound.inLargestUnit) to \(upperBound.inLargestUnit)"
+  }
+}
