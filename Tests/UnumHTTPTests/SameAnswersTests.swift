@@ -47,6 +47,28 @@ import UnumText
     (401, "GET /history", [], ""),
   ]
 
+  private static let form = [writer, "Content-Type: application/x-www-form-urlencoded"]
+  private static let multipart = [writer, "Content-Type: multipart/form-data; boundary=b"]
+  private static let text = [writer, "Content-Type: text/plain"]
+
+  /// Forms with a field that belongs in the query, and bodies that only resemble them.
+  private static let bodies: [Row] = [
+    (400, "POST /set/5", form, "force&for=30m"), (400, "POST /set/5", form, "why=a b&force"),
+    (400, "POST /set/5", form, "%66orce\r\n"), (400, "POST /set/bit-3/on", form, "cluster=other"),
+    (400, "POST /set/5", form, #"{"a":1}&for=30m"#), (400, "POST /set/5", text, "a=1&wait=all"),
+    (400, "POST /notify/1/99", form, "for=1h&then=0"), (400, "GET /get", form, "linearizable"),
+    (400, flags, form, "cluster=other"), (400, "POST /set/5", multipart, parts(#"name="a""#, #"name="force""#)),
+    (400, "POST /set/5", multipart, parts("NAME=for")),
+    (200, "POST /set/5", multipart, parts(#"filename="force"; name="a""#)),
+    (200, "POST /set/5", form, "forced=1&text=force&a=%26for%3D1"),
+    (200, "POST /set/5", form, #" {"cluster":"a","link":"http://a/?b&cluster=c&for=1"}"# + "\n"),
+    (200, "POST /set/5", text, "See http://a/?b&cluster=c"),
+  ]
+
+  private static func parts(_ names: String...) -> String {
+    names.map { "--b\r\nContent-Disposition: form-data; \($0)\r\n\r\na&for=1\r\n" }.joined() + "--b--\r\n"
+  }
+
   private let node: UnumNode
   private let otherNode: UnumNode
   private var access: UnumRoutes.Configuration
@@ -63,7 +85,7 @@ import UnumText
   /// All answers, without their dates and with their fields in order.
   private func answers(atPort port: Int, adding unknown: [String] = []) async throws -> [String] {
     var answers: [String] = []
-    for row in Self.rows {
+    for row in Self.rows + Self.bodies {
       let answer = try await RawAnswer(to: row.line, unknown + row.fields + unknown, body: row.body, atPort: port)
       #expect(answer.status == row.status, "\(row): \(answer)")
       let lines = answer.head.components(separatedBy: "\r\n").filter { !$0.hasPrefix("Date: ") }

@@ -79,12 +79,12 @@ final class RouteRequest: Sendable {
   /// Refuses unknown and repeated parameters, so that a typo cannot drop a guarantee that the client asked for.
   func checkParameters() throws(RouteError) {
     try refuseParametersInBody()
-    guard !parameters.isEmpty, let own = specification.parameters else { return }
+    guard !parameters.isEmpty, !specification.ignoresOtherParameters else { return }
     for (index, (name, _)) in parameters.enumerated() {
-      guard own.contains(name) || name == "format" || name == "cluster" else {
+      guard specification.parameters.contains(name) else {
         // A long name may be a token that somebody put in the wrong place.
         let shown = name.utf8.count < AccessToken.shortest ? "parameter \(quoted(name))" : "such parameter"
-        let known = (own + ["format", "cluster"]).joined(separator: ", ")
+        let known = specification.parameters.joined(separator: ", ")
         throw RouteError(
           .badRequest, "unknown_parameter",
           "Nothing was done: \(specification.path) has no \(shown); it takes \(known).")
@@ -97,10 +97,10 @@ final class RouteRequest: Sendable {
   }
 
   /// Refuses a parameter in the body, where it would be ignored: `curl -d for=30m` would make a write that never ends.
-  /// Other bodies, such as those of webhooks, are allowed.
+  /// Other bodies, such as those of webhooks, are allowed. The large context of a flag is not searched.
   private func refuseParametersInBody() throws(RouteError) {
-    guard let bytes = body?.readableBytesView, !bytes.isEmpty,
-      let name = specification.parameters?.first(where: { bytes.starts(with: "\($0)=".utf8) })
+    guard let bytes = body?.readableBytesView, bytes.count <= HTTPLimits.body,
+      let name = FormBody.fieldNames(in: bytes, fields: fields).first(where: { specification.parameters.contains($0) })
     else { return }
     throw .badRequest("Nothing was done: \(name)= belongs in the query, after a ? in the address, and not in the body.")
   }

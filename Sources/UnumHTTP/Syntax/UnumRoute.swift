@@ -62,8 +62,9 @@ package final class RouteSpecification: Sendable {
   let rights: AccessRights
   /// The methods besides OPTIONS, without arguments and with them.
   private let methods: (bare: [HTTPMethod], withArguments: [HTTPMethod])
-  /// The parameters besides `format` and `cluster`; nil if the route ignores unknown ones.
-  let parameters: [String]?
+  /// The parameters of the query: the route's own, and `format` and `cluster`.
+  let parameters: [String]
+  let ignoresOtherParameters: Bool
   /// Whether the status is the answer. OPTIONS is then answered as GET is, because HAProxy probes with it.
   let isProbe: Bool
   /// Whether the pages of allowed origins may read the route.
@@ -75,8 +76,9 @@ package final class RouteSpecification: Sendable {
 
   fileprivate init(
     _ path: String, arguments: String? = nil, _ effect: Effect, needs rights: AccessRights, methods: [HTTPMethod],
-    withArguments: [HTTPMethod]? = nil, parameters: [String]? = [], isProbe: Bool = false, isCrossOrigin: Bool = false,
-    bodyLimit: Int = HTTPLimits.body, examples: [Example] = [], withVoters examplesWithVoters: [Example] = []
+    withArguments: [HTTPMethod]? = nil, parameters: [String] = [], ignoresOtherParameters: Bool = false,
+    isProbe: Bool = false, isCrossOrigin: Bool = false, bodyLimit: Int = HTTPLimits.body, examples: [Example] = [],
+    withVoters examplesWithVoters: [Example] = []
   ) {
     self.path = path
     segments = path.split(separator: "/").map(String.init)
@@ -84,7 +86,8 @@ package final class RouteSpecification: Sendable {
     self.effect = effect
     self.rights = rights
     self.methods = (methods, withArguments ?? methods)
-    self.parameters = parameters
+    self.parameters = parameters + ["format", "cluster"]
+    self.ignoresOtherParameters = ignoresOtherParameters
     self.isProbe = isProbe
     self.isCrossOrigin = isCrossOrigin
     self.bodyLimit = bodyLimit
@@ -126,7 +129,8 @@ extension UnumRoute {
     // Members of a later version may add parameters to their notifies.
     case .notify:
       .init(
-        "/notify", arguments: "/<value>/<generation>", .merges, needs: .notify, methods: [.GET, .POST], parameters: nil,
+        "/notify", arguments: "/<value>/<generation>", .merges, needs: .notify, methods: [.GET, .POST],
+        parameters: ["notifier", "lineage", "for", "then"], ignoresOtherParameters: true,
         examples: [("/5/7", "tells this node the value 5 of generation 7, as other nodes do")])
     case .status:
       .init(

@@ -1,0 +1,33 @@
+// Finds the names of a form's fields. No route reads a form, so the values are not needed.
+//
+// The media type alone cannot tell a form from other bodies: `curl -d` labels JSON as a form, and `fetch` labels a form
+// as plain text.
+
+import NIOCore
+
+enum FormBody {
+  /// The names of the fields of a URL-encoded or multipart form; none for any other body.
+  static func fieldNames(in body: ByteBufferView, fields: RequestFields) -> [String] {
+    guard !body.isEmpty, !looksLikeJSON(body) else { return [] }
+    let type = fields["content-type"] ?? ""
+    let lines = String(decoding: body, as: UTF8.self).split(whereSeparator: \.isNewline)
+    if type.matches("multipart/", asPrefix: true) { return lines.compactMap(partName) }
+    // Forms encode their spaces. A text with spaces may quote a link, whose query is not meant for this node.
+    let isForm = type.matches("application/x-www-form-urlencoded", asPrefix: true) || !body.contains(UInt8(ascii: " "))
+    return isForm ? RequestTarget("?" + lines.joined(separator: "&")).parameters.map(\.name) : []
+  }
+
+  /// Checks both ends, because a second `-d` appends its field to the JSON of the first.
+  private static func looksLikeJSON(_ body: ByteBufferView) -> Bool {
+    let isVisible = { (byte: UInt8) in byte > UInt8(ascii: " ") && byte <= UInt8(ascii: "~") }
+    guard let first = body.first(where: isVisible), let last = body.last(where: isVisible) else { return false }
+    return #"{[""#.utf8.contains(first) && #"}]""#.utf8.contains(last)
+  }
+
+  /// The name in a line such as `Content-Disposition: form-data; name="for"` (RFC 7578, section 4.2).
+  private static func partName(in line: Substring) -> String? {
+    guard String(line).matches("content-disposition:", asPrefix: true) else { return nil }
+    let parameters = line.split(separator: ";").map { String($0).filter { !$0.isWhitespace && $0 != "\"" } }
+    return parameters.first { $0.matches("name=", asPrefix: true) }.map { String($0.dropFirst("name=".count)) }
+  }
+}
