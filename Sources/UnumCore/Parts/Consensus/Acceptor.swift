@@ -69,9 +69,10 @@ struct Acceptor: Equatable, Sendable {
     guard !hasFailed, inFlight == nil else { return }
     if shown != stamp { storeAt = min(storeAt, now + Acceptor.stampDelay) }
     guard record != synced || storeAt <= now else { return }
-    assert(record.identity == synced.identity, "a running voter keeps its disk")
-    assert(record.promised >= synced.promised, "a promise never falls")
-    assert(!synced.isNewer(than: record), "the accepted ballot and round never fall")
+    precondition(record.identity == synced.identity, "a running voter keeps its disk")
+    precondition(record.promised >= synced.promised, "a promise never falls")
+    precondition(!synced.isNewer(than: record), "the accepted ballot and round never fall")
+    // Only an assertion: both ballots may come from the disk, and reading a record does not compare them.
     assert(record.accepted <= record.promised, "to accept a ballot is to promise it")
     inFlight = record
     stamp = shown

@@ -40,7 +40,7 @@ struct BatchSubmitter: Equatable, Sendable {
 
   /// Begins a batch with the waiting operations. Even an empty one takes a round, or claims our seat.
   mutating func beginBatch(at now: Instant, using generator: inout Generator) {
-    assert(isIdle, "one batch at a time, because a seat holds one receipt")
+    precondition(isIdle, "one batch at a time, because a seat holds one receipt")
     batch = Batch(id: generator.next() | 1, after: isSeated ? committed.round : 0, operations: pending.beginBatch())
     if waitingSince == nil { beginWait(at: now, using: &generator) }
     sentFirstAt = now
@@ -82,7 +82,7 @@ struct BatchSubmitter: Equatable, Sendable {
 
   /// Applies a newer commit. If our seat has a new receipt in it, the batch is decided.
   mutating func learn(_ state: ConsensusState, endsImpasse: Bool, at now: Instant, into output: inout ConsensusOutput) {
-    assert(state.round > committed.round, "the committed round never falls")
+    precondition(state.round > committed.round, "the committed round never falls")
     let after = batch?.after ?? committed.round
     let receipt = state.seats[seat]
     committed = state

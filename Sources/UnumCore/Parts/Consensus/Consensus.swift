@@ -277,7 +277,9 @@ struct Consensus: Equatable, Sendable {
       output = ConsensusOutput()
       for (group, verdict) in due.verdicts { give(verdict, on: group, shown: shown, context, &output, &outbox) }
       for (message, recipient) in due.messages {
-        if case .vote(let vote) = message { assert(vote == voter?.acceptor.synced, "a vote is on the disk first") }
+        if case .vote(let vote) = message {
+          precondition(vote == voter?.acceptor.synced, "a vote is on the disk first")
+        }
         for address in addresses(of: recipient) {
           guard address == context.ourselves, let seat = voter?.seat else {
             activeVoters.send(message, to: address, context, into: &outbox)

@@ -41,7 +41,7 @@ struct PendingOperations: Equatable, Sendable {
 
   /// Puts as many groups into flight as fit into a datagram, and returns their operations.
   mutating func beginBatch() -> [ConsensusOperation] {
-    assert(!isInFlight, "one batch at a time")
+    precondition(!isInFlight, "one batch at a time")
     var room = Wire.batchRoom
     let taken = waiting.prefix { group in
       room -= Wire.size(of: group.operations)

@@ -108,9 +108,9 @@ struct Proposer: Equatable, Sendable {
     if proposal == nil, blocker == nil,
       let state = isPreparing ? first(activeVoters) : following(activeVoters, into: &output)
     {
-      assert(state.round > committed?.round ?? 0, "the rounds of a ballot rise")
-      assert(state.stamp >= committed?.stamp ?? state.stamp, "the stamps of a ballot never fall")
-      assert(state.round <= 2 || state.stamp >= shown, "no round after the bootstrap is below the shown stamp")
+      precondition(state.round > committed?.round ?? 0, "the rounds of a ballot rise")
+      precondition(state.stamp >= committed?.stamp ?? state.stamp, "the stamps of a ballot never fall")
+      precondition(state.round <= 2 || state.stamp >= shown, "no round after the bootstrap is below the shown stamp")
       proposal = state
       votes = SeatSet()
       promises = []
@@ -208,7 +208,7 @@ struct Proposer: Equatable, Sendable {
     }
     inbox.removeAll(keepingCapacity: true)
     consider(claims, in: &new, mayReconfigure: mayReconfigure)
-    assert(
+    precondition(
       zip(old.seats, new.seats).count { $0.holder != $1.holder } <= (mayReconfigure ? 1 : 0),
       "at most one seat changes, and none in a ballot's first round, so that old and new quorums overlap")
     return new

@@ -148,8 +148,8 @@ struct Voter: Equatable, Sendable {
       }
     case .forwardingTokenWanted, .forwardingToken, .forward, .verdict: break
     }
-    assert(highest >= acceptor.record.promised, "our next ballot is above our own promise")
-    assert(proposer?.ballot ?? highest == highest, "we propose only in the highest ballot that we have seen")
+    precondition(highest >= acceptor.record.promised, "our next ballot is above our own promise")
+    precondition(proposer?.ballot ?? highest == highest, "we propose only in the highest ballot that we have seen")
   }
 
   private mutating func learn(
