@@ -251,7 +251,8 @@ package struct Node: Equatable, Sendable {
     case .hints(let records, let teller, let isPulled):
       admission.verify(records, toldBy: teller, isPulled: isPulled, context, using: &generator, into: &outbox)
     case .presumed(let record, let teller):
-      detector.admit(record, because: .presumed(toldBy: teller), &context, using: &generator, into: &outbox)
+      detector.admit(
+        record, as: .sampled, because: .presumed(toldBy: teller), &context, using: &generator, into: &outbox)
     case .seconded(let record, let teller):
       detector.admitSeconded(record, by: teller, &context, using: &generator, into: &outbox)
     case .verified(let member): replica.copies.memberJoined(member, context)

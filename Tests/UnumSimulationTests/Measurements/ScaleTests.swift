@@ -9,7 +9,7 @@
 //     SCALE=10000 swift test -c release -Xswiftc -enable-testing --filter ScaleTests
 //
 // `JOIN=1000,2000` adds sizes at which all start at once. Each node lists each other one, in 104 bytes and 24 more for
-// its turn to be probed, so ten thousand take 12.5 GB of memory; `Tests/Benchmarks/README.md` has some of what
+// its turn to be probed, so ten thousand take 13.3 GB of memory; `Tests/Benchmarks/README.md` has some of what
 // it printed. Counts are held to bounds. Times of the machine are printed only: they are the machine's as much as the
 // code's.
 

@@ -1,17 +1,31 @@
 // One member, as this node knows it: its record, which is gossiped, and our own observations, which are not.
 //
-// The member list is nearly all of a node's memory that grows with the cluster, so an entry is kept to 120 bytes
+// The member list is nearly all of a node's memory that grows with the cluster, so an entry is kept to 128 bytes
 // instead of 176. The record's fields are stored without the accuser, in an order that wastes no space, and impossible
 // values stand for "not known yet", because an optional's flag would take eight bytes of padding.
 
 /// A member of the cluster in a node's list.
 struct MemberEntry: Equatable, Sendable {
+  /// How we know that a member runs at its address (see `AddressVerifier`).
+  enum Verification: Equatable, Sendable {
+    /// It was named together with a sample that has answered us. Can move to: `indirect`, `direct`.
+    case sampled
+    /// Two members have named it, and our own ping is still to come. Can move to: `indirect`, `direct`.
+    case seconded
+    /// It has answered a helper, but not us. Can move to: `direct`.
+    case indirect
+    /// It has answered our nonce, with the cookie that marks its datagrams to us (see `Cookies`). Can move to:
+    /// `indirect`, if only a helper reaches a later incarnation.
+    case direct(cookie: UInt64)
+  }
+
   let address: Address
   private(set) var httpPort: UInt16
   private(set) var state: Record.State
   /// How many of our requests the member has answered, up to 255. Answers that were held up together count once.
   private(set) var answers: UInt8 = 0
-  private var traits: Traits = []
+  /// Whether the member says that datagrams to and from it often get lost.
+  private(set) var isLossy = false
   /// How durably the member stores the stamp that it sent last.
   private(set) var durability = DurabilityState.inMemory
   private(set) var incarnation: UInt64
@@ -23,11 +37,18 @@ struct MemberEntry: Equatable, Sendable {
   private var lastStamp = MemberEntry.noStamp
   /// The member's release. It is declared here to fill the three bytes after the stamp.
   private(set) var version: SoftwareVersion
-  /// The cookie that marks the member's datagrams to us (see `Cookies`); 0 until it has answered us at its address.
-  private(set) var cookie: UInt64 = 0
+  private(set) var verification: Verification
+  /// Whether the member has sent from an address other than its own.
+  private(set) var isElsewhere = false
+  /// Whether the member's previous state was dead.
+  private(set) var hasReturned = false
+  /// Whether the member was last suspected soon after it joined or refuted.
+  private var isShaky = false
+  /// Whether the member was suspected twice in a row, each time soon after it joined or refuted. It is probably slow.
+  private(set) var isFlapping = false
 
-  init(record: Record, since: Instant, isPresumed: Bool = false) {
-    if isPresumed { traits = .presumed }
+  init(record: Record, since: Instant, verification: Verification = .indirect) {
+    self.verification = verification
     address = record.address
     httpPort = record.httpPort
     state = record.state
@@ -55,16 +76,16 @@ struct MemberEntry: Equatable, Sendable {
   var isActive: Bool { state < .dead }
 
   /// Whether the member has answered us at its address. Until then we list and ping it, and send it nothing else.
-  var isReached: Bool { cookie != 0 }
+  var isReached: Bool { if case .direct = verification { true } else { false } }
 
   /// Whether we list the member only on the word of others, until our first ping to it (see `AddressVerifier`).
-  var isPresumed: Bool { traits.contains(.presumed) }
+  var isPresumed: Bool { verification == .sampled || verification == .seconded }
 
   /// Whether we presume an active member because two members have named it. Our own ping is then still to come.
-  var isSeconded: Bool { traits.contains(.seconded) }
+  var isSeconded: Bool { isActive && verification == .seconded }
 
   /// Whether others reach the member, but it has not answered us.
-  var isUnreached: Bool { isActive && !isReached && !isPresumed }
+  var isUnreached: Bool { isActive && verification == .indirect }
 
   /// Whether we may connect to the member's HTTP port.
   var mayBeDialled: Bool { isReached && httpPort != 0 }
@@ -78,14 +99,8 @@ struct MemberEntry: Equatable, Sendable {
   mutating func spoke(at now: Instant, durability: DurabilityState, isLossy: Bool = false) {
     lastHeard = now
     self.durability = durability
-    if isLossy { traits.insert(.lossy) } else { traits.remove(.lossy) }
+    self.isLossy = isLossy
   }
-
-  /// Whether the member has sent from an address other than its own.
-  var isElsewhere: Bool { traits.contains(.elsewhere) }
-
-  /// Whether the member says that datagrams to and from it often get lost.
-  var isLossy: Bool { traits.contains(.lossy) }
 
   /// Records that the member holds this stamp, unless we know a greater one: datagrams may be reordered.
   mutating func showed(_ stamp: Stamp) { lastStamp = max(self.stamp ?? stamp, stamp) }
@@ -95,22 +110,17 @@ struct MemberEntry: Equatable, Sendable {
 
   mutating func forgetStamp() { lastStamp = MemberEntry.noStamp }
 
-  mutating func spokeFromElsewhere() { traits.insert(.elsewhere) }
-
-  /// Sets the cookie of a member that has answered our nonce at its address.
-  mutating func learn(cookie: UInt64) { self.cookie = cookie }
+  mutating func spokeFromElsewhere() { isElsewhere = true }
 
   /// Sets the version that the member itself has told us.
   mutating func learn(version: SoftwareVersion) { self.version = version }
 
-  /// Clears `isPresumed`. A presumed member keeps its HTTP port only if it has reported that port itself, so that no
-  /// other node can choose where we post.
-  mutating func stopPresuming(hasOwnPort: Bool) {
+  /// Records that the member has answered us or a helper. A presumed member keeps its HTTP port only if it has reported
+  /// that port itself, so that no other node can choose where we post.
+  mutating func markVerified(_ verification: Verification, hasOwnPort: Bool = false) {
     if isPresumed, !hasOwnPort { httpPort = 0 }
-    traits.subtract([.presumed, .seconded])
+    self.verification = verification
   }
-
-  mutating func markSeconded() { traits.insert(.seconded) }
 
   var hasAnswered: Bool { answers > 0 }
 
@@ -129,10 +139,9 @@ struct MemberEntry: Equatable, Sendable {
     if state == .alive, record.state == .suspect { noteSuspicion(at: now) }
     if state != record.state {
       since = now
-      if state == .dead { traits.insert(.returned) } else { traits.remove(.returned) }
+      hasReturned = state == .dead
     }
     state = record.state
-    if !isActive { traits.remove(.seconded) }
     name = record.name
     httpPort = record.httpPort
     guard record.incarnation != incarnation else { return }
@@ -145,31 +154,14 @@ struct MemberEntry: Equatable, Sendable {
   /// Whether we list the member as dead, or did until some time after this one.
   func wasDead(after time: Instant) -> Bool { state == .dead || hasReturned && since > time }
 
-  /// Whether the member's previous state was dead.
-  var hasReturned: Bool { traits.contains(.returned) }
-
-  /// Whether the member was suspected twice in a row, each time soon after it joined or refuted. It is probably slow.
-  var isFlapping: Bool { traits.contains(.flapping) }
-
   private mutating func noteSuspicion(at now: Instant) {
-    guard now - since < MemberEntry.steady else { return traits.subtract([.shaky, .flapping]) }
-    traits.insert(traits.contains(.shaky) ? .flapping : .shaky)
+    let isSoon = now - since < MemberEntry.steady
+    isFlapping = isShaky && isSoon
+    isShaky = isSoon
   }
 
   /// How long a member must stay alive to count as healthy again: two dozen probes.
   private static let steady: Duration = .seconds(10)
-
-  /// The member's flags. Booleans would make each member eight bytes longer.
-  private struct Traits: OptionSet {
-    let rawValue: UInt8
-    static let elsewhere = Traits(rawValue: 1)
-    static let lossy = Traits(rawValue: 2)
-    static let shaky = Traits(rawValue: 4)
-    static let flapping = Traits(rawValue: 8)
-    static let presumed = Traits(rawValue: 16)
-    static let returned = Traits(rawValue: 32)
-    static let seconded = Traits(rawValue: 64)
-  }
 
   /// How long a member must be inactive to count as really gone. A distant member that we declared dead before we knew
   /// its round trip returns sooner, and its answers must count.

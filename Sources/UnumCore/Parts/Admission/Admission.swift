@@ -93,7 +93,7 @@ struct Admission: Equatable, Sendable {
   /// Whether a datagram with this cookie comes from the member itself, which gave us the cookie from its address.
   static func recognizes(_ cookie: UInt64, of address: Address, _ context: Context) -> Bool {
     guard let index = context.members.index(of: address) else { return false }
-    return context.members[index].isReached && context.members[index].cookie == cookie
+    return context.members[index].verification == .direct(cookie: cookie)
   }
 
   /// Answers a node of another version or cluster with our header, so that it learns of the mismatch too. This applies

@@ -72,9 +72,10 @@ extension FailureDetector {
       // A new cookie is from a process that we know only from others' reports, so its name and port may be wrong.
       let port = context.members[index].httpPort
       let isIntroduced = incoming.message.rumours.contains { $0.address == sender.address && $0.httpPort == port }
-      if context.members[index].cookie != sender.cookie, !isIntroduced { isInQuestion = true }
-      context.members.observe(at: index) { $0.learn(cookie: sender.cookie) }
-      stopPresuming(at: index, hasOwnPort: isIntroduced, &context, into: &outbox)
+      // Anybody could send the cookie zero, so it identifies nobody.
+      let verification: MemberEntry.Verification = sender.cookie == 0 ? .indirect : .direct(cookie: sender.cookie)
+      if context.members[index].verification != verification, !isIntroduced { isInQuestion = true }
+      markVerified(verification, at: index, hasOwnPort: isIntroduced, &context, into: &outbox)
     }
     if isInQuestion { outbox.tell(.doubt(sender.address, by: nil)) }
   }
@@ -216,8 +217,7 @@ extension FailureDetector {
       return admit(record, because: .told(by: helper), &context, using: &generator, into: &outbox)
     }
     guard record.outranks(context.members[index].record) else { return }
-    context.members.observe(at: index) { $0.learn(cookie: 0) }
-    stopPresuming(at: index, hasOwnPort: false, &context, into: &outbox)
+    markVerified(.indirect, at: index, &context, into: &outbox)
     change(to: record, because: .told(by: helper), &context, using: &generator, into: &outbox)
   }
 
@@ -229,9 +229,8 @@ extension FailureDetector {
     into outbox: inout Outbox
   ) {
     guard context.members.index(of: hint.address) == nil, context.members.mayListSeconded else { return }
-    admit(hint, because: .presumed(toldBy: teller), &context, using: &generator, into: &outbox)
-    guard let index = context.members.index(of: hint.address) else { return }
-    context.members.observe(at: index) { $0.markSeconded() }
+    admit(hint, as: .seconded, because: .presumed(toldBy: teller), &context, using: &generator, into: &outbox)
+    guard context.isActive(hint.address) else { return }
     outbox.tell(.newcomer(Rumour(hint, accuser: nil)))
   }
 
@@ -245,28 +244,32 @@ extension FailureDetector {
     suspect(record, accusation, because: .probeFailed, &context, using: &generator, into: &outbox)
   }
 
-  /// Ends the presumption of the member at this index, because it has answered us or a helper.
-  func stopPresuming(at index: Int, hasOwnPort: Bool, _ context: inout Context, into outbox: inout Outbox) {
+  /// Records that the member at this index has answered us or a helper.
+  func markVerified(
+    _ verification: MemberEntry.Verification, at index: Int, hasOwnPort: Bool = false, _ context: inout Context,
+    into outbox: inout Outbox
+  ) {
     if context.members[index].isSeconded { outbox.tell(.verified(context.members[index].address)) }
-    context.members.observe(at: index) { $0.stopPresuming(hasOwnPort: hasOwnPort) }
+    context.members.observe(at: index) { $0.markVerified(verification, hasOwnPort: hasOwnPort) }
   }
 
   // MARK: Changes of the list
 
-  /// Adds a member that is not in the list.
+  /// Adds a member that is not in the list. If it has answered us itself, `noteIdentity` then takes its cookie.
   mutating func admit(
-    _ claim: Record, because reason: StatusChangeReason, _ context: inout Context,
+    _ claim: Record, as verification: MemberEntry.Verification = .indirect, because reason: StatusChangeReason,
+    _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     assert(context.members.index(of: claim.address) == nil)
     guard context.retention.makeRoom(in: &context.members) else { return outbox.counters.drop(.full) }
-    let isPresumed = if case .presumed = reason { true } else { false }
     var record = claim
     record.state = .alive
-    _ = context.members.insert(MemberEntry(record: record, since: context.time, isPresumed: isPresumed))
+    let member = MemberEntry(record: record, since: context.time, verification: verification)
+    _ = context.members.insert(member)
     becameActive(record.address, context, using: &generator, into: &outbox)
     outbox.report(.memberChanged(name: record.name, record.address, from: nil, to: .alive, because: reason))
-    if !isPresumed { outbox.tell(.newcomer(Rumour(record, accuser: nil))) }
+    if !member.isPresumed { outbox.tell(.newcomer(Rumour(record, accuser: nil))) }
   }
 
   /// Replaces the record of a member, and announces the change.

@@ -137,7 +137,7 @@ struct FailureDetector: Equatable, Sendable {
       if let index = context.members.index(of: target), context.members[index].isPresumed,
         context.members.mayListUnreached
       {
-        stopPresuming(at: index, hasOwnPort: false, &context, into: &outbox)
+        markVerified(.indirect, at: index, &context, into: &outbox)
       }
       probe.helperAnswered(sender)
       suspicions.answered(target)

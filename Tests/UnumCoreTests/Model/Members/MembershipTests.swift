@@ -48,9 +48,9 @@ import Testing
     #expect(list.buckets.reduce(0, &+) == list.digest)
   }
 
-  @Test func `a member takes 120 bytes`() {
+  @Test func `a member takes 128 bytes`() {
     // Ten thousand nodes of ten thousand members are a hundred million of these: eight bytes more are a gigabyte.
-    #expect(MemoryLayout<MemberEntry>.stride == 120)
+    #expect(MemoryLayout<MemberEntry>.stride == 128)
     #expect(MemoryLayout<RoundTrip>.size == 16)
   }
 
@@ -166,7 +166,7 @@ import Testing
   ) {
     var list = Self.list((1...others).map { Peer($0).record() })
     for number in 1...others where number > unreached {
-      list.observe(at: list.index(of: Peer(number).address)!) { $0.learn(cookie: 1) }
+      list.observe(at: list.index(of: Peer(number).address)!) { $0.markVerified(.direct(cookie: 1)) }
     }
     #expect(list.mayListUnreached == mayList)
   }
