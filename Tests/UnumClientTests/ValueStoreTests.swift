@@ -164,6 +164,22 @@ private actor StandIn: ValueStore {
   }
 
   @Test(arguments: Kind.allCases)
+  func `a write says how it differs from what was asked`(kind: Kind) async throws {
+    try await withStore(kind) { store, node in
+      var write = Write(.set(5), isForced: true)
+      let forced = try await store.write(write)
+      #expect(forced.shortfalls.isEmpty)
+      try await node.merge(Stamp(generation: forced.stamp.generation * 2, value: 6))
+      let plain = try await store.write(write)
+      #expect(plain.shortfalls == [.notForced])
+      write.copies = .count(2)
+      write.timeout = .milliseconds(1)
+      let error = await #expect(throws: StoreError.self) { [write] in try await store.write(write) }
+      #expect(error?.shortfalls == [.notForced, .tooFewCopies])
+    }
+  }
+
+  @Test(arguments: Kind.allCases)
   func `with voters a store adds, compares and reads linearizably`(kind: Kind) async throws {
     try await withStore(kind, hasVoters: true) { store, _ in
       let sum = try await store.add(1, ifCurrent: .initial).stamp

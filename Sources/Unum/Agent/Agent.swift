@@ -168,7 +168,7 @@ extension Agent {
     var result = answer.result(of: client.request, voters: consensus)
     if client.isForced, case .done(let stamp) = answer {
       let obstacle = core.withLockedValue { $0.unforced.removeValue(forKey: stamp) }
-      result = .success(WriteResult(stamp: stamp, warning: obstacle?.warning(about: stamp)))
+      if let obstacle { result = result.notForced(warning: obstacle.warning(about: stamp)) }
     }
     if let writer = client.writer, case .success(let written) = result {
       let isRepetition = history.withLockedValue { $0.add(written.stamp, from: writer, at: Now.timeOfDay) }

@@ -34,6 +34,20 @@ extension Answer {
   }
 }
 
+extension Result<WriteResult, StoreError> {
+  /// The same result, for a write that could not be forced.
+  func notForced(warning: String) -> Self {
+    switch self {
+    case .success(let new):
+      return .success(WriteResult(stamp: new.stamp, receipt: new.receipt, shortfalls: [.notForced], warning: warning))
+    case .failure(var error):
+      error.shortfalls.insert(.notForced, at: 0)
+      error.description += " \(warning)"
+      return .failure(error)
+    }
+  }
+}
+
 extension Receipt {
   /// The receipt as a result: an error unless enough members hold the write.
   var result: Result<WriteResult, StoreError> {

@@ -85,10 +85,7 @@ extension UnumNode {
       }
       let left = max(hasVoters ? timeout - waited : timeout, .zero)
       agent.waitForCopies(of: new.stamp, goal, within: left, until: cancellation) { result in
-        guard let warning = new.warning else { return completion(result) }
-        completion(
-          result.map { WriteResult(stamp: $0.stamp, receipt: $0.receipt, warning: warning) }
-            .mapError { StoreError($0.code, "\($0) \(warning)", receipt: $0.receipt) })
+        completion(new.warning.map(result.notForced) ?? result)
       }
     }
   }

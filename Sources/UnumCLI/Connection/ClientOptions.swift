@@ -132,6 +132,11 @@ extension MultiThreadedEventLoopGroup {
   }
 }
 
+extension ExitCode {
+  /// The value was written, but it could not be forced, or has too few copies.
+  static let notAsAsked = ExitCode(5)
+}
+
 extension StoreError {
   /// Prints the node's own JSON, or else a one-line message.
   func report(asJSON json: Bool, trust: TrustOptions, hasToken: Bool) {
@@ -144,6 +149,7 @@ extension StoreError {
     case .unavailable: failures.contains(where: \.isFromNode) ? 1 : 2
     case .unknown: 3
     case .conditionFailed, .overflow, .timerRunning: 4
+    case .tooFewCopies: ExitCode.notAsAsked.rawValue
     default: 1
     }
   }

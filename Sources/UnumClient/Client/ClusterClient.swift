@@ -210,7 +210,6 @@ public final class ClusterClient: ValueStore {
   /// The client tries the next node only if the first has certainly not applied the write. The write's timeout is
   /// rounded down to milliseconds, and starts again for each node.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
-    struct Warned: Decodable { var warning: String? }
     try write.validate()
     return try await bestAfterProbing { node throws(NodeError) in
       var request = ClientRequest(write.change, query: sessionQuery)
@@ -221,8 +220,9 @@ public final class ClusterClient: ValueStore {
       if write.isForced, !write.needsVoters { request.query["force"] = "" }
       let answer = try await ask(node, request, within: timeout + (write.timeLimit ?? .zero))
       let receipt = write.copies == nil ? nil : try answer.decoded() as Receipt
-      let warning = write.isForced ? (try answer.decoded() as Warned).warning : nil
-      let result = WriteResult(stamp: try answer.decoded(), receipt: receipt, warning: warning)
+      let report = write.isForced ? try answer.decoded() as ShortfallReport : nil
+      let result = WriteResult(
+        stamp: try answer.decoded(), receipt: receipt, shortfalls: report?.known ?? [], warning: report?.warning)
       keep(answer.head.session(at: result.stamp))
       return (result, answer.head.state)
     } verdict: { failure in

@@ -32,13 +32,17 @@ extension StoreError {
   init?(endingWrite failure: NodeError) {
     guard failure.wasSent, failure.refusal?.isRetryableElsewhere != true else { return nil }
     self = .refused(failure)
-    let isClear =
-      code.wasWritten == true ? receipt != nil : failure.refusal.map { $0.isFinal && $0.reason != nil } ?? false
-    guard !isClear else { return }
-    // A node's own `unknown` message already ends with this advice.
-    let advice = code == .unknown ? "" : "; sending it again is safe only if it has a condition, and keeps the same one"
-    self = StoreError(
-      .unknown, "the outcome of the write is unknown (\(failure))\(advice)", receipt: receipt, causes: [failure])
+    let reported = failure.refusal.flatMap { ShortfallReport(json: $0.body) }?.known ?? []
+    let isFinal = failure.refusal.map { $0.isFinal && $0.reason != nil } ?? false
+    let isClear = code.wasWritten == true ? receipt != nil || !reported.isEmpty : isFinal
+    if !isClear {
+      // A node's own `unknown` message already ends with this advice.
+      let advice =
+        code == .unknown ? "" : "; sending it again is safe only if it has a condition, and keeps the same one"
+      self = StoreError(
+        .unknown, "the outcome of the write is unknown (\(failure))\(advice)", receipt: receipt, causes: [failure])
+    }
+    if !reported.isEmpty { shortfalls = reported }
   }
 
   /// The error after every address has failed: a refusal if all belong to another cluster, since no retry would help.
@@ -46,6 +50,15 @@ extension StoreError {
     let foreign = failures.allSatisfy(\.isInOtherCluster) ? failures.first : nil
     self = foreign.map { .refused($0) } ?? .unavailable(failures)
   }
+}
+
+/// The fields in which an answer or an error says that a value was written, but not as asked.
+struct ShortfallReport: Decodable {
+  private let shortfalls: [String]?
+  let warning: String?
+
+  /// The shortfalls that this release knows.
+  var known: [Shortfall] { shortfalls?.compactMap(Shortfall.init(rawValue:)) ?? [] }
 }
 
 /// An error response from a node, with its problem details (RFC 9457).

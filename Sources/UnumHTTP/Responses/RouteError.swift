@@ -18,6 +18,7 @@ struct RouteError: Error, Sendable {
   var fields = ResponseFields()
   /// The receipt of a write that waited for copies.
   var receipt: Receipt?
+  var shortfalls: [Shortfall] = []
   /// The current stamp, if it caused the error.
   var current: Stamp?
 
@@ -66,6 +67,7 @@ struct RouteError: Error, Sendable {
     self = error.code.isRetryable ? .notNow(reason, detail) : RouteError(error.code.status, reason, detail)
     settings = error.code == .noSize ? [.size] : error.code == .noVoters ? [.voters] : []
     receipt = error.receipt
+    shortfalls = error.shortfalls
     current = error.current
   }
 }
@@ -82,7 +84,7 @@ extension StoreError.Code {
 }
 
 extension RouteError: Encodable {
-  private enum CodingKeys: CodingKey { case type, title, status, detail, reason }
+  private enum CodingKeys: CodingKey { case type, title, status, detail, reason, shortfalls }
 
   /// Encodes problem details. The type `about:blank` adds nothing to the status (RFC 9457, section 4.2.1).
   func encode(to encoder: any Encoder) throws {
@@ -94,6 +96,7 @@ extension RouteError: Encodable {
     try problem.encode(status.code, forKey: .status)
     try problem.encode(detail, forKey: .detail)
     try problem.encode(reason, forKey: .reason)
+    if !shortfalls.isEmpty { try problem.encode(shortfalls, forKey: .shortfalls) }
   }
 }
 

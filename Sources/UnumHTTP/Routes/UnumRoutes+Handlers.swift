@@ -381,7 +381,11 @@ extension UnumRoutes {
       slot?.leave()
       let written = try result.mapError(RouteError.init).get()
       // The token may have been revoked while the write waited, and an add or a bit change reveals the whole value.
-      guard allows(.read, in: request) else { return .ready(RouteResponse()) }
+      guard allows(.read, in: request) else {
+        guard !written.shortfalls.isEmpty else { return .ready(RouteResponse()) }
+        let text = Self.hiddenDetails(written.shortfalls) + "\n"
+        return .ready(RouteResponse(request.format, text: text, json: ["shortfalls": written.shortfalls]))
+      }
       return .ready(
         response(about: written.stamp) {
           slot == nil && written.warning == nil

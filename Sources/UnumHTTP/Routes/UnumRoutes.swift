@@ -151,14 +151,20 @@ extension UnumRoutes {
     if problem.status.kind == .clientError, problem.status != .conflict {
       problem.detail = UntrustedText.withoutSecrets(problem.detail)
     }
-    guard let stamp = problem.current ?? problem.receipt?.stamp else {
-      return .ready(RouteResponse(problem, request.format))
+    let stamp = problem.current ?? problem.receipt?.stamp
+    if stamp != nil || !problem.shortfalls.isEmpty, !allows(.read, in: request) {
+      var hidden = RouteError(problem.status, problem.reason, Self.hiddenDetails(problem.shortfalls))
+      hidden.shortfalls = problem.shortfalls
+      return .ready(RouteResponse(hidden, request.format))
     }
-    guard allows(.read, in: request) else {
-      let detail = "The details name the value, so they need a token for reading."
-      return .ready(RouteResponse(RouteError(problem.status, problem.reason, detail), request.format))
-    }
+    guard let stamp else { return .ready(RouteResponse(problem, request.format)) }
     return .ready(response(about: stamp) { RouteResponse(problem, request.format, timeLeft: $0) })
+  }
+
+  /// What a client that may not read is told in place of a sentence that names the value.
+  static func hiddenDetails(_ shortfalls: [Shortfall]) -> String {
+    (shortfalls.isEmpty ? "" : "Written, but not as asked: \(shortfalls.map(\.rawValue).joined(separator: ", ")). ")
+      + "The details name the value, so they need a token for reading."
   }
 
   /// Answers a request that another server has read, in that server's task. `argumentCount` counts the path's segments

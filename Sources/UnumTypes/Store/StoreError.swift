@@ -78,6 +78,8 @@ public struct StoreError: Error, CustomStringConvertible {
   public var current: Stamp?
   /// What is known about the copies of a write that waited for them.
   public var receipt: Receipt?
+  /// How a write that was made differs from what was asked. It may lack copies and also be unforced.
+  public var shortfalls: [Shortfall]
   /// The underlying errors, such as a client's error for each of its addresses.
   public var causes: [any Error]
   /// The highest generation that was allowed, with `aboveCeiling` from a node.
@@ -94,13 +96,14 @@ public struct StoreError: Error, CustomStringConvertible {
     self.current = current
     self.receipt = receipt
     self.causes = causes
+    shortfalls = code == .tooFewCopies ? [.tooFewCopies] : []
   }
 }
 
 extension StoreError: Equatable {
-  /// Compares code, description, stamp and receipt, but not the causes.
+  /// Compares code, description, stamp, receipt and shortfalls, but not the causes.
   public static func == (left: StoreError, right: StoreError) -> Bool {
     left.code == right.code && left.description == right.description && left.current == right.current
-      && left.receipt == right.receipt
+      && left.receipt == right.receipt && left.shortfalls == right.shortfalls
   }
 }

@@ -66,30 +66,42 @@ public struct Write: Equatable, Sendable {
   package static let usualTimeout: Duration = .seconds(2)
 }
 
+/// A way in which a value was written, but not as asked.
+@nonexhaustive public enum Shortfall: String, Encodable, Sendable {
+  /// The node could not force the write. It made a plain one, which may lose after a partition.
+  case notForced = "not_forced"
+  /// Too few members confirmed the write in time. Such a write throws ``StoreError/Code/tooFewCopies``.
+  case tooFewCopies = "too_few_copies"
+}
+
 /// A write that has succeeded.
 public struct WriteResult: Equatable, Sendable {
   /// The new stamp. With voters, no other write gets the same one.
   public var stamp: Stamp
   /// How far the write was replicated; nil unless the write waited for copies.
   public var receipt: Receipt?
-  /// A sentence that says why a forced write was made as a plain write instead; otherwise nil.
+  /// How the write differs from what was asked; empty if it does not. Check it after a forced write.
+  public var shortfalls: [Shortfall]
+  /// A sentence that gives the cause of the shortfalls; nil without any.
   public var warning: String?
 
   /// Makes a result from its parts.
-  public init(stamp: Stamp, receipt: Receipt? = nil, warning: String? = nil) {
+  public init(stamp: Stamp, receipt: Receipt? = nil, shortfalls: [Shortfall] = [], warning: String? = nil) {
     self.stamp = stamp
     self.receipt = receipt
+    self.shortfalls = shortfalls
     self.warning = warning
   }
 }
 
 extension WriteResult: Encodable {
-  private enum CodingKeys: CodingKey { case warning }
+  private enum CodingKeys: CodingKey { case shortfalls, warning }
 
-  /// Encodes the response to `/set`: the receipt or, without one, the stamp. A warning is added as `warning`.
+  /// Encodes the response to `/set`: the receipt or, without one, the stamp; and any shortfalls, with the warning.
   public func encode(to encoder: any Swift.Encoder) throws {
     try receipt?.encode(to: encoder) ?? stamp.encode(to: encoder)
     var fields = encoder.container(keyedBy: CodingKeys.self)
+    if !shortfalls.isEmpty { try fields.encode(shortfalls, forKey: .shortfalls) }
     try fields.encodeIfPresent(warning, forKey: .warning)
   }
 }

@@ -8,7 +8,7 @@ import unittest
 from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT
 
 # The program's exit statuses.
-NOT_APPLIED, UNKNOWN, REFUSED, USAGE, WRONG_DISK = 1, 3, 4, 64, 65
+NOT_APPLIED, UNKNOWN, REFUSED, NOT_AS_ASKED, USAGE, WRONG_DISK = 1, 3, 4, 5, 64, 65
 # Those that `unum lock` has besides its command's.
 UNAVAILABLE, NOT_ACQUIRED, LOST, NOT_STARTED = 69, 75, 76, 127
 

@@ -27,7 +27,7 @@ def test_a_session_never_goes_back_and_belongs_to_one_cluster(start, tmp_path):
     assert unum(f"get {two.url}").stdout == "42\n"
     assert unum(f"get {two.url}", tmp_path, UNUM_SESSION="seen").stdout == "-5\n"
     lonely = unum(f"set 6 {one.url} --wait 2 --timeout 1ms --session seen", tmp_path)
-    assert lonely.returncode == 1 and lonely.stderr.startswith("unum: The value is written here, as generation 2")
+    assert lonely.returncode == 5 and lonely.stderr.startswith("unum: The value is written here, as generation 2")
     assert unum(f"get {two.url} --session seen --json", tmp_path).stdout == '{"generation":2,"text":"6","value":6}\n'
     for command in "get", "set 7", "watch":
         assert "one file for each cluster" in complaint(unum(f"{command} {other.url} --session seen", tmp_path), 1)
@@ -45,7 +45,7 @@ def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(sta
     # The second timeout is longer than the silence after which a node counts as gone.
     for timeout in "1ms", "6s":
         done = unum(f"set 4 {one.url} {two.url} --wait 2 --timeout {timeout}")
-        assert done.returncode == 1 and "is written here" in done.stderr
+        assert done.returncode == 5 and "is written here" in done.stderr
     write = spawn(f"set 5 {one.url} {two.url} --wait 2 --timeout 300s")
     until(lambda: one.stamp() == "4.5")
     one.kill()
@@ -77,6 +77,12 @@ def fake_node(status, body, kind="application/json"):
 def test_an_unconfirmed_write_without_a_receipt_is_unknown():
     with fake_node(504, json.dumps({"reason": "too_few_copies", "detail": "Too few."})) as address:
         assert "outcome of the write is unknown" in complaint(unum(f"set 5 --wait 2 {address}"), 3)
+
+
+def test_a_write_whose_receipt_is_hidden_is_known_by_its_shortfalls():
+    problem = {"reason": "too_few_copies", "detail": "Hidden.", "shortfalls": ["too_few_copies", "of_a_later_release"]}
+    with fake_node(504, json.dumps(problem)) as address:
+        assert "Hidden" in complaint(unum(f"set 5 --wait 2 {address}"), 5)
 
 
 def test_a_node_of_another_cluster_does_not_hide_that_ours_is_down():
@@ -170,7 +176,7 @@ def test_the_status_of_an_agreed_write_says_whether_it_was_applied(start):
         done = unum(f"{line} {node.url}")
         assert (done.returncode, done.stdout, done.stderr.count("\n")) == (status, output, bool(status)), line
     assert '"condition_failed"' in unum(f"set 1 --if 7.10 --json {node.url}").stdout
-    assert unum(f"add 1 --wait 2 --timeout 1s {node.url}").returncode == 3
+    assert unum(f"add 1 --wait 2 --timeout 1s {node.url}").returncode == 5
     assert unum(f"add 1 {node.url}", before=shell('exec "$@" > /dev/full')).returncode == 3
     assert node.stamp() == "14.7"
 

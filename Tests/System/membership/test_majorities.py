@@ -1,9 +1,10 @@
 """What `?wait=majority` says on a node that lags, and with a size that is too small."""
 
 import concurrent.futures
+import json
 import time
 
-from unum_harness.commands import unum
+from unum_harness.commands import NOT_AS_ASKED, unum
 from unum_harness.waiting import until
 
 
@@ -66,6 +67,9 @@ def test_a_write_that_cannot_be_forced_says_so_in_its_answer_and_in_the_log(netw
     node, _ = network.cluster(2, "--size", 2)
     assert node.ask(f"GET /notify/7/{int(time.time() + 3600) * 1000}").status == 200
     assert node.ask("POST /set/2?force").text.startswith("2\nCould not force")
-    for options in "", "--wait 2", "--wait 3 --timeout 100ms":
-        assert "s ahead of this node's clock" in unum(f"set 1 --force {options}", before=node.host.enter).stderr
+    for options, others in ("", []), ("--wait 2 --timeout 20s", []), ("--wait 3 --timeout 100ms", ["too_few_copies"]):
+        done = unum(f"set 1 --force {options}", before=node.host.enter)
+        assert done.returncode == NOT_AS_ASKED and "s ahead of this node's clock" in done.stderr
+        done = unum(f"set 1 --force --json {options}", before=node.host.enter)
+        assert (done.returncode, json.loads(done.stdout)["shortfalls"]) == (NOT_AS_ASKED, ["not_forced", *others])
     assert node.value() == "1" and "Could not force" in node.log()

@@ -140,10 +140,14 @@ def test_a_stream_that_lags_gets_nothing_that_is_written_after_its_token_was_rev
     assert -1 not in [event["data"]["value"] for event in stream]
 
 
-@pytest.mark.parametrize("timeout, status", [("300s", 200), ("3s", 504)])
-def test_a_write_whose_token_is_revoked_while_it_waits_learns_its_fate_and_not_the_value(start, timeout, status):
+@pytest.mark.parametrize("query, status, shortfalls", [
+    ("timeout=300s", 200, None), ("timeout=3s", 504, ["too_few_copies"]),
+    ("timeout=300s&force", 200, ["not_forced"]), ("timeout=3s&force", 504, ["not_forced", "too_few_copies"])])
+def test_a_write_whose_token_is_revoked_while_it_waits_learns_its_fate_and_not_the_value(start, query, status, shortfalls):
     node = start(tokens=file("read", "write")).writable(WRITER)
-    write = node.connect().send(f"POST /set/bit-0/on?wait=2&timeout={timeout}", WRITER, JSON)
+    # As a time in milliseconds, this generation is centuries ahead, so no write can be forced.
+    assert node.ask(f"POST /notify/42/{10**13}", WRITER).status == 200
+    write = node.connect().send(f"POST /set/bit-0/on?wait=2&{query}", WRITER, JSON)
     until(lambda: node.ask("GET /get", READER).text == "43")
     node.reload("tokens", file("read"))
     until(lambda: node.ask("GET /get", WRITER).status == 401)
@@ -151,6 +155,7 @@ def test_a_write_whose_token_is_revoked_while_it_waits_learns_its_fate_and_not_t
         start("--join", node.address)
     answer = write.answer()
     assert answer.status == status and "43" not in answer.text and "etag" not in answer.fields
+    assert (answer.json["shortfalls"] if answer.text else None) == shortfalls
 
 
 def test_an_open_notify_tells_nothing_of_the_voters_value(start):

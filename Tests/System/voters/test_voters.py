@@ -12,10 +12,9 @@ import struct
 import time
 
 import pytest
-
 from unum_harness import alarms
 from unum_harness.client import JSON
-from unum_harness.commands import NOT_APPLIED, REFUSED, UNKNOWN, WRONG_DISK, outcome, run, unum
+from unum_harness.commands import NOT_APPLIED, NOT_AS_ASKED, REFUSED, WRONG_DISK, outcome, run, unum
 from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import meanwhile, until
@@ -118,7 +117,7 @@ def test_a_conditional_write_that_was_applied_never_has_the_status_of_one_that_w
     node = shared["a"]
     stamp = node.ask("POST /set/1").stamp
     status = unum(f"set 2 --if {stamp} --wait 9 --timeout 1s {node.url}").returncode
-    assert (status, node.read().json["value"]) == (UNKNOWN, 2)
+    assert (status, node.read().json["value"]) == (NOT_AS_ASKED, 2)
 
 
 def test_a_local_cluster_with_voters_needs_no_set_up_and_leaves_nothing(network, tmp_path):

@@ -9,9 +9,9 @@ struct AddCommand: AsyncParsableCommand {
     discussion: """
       \(ClientOptions.statuses)
 
-      It is 3 if the amount may have been added, or was added and too few members confirm it for --wait; a second \
-      try could count twice, unless both have the same --if. \
-      It is 4 if the condition does not hold, a timer runs, or the sum does not fit into 64 bits.
+      It is 3 if the amount may have been added; a second try could count twice, unless both have the same --if. \
+      It is 4 if the condition does not hold, a timer runs, or the sum does not fit into 64 bits. \
+      It is 5 if the amount was added, but too few members confirm it for --wait.
       """)
 
   @Argument(

@@ -12,9 +12,9 @@ struct SetCommand: AsyncParsableCommand {
       \(ClientOptions.statuses)
 
       It is 3 if nobody can tell whether the value was written, or still will be: only a write with --if is safe to \
-      repeat, with the same stamp. With --wait it is also 1 if a concurrent write has replaced the value, or if \
-      too few members confirm in time; then the value is written anyway. With --if that is \
-      3 instead, and 4 means that the condition does not hold, or that --bit has met a timer.
+      repeat, with the same stamp. It is 4 if the condition does not hold, or --bit has met a timer. \
+      It is 5 if the value was written, but not as asked: it could not be forced, or too few members confirm it in \
+      time. With --wait it is also 1 if a concurrent write has replaced the value.
       """)
 
   // ArgumentParser would take a negative number for an option, so collect all unrecognised words.

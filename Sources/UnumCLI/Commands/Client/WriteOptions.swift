@@ -39,15 +39,17 @@ struct WriteOptions: ParsableArguments {
     let addresses = Array(words.dropFirst())
     try options.trust.requireOneCluster(given: addresses)
     try await options.withClient(addresses) { client in
-      let line: String
+      let result: WriteResult
       do {
-        line = try await send(write, with: client)
+        result = try await client.write(write)
       } catch {
         // Update the session anyway: a write that too few members confirm is still written.
         try finish(write, with: client, printing: nil)
         throw error
       }
-      try finish(write, with: client, printing: line)
+      warn(about: result, of: write)
+      try finish(write, with: client, printing: etag ? result.stamp.text : options.line(result.stamp, result))
+      if !result.shortfalls.isEmpty { throw ExitCode.notAsAsked }
     }
   }
 
@@ -74,20 +76,10 @@ struct WriteOptions: ParsableArguments {
     return try OptionValue(timeout, of: "--timeout").time(in: wait == nil ? WaitTime.forVoters : WaitTime.withoutVoters)
   }
 
-  /// Sends the write, and returns the line to print.
-  private func send(_ write: Write, with client: ClusterClient) async throws -> String {
-    do throws(StoreError) {
-      let result = try await client.write(write)
-      if let warning = result.warning { Terminal.printError("warning: \(warning)") }
-      if write.copies == .all, let dead = result.receipt?.behind, !dead.isEmpty {
-        Terminal.printError("warning: dead members may lack the write: \(UntrustedText.list(dead)); see unum status")
-      }
-      return etag ? result.stamp.text : options.line(result.stamp, result)
-    } catch {
-      // Scripts retry an add or a conditional write after status 1, so one that was applied must never exit with 1.
-      guard error.code.wasWritten == true, write.needsVoters else { throw error }
-      error.report(asJSON: options.json, trust: options.trust, hasToken: client.hasToken)
-      throw ExitCode(3)
+  private func warn(about result: WriteResult, of write: Write) {
+    if let warning = result.warning { Terminal.printError("warning: \(warning)") }
+    if write.copies == .all, let dead = result.receipt?.behind, !dead.isEmpty {
+      Terminal.printError("warning: dead members may lack the write: \(UntrustedText.list(dead)); see unum status")
     }
   }
 
@@ -96,6 +88,7 @@ struct WriteOptions: ParsableArguments {
       try keepSession(of: client)
       if let line { try Terminal.answer(line) }
     } catch  where write.needsVoters {
+      // Scripts retry an add or a conditional write after status 1, so one that was applied must never exit with 1.
       Terminal.printError("\(error)")
       throw ExitCode(3)
     }
