@@ -85,6 +85,12 @@ struct Outbox: Equatable, Sendable {
     send(request)
   }
 
+  /// Asks these helpers to ping an address that does not answer us.
+  mutating func ask(_ helpers: [Address], toPing target: Address, within timeout: Duration) {
+    let deadline = UInt16(clamping: max(timeout.microseconds / 1000, 1))
+    for helper in helpers { ask(.pingRequest(target: target, deadline: deadline), helper, for: .indirect(target)) }
+  }
+
   /// Whether a part that pings many times a second may ping this member now. A presumed member may be a third party
   /// that a liar has named, so all parts together may send it only one ping in each interval.
   mutating func allowPing(to address: Address, _ context: Context) -> Bool {

@@ -18,7 +18,7 @@
 // All members of a large cluster hear of a newcomer at once, and their pings take turns for seconds. So we also presume
 // a newcomer that a second member names, which makes it *seconded*. Our ping still goes out in its turn, and if the
 // address does not answer, we suspect it. Two liars can list fakes in this way, but only an eighth of the list, and
-// each only until it has missed our pings.
+// each only until it has missed our pings and those of our helpers.
 
 struct AddressVerifier: Equatable, Sendable {
   /// Why we verify an address.
@@ -128,6 +128,15 @@ struct AddressVerifier: Equatable, Sendable {
     return first != teller && entry.takesTurns && entry.tries == 0 && AddressVerifier.mayPresume(hint, context)
   }
 
+  /// Goes on pinging a member that only helpers reach, as after a failed verification. Its next probe may be minutes
+  /// away. Half of the capacity stays free for newcomers.
+  mutating func retry(_ member: Address, reachedBy helper: Address, _ context: Context) {
+    let reason = Reason.told(by: helper)
+    let pause = max(AddressVerifier.pause, context.window)
+    guard count < capacity(reason) / 2, verify(member, because: reason, after: pause, context) else { return }
+    list[list.count - 1].tries = 3
+  }
+
   /// Ends a verification without a result.
   mutating func cancel(_ address: Address) {
     list.removeAll { $0.address == address }
@@ -210,8 +219,8 @@ struct AddressVerifier: Equatable, Sendable {
         left -= context.settings.helpers - 1
       } else if case .told = list[index].reason, context.isUnreached(list[index].address) {
         // Others reach it. We may have failed by chance, so we go on, but less and less often after a while.
-        list[index].next =
-          now + AddressVerifier.pause * min(max(list[index].tries - 6, 1), AddressVerifier.longestPause)
+        let pause = AddressVerifier.pause * min(max(list[index].tries - 6, 1), AddressVerifier.longestPause)
+        list[index].next = now + max(pause, context.window)
         ping(index, into: &outbox)
       } else {
         over.append(list[index])

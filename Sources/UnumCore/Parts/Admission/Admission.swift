@@ -276,6 +276,8 @@ struct Admission: Equatable, Sendable {
       verifications.verify(incoming.sender, because: isNew ? .told(by: request.target) : .known, context)
     case (.indirectAck(let target, let incarnation), _) where verifications.isUnreached(target):
       outbox.tell(.reachedByHelper(target, incarnation: incarnation, helper: incoming.sender))
+    case (.indirectAck(let target, _), _) where context.isUnreached(target):
+      verifications.retry(target, reachedBy: incoming.sender, context)
     default: break
     }
   }
@@ -350,11 +352,9 @@ struct Admission: Equatable, Sendable {
   /// Pings the addresses that are due, and asks members whether they reach those that do not answer us.
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
     for address in verifications.advance(context, into: &outbox) {
-      let deadline = UInt16(clamping: context.settings.probeTimeout.microseconds / 1000)
       // One helper is enough in a large cluster: all members may be asking, and each helper pings the address.
-      for helper in context.randomPeers(context.isLarge ? 1 : context.settings.helpers, using: &generator) {
-        outbox.ask(.pingRequest(target: address, deadline: deadline), helper, for: .indirect(address))
-      }
+      let helpers = context.randomPeers(context.isLarge ? 1 : context.settings.helpers, using: &generator)
+      outbox.ask(helpers, toPing: address, within: context.settings.probeTimeout)
     }
   }
 

@@ -126,8 +126,12 @@ extension FailureDetector {
     defer { if context.members.changes != changes { learnt = true } }
     let held = context.record(of: claim.address)
     let isOwnWord = claim.address == sender
-    // Others could keep a fake alive for ever, by refuting for it.
-    if !isOwnWord, let held, claim.incarnation > held.incarnation, context.isSeconded(held.address) { return nil }
+    // A second-hand refutation for a seconded member only makes us ask more helpers. Otherwise a liar could keep an
+    // invented member listed.
+    if !isOwnWord, let held, claim.incarnation > held.incarnation, context.isSeconded(held.address) {
+      if claim.state < .dead { suspicions.dispute(held.address) }
+      return nil
+    }
     let isReachable = context.canReach(claim.address)
     let merge = MergeResult(
       claim, over: held, isOwnWord: isOwnWord, ceiling: context.ceiling.forHearsay, isReachable: isReachable)

@@ -72,6 +72,10 @@ struct FailureDetector: Equatable, Sendable {
     // Missing enough of our pings for a death counts as failing our probe. Without this confirmation, most suspicions
     // would run for twice the minimum.
     for address in results.unresponsive { confirm(address, by: context.ourselves, context, into: &outbox) }
+    for address in results.needingHelpers {
+      let helpers = context.randomPeers(context.settings.helpers, using: &generator)
+      outbox.ask(helpers, toPing: address, within: context.settings.probeTimeout)
+    }
     for address in results.expired {
       guard var record = context.record(of: address), let suspicion = suspicions[address] else { continue }
       assert(record.state == .suspect, "a suspicion ends when its member's state changes")
@@ -111,7 +115,8 @@ struct FailureDetector: Equatable, Sendable {
       outbox.send(answer)
     } else if case .pingRequest(let target, let deadline) = message.body {
       let refusal = relays.accept(
-        target, for: incoming.sender, deadline: deadline, nonce: message.nonce, context, into: &outbox)
+        target, for: incoming.sender, deadline: deadline, nonce: message.nonce, isSilent: suspicions.isSilent(target),
+        context, into: &outbox)
       if let refusal { outbox.counters.drop(refusal) }
     }
     return (owed, learnt)
@@ -132,21 +137,40 @@ struct FailureDetector: Equatable, Sendable {
       monitor.answered(sender)
       probe.answered(by: sender, asked: request.asked, context.settings)
       if case .relay(let number) = request.purpose { relays.answered(number, by: message.sender, into: &outbox) }
-    case .indirectAck(let target, _):
-      // A presumed member has missed our own pings by now, so only others reach it.
-      if let index = context.members.index(of: target), context.members[index].isPresumed,
-        context.members.mayListUnreached
-      {
-        markVerified(.indirect, at: index, &context, into: &outbox)
-      }
+    case .indirectAck(let target, let incarnation):
       probe.helperAnswered(sender)
-      suspicions.answered(target)
       probe.answered(by: target, asked: nil, context.settings)
+      helperReached(target, incarnation: incarnation, &context, using: &generator, into: &outbox)
     case .nack: probe.helperAnswered(sender)
     case .misdirected where request.purpose == .probe:
       guard let failure = probe.anotherAnswered(for: request.target, context) else { return }
       accuse(after: failure, &context, using: &generator, into: &outbox)
     default: break
+    }
+  }
+
+  /// Handles a helper's report that a member has answered it, with this incarnation.
+  private mutating func helperReached(
+    _ address: Address, incarnation: UInt64, _ context: inout Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
+    guard let index = context.members.index(of: address) else { return }
+    if context.members[index].isPresumed {
+      // It has missed our own pings by now, so only others reach it.
+      guard context.members.mayListUnreached else { return }
+      markVerified(.indirect, at: index, &context, into: &outbox)
+    }
+    suspicions.answered(address)
+    guard context.members[index].isUnreached else { return }
+    var record = context.members[index].record
+    if incarnation > record.incarnation, incarnation <= context.ceiling.forHearsay {
+      record.incarnation = incarnation
+      record.state = .alive
+      record.version = .unknown
+      change(to: record, because: .refuted, &context, using: &generator, into: &outbox)
+    } else if let suspicion = suspicions[address] {
+      // The member can refute only if others tell it of the suspicion.
+      spread(Rumour(record, accuser: suspicion.accusers.first), context, into: &outbox)
     }
   }
 

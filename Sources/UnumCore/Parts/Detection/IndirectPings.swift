@@ -19,14 +19,17 @@ struct IndirectPings: Equatable, Sendable {
   var deadline: Instant { list.reduce(.distantFuture) { min($0, $1.nackAt) } }
 
   /// Pings a member for the asker, which waits for `deadline` milliseconds. Returns the reason if we refuse.
+  /// - Parameter isSilent: whether the target is a suspect that has missed our last ping.
   mutating func accept(
-    _ target: Address, for asker: Address, deadline: UInt16, nonce: UInt64, _ context: Context,
+    _ target: Address, for asker: Address, deadline: UInt16, nonce: UInt64, isSilent: Bool = false, _ context: Context,
     into outbox: inout Outbox
   ) -> DropReason? {
     guard target != context.ourselves, target != asker, context.isActive(asker) else { return .notMember }
     // We relay no pings to dead members, nor to addresses that have never answered us and may be a third party's. A
-    // presumed member gets only a few. We send a nack, because silence would look like our own failure.
-    guard context.isActive(target), !context.isUnreached(target), outbox.allowPing(to: target, context) else {
+    // presumed member gets only a few, and none once it is silent. We send a nack, because no answer would look like
+    // our own failure.
+    let isOutOfReach = context.isUnreached(target) || isSilent && context.isPresumed(target)
+    guard context.isActive(target), !isOutOfReach, outbox.allowPing(to: target, context) else {
       outbox.send(Outgoing(body: .nack, destination: asker, nonce: nonce))
       return nil
     }

@@ -215,12 +215,8 @@ struct Probe: Equatable, Sendable {
       }
       self.attempt = attempt
     }
-    let left = (attempt.time(of: context.settings.probeTimeout) - context.time).microseconds / 1000
-    let deadline = UInt16(clamping: max(left, 1))
-    for helper in attempt.helpers {
-      outbox.ask(
-        .pingRequest(target: attempt.target, deadline: deadline), helper.address, for: .indirect(attempt.target))
-    }
+    let left = attempt.time(of: context.settings.probeTimeout) - context.time
+    outbox.ask(attempt.helpers.map(\.address), toPing: attempt.target, within: left)
   }
 
   /// Fails the probe at its timeout, and worsens our local health if the fault may be ours.

@@ -43,6 +43,8 @@ struct Suspicion: Equatable, Sendable {
   /// Whether the suspect has answered us since the suspicion began, in any incarnation. Then a verdict proves nothing:
   /// an attacker who keeps repeating one would only have to wait for a single lost ping.
   var hasAnswered = false
+  /// Whether others say that the suspect has refuted, although we do not take their word, because it is only seconded.
+  var isDisputed = false
   /// When the next ping is due. Deaths are declared only at these times, so that the last ping has had its time.
   private(set) var nextPing: Instant
   /// Multiplies all times, for a member with long round trips.

@@ -2,6 +2,9 @@
 //
 // Members that hear of a suspicion ping the suspect themselves, some at once and the others later, so that the accused
 // learns of it within a round trip, and each node declares a death only after its own pings.
+//
+// A suspect that has never answered us may be cut off from us alone. So once it has missed two pings, each further ping
+// comes with requests to new random helpers. A bystander that follows a verdict is usually done before that.
 
 struct Suspicions: Equatable, Sendable {
   struct PingResults: Equatable, Sendable {
@@ -9,6 +12,8 @@ struct Suspicions: Equatable, Sendable {
     var unresponsive: [Address] = []
     /// Members whose time to refute is over.
     var expired: [Address] = []
+    /// Members that helpers should ping for us now.
+    var needingHelpers: [Address] = []
   }
 
   /// The cause of a suspicion.
@@ -37,8 +42,13 @@ struct Suspicions: Equatable, Sendable {
   /// Limits the ports that we try because others claim to have evidence. Sixty-four members in one rack may end at
   /// once, and an attacker can make us try no more than ten a second.
   private var dials: TokenBucket
+  /// Limits how often we ask helpers, because liars can give us hundreds of suspects. It is enough for five at a time.
+  private var helperRounds: TokenBucket
 
-  init(at now: Instant) { dials = TokenBucket(perSecond: 10, burst: 64, at: now) }
+  init(at now: Instant) {
+    dials = TokenBucket(perSecond: 10, burst: 64, at: now)
+    helperRounds = TokenBucket(perSecond: 50, burst: 64, at: now)
+  }
 
   var isEmpty: Bool { table.isEmpty }
 
@@ -107,6 +117,12 @@ struct Suspicions: Equatable, Sendable {
   /// Notes that another member declared a suspect dead.
   mutating func confirmFully(_ address: Address, at now: Instant) { table[address]?.confirmFully(at: now) }
 
+  /// Notes a second-hand refutation for a seconded suspect.
+  mutating func dispute(_ address: Address) { table[address]?.isDisputed = true }
+
+  /// Whether this member is suspect, and has missed our last ping.
+  func isSilent(_ address: Address) -> Bool { table[address]?.unanswered ?? 0 > 0 }
+
   /// Notes the evidence against a suspect, if the accuser in this record has any.
   mutating func heardOfEvidence(in record: Record, _ context: Context) {
     guard record.hasEvidence, self[record.address]?.incarnation == record.incarnation else { return }
@@ -137,11 +153,14 @@ struct Suspicions: Equatable, Sendable {
       let expiry = suspicion.expiry(wanted: wanted, settings)
       if unanswered == settings.pingsBeforeDeath { results.unresponsive.append(suspicion.address) }
       let follows = suspicion.isBystander && suspicion.isConfirmed && !suspicion.hasAnswered
-      let hasChecked = unanswered >= (follows ? checksNeeded : settings.pingsBeforeDeath)
+      let usual = follows ? checksNeeded : settings.pingsBeforeDeath
+      let isDisputed = suspicion.isDisputed && context.isSeconded(suspicion.address)
+      let hasChecked = unanswered >= (isDisputed ? Suspicions.pingsIfDisputed : usual)
       if hasChecked && expiry <= context.time || suspicion.isProven(by: pingsNeeded) {
         results.expired.append(suspicion.address)
       } else if !suspicion.waits(hasChecked: hasChecked, expiry: expiry, at: context.time) {
         ping(&suspicion, needed: pingsNeeded, context, into: &outbox)
+        if allowHelpers(for: suspicion, context) { results.needingHelpers.append(suspicion.address) }
       }
       table[suspicion.address] = suspicion
     }
@@ -166,7 +185,21 @@ struct Suspicions: Equatable, Sendable {
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 
+  /// Whether to ask helpers along with this ping.
+  private mutating func allowHelpers(for suspicion: Suspicion, _ context: Context) -> Bool {
+    guard suspicion.unanswered >= Suspicions.pingsBeforeHelpers,
+      let index = context.members.index(of: suspicion.address)
+    else { return false }
+    return !context.members[index].isReached && helperRounds.take(at: context.time)
+  }
+
   mutating func answered(_ address: Address) { if !table.isEmpty { table[address]?.answered() } }
+
+  /// How many pings go without helpers, as in a probe. With fewer, one lost datagram would make a member unreached.
+  private static let pingsBeforeHelpers = 2
+  /// How many pings a disputed suspect must miss. That makes 48 helpers: if a quarter of the members reach the suspect,
+  /// we miss them all once in a million times. With more, a fake for which liars refute would stay longer.
+  private static let pingsIfDisputed = 18
 
   /// The time between two pings to a member that only others reach. An attacker may have said that it reaches this
   /// address, whose owner may not want our pings. So the death of such a member may take some seconds longer.

@@ -191,6 +191,16 @@ import Testing
     #expect(fixture.node.context.isUnreached(peer.address))
   }
 
+  @Test func `a presumed suspect that only helpers reach is not declared dead`() throws {
+    var fixture = Self.told { $0.witnesses = 200 }.fixture
+    let peer = try #require(Self.presumed(fixture).first)
+    fixture.answering.removeAll { $0 == peer }
+    fixture.elsewhere = [peer]
+    fixture.elsewhere[0].incarnation += 1
+    fixture.receive(from: Peer(1), rumours: [peer.record(.dead, accuser: Peer(1).address)])
+    #expect(fixture.pass(.seconds(5)).changes(of: peer) == [.alive])
+  }
+
   @Test func `a witness does not try the port of a member that it only presumes`() throws {
     var fixture = Self.told { $0.witnesses = 200 }.fixture
     var record = try #require(Self.presumed(fixture).first).record(.suspect, accuser: Peer(1).address)

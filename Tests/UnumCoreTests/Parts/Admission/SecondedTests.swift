@@ -130,6 +130,43 @@ import Testing
     #expect(effects.sent(.gossip).flatMap(\.message.rumours).allSatisfy { $0.state == .alive })
   }
 
+  @Test func `a suspect that helpers reach gets the chance to refute, and is verified once the path opens`() {
+    var fixture = Self.fixture()
+    Self.name([Self.newcomer.record()], to: &fixture)
+    #expect(fixture.pass(atMost: .seconds(30)) { $0.member(Self.newcomer)?.status == .suspect })
+    fixture.elsewhere = [Self.newcomer]
+    let effects = fixture.pass(.seconds(10))
+    #expect(effects.changes(of: Self.newcomer) == [])
+    #expect(effects.sent(.gossip).flatMap(\.message.rumours).contains { $0.state == .suspect })
+    fixture.elsewhere[0].incarnation += 1
+    #expect(fixture.pass(.seconds(5)).changes(of: Self.newcomer) == [.alive])
+    fixture.answering += fixture.elsewhere
+    fixture.pass(.seconds(11))
+    #expect(fixture.node.recognizes(Self.newcomer.cookie, of: Self.newcomer.address))
+  }
+
+  @Test(arguments: [(true, MemberStatus.alive), (false, .dead)])
+  func `helpers decide between a verdict and a second-hand refutation`(isReal: Bool, status: MemberStatus) {
+    var fixture = NodeFixture.crowded(80) { $0.witnesses = 0 }
+    fixture.node.detector.probe.stop()
+    var refuted = Self.newcomer
+    refuted.incarnation += 1
+    fixture.elsewhere = isReal ? [refuted] : []
+    Self.name([Self.newcomer.record()], to: &fixture)
+    Self.name([Self.newcomer.record(.dead, accuser: Peer(3).address), refuted.record()], to: &fixture, by: [3])
+    #expect(fixture.pass(.seconds(10)).changes(of: Self.newcomer) == [status])
+  }
+
+  @Test func `we relay no pings to a seconded suspect that has missed our own`() {
+    var fixture = NodeFixture.crowded(80) { $0.witnesses = 200 }
+    Self.name([Self.newcomer.record()], to: &fixture)
+    Self.name([Self.newcomer.record(.suspect, accuser: Peer(3).address)], to: &fixture, by: [3])
+    fixture.pass(.milliseconds(150))
+    let effects = fixture.receive(.pingRequest(target: Self.newcomer.address, deadline: 250), from: Peer(2), nonce: 7)
+    #expect(effects.sent(.nack).count == 1)
+    #expect(effects.sent(.ping, to: Self.newcomer.address).isEmpty)
+  }
+
   @Test func `a sample that answers does not stand for a seconded member`() {
     let real = (1001...1020).map { Peer($0) }
     var fixture = NodeFixture.crowded(400) { $0.turnSpacing = .milliseconds(10) }
