@@ -237,7 +237,6 @@ package struct Node: Equatable, Sendable {
       lifecycle.memberArrived(member, context, into: &outbox)
       gossip.membersChanged(byArrival: true, context)
       replica.poller.memberArrived(member)
-      replica.copies.memberJoined(member, context)
       summaries.changed(member)
     case .gone(let member, let isDead):
       lifecycle.memberGone(member, isDead: isDead, context)
@@ -255,7 +254,6 @@ package struct Node: Equatable, Sendable {
         record, as: .sampled, because: .presumed(toldBy: teller), &context, using: &generator, into: &outbox)
     case .seconded(let record, let teller):
       detector.admitSeconded(record, by: teller, &context, using: &generator, into: &outbox)
-    case .verified(let member): replica.copies.memberJoined(member, context)
     case .unanswered(let member): detector.suspectSeconded(member, &context, using: &generator, into: &outbox)
     case .doubt(let member, let teller): admission.reverify(member, becauseOf: teller, context, using: &generator)
     case .reachedByHelper(let address, let incarnation, let helper):

@@ -18,8 +18,6 @@ enum News: Equatable, Sendable {
   case presumed(Record, by: Address)
   /// A second member has named this newcomer, so we may list it until our own ping decides.
   case seconded(Record, by: Address)
-  /// A seconded member has turned out to be real.
-  case verified(Address)
   /// A seconded member has missed the pings that were to verify it.
   case unanswered(Address)
   /// A listed member should be verified again, because of another member's claim or by our own choice (nil).

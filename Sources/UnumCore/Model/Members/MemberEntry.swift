@@ -1,7 +1,7 @@
 // One member, as this node knows it: its record, which is gossiped, and our own observations, which are not.
 //
-// The member list is nearly all of a node's memory that grows with the cluster, so an entry is kept to 128 bytes
-// instead of 176. The record's fields are stored without the accuser, in an order that wastes no space, and impossible
+// The member list is nearly all of a node's memory that grows with the cluster, so an entry is kept to 144 bytes
+// instead of 192. The record's fields are stored without the accuser, in an order that wastes no space, and impossible
 // values stand for "not known yet", because an optional's flag would take eight bytes of padding.
 
 /// A member of the cluster in a node's list.
@@ -32,6 +32,7 @@ struct MemberEntry: Equatable, Sendable {
   private(set) var name: String
   /// When the member entered this state. For a dead member that still answers notifies, the time of its last answer.
   private(set) var since: Instant
+  private(set) var lifespan: Lifespan
   private(set) var roundTrip = RoundTrip()
   private var lastHeard = Instant.never
   private var lastStamp = MemberEntry.noStamp
@@ -56,6 +57,7 @@ struct MemberEntry: Equatable, Sendable {
     name = record.name
     version = record.version
     self.since = since
+    lifespan = Lifespan(from: since)
   }
 
   /// The member's record. Its accuser is always nil here: accusers belong to the suspicion.
@@ -101,6 +103,9 @@ struct MemberEntry: Equatable, Sendable {
     self.durability = durability
     self.isLossy = isLossy
   }
+
+  /// Records that the listed incarnation has answered a request that we sent at this time.
+  mutating func ran(after asked: Instant) { lifespan.extend(to: asked) }
 
   /// Records that the member holds this stamp, unless we know a greater one: datagrams may be reordered.
   mutating func showed(_ stamp: Stamp) { lastStamp = max(self.stamp ?? stamp, stamp) }
@@ -149,6 +154,7 @@ struct MemberEntry: Equatable, Sendable {
     version = record.version
     // A new incarnation may be another process, whose stamp is unknown until we hear from it.
     forgetStamp()
+    lifespan = Lifespan(from: now)
   }
 
   /// Whether we list the member as dead, or did until some time after this one.

@@ -75,7 +75,7 @@ extension FailureDetector {
       // Anybody could send the cookie zero, so it identifies nobody.
       let verification: MemberEntry.Verification = sender.cookie == 0 ? .indirect : .direct(cookie: sender.cookie)
       if context.members[index].verification != verification, !isIntroduced { isInQuestion = true }
-      markVerified(verification, at: index, hasOwnPort: isIntroduced, &context, into: &outbox)
+      context.members.observe(at: index) { $0.markVerified(verification, hasOwnPort: isIntroduced) }
     }
     if isInQuestion { outbox.tell(.doubt(sender.address, by: nil)) }
   }
@@ -85,9 +85,11 @@ extension FailureDetector {
     guard let index = incoming.listedProcess(in: context) else { return }
     let isShown = incoming.isStampTaken(context) && !incoming.message.withholdsStamp
     let (now, sender, stamp) = (context.time, incoming.message.sender, incoming.message.stamp)
+    let asked = incoming.request?.asked
     incoming.previousStamp = context.members[index].stamp
     context.members.observe(at: index) { member in
       member.spoke(at: now, durability: sender.durability, isLossy: sender.isLossy)
+      if let asked { member.ran(after: asked) }
       if isShown { member.showed(stamp) }
     }
   }
@@ -221,7 +223,7 @@ extension FailureDetector {
       return admit(record, because: .told(by: helper), &context, using: &generator, into: &outbox)
     }
     guard record.outranks(context.members[index].record) else { return }
-    markVerified(.indirect, at: index, &context, into: &outbox)
+    context.members.observe(at: index) { $0.markVerified(.indirect) }
     change(to: record, because: .told(by: helper), &context, using: &generator, into: &outbox)
   }
 
@@ -246,15 +248,6 @@ extension FailureDetector {
     guard let record = context.record(of: address), record.state == .alive else { return }
     let accusation = Suspicions.Accusation(accuser: context.ourselves, isOurs: true, isSpread: false)
     suspect(record, accusation, because: .probeFailed, &context, using: &generator, into: &outbox)
-  }
-
-  /// Records that the member at this index has answered us or a helper.
-  func markVerified(
-    _ verification: MemberEntry.Verification, at index: Int, hasOwnPort: Bool = false, _ context: inout Context,
-    into outbox: inout Outbox
-  ) {
-    if context.members[index].isSeconded { outbox.tell(.verified(context.members[index].address)) }
-    context.members.observe(at: index) { $0.markVerified(verification, hasOwnPort: hasOwnPort) }
   }
 
   // MARK: Changes of the list

@@ -138,6 +138,9 @@ struct FailureDetector: Equatable, Sendable {
       probe.answered(by: sender, asked: request.asked, context.settings)
       if case .relay(let number) = request.purpose { relays.answered(number, by: message.sender, into: &outbox) }
     case .indirectAck(let target, let incarnation):
+      if let index = context.members.index(of: target), context.members[index].incarnation == incarnation {
+        context.members.observe(at: index) { $0.ran(after: request.asked) }
+      }
       probe.helperAnswered(sender)
       probe.answered(by: target, asked: nil, context.settings)
       helperReached(target, incarnation: incarnation, &context, using: &generator, into: &outbox)
@@ -158,7 +161,7 @@ struct FailureDetector: Equatable, Sendable {
     if context.members[index].isPresumed {
       // It has missed our own pings by now, so only others reach it.
       guard context.members.mayListUnreached else { return }
-      markVerified(.indirect, at: index, &context, into: &outbox)
+      context.members.observe(at: index) { $0.markVerified(.indirect) }
     }
     suspicions.answered(address)
     guard context.members[index].isUnreached else { return }

@@ -9,6 +9,9 @@
 // from the size that the operator states. This is not consensus: a greater stamp may still win later. And it trusts
 // members: one that lies about itself counts as a copy.
 //
+// Members count together only if they ran at the same instant, so that a node that moves never counts twice (see
+// `Lifespan`). A newcomer takes nothing from the count, and adds to it once the others have answered again.
+//
 // Rejected: a majority of the members that we know (a restarted node knows too few, or remembers too many), and
 // acknowledged pushes (twice the packets for every write, although clients wait for few).
 
@@ -32,9 +35,6 @@ struct CopyWaits: Equatable, Sendable {
   private var list: [Wait] = []
   /// What members have on their disks; kept only while a client waits.
   private var disks = StoredStamps()
-  /// When a member last became active. Only what members have said since then counts, so all copies existed at the same
-  /// time. Otherwise a node that restarts at a new address would count twice until its old address is declared dead.
-  private var joined = Instant(microseconds: 0)
   /// When the first wait times out.
   private var firstEnd = Instant.distantFuture
   /// When to check whether a wait is over: at once after news of a copy.
@@ -73,11 +73,6 @@ struct CopyWaits: Equatable, Sendable {
     firstEnd = now
   }
 
-  /// Begins the count anew. A seconded member joins only once it is verified, or fakes could keep the count from ending.
-  mutating func memberJoined(_ member: Address, _ context: Context) {
-    if !context.isSeconded(member) { joined = context.time }
-  }
-
   /// Refunds the rate limit for a ping that was answered.
   mutating func answered(at now: Instant) { budget.giveBack(at: now) }
 
@@ -114,7 +109,8 @@ struct CopyWaits: Equatable, Sendable {
     into outbox: inout Outbox
   ) {
     checkAt = .distantFuture
-    let copies = CopyCount(context, ancestry, disks, onOwnDisk: onOwnDisk, since: joined)
+    guard let oldest = list.lazy.map(\.stamp).min() else { return }
+    let copies = CopyCount(context, ancestry, disks, onOwnDisk: onOwnDisk, oldest: oldest)
     list = list.compactMap { wait in
       var wait = wait
       let isSuperseded = wait.isSuperseded(ancestry)
@@ -122,7 +118,7 @@ struct CopyWaits: Equatable, Sendable {
       switch isSuperseded {
       case false?:
         wait.descendant = latest
-        isOver = copies.holding(wait.stamp) >= copies.needed(for: wait.goal)
+        isOver = copies.holding(wait.stamp) >= copies.needed(for: wait)
       case true?: isOver = true
       // A notify may have brought our stamp before the datagram with its lineage.
       case nil: isOver = latest.generation > wait.stamp.generation + Lineage.reach
@@ -136,16 +132,18 @@ struct CopyWaits: Equatable, Sendable {
     if roundAt <= context.time { ask(copies, wanted, context, using: &generator, into: &outbox) }
   }
 
-  /// Pings members that are behind.
+  /// Pings members that are behind, and those that have not answered since a newcomer was listed.
   private mutating func ask(
     _ copies: CopyCount, _ wanted: Stamp, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     let ourselves = context.ourselves
-    let targets = context.members.random(CopyWaits.perRound, using: &generator) {
+    var targets = context.members.random(CopyWaits.perRound, using: &generator) {
       // Suspects are pinged anyway, and must not use up the pings that others need.
       $0.state == .alive && !$0.isUnreached && $0.address != ourselves && !copies.hasCopy($0, wanted)
     }
+    let stale = copies.stale(holding: wanted).prefix(max(CopyWaits.perRound - targets.count, CopyWaits.leastStale))
+    targets = Array(targets.prefix(CopyWaits.perRound - stale.count)) + stale
     for target in targets where outbox.allowPing(to: target, context) && budget.take(at: context.time) {
       outbox.ask(.ping(target: target), target, for: .copy)
     }
@@ -179,6 +177,9 @@ struct CopyWaits: Equatable, Sendable {
   private static let usualSync: Duration = .milliseconds(2)
   /// The most members that a round asks: all members of a usual cluster.
   private static let perRound = 64
+  /// How many of these may go to members that we ask again, even if others are behind, which may never answer. With an
+  /// eighth, joins prolong a wait by a seventh at most.
+  private static let leastStale = 8
   /// The rate limit for unanswered pings, per second. We remember requests for five seconds, and these pings must leave
   /// room for the probes' requests.
   private static let pingRate = 400
@@ -224,22 +225,37 @@ private struct StoredStamps: Equatable, Sendable {
 
 /// Which members hold which of our ancestors, at one moment.
 private struct CopyCount {
+  /// Another active member that safely holds a stamp for which a client waits, or a later one.
+  private struct Holder {
+    var address: Address
+    var stamp: Stamp
+    var isStored: Bool
+    var isSuspect: Bool
+    var lifespan: Lifespan
+  }
+
   /// The cluster's size, or the active members if they are more.
   private let all: Int
   private let majority: Int
   private let ancestry: Ancestry
   private let disks: StoredStamps
-  /// What members said before this time does not count (see `CopyWaits.joined`).
-  private let joined: Instant
+  private let size: Int
+  private let isLarge: Bool
+  private var holders: [Holder] = []
+  /// Only the holders that ran at this instant are counted.
+  private var instant = Instant.distantFuture
+  private var uncounted: [Holder] = []
   /// The stamps that members, including us, hold safely, greatest first.
   private var held: [Stamp] = []
   private var stored: [Stamp] = []
 
-  init(_ context: Context, _ ancestry: Ancestry, _ disks: StoredStamps, onOwnDisk: Stamp?, since joined: Instant) {
+  /// - Parameter oldest: the least stamp for which a client waits.
+  init(_ context: Context, _ ancestry: Ancestry, _ disks: StoredStamps, onOwnDisk: Stamp?, oldest: Stamp) {
     self.ancestry = ancestry
     self.disks = disks
-    self.joined = joined
-    all = max(context.settings.size ?? 0, context.members.activeCount)
+    size = context.settings.size ?? 0
+    isLarge = context.isLarge
+    all = max(size, context.members.activeCount)
     majority = context.majority ?? context.settings.voters?.majority ?? .max
     // Without a disk, we count as holding every write. With one, our copy counts once it is on the disk.
     if let onOwnDisk {
@@ -250,19 +266,38 @@ private struct CopyCount {
     } else {
       held = [Stamp(generation: .max, value: .max)]
     }
-    for index in 0..<context.members.count {
-      let member = context.members[index]
-      guard member.isActive, member.address != context.ourselves, let stamp = safe(member) else { continue }
-      held.append(stamp)
-      if member.durability != .inMemory { stored.append(stamp) }
+    holders = findHolders(of: oldest, context)
+    instant = Lifespan.mostSharedInstant(of: holders.map(\.lifespan))
+    uncounted = holders.filter { [instant] in !$0.lifespan.contains(instant) }
+    for holder in holders where holder.lifespan.contains(instant) {
+      held.append(holder.stamp)
+      if holder.isStored { stored.append(holder.stamp) }
     }
     held.sort(by: >)
     stored.sort(by: >)
   }
 
+  private func findHolders(of oldest: Stamp, _ context: Context) -> [Holder] {
+    (0..<context.members.count).compactMap { index in
+      let member = context.members[index]
+      guard member.isActive, member.address != context.ourselves, let stamp = safe(member), stamp >= oldest
+      else { return nil }
+      return Holder(
+        address: member.address, stamp: stamp, isStored: member.durability != .inMemory,
+        isSuspect: member.state == .suspect, lifespan: member.lifespan)
+    }
+  }
+
+  /// The holders that have not answered since the newest one was listed. Those that answered longest ago come first, so
+  /// that each has its turn, however often members join.
+  func stale(holding stamp: Stamp) -> [Address] {
+    guard let newest = holders.lazy.map(\.lifespan.start).max() else { return [] }
+    let stale = holders.filter { $0.stamp >= stamp && !$0.isSuspect && !$0.lifespan.contains(newest) }
+    return stale.sorted { $0.lifespan.end < $1.lifespan.end }.map(\.address)
+  }
+
   /// The stamp on a member's disk, or in its memory if it has no disk; nil if that is unknown or concurrent with ours.
   private func safe(_ member: MemberEntry) -> Stamp? {
-    guard let heard = member.heard, heard >= joined else { return nil }
     guard member.durability != .inMemory else {
       return member.stamp.flatMap { ancestry.contains($0) == true ? $0 : nil }
     }
@@ -271,10 +306,16 @@ private struct CopyCount {
     }
   }
 
-  func needed(for goal: CopyGoal) -> Int {
-    switch goal {
+  /// Whether a wait for all needs this member only to hold the write, not to be counted, as it has joined since.
+  /// In a large cluster the next one may join before we have asked all the others again.
+  private func isLatecomer(_ lifespan: Lifespan, to wait: CopyWaits.Wait) -> Bool {
+    isLarge && wait.goal == .all && lifespan.start > wait.since
+  }
+
+  func needed(for wait: CopyWaits.Wait) -> Int {
+    switch wait.goal {
     case .majority: majority
-    case .all: all
+    case .all: max(size, all - uncounted.count { $0.stamp >= wait.stamp && isLatecomer($0.lifespan, to: wait) })
     case .count(let count): count
     }
   }
@@ -290,18 +331,22 @@ private struct CopyCount {
     // Voters do not say what their disks have, but an agreed write is on a majority of them.
     let onDisk = max(stored.firstIndex { $0 < wait.stamp } ?? stored.count, context.settings.voters?.majority ?? 0)
     return Receipt(
-      stamp: wait.stamp, copies: copies, onDisk: min(onDisk, copies), needed: needed(for: wait.goal),
-      members: all, behind: isKept ? behind(wait, context) : [],
+      stamp: wait.stamp, copies: copies, onDisk: min(onDisk, copies), needed: needed(for: wait),
+      members: wait.goal == .all ? needed(for: wait) : all, behind: isKept ? behind(wait, context) : [],
       waited: context.time - wait.since, isSuperseded: isSuperseded)
+  }
+
+  private func hasConfirmed(_ member: MemberEntry, _ wait: CopyWaits.Wait) -> Bool {
+    hasCopy(member, wait.stamp) && (member.lifespan.contains(instant) || isLatecomer(member.lifespan, to: wait))
   }
 
   /// The names of a few members that are not known to hold this write; more would make the answer long. See
   /// `Receipt.behind` for dead and departed members.
   private func behind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
     let members = (0..<context.members.count).lazy.map { context.members[$0] }
-    let active = members.filter { $0.isActive && $0.address != context.ourselves && !hasCopy($0, wait.stamp) }
+    let active = members.filter { $0.isActive && $0.address != context.ourselves && !hasConfirmed($0, wait) }
     var names = Array(active.prefix(8).map(\.name))
-    let isShort = context.members.activeCount < needed(for: wait.goal)
+    let isShort = context.members.activeCount < needed(for: wait)
     guard isShort || wait.goal == .all else { return names }
     let (dead, left) = (members.filter { $0.state == .dead }, members.filter { $0.state > .dead && isShort })
     for gone in Array(dead) + Array(left) where names.count < 8 && !names.contains(gone.name) {

@@ -201,11 +201,13 @@ import Testing
   }
 
   /// The copies that a client is told of, if the first member shows one, then a newcomer is seconded, and nobody answers.
-  @Test(arguments: [(false, 2), (true, 1)])
-  func `copies are counted anew when a seconded member is verified, and not when it is listed`(
-    isReal: Bool, copies: Int
+  @Test(arguments: [false, true])
+  func `a seconded member takes nothing from the count of copies, and adds nothing while others are silent`(
+    isReal: Bool
   ) {
     var fixture = Self.fixture()
+    _ = fixture.handle(.statusRequested)
+    fixture.pass(.seconds(1))
     fixture.answering = isReal ? [Self.newcomer] : []
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var peer = Peer(1)
@@ -216,8 +218,7 @@ import Testing
     let effects =
       fixture.handle(.copiesWanted(peer.stamp, .all, within: .seconds(9), RequestID(2))) + fixture.pass(.seconds(9))
     let counted = effects.answers.compactMap { if case .copied(let receipt) = $0 { receipt.copies } else { nil } }
-    // A real newcomer holds a copy itself.
-    #expect(counted == [copies + (isReal ? 1 : 0)])
+    #expect(counted == [2])
   }
 
   @Test func `helpers that lie turn no more fakes into unreached members than the limit for those allows`() {

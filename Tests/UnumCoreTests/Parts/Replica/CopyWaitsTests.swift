@@ -115,6 +115,72 @@ import Testing
     #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2)
   }
 
+  @Test func `a join takes no copies away`() throws {
+    var (_, fixture) = write(.all, answering: 3, for: .milliseconds(300))
+    fixture.answering = []
+    fixture.join([Peer(9)])
+    #expect(receipts(fixture.pass(.milliseconds(200))).map(\.copies) == [4])
+  }
+
+  @Test func `a newcomer counts once the others have answered again`() {
+    var (_, fixture) = write(.count(6), answering: 4)
+    fixture.node.detector.probe.stop()
+    fixture.join([Peer(9)])
+    #expect(receipts(fixture.pass(.milliseconds(300))).map(\.copies) == [6])
+  }
+
+  @Test(arguments: [false, true])
+  func `a node that restarts at another member's address does not count twice`(hasLeft: Bool) {
+    var (_, fixture) = write(.majority, answering: 1, for: .milliseconds(300))
+    if hasLeft { fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)]) }
+    var restarted = Peer(2)
+    restarted.incarnation += 1000
+    fixture.answering = [restarted]
+    let effects = fixture.receive(from: restarted, rumours: [restarted.record()]) + fixture.pass(.milliseconds(200))
+    #expect([Peer(1), Peer(2)].allSatisfy { fixture.member($0)?.convergence == .current })
+    #expect(receipts(effects).map(\.copies) == [2])
+  }
+
+  @Test func `a member that only helpers reach counts together with a newcomer`() {
+    var fixture = NodeFixture.settled(2)
+    fixture.elsewhere = [fixture.answering.removeLast()]
+    fixture.join([Peer(9)])
+    fixture.pass(.seconds(5))
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    _ = fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
+    var peer = Peer(2)
+    peer.stamp = stamp(1, 5)
+    fixture.receive(from: peer)
+    #expect(receipts(fixture.pass(.milliseconds(100))).map(\.copies) == [4])
+  }
+
+  /// It takes 100 ms to ask all members once.
+  @Test(arguments: [(CopyGoal.majority, 100), (.all, 200), (.count(402), 300)])
+  func `a wait ends although members join faster than all can be asked`(goal: CopyGoal, milliseconds: Int) {
+    var fixture = NodeFixture.crowded(400) { $0.size = 401 }
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    var effects = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: .seconds(2), RequestID(2)))
+    for number in 0..<milliseconds / 25 {
+      effects += fixture.pass(.milliseconds(25))
+      effects += fixture.join([Peer(500 + number)])
+    }
+    #expect(receipts(effects).map(\.outcome) == [.copied])
+  }
+
+  @Test func `no instant is in more lifespans than the most shared one`() {
+    var generator = Generator(seed: 1)
+    let instants = (0..<6).map { Instant(microseconds: $0) }
+    for _ in 0..<1000 {
+      let lifespans = (0..<generator.below(7)).map { _ in
+        var lifespan = Lifespan(from: generator.pick(instants))
+        lifespan.extend(to: generator.pick(instants))
+        return lifespan
+      }
+      let sharing = { (instant: Instant) in lifespans.count { $0.contains(instant) } }
+      #expect(sharing(Lifespan.mostSharedInstant(of: lifespans)) == instants.map(sharing).max())
+    }
+  }
+
   @Test func `a client that times out learns how many members hold its write`() throws {
     var (receipts, fixture) = write(.majority, answering: 1, for: .milliseconds(500))
     #expect(receipts.isEmpty)
