@@ -4,6 +4,9 @@
 // small cluster, and at a constant cost in a large one. Missing seeds do not wait for their turn: a seed that restarts
 // may know nobody else, and has to hear the value before it stops waiting. Rejected: giving up after a time (a longer
 // partition would never heal) and gossiping the book (nobody could ever forget an address).
+//
+// Over the months the book fills with members that will never return. So that they do not slow a node down, they pass
+// most of their turns on to the members that were lost last, and take no look-ups away from the seeds.
 
 /// Where a member was when this node last ran.
 package struct RememberedMember: Equatable, Sendable {
@@ -133,12 +136,12 @@ struct AddressBook: Equatable, Sendable {
     into outbox: inout Outbox
   ) {
     guard seeds.indices.contains(seed) else { return }
-    if let failure = seeds[seed].resolved(
-      addresses.filter(\.isReachable), failure: failure, using: &generator)
-    {
+    let addresses = addresses.filter(\.isReachable)
+    let wantsContact = seeds[seed].wantsContact(at: addresses)
+    if let failure = seeds[seed].resolved(addresses, failure: failure, using: &generator) {
       outbox.report(.seedUnresolved(seed: seed, failure: failure))
     }
-    contactSeed(seed, context, using: &generator, into: &outbox)
+    if wantsContact { contactSeed(seed, context, using: &generator, into: &outbox) }
   }
 
   /// Contacts the missing seeds and one entry of the book, or all seeds while joining.
@@ -153,15 +156,20 @@ struct AddressBook: Equatable, Sendable {
     entryAt = context.time + context.settings.contactInterval
     let others = Double(max(context.others, 1))
     if generator.chance(AddressBook.seedContacts / others) { contactMissing(context, using: &generator, into: &outbox) }
-    guard generator.chance(AddressBook.entryContacts * Double(count) / others) else { return }
-    switch draw(at: context.time, context.settings, using: &generator) {
+    guard generator.chance(AddressBook.share(of: count, among: context.others)) else { return }
+    switch draw(at: context.time, among: context.others, context.settings, using: &generator) {
     case .seed(let seed):
-      // A seed whose addresses are all active has nothing to tell us, but its name may later resolve to others.
-      let isAllActive = seeds[seed].allListed { context.isActive($0) }
-      if !isAllActive || generator.chance(0.1) { lookUp(seed, context, using: &generator, into: &outbox) }
-    case .member(let gone): if !context.isActive(gone.address) { outbox.join(gone.address) }
-    case nil: break
+      if isWorthLookUp(seed, context, using: &generator) { lookUp(seed, context, using: &generator, into: &outbox) }
+    case .member(let gone):
+      if !context.isActive(gone.address) { outbox.join(gone.address) }
+      fallthrough
+    case nil: refreshSeed(context, using: &generator, into: &outbox)
     }
+  }
+
+  /// The share of the members that should contact one of so many entries in an interval. It may exceed 1.
+  private static func share(of entries: Int, among others: Int) -> Double {
+    entryContacts * Double(entries) / Double(max(others, 1))
   }
 
   /// How many times longer than in a small cluster one node takes to contact a missing seed again.
@@ -176,13 +184,51 @@ struct AddressBook: Equatable, Sendable {
   // MARK: Contacts
 
   /// A random entry; nil when no entry is due.
-  mutating func draw(at now: Instant, _ settings: Settings, using generator: inout Generator) -> Entry? {
+  func draw(at now: Instant, among others: Int, _ settings: Settings, using generator: inout Generator) -> Entry? {
     guard count > 0 else { return nil }
     let index = generator.below(count)
     guard index >= seeds.count else { return .seed(index) }
-    let entry = gone[index - seeds.count]
-    if now - entry.since > settings.longGoneAfter, !generator.chance(0.1) { return nil }
-    return .member(entry)
+    // The member that was lost last has rank 1.
+    let rank = count - index
+    let recent = gone.count { now - $0.since <= settings.longGoneAfter }
+    if rank > recent, !generator.chance(0.1) {
+      // Recent members get the turns that they would have in a book without the long gone.
+      let heir = drawRank(upTo: recent + seeds.count, among: others, using: &generator)
+      return heir.flatMap { $0 <= recent ? member(ranked: $0) : nil }
+    }
+    let keptShare = max(Double(AddressBook.fullRanks) / Double(rank), AddressBook.leastShare)
+    guard keptShare < 1, !generator.chance(keptShare) else { return member(ranked: rank) }
+    let heirs = min(generator.pick(AddressBook.heirCounts), rank)
+    return member(ranked: drawRank(upTo: heirs, among: others, using: &generator) ?? rank)
+  }
+
+  /// The rank that gets another member's turn; nil if enough members of a large cluster contact these ranks already.
+  private func drawRank(upTo last: Int, among others: Int, using generator: inout Generator) -> Int? {
+    generator.chance(AddressBook.share(of: last, among: others)) ? 1 + generator.below(last) : nil
+  }
+
+  private func member(ranked rank: Int) -> Entry { .member(gone[gone.count - rank]) }
+
+  /// So many lost members keep all their turns, and earlier ones fewer and fewer, down to `leastShare`. A full book
+  /// passes on two thirds. With more, a partition would heal slowly if many members have died on each side since.
+  private static let fullRanks = 4
+  private static let leastShare = 0.25
+  /// A turn is passed on to one of the last so many members. We cannot know how many of them a partition has taken.
+  private static let heirCounts = [1, 2, 4, 8]
+
+  /// A seed whose addresses are all active has nothing to tell us, but its name may later resolve to others.
+  private func isWorthLookUp(_ seed: Int, _ context: Context, using generator: inout Generator) -> Bool {
+    !seeds[seed].allListed { context.isActive($0) } || generator.chance(0.1)
+  }
+
+  /// Makes the look-up that a book without lost members would have made in this turn. We contact the seed only if its
+  /// name has new addresses.
+  private mutating func refreshSeed(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
+    guard !seeds.isEmpty, generator.chance(AddressBook.share(of: seeds.count, among: context.others)) else { return }
+    let seed = generator.below(seeds.count)
+    guard isWorthLookUp(seed, context, using: &generator) else { return }
+    seeds[seed].refreshed()
+    outbox.emit(.resolve(seed: seed))
   }
 
   /// Looks up a seed's name again. Meanwhile we contact the known addresses without waiting for the answer: if the name

@@ -17,6 +17,8 @@ struct SeedAddresses: Equatable, Sendable {
   private var order: [Address] = []
   /// Whether a look-up is under way.
   private(set) var isAwaited = false
+  /// Whether the last look-up was only to see whether the name has new addresses.
+  private var isRefreshing = false
   /// How many look-ups in a row gave nothing.
   private var failures = 0
   /// How many addresses may still be tried in quick succession.
@@ -48,10 +50,16 @@ struct SeedAddresses: Equatable, Sendable {
 
   mutating func lookedUp() { isAwaited = true }
 
+  mutating func refreshed() { isRefreshing = true }
+
+  /// Whether to contact the seed after a look-up that gave these addresses.
+  func wantsContact(at addresses: [Address]) -> Bool { isAwaited || !isRefreshing || !addresses.allSatisfy(contains) }
+
   /// Takes the result of a look-up. Returns why it gave nothing, if that is to be reported: at the first failure, the
   /// second, the fourth and so on, because a name that stays wrong must not fill the log.
   mutating func resolved(_ addresses: [Address], failure: String?, using generator: inout Generator) -> String? {
     isAwaited = false
+    isRefreshing = false
     guard addresses.isEmpty else {
       failures = 0
       learnt(addresses, using: &generator)

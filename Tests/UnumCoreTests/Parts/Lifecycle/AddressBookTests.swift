@@ -30,15 +30,35 @@ import Testing
     book.add(Peer(1).address, at: at(0), Self.settings)
     book.add(Peer(2).address, at: at(7_200), Self.settings)
     for _ in 0..<3_000 {
-      switch book.draw(at: at(7_201), Self.settings, using: &generator) {
+      switch book.draw(at: at(7_201), among: 1, Self.settings, using: &generator) {
       case .seed: seeds += 1
       case .member(let gone): drawn[gone.address, default: 0] += 1
       case nil: break
       }
     }
     #expect((900...1_100).contains(seeds))
-    #expect((900...1_100).contains(drawn[Peer(2).address] ?? 0))
+    // Nearly half, as if the other member were not in the book.
+    #expect((1_350...1_550).contains(drawn[Peer(2).address] ?? 0))
     #expect((70...130).contains(drawn[Peer(1).address] ?? 0))
+  }
+
+  /// In 6,400 turns, an equal share is 100.
+  @Test(arguments: [(3, 1_900...2_400), (3_000, 70...140)])
+  func `the member that was lost last gets a third of the turns, unless many others contact it`(
+    others: Int, turns: ClosedRange<Int>
+  ) {
+    var generator = Generator(seed: 1)
+    var book = AddressBook(seeds: 0, at: at(0))
+    for number in 1...64 { book.add(Peer(number).address, at: at(0), Self.settings) }
+    var drawn = [Address: Int]()
+    for _ in 0..<6_400 {
+      guard case .member(let gone) = book.draw(at: at(1), among: others, Self.settings, using: &generator) else {
+        continue
+      }
+      drawn[gone.address, default: 0] += 1
+    }
+    #expect(turns.contains(drawn[Peer(64).address] ?? 0))
+    #expect(drawn.values.count { $0 >= 10 } == 64)
   }
 
   private static func resolves(_ line: [(at: Int, effect: Effect)]) -> [Int] {
