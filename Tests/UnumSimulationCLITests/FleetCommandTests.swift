@@ -16,7 +16,7 @@ import Testing
 
   @Test func `the JSON has the figures of each situation`() throws {
     let figures = try situations("--nodes 20")
-    #expect(figures.keys.sorted() == ["heal", "join", "kill", "start", "status", "tenth", "write"])
+    #expect(figures.keys.sorted() == ["churn", "heal", "join", "kill", "start", "status", "tenth", "write"])
     #expect(figures.values.allSatisfy { $0["nodes"] == 20 })
     #expect((0.95...1.5).contains(try #require(figures["start"]?["seconds"])))
     #expect((0.0003...0.003).contains(try #require(figures["write"]?["seconds"])))
@@ -34,10 +34,14 @@ import Testing
     #expect(try situations("--nodes 10 --loss 5") != figures)
   }
 
+  @Test func `one situation can be played alone`() throws {
+    #expect(try situations("--nodes 10 --only kill").keys.sorted() == ["kill"])
+  }
+
   @Test func `the table fits eighty columns`() throws {
     let command = try FleetCommand.parse(["--nodes", "10"])
     let lines = command.text(of: try command.results()).split(separator: "\n")
-    #expect(lines.count == 11)
+    #expect(lines.count == 13)
     #expect(lines.allSatisfy { $0.count <= 80 })
   }
 }

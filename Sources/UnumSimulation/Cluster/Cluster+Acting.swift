@@ -85,9 +85,9 @@ extension Cluster {
       restored: restored, timeLeft: hosts[host].timeLeftOnDisk, votes: votes(on: host))
   }
 
-  /// Makes a client wait for copies, for less than a second: after that, no request may be left unanswered.
-  private mutating func awaitCopies(_ goal: CopyGoal, on host: Int) {
-    handle(.copiesWanted(nodes[host].stamp, goal, within: .milliseconds(500), nextRequest()), on: host)
+  /// Makes a client wait for copies. In a trial it waits less than a second, after which no request may be open.
+  mutating func awaitCopies(_ goal: CopyGoal, on host: Int, within timeout: Duration = .milliseconds(500)) {
+    handle(.copiesWanted(nodes[host].stamp, goal, within: timeout, nextRequest()), on: host)
   }
 
   /// The generation this far below the highest that a host accepts from outside.

@@ -18,6 +18,8 @@ package struct Fleet: Sendable {
     case kill
     /// One more node starts.
     case join
+    /// Clients wait for a majority of copies, while two nodes join each second.
+    case churn
     /// A tenth of the processes are killed at once.
     case tenth
     /// A partition in halves ends, as soon as each half lists the other as dead.
@@ -39,6 +41,8 @@ package struct Fleet: Sendable {
     package var mostRequests: Int
     /// How often a node has suspected a running member, on average.
     package var falseSuspicions: Double
+    /// The longest wait for a majority, before the joins and during them; only for `churn`.
+    package var waits: (quiet: Duration, busy: Duration)?
   }
 
   private let nodes: Int
@@ -63,7 +67,7 @@ package struct Fleet: Sendable {
     self.seed = seed
     conditions.loss = loss
     settings.reportInterval = .zero
-    settings.maximumMembers = max(settings.maximumMembers, nodes + 1)
+    settings.maximumMembers = max(settings.maximumMembers, nodes + MajorityWaits.mostJoins)
   }
 
   /// Plays a situation on a cluster of its own.
@@ -74,8 +78,10 @@ package struct Fleet: Sendable {
     cluster.checkOnlyStampsAndLoad()
     if !limitsLoad { cluster.invariants.ignored = [.loadIsBounded] }
     prepare(&cluster, for: situation)
+    let quiet = situation == .churn ? MajorityWaits.longest(in: &cluster) : nil
     var meter = Meter(cluster)
     begin(situation, in: &cluster)
+    let waits = quiet.map { (quiet: $0, busy: MajorityWaits.longestDuringJoins(in: &cluster, usual: $0)) }
     let isWrite = situation == .write
     while cluster.violation == nil {
       meter.sample(cluster)
@@ -88,6 +94,7 @@ package struct Fleet: Sendable {
       cluster.run(for: isWrite ? .microseconds(100) : .milliseconds(10))
     }
     var result = meter.result(of: situation, cluster)
+    result.waits = waits
     if situation == .join {
       // Members list a newcomer before they verify it, which takes up to three windows.
       cluster.run(for: settings.turnSpacing * nodes * 3 + .seconds(3))
@@ -106,7 +113,9 @@ package struct Fleet: Sendable {
       return cluster.run(for: .seconds(2))
     }
     let count = situation == .heal ? min(nodes, Fleet.mostPartitioned) : nodes
-    cluster.startAcquainted(count, settings: settings)
+    var sized = settings
+    if situation == .churn { sized.size = nodes }
+    cluster.startAcquainted(count, settings: sized)
     cluster.run(for: Fleet.warmUp)
     guard situation == .heal else { return }
     cluster.perform(.impair(FaultID(1), Impairment.partition([Array(0..<count / 2), Array(count / 2..<count)])))
@@ -130,6 +139,8 @@ package struct Fleet: Sendable {
     case .status: StatusCheck.run(on: &cluster, allowsUnheard: conditions.loss > 0)
     case .kill: cluster.perform(.crash(1))
     case .join: cluster.perform(.start(cluster.addHost(seeds: [[0]], settings: settings)))
+    // That rule takes the stated size for the true one, which the newcomers exceed.
+    case .churn: cluster.invariants.ignored.insert(.majorityIsTrue)
     case .tenth: for host in stride(from: 1, to: nodes, by: 10) { cluster.perform(.crash(host)) }
     case .heal: cluster.perform(.end(FaultID(1)))
     }

@@ -10,14 +10,15 @@ struct FleetCommand: ParsableCommand {
     commandName: "fleet",
     abstract: "Measure a large cluster in a mass start, a mass failure and more.",
     discussion: """
-      Time and memory grow with the square of --nodes: 1000 take three minutes, and 5000 take half an hour and 9 GB. The \
-      partition has \(Fleet.mostPartitioned) nodes at most. The exit status is 1 when the nodes did not agree in the end, or \
+      Time and memory grow with the square of --nodes: 1000 take three minutes, and 5000 take half an hour and 10 GB. \
+      The partition has \(Fleet.mostPartitioned) nodes at most. The exit status is 1 when the nodes did not agree in the end, or \
       broke a rule.
       """)
 
   @Option(help: "Number of nodes, \(Self.sizes.lowerBound) to \(Self.sizes.upperBound).") var nodes = 300
   @Option(help: "Percent of datagrams lost, a whole number up to \(Self.mostLoss).") var loss = 0
   @Option(help: "The seed of all random choices.") var seed: UInt64 = 1
+  @Option(help: "Play only this situation.") var only: Fleet.Situation?
   @Flag(help: "Fail if members send one address over 1000 requests in a second.") var limitLoad = false
   @Flag(help: "Print JSON instead of text.") var json = false
 
@@ -38,7 +39,7 @@ struct FleetCommand: ParsableCommand {
 
   func results() throws -> [Fleet.Result] {
     let fleet = Fleet(nodes: nodes, loss: Double(loss) / 100, seed: seed, limitsLoad: limitLoad)
-    let situations = Fleet.Situation.allCases
+    let situations = only.map { [$0] } ?? Fleet.Situation.allCases
     var bar = ProgressBar(isShown: Output.showsProgress, startedAt: .now)
     defer { Output.show(bar.end()) }
     return try situations.enumerated().map { number, situation in
@@ -59,16 +60,24 @@ struct FleetCommand: ParsableCommand {
       ["", "nodes", "after", "per node", "/ mean", "host, /s", "suspicions"],
     ]
     let rows = results.map { result in
-      let seconds = result.duration.inSeconds
-      return [
+      [
         result.situation.label, "\(result.nodes)",
-        seconds < 0.1 ? "\((seconds * 1000).inThreeDigits) ms" : "\(seconds.inThreeDigits) s",
+        text(of: result.duration),
         result.datagrams.inThreeDigits, result.busiest.inThreeDigits, "\(result.toDead)",
         result.falseSuspicions.inThreeDigits,
       ]
     }
+    let waits = results.compactMap(\.waits).map {
+      "A wait for a majority took up to \(text(of: $0.quiet)), and \(text(of: $0.busy)) while nodes joined.\n"
+    }
     return "\(nodes) simulated nodes, \(loss) % loss, seed \(seed)\n\n" + Table.aligned(heads + rows)
       + "\nMembers sent one address at most \(results.map(\.mostRequests).max() ?? 0) requests in a second.\n"
+      + waits.joined()
+  }
+
+  private func text(of duration: Duration) -> String {
+    let seconds = duration.inSeconds
+    return seconds < 0.1 ? "\((seconds * 1000).inThreeDigits) ms" : "\(seconds.inThreeDigits) s"
   }
 
   func object(of results: [Fleet.Result]) -> JSONObject {
@@ -81,13 +90,17 @@ struct FleetCommand: ParsableCommand {
       ]
       return (result.situation.rawValue, figures)
     }
+    let waits = results.compactMap(\.waits).flatMap {
+      [("quiet", $0.quiet.inSeconds.printable), ("churn", $0.busy.inSeconds.printable)]
+    }
     return [
+      "majority_wait_seconds": Dictionary(uniqueKeysWithValues: waits),
       "nodes": nodes, "loss_percent": loss, "seed": seed, "situations": Dictionary(uniqueKeysWithValues: situations),
     ]
   }
 }
 
-extension Fleet.Situation {
+extension Fleet.Situation: ExpressibleByArgument {
   /// The situation's name in the table.
   fileprivate var label: String {
     switch self {
@@ -96,6 +109,7 @@ extension Fleet.Situation {
     case .status: "one status"
     case .kill: "one is killed"
     case .join: "one joins"
+    case .churn: "two join a second"
     case .tenth: "a tenth is killed"
     case .heal: "a partition heals"
     }
