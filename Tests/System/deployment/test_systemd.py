@@ -8,7 +8,7 @@ import pytest
 from unum_harness.commands import run, tool
 from unum_harness.documents import recipe_for_instance
 from unum_harness.hosts.systemd import booted
-from unum_harness.project import PROGRAM, ROOT
+from unum_harness.project import ROOT
 from unum_harness.waiting import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.release]
@@ -22,10 +22,7 @@ def installed(network):
     """A machine that has the program and the units."""
     tool("systemctl")
     with booted(network, "/") as machine:
-        machine.put(PROGRAM, "/usr/bin/unum")
-        for unit in UNIT, TEMPLATE:
-            machine.put(unit, f"/etc/systemd/system/{unit.name}")
-        machine.run("systemd-sysusers -", (UNIT.parent / "unum.sysusers").read_text())
+        machine.install()
         yield machine
 
 

@@ -9,7 +9,7 @@ import unittest
 from unum_harness.client import Client
 from unum_harness.commands import run
 from unum_harness.hosts.namespaces import Host
-from unum_harness.project import ENVIRONMENT
+from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT
 from unum_harness.waiting import until
 
 NAMESPACES = ["--mount", "--pid", "--uts", "--ipc", "--net", "--cgroup"]
@@ -43,9 +43,27 @@ class Machine(Client):
     def reboot(self):
         self.can("systemctl reboot")
         self.process.wait(60)
+        self.power_off()
+        self.boot()
+
+    def power_off(self):
+        """Kills all processes at once."""
+        self.process.kill()
+        self.process.wait()
         remove_groups(self.group)
         self.group.mkdir()
-        self.boot()
+
+    def take_name(self, number):
+        """Becomes one of the guide's hosts, node1 to node4, which have the addresses 10.0.0.1 and up."""
+        self.run(f"hostname node{number}; hostname > /etc/hostname; cat > /etc/hosts",
+                 "127.0.0.1 localhost\n" + "".join(f"10.0.0.{other} node{other}\n" for other in (1, 2, 3, 4)))
+
+    def install(self):
+        """Installs the program under test, the units and their user, without a package."""
+        self.put(PROGRAM, "/usr/bin/unum")
+        for unit in (ROOT / "deploy/systemd").glob("*.service"):
+            self.put(unit, f"/etc/systemd/system/{unit.name}")
+        self.run("systemd-sysusers -", (ROOT / "deploy/systemd/unum.sysusers").read_text())
 
     def run(self, script, text=None):
         return run([*self.enter, script], env=ENVIRONMENT, input=text)
@@ -98,7 +116,7 @@ def booted(network, system, address=None):
             raise unittest.SkipTest("systemd cannot run a confined unit on this machine")
         yield machine
     finally:
-        if machine.can("true"):
+        if machine.process.poll() is None and machine.can("true"):
             print(machine.journal())
         machine.process.kill()
         remove_groups(group)
