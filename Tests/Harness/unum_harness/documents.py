@@ -52,9 +52,17 @@ def parse(path):
     return MarkdownIt().enable("table").parse(path.read_text())
 
 
-def blocks(path):
-    """The commands of each block."""
+def section(path, heading):
+    """The tokens from this heading to the next."""
     tokens = parse(path)
+    starts = [index for index, token in enumerate(tokens) if token.type == "heading_open"]
+    (found,) = (tokens[start:end] for start, end in zip(starts, [*starts[1:], None]) if tokens[start + 1].content == heading)
+    return found
+
+
+def blocks(path, heading=None):
+    """The commands of each block of the document, or of one section."""
+    tokens = section(path, heading) if heading else parse(path)
     for token, following in zip(tokens, [*tokens[1:], tokens[-1]]):
         if token.info == "sh":
             commands = [Command(re.sub(r"\s+# .*", "", line)) for line in token.content.splitlines()]

@@ -201,8 +201,7 @@ def add_host(network, clean_system):
     with contextlib.ExitStack() as stack:
         def add(number):
             machine = stack.enter_context(booted(network, clean_system, f"10.0.0.{number}/24"))
-            machine.run(f"hostname node{number}; hostname > /etc/hostname; cat > /etc/hosts",
-                        "127.0.0.1 localhost\n" + "".join(f"10.0.0.{other} node{other}\n" for other in (1, 2, 3, 4)))
+            machine.take_name(number)
             return machine
 
         yield add
@@ -280,6 +279,19 @@ def forget_the_port(machine):
     assert machine.run("unum set 1 --cluster rollout; unum get --cluster shop").split() == ["1", "0"]
 
 
+def restore_backup(machine):
+    (name,), (restore,) = (blocks(GUIDE / "Runbooks.md", heading) for heading in ("Name the unit", "Restore a backup"))
+    machine.run("cd /root\n" + "\n".join(command.line for command in name + restore))
+
+
+def extend_rollout(old, new):
+    """Types the commands in the last step of "Add a fourth host"."""
+    pack, *start = re.findall("`(.+?)`", re.search(r"(?s)For each further cluster.*?\n\n", (GUIDE / "Production.md").read_text())[0])
+    archive = old.run(f"cd /root; {pack}; base64 rollout.tar")
+    new.run("; ".join(["cd /root", "base64 --decode > rollout.tar", *start]), archive)
+    until(lambda: old.can("unum status --secrets-dir /etc/unum@rollout https://node4:8444"))
+
+
 def scrape(network, host, token, folder):
     client = network.host("10.0.0.9/24")
     client.names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
@@ -293,7 +305,7 @@ def scrape(network, host, token, folder):
 
 
 def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_clusters_and_a_fourth_host(network, add_host, made, tmp_path):
-    prepare, start, members, switch, trial, hand_out, revoke, token, backup, lose, restore, status = blocks(GUIDE / "Production.md")
+    prepare, start, members, switch, trial, hand_out, revoke, token, backup, lose, restored, status = blocks(GUIDE / "Production.md")
     assert (len(start), len(switch)) == (4, 3)
     hosts = [add_host(number) for number in (1, 2, 3)]
 
@@ -319,7 +331,8 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
         try_switch(machine)
     follow(hosts[0], backup)
     type_on(hosts, lose)
-    follow(hosts[0], restore)
+    restore_backup(hosts[0])
+    follow(hosts[0], restored)
     try_switch(hosts[2])
     assert "succeeded, for the value 1" in hosts[1].journal()
 
@@ -327,10 +340,10 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     add_cron_lock(hosts)
     forget_the_port(hosts[0])
 
-    # The four steps of "Add a fourth host".
+    # The steps of "Add a fourth host".
     grow = "sed -i s/^CLUSTER_SIZE=3/CLUSTER_SIZE=4/"
     for machine in hosts:
-        machine.run(f"{grow} /etc/default/unum; systemctl restart unum")
+        machine.run(f"{grow} /etc/default/unum /etc/default/unum@rollout; systemctl restart unum unum@rollout")
     _, certify = (command.line for command in prepare if command.line.startswith("openssl"))
     run(f"{grow} setup/variables; sed -i 's/node3/& node4/' setup/site.conf", cwd=folder)
     run(certify.replace("DNS:node3", "DNS:node3,DNS:node4"), cwd=folder)
@@ -339,6 +352,7 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     type_on([fourth], start + switch)
     try_switch(fourth, 4)
     until(lambda: fourth.can(status[0].line))
+    extend_rollout(hosts[0], fourth)
     # An old host and an old client trust the new certificate, and the revoked token stays revoked.
     assert "node4 " in hosts[0].run("unum history --cluster shop")
     assert "does not know this token" in hosts[0].run("! unum get --secrets-dir /root/writer https://node4:8443 2>&1")

@@ -71,8 +71,8 @@ def swift(folder):
 
 @each_document
 def test_commands_print_what_is_shown(path, network, tmp_path):
-    if path.name == "Production.md":
-        return  # test_package.py types it, on three machines.
+    if path.name in ("Production.md", "Runbooks.md"):
+        return  # test_package.py and test_runbooks.py type them, on three machines.
     reader = Reader(network, tmp_path)
     for commands in blocks(path):
         reader.follow([command for command in commands if not is_elsewhere(command)])
