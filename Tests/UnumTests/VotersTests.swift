@@ -163,7 +163,7 @@ import UnumCore
     try await before.node.add(1)
     try await stop(before)
     for (voters, generation, advice) in [
-      (["a"], 71 as UInt64, "start all nodes on empty directories"), (["a", "b", "c"], 70, "note the greatest ETag"),
+      (["a"], 71 as UInt64, "Runbooks.md"), (["a", "b", "c"], 70, "Runbooks.md"),
       ([], 0, "with the name unum, the voters a and the initial stamp 70.42, and this node has the name unum;"),
     ] {
       // Another test may be starting a process, which holds all our files until its program runs.
@@ -175,7 +175,7 @@ import UnumCore
           }
         }.flatMap { $0.cause == .data ? $0 : nil }
       }
-      #expect(error.description.contains(advice))
+      #expect(error.description.contains(advice) && !error.description.contains("rm -f"))
     }
     let after = try await waitFor("it starts") { try? await start("a", of: ["a"]) { $0.initialGeneration = 70 } }
     try await waitUntilAgreeing(after)

@@ -114,10 +114,11 @@ extension StartError {
   }
 
   package static func damaged(_ path: String, _ damage: DiskFormat.ReadError, hasVoters: Bool) -> StartError {
-    // A voter restored from an old file would break its Paxos promises.
+    // A voter restored from an old file would break its Paxos promises, and the only voter would start over.
     let restore =
       hasVoters
-      ? "move it away to start with what the other members hold, and never restore a voter from a backup"
+      ? "if other nodes are a quorum of the voters, move it away to start with what they hold; otherwise follow "
+        + "\(Alarm.runbooks), and never restore a voter from a backup"
       : "restore it from a backup, or move it away to start with what the other members hold"
     return switch damage {
     case .unreadable, .otherCluster: StartError(.data, "\(path) is damaged", remedy: restore)
@@ -130,17 +131,16 @@ extension StartError {
   package static func otherCluster(in directory: String, stored: String?, given: String) -> StartError {
     let old = stored.map(settings(of:))
     let files = ["value", "members"].map { "'\("\(directory)/\($0)".replacing("'", with: #"'\''"#))'" }
-    let change =
-      given.contains("\n") && stored?.contains("\n") == true
-      ? "; to change the voters, stop the writers, note the greatest ETag, and start all nodes on empty directories "
-        + "with that as their initial stamp" : ""
+    // Voters that merely discard their files would issue the same fencing tokens again.
+    let hadVoters = (stored ?? given).contains("\n")
+    let discard = hadVoters ? "" : "; to discard it, run rm -f \(files.joined(separator: " "))"
     return StartError(
       .data,
       "\(directory)/value belongs to \(old.map { "the cluster with \($0)" } ?? "a cluster with other settings"), and "
         + "this node has \(settings(of: given))",
       remedy:
-        "to keep the value, start the node with its old cluster name, voters and initial stamp; to discard it, run rm -f "
-        + files.joined(separator: " ") + change)
+        "to keep the value, start the node with its old cluster name, voters and initial stamp; to change those, follow "
+        + Alarm.runbooks + discard)
   }
 
   /// Puts a cluster's identity into words. It has a line each for the name, the initial stamp and every voter.

@@ -53,24 +53,34 @@ public struct Alarm: Codable, Equatable, Sendable {
     remedy = Kind(rawValue: name)?.remedy ?? "Ask that member, which runs a later release, for its status"
   }
 
+  /// The page that remedies name for a recovery, whose steps are too many for a line, and unsafe if some are left out.
+  package static let runbooks = "deploy/docs/Runbooks.md"
+
   /// The name and the facts, as in `Alarm cut_off: 2 of 5 members are active`.
   package var headline: String { "Alarm \(name)" + (detail.map { ": \($0)" } ?? "") }
 }
 
 extension Alarm.Kind {
+  /// The exception to all advice that would join two nodes: a recovery has set them apart on purpose.
+  package static let afterRecovery = "But after a recovery, stop the old cluster's nodes, and follow \(Alarm.runbooks)"
+
   /// What to do, for somebody who knows only the alarm's name.
   package var remedy: String {
     switch self {
     case .diskFailed:
       "Repair the disk. After an error, restart the node too; a disk that only hangs is used again when it answers"
-    case .noQuorum: "Start the voters that are away, let UDP pass to those that are cut off, or repair their disks"
+    case .noQuorum:
+      "Start the voters that are away, let UDP pass to those that are cut off, or repair their disks. If a majority "
+        + "is gone for good, follow \(Alarm.runbooks)"
     case .noSeat: "Start a majority of the other voters, and stop any second node with this voter's name"
     case .addressUnreachable: "Let UDP through to the advertised address, or advertise one that leads to the node"
     case .sendRefused: "Check the machine's firewall and routes, and the address that the node binds"
     case .cutOff: "Start the missing nodes, and check the seeds and UDP. If they are gone for good, state the new size"
-    case .seedIncompatible: "Give both nodes the same cluster name, voters and keys, or remove that seed"
+    case .seedIncompatible:
+      "Give both nodes the same cluster name, voters and keys, or remove that seed. \(Self.afterRecovery)"
     case .cannotForce:
-      "Correct the clocks of all nodes. Writes stay plain until the time that the node's own status names"
+      "Correct the clocks of all nodes. Writes stay plain until the time that the node's own status names. If that is "
+        + "too far off, follow \(Alarm.runbooks)"
     case .watchFailing:
       "Mend the command or the file of that watch. Its node's own status names it, and its log says why"
     case .secretsRefused: "Mend the file; the node's log says what is wrong with it"

@@ -12,6 +12,7 @@ import struct
 import time
 
 import pytest
+
 from unum_harness import alarms
 from unum_harness.client import JSON
 from unum_harness.commands import NOT_APPLIED, NOT_AS_ASKED, REFUSED, WRONG_DISK, outcome, run, unum
@@ -206,7 +207,7 @@ def test_a_copy_of_one_voters_directory_cannot_start_as_another(cluster):
     assert status == WRONG_DISK and "holds the votes of b, and this node is c" in complaint
 
 
-def test_after_a_lost_majority_of_disks_only_the_procedure_helps_and_it_can_change_the_list(cluster):
+def test_after_a_lost_majority_of_disks_nothing_is_written_and_the_old_disk_refuses_another_list(cluster):
     stamp = cluster["a"].add().stamp
     cluster.kill("bc", wipe=True)
     for name in "bc":
@@ -218,11 +219,7 @@ def test_after_a_lost_majority_of_disks_only_the_procedure_helps_and_it_can_chan
 
     cluster.kill()
     status, _, complaint = outcome(unum(f"--voters b,c,d --initial {stamp} {ANY_PORTS}", **cluster["a"].variables))
-    assert status == WRONG_DISK and "empty directories" in complaint
-    cluster.kill(wipe=True)
-    for name in "abcd":
-        cluster.start(name, "--initial", stamp, voters="b,c,d")
-    assert cluster.settle()["a"].add().stamp == "2.44"
+    assert status == WRONG_DISK and "Runbooks.md" in complaint
 
 
 # Nodes that are not members.

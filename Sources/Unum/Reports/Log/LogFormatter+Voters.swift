@@ -45,18 +45,14 @@ extension ConsensusProblem {
     return details.isEmpty ? inWords : "\(inWords) (\(details.joined(separator: ", ")))"
   }
 
-  var settings: [ConfigurationKey] {
-    self == .notBootstrapped ? [.name, .voters, .seeds] : self == .disksLost || self == .belowKnown ? [.initial] : []
-  }
+  var settings: [ConfigurationKey] { self == .notBootstrapped ? [.name, .voters, .seeds] : [] }
 
   var remedy: String {
     switch self {
     case .noMajority: Alarm.Kind.noQuorum.remedy
     case .notBootstrapped: "Start a node with each voter's name, and check the seeds"
     case .noSeat: Alarm.Kind.noSeat.remedy
-    case .disksLost:
-      "Stop the writers, and start all nodes on empty directories with an initial <generation>.<value>, both above "
-        + "any that can have been issued"
+    case .disksLost: "Stop the writers, and recover from the lost quorum as \(Alarm.runbooks) says"
     case .timeout: "Check the voters' disks, and UDP between them"
     case .belowKnown:
       "A disk was restored from a copy, all were emptied, or a member reports a false value. Start the voters that are "
