@@ -239,9 +239,13 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
       let node = try configuration(["voters": "a,b,c", "initial": text]).node
       #expect(node.initialGeneration == generation && node.initialValue == value)
     }
+    let timed = try configuration(["voters": "a,b,c", "initial": "7.1.60000.-2"]).node
+    #expect(timed.initialTimer == Stamp.Timer(duration: .seconds(60), then: -2))
+    let plain = #expect(throws: ConfigurationError.self) { try configuration(["initial": "7.1.60000.0"]) }
+    #expect(plain?.remedy.hasPrefix("restore a timed value") == true)
     let lonely = #expect(throws: ConfigurationError.self) { try configuration(["initial": "0.5"]) }
     #expect(lonely?.remedy.hasSuffix("needs --voters") == true)
-    for text in ["7.", "-1.5", "1000000000000001.5", "7.1.1800000.0"] {
+    for text in ["7.", "-1.5", "1000000000000001.5", "0.1.1800000.0", "7.1.999.0"] {
       let error = #expect(throws: ConfigurationError.self) { try configuration(["voters": "a,b,c", "initial": text]) }
       #expect(error?.given == "--initial \(text)")
     }

@@ -28,6 +28,9 @@ public struct NodeConfiguration: Sendable {
   /// The generation of ``initialValue``, 10^15 at most. Only a cluster with ``voters`` may have one above 0. With
   /// voters, the initial value and generation belong to the cluster's identity, as its name does.
   public var initialGeneration: UInt64 = 0
+  /// The timer of ``initialValue``, for voters that take over a timed write from an earlier cluster. It runs for its
+  /// whole duration from their first start, needs an ``initialGeneration``, and belongs to the cluster's identity too.
+  public var initialTimer: Stamp.Timer?
   /// The names of the one, three or five nodes that agree on each write; give all nodes the same, and never change
   /// them. A node votes if its ``name`` is among them, and then needs a ``dataDirectory``.
   ///
@@ -59,7 +62,7 @@ public struct NodeConfiguration: Sendable {
   /// How long the stop waits for the leave: the node's one second at most, and another for a busy machine.
   package var leaveTimeout: Duration = .seconds(2)
 
-  var initial: Stamp { Stamp(generation: initialGeneration, value: initialValue) }
+  var initial: Stamp { Stamp(generation: initialGeneration, value: initialValue, timer: initialTimer) }
 
   /// Makes a configuration. Each parameter sets the property of the same name.
   public init(

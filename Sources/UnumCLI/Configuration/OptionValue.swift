@@ -138,18 +138,16 @@ struct OptionValue {
     return isOn
   }
 
-  /// Parses the initial stamp: a value, which gets generation 0, or with voters also `<generation>.<value>`.
+  /// Parses the initial stamp: a value, which gets generation 0, or with voters also a stamp, which may be timed.
   func initial(hasVoters: Bool) throws(ConfigurationError) -> Stamp {
     if let value = Int64(valueText: text) { return Stamp(generation: 0, value: value) }
     let remedy = "give a whole number from \(Int64.min) to \(Int64.max)"
     guard let stamp = Stamp(text: text) else {
       throw error("not an integer", remedy: hasVoters ? "\(remedy), or <generation>.<value>" : remedy)
     }
-    guard hasVoters else { throw error("not an integer", remedy: "\(remedy); <generation>.<value> needs --voters") }
-    guard stamp.timer == nil else {
-      throw error(
-        "a cluster cannot start with a timer",
-        remedy: "give \(stamp.generation).\(stamp.value), and then start the timer with unum set --for")
+    guard hasVoters else {
+      let restore = "restore a timed value as \(Alarm.runbooks) says"
+      throw error("not an integer", remedy: "\(stamp.timer == nil ? remedy : restore); a stamp needs --voters")
     }
     return stamp
   }

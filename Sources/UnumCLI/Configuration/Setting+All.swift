@@ -57,6 +57,7 @@ extension Setting {
       let stamp = try given.initial(hasVoters: !configuration.node.voters.isEmpty)
       configuration.node.initialGeneration = stamp.generation
       configuration.node.initialValue = stamp.value
+      configuration.node.initialTimer = stamp.timer
     },
     Setting(
       "notify", .list("host[:port],…"), variable: "NOTIFY_ADDR", default: "none",

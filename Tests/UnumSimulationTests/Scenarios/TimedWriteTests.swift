@@ -99,6 +99,25 @@ import UnumSimulation
     try expectEnd(at: end, within: .milliseconds(100), &cluster)
   }
 
+  @Test(arguments: [false, true])
+  func `voters end a timed initial stamp once, also if its time is up before they have met`(isLate: Bool) throws {
+    var configuration = ClusterConfiguration(seed: 1, hosts: 4)
+    configuration.roles = ConsensusRoles(voters: [0, 1, 2], hosts: 4)
+    configuration.roles?.initial = Stamp(text: "70.1.10000.0")!
+    var cluster = Cluster(configuration)
+    let end = cluster.time + .seconds(isLate ? 15 : 10)
+    if isLate { cluster.partition([0, 1, 3], [2]) }
+    cluster.run(until: end - .milliseconds(1))
+    if isLate { cluster.heal() }
+    try expectEnd(at: end, within: .seconds(5), &cluster)
+    // The follower has no disk, so it begins with the timer again.
+    cluster.perform(.crash(3))
+    cluster.perform(.start(3))
+    cluster.run(for: .seconds(15))
+    try cluster.check()
+    #expect(Set(cluster.running.map { cluster.stamp(of: $0) }) == [Stamp(generation: 71, value: 0)])
+  }
+
   @Test func `without a quorum the end waits, and it comes as soon as there is one`() throws {
     var cluster = cluster(4, voters: [0, 1, 2])
     let end = write(for: .seconds(2), on: 3, &cluster)

@@ -205,13 +205,14 @@ import Testing
   }
 
   @Test func `nodes with other voters, or another first stamp, are another cluster`() {
-    let identities = [nil, VoterSet(["a"]), VoterSet(["b"]), VoterSet(["a"], initial: VoterFixture.stamp)].map {
-      voters in
+    let initials = ["0.42", "7.1", "7.1.1000.0", "7.1.2000.0", "7.1.1000.5"].map { Stamp(text: $0)! }
+    let sets: [VoterSet?] = [nil, VoterSet(["b"])] + initials.map { VoterSet(["a"], initial: $0) }
+    let identities = sets.map { voters in
       var settings = Settings()
       settings.voters = voters
       return settings.clusterIdentity
     }
-    #expect(Set(identities).count == 4 && identities[0] == Settings().cluster)
+    #expect(Set(identities).count == sets.count && identities[0] == Settings().cluster)
     #expect(VoterSet(["c", "a", "b"]) == VoterSet(["a", "b", "c"]))
   }
 }
