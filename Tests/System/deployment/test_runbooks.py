@@ -1,0 +1,243 @@
+"""Types each runbook on three hosts with systemd, for unum.service and for an instance, and lets the old machines come back.
+
+One test runs before every change. The others are marked `release` only for their time, and work with any build of the program.
+"""
+
+import contextlib
+import re
+
+import pytest
+
+from unum_harness.commands import tool
+from unum_harness.documents import GUIDE, blocks
+from unum_harness.hosts.systemd import booted
+from unum_harness.waiting import until
+
+pytestmark = pytest.mark.slow
+
+PAGE = GUIDE / "Runbooks.md"
+ALL = "node1,node2,node3"
+each_unit = pytest.mark.parametrize("unit", ["unum", "unum@shop"])
+
+
+class Terminal:
+    """Root's shell on a machine. It keeps its lower-case variables from one block to the next."""
+
+    def __init__(self, machine, unit):
+        self.machine = machine
+        machine.run("touch /root/shell")
+        self.follow("Name the unit", unit=unit)
+
+    def run(self, script, text=None):
+        # An error before `&&` does not end a shell, so the status is passed on by hand.
+        save = "status=$?; declare -p | grep '^declare -- [a-z]' > shell; exit $status"
+        return self.machine.run(f"cd /root; . ./shell\n{script}\n{save}", text)
+
+    def output(self, script):
+        """All that a command prints, even if it fails."""
+        return self.run(f"{script} 2>&1 || true")
+
+    def type(self, commands, **choices):
+        """`choices` replace the page's examples in assignments."""
+        for command in commands:
+            self.run(re.sub(r"\b(\w+)=(\w+)", lambda found: f"{found[1]}={choices.get(found[1], found[2])}", command.line))
+
+    def follow(self, heading, **choices):
+        (commands,) = blocks(PAGE, heading)
+        self.type(commands, **choices)
+
+    def copy(self, directory, other):
+        other.run("base64 --decode | tar -x", self.run(f"tar -c {directory} | base64"))
+
+    def await_value(self, value):
+        until(lambda: self.output("unum get --cluster $cluster") == str(value), 40)
+
+    def fencing_token(self):
+        return int(self.run("unum lock --cluster $cluster --timeout 60s -- printenv UNUM_FENCING_TOKEN"))
+
+
+@pytest.fixture
+def start_cluster(network, unit):
+    """Starts the cluster `shop`, with secrets and these variables, and returns a terminal on each host."""
+    tool("systemctl")
+    with contextlib.ExitStack() as stack:
+        def start(*variables):
+            hosts = [Terminal(stack.enter_context(booted(network, "/", f"10.0.0.{number}/24")), unit) for number in (1, 2, 3)]
+            for number, host in enumerate(hosts, 1):
+                host.machine.take_name(number)
+                host.machine.install()
+            hosts[0].run("unum keygen secrets")
+            for host in hosts:
+                hosts[0].copy("secrets", host)
+                configure(host, unit, variables)
+            await_healthy(hosts)
+            return hosts
+
+        yield start
+
+
+def configure(host, unit, variables):
+    """Starts the unit. An instance takes the cluster's name from its own, and needs a static user for its secrets."""
+    user = unit.replace("@", "-")
+    host.run("echo CLUSTER_NAME=shop > /etc/default/unum" if unit == "unum" else f"useradd --system {user}")
+    host.run(f"install -D -m 640 -g {user} -t /etc/$unit secrets/*; cat >> /etc/default/$unit; systemctl enable --now --no-block $unit",
+             "\n".join([f"CLUSTER_ADDR={ALL}", "CLUSTER_SIZE=3", "INITIAL_VALUE=0", f"SECRETS_DIR=/etc/{unit}", *variables, ""]))
+
+
+def await_healthy(hosts):
+    *_, (check,) = blocks(PAGE, "Found a new cluster")
+    for host in hosts:
+        until(lambda: "is healthy" in host.output(check.line), 40, pause=0.5)
+
+
+def await_alarm(hosts, name):
+    """Waits until each host has the alarm itself, with a remedy that leads to the page."""
+    for host in hosts:
+        until(lambda: re.search(rf"Alarm {name}\b[^\n]*: .*\n.*Runbooks.md", host.output("unum status --cluster $cluster")), 40, pause=0.5)
+
+
+def found_cluster(hosts, name="shop2"):
+    prepare, stop, start, _ = blocks(PAGE, "Found a new cluster")
+    hosts[0].type(prepare, name=name, size=len(hosts))
+    for host in hosts:
+        hosts[0].copy(name, host)
+        host.type(stop)
+    for host in hosts:
+        host.type(start, cluster=name)
+    await_healthy(hosts)
+
+
+def power_off(hosts):
+    for host in hosts:
+        host.machine.power_off()
+
+
+def boot(hosts):
+    for host in hosts:
+        host.machine.boot()
+
+
+def take_back(old, new):
+    """Follows "When an old machine returns"."""
+    _, stop, start, _ = blocks(PAGE, "Found a new cluster")
+    for host in old:
+        host.type(stop)
+    for host in new:
+        host.run("echo CLUSTER_SIZE=3 | tee -a shop2/variables /etc/default/$unit; systemctl restart $unit")
+    for host in old:
+        new[0].copy("shop2", host)
+        host.type(start)
+    await_healthy(new + old)
+
+
+def back_up(host):
+    ((_, save),) = blocks(GUIDE / "Backup.md", "Back up")
+    host.run(save.line.replace("unum get", "unum get --cluster $cluster"))
+
+
+@pytest.mark.parametrize("unit", [pytest.param("unum", marks=pytest.mark.release), "unum@shop"])
+def test_after_a_lost_quorum_a_held_lock_ends_and_its_tokens_rise_although_the_old_voters_return(start_cluster):
+    survivor, *lost = start_cluster(f"VOTERS={ALL}")
+    lost[0].run("systemd-run unum lock --cluster shop --for 5s -- sleep infinity")
+    until(lambda: survivor.run("unum get --cluster shop") != "0")
+    power_off(lost)
+    await_alarm([survivor], "no_quorum")
+
+    survivor.follow("Recover from a lost quorum")
+    assert survivor.run("cat backup").endswith(".5000.0")
+    survivor.follow("Choose the voters")
+    found_cluster([survivor])
+    first = survivor.fencing_token()
+
+    boot(lost)
+    await_alarm([survivor, *lost], "seed_incompatible")
+    assert lost[0].fencing_token() < first
+    assert "does not know this token" in survivor.output("unum set 1 --secrets-dir /etc/$unit node2")
+    take_back(lost, [survivor])
+    assert lost[1].fencing_token() > first
+
+
+@pytest.mark.release
+@each_unit
+def test_a_counter_goes_on_through_changes_of_voters_and_the_return_of_one_that_was_away(start_cluster):
+    *present, away = hosts = start_cluster(f"VOTERS={ALL}")
+    power_off([away])
+    assert present[0].run("unum add 1000 --timeout 20s --cluster shop") == "1000"
+    present[0].follow("Change the voters")
+    present[0].follow("Choose the voters", voters="node2")
+    found_cluster(present)
+
+    boot([away])
+    await_alarm(hosts, "seed_incompatible")
+    assert present[0].run("unum add 1 --cluster shop2 --secrets-dir /etc/$unit node3 node1") == "1001"
+    take_back([away], present)
+    present[0].follow("Change the voters")
+    present[0].follow("Choose the voters", voters=ALL)
+    found_cluster(hosts, "shop3")
+    power_off(hosts[1:2])
+    assert away.run("unum add 1 --timeout 20s --cluster shop3") == "1002"
+
+
+@pytest.mark.release
+@each_unit
+def test_a_restore_keeps_the_timer_and_wins_over_a_machine_that_returns_with_later_writes(start_cluster):
+    *present, away = start_cluster()
+    present[0].run("unum set -7 --for 1h --then=-1 --cluster shop")
+    back_up(present[0])
+    away.run("for value in 1 2 3 4; do unum set $value --cluster shop; done")
+    power_off([away])
+    for verb in "stop", "clean --what=state", "start":
+        for host in present:
+            host.run(f"systemctl {verb} $unit")
+    present[0].await_value(0)
+
+    present[0].follow("Restore a backup")
+    boot([away])
+    await_healthy([*present, away])
+    assert away.run("unum get --etag --cluster shop").endswith(".-7.3600000.-1")
+
+
+@pytest.mark.release
+@each_unit
+def test_voters_that_are_restored_twice_from_one_backup_repeat_no_token(start_cluster):
+    *present, away = start_cluster(f"VOTERS={ALL}")
+    back_up(present[0])
+    tokens = [away.fencing_token()]
+    power_off([away])
+    for name in "shop2", "shop3":
+        # A damaged disk leaves the unit failed.
+        for host in present:
+            host.run("systemctl stop $unit; echo damaged > /var/lib/$unit/value; ! systemctl start $unit")
+        present[0].follow("Choose the voters")
+        found_cluster(present, name)
+        tokens.append(present[1].fencing_token())
+    boot([away])
+    await_alarm([*present, away], "seed_incompatible")
+    tokens.append(present[1].fencing_token())
+    assert tokens == sorted(set(tokens))
+
+
+@pytest.mark.release
+@each_unit
+def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_cluster, unit):
+    *present, away = hosts = start_cluster()
+    first = present[0]
+    token = first.run("awk '$1 == \"write\" { print $2 }' secrets/tokens")
+    first.run(f"curl -f -X POST -H 'Authorization: Bearer {token}' localhost:8080/notify/5/$(date -d '10 years' +%s)000")
+    await_alarm(hosts, "cannot_force")
+    if unit == "unum":
+        first.run("echo OPTIONS= > /etc/default/unum-watch@file; systemctl start unum-watch@file")
+    power_off([away])
+
+    first.follow("Discard a stamp that is years ahead")
+    found_cluster(present)
+    first.follow("Restore a backup")
+    first.follow("Move the clients")
+
+    boot([away])
+    await_alarm(hosts, "seed_incompatible")
+    take_back([away], present)
+    away.await_value(5)
+    assert away.output("unum set 6 --force --cluster shop2") == "6"
+    if unit == "unum":
+        until(lambda: first.run("cat /var/lib/unum-watch/file/value") == "6")
