@@ -56,8 +56,9 @@ import UnumCore
         .clocksDiffer(name: "n2", two, by: .seconds(86_400 * 400 + 5)),
         .init(
           .error,
-          "The clock of member n2 10.0.0.2:7946 is or was 400 days ahead of ours: correct the clocks of all nodes. A "
-            + "day off does no harm; more than a year off, nodes may refuse each other's writes. No restart is needed")
+          "The clock of member n2 10.0.0.2:7946 is or was 400 days ahead of ours: correct the clocks of all nodes. "
+            + "Until then a forced write may lose to an earlier one; more than a year off, nodes may refuse "
+            + "each other's writes. No restart is needed")
       ),
       (
         .memberChanged(name: "n2", two, from: nil, to: .alive, because: .joined),

@@ -98,11 +98,11 @@ final class Agent: Sendable {
 
   /// Calls back once enough members hold this stamp, or after this time, or as soon as the request is cancelled.
   func waitForCopies(
-    of stamp: Stamp, _ goal: CopyGoal, within time: Duration, until cancellation: RequestCancellation,
+    of stamp: Stamp, isForced: Bool, _ goal: CopyGoal, within time: Duration, until cancellation: RequestCancellation,
     completion: @escaping WriteCompletion
   ) {
     let client = AgentState.Client(request: .copies(of: stamp), completion: completion)
-    let identity = request(for: client) { .copiesWanted(stamp, goal, within: time, $0) }
+    let identity = request(for: client) { .copiesWanted(stamp, goal, within: time, $0, isForced: isForced) }
     cancellation.whenCancelled { [weak self] in self?.handle(.copiesUnwanted(identity)) }
   }
 
@@ -171,7 +171,10 @@ extension Agent {
       if let obstacle { result = result.notForced(warning: obstacle.warning(about: stamp)) }
     }
     if let writer = client.writer, case .success(let written) = result {
-      let isRepetition = history.withLockedValue { $0.add(written.stamp, from: writer, at: Now.timeOfDay) }
+      let isForced = client.isForced && written.warning == nil
+      let isRepetition = history.withLockedValue {
+        $0.add(written.stamp, from: writer, isForced: isForced, at: Now.timeOfDay)
+      }
       log.write(accepted: written.stamp, from: writer, isRepetition: isRepetition)
       if written.stamp.timer != nil { timedWrites.withLockedValue { $0 += 1 } }
     }

@@ -33,7 +33,8 @@ extension Metric {
         "unum_unknown_writes_total", "Writes accepted here that may have been overwritten; the node cannot tell.",
         status.unknownWrites),
       counter(
-        "unum_replaced_writes_total", "Writes accepted here that a later forced write replaced.", status.replacedWrites),
+        "unum_replaced_writes_total", "Plain writes accepted here that a later forced write replaced.",
+        status.replacedWrites),
       counter(
         "unum_values_discarded_total", "Values discarded because this node's clock had been wrong by years.",
         status.retractions

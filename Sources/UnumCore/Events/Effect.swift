@@ -50,7 +50,7 @@ package enum Effect: Equatable, Sendable {
 /// Something that operators want to know. It becomes a line of the log.
 package enum Report: Equatable, Sendable {
   /// We adopted a stamp that another node wrote; `notifier` is the member's name, or the name in the notify.
-  case valueChanged(from: Stamp, to: Stamp, notifier: String)
+  case valueChanged(from: Stamp, to: Stamp, notifier: String, isForced: Bool = false)
   /// This timed write has ended, and we hold its `end`. There is no `valueChanged` for that.
   case timerEnded(Stamp)
   /// We replaced a stamp above the ceiling with another one: our clock was wrong by years and has been set right.
@@ -65,6 +65,8 @@ package enum Report: Equatable, Sendable {
   case writeOverwritten(Stamp, by: Stamp)
   /// This many of this node's writes may be lost: nobody can tell whether this stamp was written on top of them.
   case writesUnknown(UInt64, since: Stamp)
+  /// A later forced write replaced this node's plain writes up to this one, except those that were reported as lost.
+  case writesReplaced(through: Stamp)
   /// A write that was to be forced is only a plain one. This comes before its answer.
   case notForced(Stamp, because: ForcedWrite.ObstacleError)
   /// A member's status changed, or a member was seen for the first time (`from` is nil).
@@ -98,7 +100,7 @@ package enum Report: Equatable, Sendable {
   /// The stamp that the node holds now, if this reports a new value.
   package var newStamp: Stamp? {
     switch self {
-    case .valueChanged(_, let stamp, _): stamp
+    case .valueChanged(_, let stamp, _, _): stamp
     case .timerEnded(let timed): timed.end
     default: nil
     }

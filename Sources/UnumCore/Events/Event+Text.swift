@@ -17,7 +17,7 @@ extension Event {
     case .notifyDelivered(let member, _): "\(member) answered the notify"
     case .connectionEnded(let member): "the connection to \(member) ended"
     case .portAnswered(let member, let isOpen): "\(member) \(isOpen ? "accepts" : "refuses") a connection"
-    case .copiesWanted(let stamp, _, _, let request): "request \(request.number): copies of \(stamp.inWords)"
+    case .copiesWanted(let stamp, _, _, let request, _): "request \(request.number): copies of \(stamp.inWords)"
     case .copiesUnwanted(let request): "request \(request.number) stopped waiting"
     case .statusRequested: "a client wants the cluster's status"
     case .alarmsChanged(let alarms): "its alarms are: \(alarms.isEmpty ? "none" : alarms.names.joined(separator: " "))"

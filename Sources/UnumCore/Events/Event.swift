@@ -25,7 +25,7 @@ package enum Event: Equatable, Sendable {
   /// The member's HTTP port accepted or refused the connection of `Effect.dial`. There is no event for a timeout.
   case portAnswered(Address, isOpen: Bool)
   /// A client waits until enough members hold a stamp that this node accepted. `Answer.copied` follows within the time.
-  case copiesWanted(Stamp, CopyGoal, within: Duration, RequestID)
+  case copiesWanted(Stamp, CopyGoal, within: Duration, RequestID, isForced: Bool = false)
   /// The client with this request is gone, or no longer waits. It gets its answer now.
   case copiesUnwanted(RequestID)
   /// A client wants the cluster's status. `Effect.publishStatus` follows, for the round `Node.wantedStatusRound`.

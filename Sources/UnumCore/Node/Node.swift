@@ -109,8 +109,8 @@ package struct Node: Equatable, Sendable {
         into: &outbox)
     case .notified(let stamp, let lineage, let notifier, let request):
       replica.notified(of: StampWithLineage(stamp, lineage), by: notifier, request, context, into: &outbox)
-    case .copiesWanted(let stamp, let goal, let time, let request):
-      replica.waitForCopies(of: stamp, goal, within: time, request, context, into: &outbox)
+    case .copiesWanted(let stamp, let goal, let time, let request, let isForced):
+      replica.waitForCopies(of: stamp, isForced: isForced, goal, within: time, request, context, into: &outbox)
     case .copiesUnwanted(let request): replica.copies.end(request, at: context.time)
     case .statusRequested: replica.poller.request(for: replica.register.stamp, at: context.time)
     case .alarmsChanged(let new): alarms = new
@@ -217,6 +217,8 @@ package struct Node: Equatable, Sendable {
     replica.releaseWrites(
       readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context, into: &outbox)
     passOnNews()
+    // A forced write that was released has ended the wait.
+    if case .withoutMajority = lifecycle.readiness, lifecycle.gate.isAuthoritative { catchUp() }
   }
 
   @inline(__always)
@@ -264,6 +266,7 @@ package struct Node: Equatable, Sendable {
       gossip.stampChanged(because: cause, context)
       consensus?.stampChanged(at: context.time)
       summaries.changed(to: replica.register.stamp)
+    case .writeForced: lifecycle.writeForced()
     case .stampRepeated: gossip.stampRepeated()
     case .agreed(let stamp, let isOurs): replica.agreed(stamp, isOurs: isOurs, context, into: &outbox)
     case .decided(let request, let answer): outbox.emit(.answer(request, answer))

@@ -87,7 +87,16 @@ extension Cluster {
 
   /// Makes a client wait for copies. In a trial it waits less than a second, after which no request may be open.
   mutating func awaitCopies(_ goal: CopyGoal, on host: Int, within timeout: Duration = .milliseconds(500)) {
-    handle(.copiesWanted(nodes[host].stamp, goal, within: timeout, nextRequest()), on: host)
+    let isForced = nodes[host].replica.register.lineage.isForced
+    handle(.copiesWanted(nodes[host].stamp, goal, within: timeout, nextRequest(), isForced: isForced), on: host)
+  }
+
+  /// Forces a write, and waits until all members hold it. Unlike `awaitCopies`, this waits for that very stamp, even if
+  /// the disk does not have it yet. The node must be able to force the write at once.
+  package mutating func forceAndAwaitAll(_ change: Write.Change, on host: Int) {
+    perform(.write(host, change, isForced: true))
+    let stamp = nodes[host].replica.register.latest.stamp
+    handle(.copiesWanted(stamp, .all, within: .milliseconds(500), nextRequest(), isForced: true), on: host)
   }
 
   /// The generation this far below the highest that a host accepts from outside.

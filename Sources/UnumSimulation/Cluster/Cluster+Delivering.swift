@@ -26,7 +26,9 @@ extension Cluster {
       membershipLog.note(
         MembershipLog.Change(
           time: time, observer: host, address: address, from: from, to: to, reason: reason, wasRunning: wasRunning))
-    case .answer(_, .copied(let receipt)): lastReceipt = receipt
+    case .answer(_, .copied(let receipt)):
+      lastReceipt = receipt
+      if receipt.outcome == .copied { confirmedWaits += 1 }
     case .publishStatus(let round): statusRounds[host] = round
     case .publish, .retract, .answer, .readiness, .report, .publishMembers, .confirmFresh: break
     }

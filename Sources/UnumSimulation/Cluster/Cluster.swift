@@ -21,6 +21,8 @@ package struct Cluster {
   var publications: [StampAdoption]?
   /// The answer to the last client that waited for copies.
   package internal(set) var lastReceipt: Receipt?
+  /// How many waits for copies have succeeded.
+  package internal(set) var confirmedWaits = 0
   /// The last round of asking for the status that each host has finished.
   var statusRounds: [Int: UInt64] = [:]
   var invariants = Invariants()

@@ -38,7 +38,7 @@ package struct TrialTotals: Sendable {
     trial.drawsRates = true
     var timers = Generator(seed: seed, for: "timers")
     if !timers.chance(TrialTotals.shareWithTimers) { trial = trial.untimed }
-    // A forced write hides which of the writes before it were lost, so half of these trials go without.
+    // A forced write hides which of the plain writes before it were lost, so half of these trials go without.
     if timers.chance(0.5) { trial.kinds.removeAll { $0 == .forcedWrites } }
     var shape = Generator(seed: seed, for: "shape")
     if shape.chance(0.3) { trial.seedless = 1 + shape.below(2) }

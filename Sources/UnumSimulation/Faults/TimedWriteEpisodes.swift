@@ -28,9 +28,15 @@ enum TimedWriteEpisodes {
     episodes.plan(every: 2, lasting: 1) { episodes, begin, _ in
       let value = Int64(episodes.generator.below(1000))
       let changes = [.set(value), .set(value), episodes.timed(value, for: .seconds(1)), episodes.randomBit(false)]
-      let host = episodes.randomHost()
-      episodes.add(.write(host, episodes.generator.pick(changes), isForced: true), at: begin)
-      if episodes.generator.chance(0.3) { episodes.add(.awaitCopies(host, .majority), at: begin + .microseconds(1)) }
+      let change = episodes.generator.pick(changes)
+      // A tool may throw a switch on several hosts at once, and one of them may get another write.
+      for _ in 0..<episodes.generator.pick([1, 1, 2, 4]) {
+        let host = episodes.randomHost()
+        let time = begin + .microseconds(episodes.generator.below(3000))
+        let own = episodes.generator.chance(0.8) ? change : episodes.generator.pick(changes)
+        episodes.add(.write(host, own, isForced: true), at: time)
+        if episodes.generator.chance(0.5) { episodes.add(.awaitCopies(host, .majority), at: time + .microseconds(1)) }
+      }
     }
   }
 }

@@ -65,7 +65,7 @@ struct NodeRules {
   private mutating func note(_ event: Event) {
     switch event {
     case .writeRequested(_, let request, _), .operationRequested(_, let request, _), .notified(_, _, _, let request),
-      .copiesWanted(_, _, _, let request):
+      .copiesWanted(_, _, _, let request, _):
       unanswered.insert(request)
     case .leaveRequested: isAskedToLeave = true
     case .timePassed, .received, .dropped, .resolved, .notifyDelivered, .connectionEnded,

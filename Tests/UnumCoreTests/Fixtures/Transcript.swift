@@ -135,11 +135,12 @@ struct Transcript {
 
   private func text(_ report: Report) -> String {
     switch report {
-    case .valueChanged(let from, let to, let notifier): "\(text(from)) becomes \(text(to)), says \(notifier)"
+    case .valueChanged(let from, let to, let notifier, _): "\(text(from)) becomes \(text(to)), says \(notifier)"
     case .timerEnded(let stamp): "ends \(text(stamp))"
     case .writeOverwritten(let lost, let winner): "sees its write \(text(lost)) give way to \(text(winner))"
     case .notForced(let stamp, _): "could not force \(text(stamp))"
     case .writesUnknown(let count, let stamp): "does not know if \(count) writes led to \(text(stamp))"
+    case .writesReplaced(let last): "sees its writes up to \(text(last)) replaced"
     case .stampGivenUp(let stamp, let other): "gives up \(text(stamp)) for \(text(other))"
     case .initialValuesDiffer(_, let address, let theirs, _): "finds that \(name(address)) started with \(theirs)"
     case .clocksDiffer(_, let address, _): "finds the clock of \(name(address)) far ahead"

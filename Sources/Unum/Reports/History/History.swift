@@ -41,6 +41,7 @@ package struct History: Sendable {
   private struct Value {
     let stamp: Stamp
     let source: Source
+    let isForced: Bool
     let time: UInt64
     var lastRepetition: (generation: UInt64, time: UInt64)?
   }
@@ -48,6 +49,7 @@ package struct History: Sendable {
   private enum Loss {
     case overwritten(Stamp, by: Stamp)
     case unknown(count: UInt64, before: Stamp)
+    case replaced(through: Stamp)
   }
 
   /// The size of each ring. It holds months of manual writes, in 50 kB. More would make each answer longer, and a
@@ -61,27 +63,30 @@ package struct History: Sendable {
   /// Records a value at `time`, in microseconds since 1970.
   /// - Returns: whether the stamp only repeats the timed write before it, and was folded into that.
   @discardableResult
-  mutating func add(_ stamp: Stamp, from source: Source, at time: UInt64) -> Bool {
-    if stamp.timer != nil, let last = values.last, stamp.repeats(last.stamp), source.continues(last.source) {
+  mutating func add(_ stamp: Stamp, from source: Source, isForced: Bool = false, at time: UInt64) -> Bool {
+    if stamp.timer != nil, let last = values.last, stamp.repeats(last.stamp), source.continues(last.source),
+      isForced == last.isForced
+    {
       if stamp.generation > last.lastRepetition?.generation ?? last.stamp.generation {
         values[values.index(before: values.endIndex)].lastRepetition = (stamp.generation, time)
       }
       return true
     }
     if values.count == History.limit { values.removeFirst() }
-    values.append(Value(stamp: stamp, source: source, time: time))
+    values.append(Value(stamp: stamp, source: source, isForced: isForced, time: time))
     return false
   }
 
   /// Records a report if it concerns a value; returns whether the value only repeats a timed write.
   mutating func add(_ report: Report, via client: Client?, at time: @autoclosure () -> UInt64) -> Bool {
     switch report {
-    case .valueChanged(_, let stamp, let notifier):
-      return add(stamp, from: .notifier(notifier, via: client), at: time())
+    case .valueChanged(_, let stamp, let notifier, let isForced):
+      return add(stamp, from: .notifier(notifier, via: client), isForced: isForced, at: time())
     case .timerEnded(let timed): if let end = timed.end { add(end, from: .timer, at: time()) }
     case .stampGivenUp(_, let stamp): add(stamp, from: .clock, at: time())
     case .writeOverwritten(let write, let winner): add(.overwritten(write, by: winner))
     case .writesUnknown(let count, let stamp): add(.unknown(count: count, before: stamp))
+    case .writesReplaced(let last): add(.replaced(through: last))
     default: break
     }
     return false
@@ -95,12 +100,18 @@ package struct History: Sendable {
   /// The values in the order of their stamps.
   func entries(of node: String) -> [HistoryEntry] {
     var entries = values.map {
-      HistoryEntry($0.stamp, from: $0.source, at: $0.time, on: node, lastRepetition: $0.lastRepetition)
+      HistoryEntry(
+        $0.stamp, from: $0.source, isForced: $0.isForced, at: $0.time, on: node, lastRepetition: $0.lastRepetition)
     }
     // With voters, a write here also arrives as an agreed value, or as the end of a timer if it equals that.
     let written = entries.filter(\.isWrite).map(\.stamp)
     entries.removeAll { ($0.origin == .notifier || $0.origin == .timer) && written.contains($0.stamp) }
     entries.sort { $0.stamp < $1.stamp }
+    markLosses(in: &entries)
+    return entries
+  }
+
+  private func markLosses(in entries: inout [HistoryEntry]) {
     // Our writes for which no loss has been seen yet, in order.
     var open = entries.indices.filter { entries[$0].isWrite }
     for loss in losses {
@@ -120,8 +131,12 @@ package struct History: Sendable {
         }
         for index in open[places] { entries[index].outcome = .unknown }
         open.removeSubrange(places)
+      case .replaced(let last):
+        for index in open where entries[index].forced == nil && entries[index].latest.generation <= last.generation {
+          entries[index].outcome = .replaced
+        }
+        open.removeAll { entries[$0].outcome != nil }
       }
     }
-    return entries
   }
 }

@@ -26,6 +26,8 @@ public struct HistoryEntry: Codable, Sendable {
     case overwritten
     /// The node cannot tell whether the current value was written on top of the write.
     case unknown
+    /// The write was a plain one, and a later forced write replaced it.
+    case replaced
   }
 
   /// A write that repeated the value and the timer of a running timed write, by the same writer as far as is known.
@@ -50,7 +52,9 @@ public struct HistoryEntry: Codable, Sendable {
   public private(set) var via: String?
   /// The name of the client's token.
   public private(set) var token: String?
-  /// What became of the write; nil unless the entry is a write that may be lost.
+  /// True if the node knows that the value was forced; otherwise nil.
+  public let forced: Bool?
+  /// What became of the write; nil unless the entry is a write that was replaced or may be lost.
   public internal(set) var outcome: WriteStatus?
   /// The write that overwrote this one, if that is known.
   public internal(set) var overwrittenBy: Stamp?
@@ -58,13 +62,14 @@ public struct HistoryEntry: Codable, Sendable {
   public private(set) var repeatedUntil: Repetition?
 
   init(
-    _ stamp: Stamp, from source: History.Source, at time: UInt64, on node: String,
+    _ stamp: Stamp, from source: History.Source, isForced: Bool, at time: UInt64, on node: String,
     lastRepetition: (generation: UInt64, time: UInt64)?
   ) {
     repeatedUntil = lastRepetition.map { Repetition(generation: $0, time: Timestamp.text(microseconds: $1)) }
     self.stamp = stamp
     self.time = Timestamp.text(microseconds: time)
     self.node = node
+    forced = isForced ? true : nil
     switch source {
     case .client(let client):
       origin = .client
@@ -86,7 +91,7 @@ public struct HistoryEntry: Codable, Sendable {
   /// Whether the entry's node accepted the value as a write.
   public var isWrite: Bool { origin == .client || origin == .application }
 
-  private var latest: Repetition { repeatedUntil ?? Repetition(generation: stamp.generation, time: time) }
+  var latest: Repetition { repeatedUntil ?? Repetition(generation: stamp.generation, time: time) }
 
   /// Whether this stamp is the entry's own, or one of its repetitions.
   func includes(_ other: Stamp) -> Bool {
@@ -107,7 +112,7 @@ public struct HistoryEntry: Codable, Sendable {
   private func continues(_ earlier: HistoryEntry) -> Bool {
     guard isWrite else { return stamp == earlier.stamp || stamp.repeats(earlier.stamp) }
     let hasSameWriter = (origin, from, token) == (earlier.origin, earlier.from, earlier.token)
-    return stamp.repeats(earlier.stamp) && hasSameWriter && outcome == nil
+    return stamp.repeats(earlier.stamp) && hasSameWriter && outcome == nil && forced == earlier.forced
   }
 
   /// Formats entries as a table for people, as `/history` shows it. Names are escaped, because they are untrusted.
@@ -116,7 +121,8 @@ public struct HistoryEntry: Codable, Sendable {
       [
         UntrustedText.visible(entry.time), String(entry.stamp.generation), entry.stamp.valueInWords,
         UntrustedText.name(entry.node),
-        entry.originInWords + (entry.token.map { " as \(UntrustedText.name($0))" } ?? ""),
+        entry.originInWords + (entry.token.map { " as \(UntrustedText.name($0))" } ?? "")
+          + (entry.forced == true ? ", forced" : ""),
         entry.outcomeInWords,
       ]
     }

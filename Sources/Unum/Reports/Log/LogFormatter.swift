@@ -36,13 +36,15 @@ package struct LogFormatter: Sendable {
 
   private func line(for report: Report) -> LogLine {
     switch report {
-    case .valueChanged(_, let to, let notifier): Self.newValueLine(to, notifier: Self.notifier(notifier))
+    case .valueChanged(_, let to, let notifier, _): Self.newValueLine(to, notifier: Self.notifier(notifier))
     case .timerEnded(let timed):
       Self.newValueLine(
         timed.end ?? timed, notifier: "\(Self.timer) (the end of the timed write \(timed.text))")
     case .writeOverwritten(let write, let winner): Self.overwrittenLine(write, winner)
     case .notForced(let stamp, let obstacle): LogLine(.warning, obstacle.warning(about: stamp))
     case .writesUnknown(let count, let stamp): Self.unknownLine(count, stamp)
+    case .writesReplaced(let last):
+      LogLine(.info, "A forced write replaced the plain writes accepted here, up to \(last.inWords)")
     case .stampGivenUp(let stamp, let other): Self.discardedLine(stamp, other)
     case .initialValuesDiffer(let name, let address, let theirs, let ours):
       Self.initialLine(name, address, theirs, ours)
@@ -200,8 +202,8 @@ package struct LogFormatter: Sendable {
     LogLine(
       .error,
       "The clock of member \(UntrustedText.name(name)) \(address) is or was \(Int64(ahead.inSeconds) / 86_400) days "
-        + "ahead of ours: correct the clocks of all nodes. A day off does no harm; more than a year off, nodes may "
-        + "refuse each other's writes. No restart is needed")
+        + "ahead of ours: correct the clocks of all nodes. Until then a forced write may lose to an earlier one; "
+        + "more than a year off, nodes may refuse each other's writes. No restart is needed")
   }
 
   private static func changeLine(

@@ -6,11 +6,12 @@ extension LogLine {
   /// Returns this line with the event name and the fields of a report.
   func describing(_ report: Report) -> LogLine {
     switch report {
-    case .valueChanged(_, let stamp, let notifier): event("value_changed", stamp, ["member": notifier])
+    case .valueChanged(_, let stamp, let notifier, _): event("value_changed", stamp, ["member": notifier])
     case .timerEnded(let timed): event("timer_ended", timed.end ?? timed, ["timed_write": timed.text])
     case .writeOverwritten(let write, let winner): event("write_overwritten", write, ["winner": winner.text])
     case .notForced(let stamp, _): event("write_not_forced", stamp)
     case .writesUnknown(let count, let stamp): event("writes_unknown", stamp, ["count": count])
+    case .writesReplaced(let last): event("writes_replaced", last)
     case .stampGivenUp(let stamp, _): event("value_discarded", stamp)
     case .initialValuesDiffer(let name, let address, let theirs, _):
       event("initial_values_differ", ["member": name, "address": address, "value": theirs])

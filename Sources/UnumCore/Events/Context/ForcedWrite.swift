@@ -14,13 +14,23 @@ package enum ForcedWrite {
   }
 
   /// How many milliseconds a stamp may be ahead: what a burst of writes adds, or a good clock is off by.
-  private static let tolerance: UInt64 = 1000
+  static let tolerance: UInt64 = 1000
 
   static func generation(onTopOf latest: Stamp, _ context: Context) -> Result<UInt64, ObstacleError> {
     guard context.now.wall >= context.settings.released else { return .failure(.beforeRelease) }
     let (held, clock) = (latest.lastGeneration, context.clockMilliseconds)
     return held <= clock + tolerance
       ? .success(max(held + 1, clock)) : .failure(.stampAhead(milliseconds: held - clock))
+  }
+
+  /// Whether a starting node may make this write without the cluster's stamp: it needs neither generation nor value.
+  static func standsAlone(_ write: Write, onTopOf latest: Stamp, _ context: Context) -> Bool {
+    guard write.isForced, case .success = generation(onTopOf: latest, context) else { return false }
+    return switch write.change {
+    case .set: true
+    case .setTimed(_, _, let then): then != nil
+    case .setBit, .add: false
+    }
   }
 }
 

@@ -30,6 +30,8 @@ enum News: Equatable, Sendable {
   case stampChanged(PushCause)
   /// A member has sent us, for the first time, the stamp that we hold already.
   case stampRepeated
+  /// We have accepted a forced write, so we know the value.
+  case writeForced
   /// The voters have committed this stamp; `isOurs` if we proposed the round.
   case agreed(Stamp, isOurs: Bool)
   /// The result of a client's operation. It goes as news so that the client is answered after its stamp is shown.

@@ -2,7 +2,8 @@
 //
 // Two limits depend on them: the highest generation that we accept, because an absurd one would freeze the value; and
 // the highest incarnation that we accept from others, because an absurd one would keep a member out. Otherwise only the
-// order of half of the probes uses them. Each clock may be wrong by this much, so two may differ by twice as much:
+// order of half of the probes uses them, and forced writes, which need right clocks to win in their true order. For all
+// else, each clock may be wrong by this much, so two may differ by twice as much:
 //
 //   a day    nothing is lost: joining, detection and writes work as with correct clocks
 //   a year   all nodes converge on one value and one list, but may have to ask for what others would tell them

@@ -24,4 +24,12 @@ package struct StampWithLineage: Equatable, Sendable {
     return StampWithLineage(
       Stamp(generation: base.generation + 1, value: value, timer: timer), base.lineage.child(of: base.stamp))
   }
+
+  /// A forced write on top of this one. If it repeats a forced write, which it keeps anyway, it names that write's
+  /// parent. So when many hosts force one value at once, each of their stamps shows what came before them all.
+  func forcing(_ new: Stamp) -> StampWithLineage {
+    if lineage.isForced, new.value == stamp.value, new.timer == stamp.timer { return StampWithLineage(new, lineage) }
+    let base = end ?? self
+    return StampWithLineage(new, base.lineage.forcedChild(of: base.stamp))
+  }
 }

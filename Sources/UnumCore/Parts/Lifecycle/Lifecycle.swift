@@ -62,6 +62,8 @@ struct Lifecycle: Equatable, Sendable {
       ?? .starting
   }
 
+  mutating func writeForced() { gate.endWait() }
+
   // MARK: Time
 
   @inline(__always)

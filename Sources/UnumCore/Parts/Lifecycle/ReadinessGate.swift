@@ -6,7 +6,8 @@
 //   with generation 0 knows nothing, so it goes on waiting while the value may be elsewhere: while a seed answers in a
 //   way that we cannot understand, and, if the cluster has a size, until we have met a majority. A node that started
 //   with a value, in a cluster with a size, waits for a majority too, because the others may hold a later one: for a
-//   minute, and beyond that while a seed answers in a way that we cannot understand.
+//   minute, and beyond that while a seed answers in a way that we cannot understand. A forced write that needs
+//   nothing from the old value does not wait for a majority, and ends the wait once it is accepted.
 //
 // Otherwise an upgrade to another protocol version, a mistyped name or a dead name server would make the new nodes
 // ready with 42, one after the other, until the value is gone; and nodes that all restart would each go on from their
@@ -120,7 +121,7 @@ struct ReadinessGate: Equatable, Sendable {
 
   // MARK: Events
 
-  /// Ends the wait: we have merged the stamp of an authoritative member, or waited long enough.
+  /// Ends the wait: we have merged an authoritative member's stamp, accepted a forced write, or waited long enough.
   mutating func endWait() {
     isAuthoritative = true
     until = nil

@@ -7,7 +7,7 @@
 //
 // A member counts as a copy if it holds the write, or one written on top of it (see `Ancestry`). A majority is counted
 // from the size that the operator states. This is not consensus: a greater stamp may still win later. And it trusts
-// members: one that lies about itself counts as a copy.
+// members: one that lies about itself counts as a copy. For a forced write, any stamp that keeps it counts.
 //
 // Members count together only if they ran at the same instant, so that a node that moves never counts twice (see
 // `Lifespan`). A newcomer takes nothing from the count, and adds to it once the others have answered again.
@@ -24,9 +24,15 @@ struct CopyWaits: Equatable, Sendable {
     var goal: CopyGoal
     var since: Instant
     var until: Instant
+    /// Nil for a plain write.
+    var forced: ForcedWriteTracker?
+
+    /// The least of our ancestors that counts as a copy.
+    fileprivate var wanted: Stamp { max(stamp, Stamp(generation: forced?.keptSince.generation ?? 0, value: .min)) }
 
     /// Whether a concurrent write has taken this one's place; nil if we cannot tell.
-    fileprivate func isSuperseded(_ ancestry: Ancestry) -> Bool? {
+    fileprivate mutating func isSuperseded(_ ancestry: Ancestry, held: StampWithLineage) -> Bool? {
+      guard forced == nil else { return forced?.update(ancestry, held: held).map { !$0 } }
       if let isKept = ancestry.contains(stamp) { return !isKept }
       return ancestry.contains(descendant) == true ? false : nil
     }
@@ -56,10 +62,14 @@ struct CopyWaits: Equatable, Sendable {
 
   /// Adds a client that waits until enough members hold this stamp. Returns false if there is no room.
   mutating func add(
-    _ request: RequestID, for stamp: Stamp, _ goal: CopyGoal, within time: Duration, at now: Instant, limit: Int
+    _ request: RequestID, for stamp: Stamp, isForced: Bool, _ goal: CopyGoal, within time: Duration, at now: Instant,
+    limit: Int
   ) -> Bool {
     guard list.count < limit else { return false }
-    list.append(Wait(request: request, stamp: stamp, descendant: stamp, goal: goal, since: now, until: now + time))
+    let forced = isForced ? ForcedWriteTracker(stamp) : nil
+    list.append(
+      Wait(request: request, stamp: stamp, descendant: stamp, goal: goal, since: now, until: now + time, forced: forced)
+    )
     firstEnd = min(firstEnd, now + time)
     checkAt = now
     if stamp != asked { roundAt = min(roundAt, allowedAt) }
@@ -104,16 +114,18 @@ struct CopyWaits: Equatable, Sendable {
   /// Answers the clients whose writes are copied or overwritten, or whose time is up, and pings members for the rest.
   /// - Parameter onOwnDisk: the stamp on our own disk; nil if we have no disk.
   mutating func advance(
-    _ ancestry: Ancestry, of latest: Stamp, onOwnDisk: Stamp?, _ context: Context,
+    _ ancestry: Ancestry, of latest: Stamp, held: StampWithLineage, onOwnDisk: Stamp?, _ context: Context,
     using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     checkAt = .distantFuture
     guard let oldest = list.lazy.map(\.stamp).min() else { return }
-    let copies = CopyCount(context, ancestry, disks, onOwnDisk: onOwnDisk, oldest: oldest)
+    let plain = CopyCount(context, ancestry, disks, onOwnDisk: onOwnDisk, oldest: oldest)
     list = list.compactMap { wait in
       var wait = wait
-      let isSuperseded = wait.isSuperseded(ancestry)
+      let isSuperseded = wait.isSuperseded(ancestry, held: held)
+      let copies =
+        wait.forced.map { CopyCount(context, ancestry, disks, of: $0, onOwnDisk: onOwnDisk, oldest: $0.write) } ?? plain
       let isOver: Bool
       switch isSuperseded {
       case false?:
@@ -121,15 +133,15 @@ struct CopyWaits: Equatable, Sendable {
         isOver = copies.holding(wait.stamp) >= copies.needed(for: wait)
       case true?: isOver = true
       // A notify may have brought our stamp before the datagram with its lineage.
-      case nil: isOver = latest.generation > wait.stamp.generation + Lineage.reach
+      case nil: isOver = !ancestry.lacksLineage && latest.generation > wait.stamp.generation + Lineage.reach
       }
       guard isOver || wait.until <= context.time else { return wait }
       outbox.emit(.answer(wait.request, .copied(copies.receipt(for: wait, isSuperseded: isSuperseded, context))))
       return nil
     }
     firstEnd = list.map(\.until).min() ?? .distantFuture
-    guard let wanted = list.map(\.stamp).max() else { return disks = StoredStamps() }
-    if roundAt <= context.time { ask(copies, wanted, context, using: &generator, into: &outbox) }
+    guard let wanted = list.map(\.wanted).max() else { return disks = StoredStamps() }
+    if roundAt <= context.time { ask(plain, wanted, context, using: &generator, into: &outbox) }
   }
 
   /// Pings members that are behind, and those that have not answered since a newcomer was listed.
@@ -223,7 +235,7 @@ private struct StoredStamps: Equatable, Sendable {
   }
 }
 
-/// Which members hold which of our ancestors, at one moment.
+/// Which members hold which of our ancestors, or which stamps that keep a forced write, at one moment.
 private struct CopyCount {
   /// Another active member that safely holds a stamp for which a client waits, or a later one.
   private struct Holder {
@@ -239,6 +251,7 @@ private struct CopyCount {
   private let majority: Int
   private let ancestry: Ancestry
   private let disks: StoredStamps
+  private let forced: ForcedWriteTracker?
   private let size: Int
   private let isLarge: Bool
   private var holders: [Holder] = []
@@ -250,16 +263,20 @@ private struct CopyCount {
   private var stored: [Stamp] = []
 
   /// - Parameter oldest: the least stamp for which a client waits.
-  init(_ context: Context, _ ancestry: Ancestry, _ disks: StoredStamps, onOwnDisk: Stamp?, oldest: Stamp) {
+  init(
+    _ context: Context, _ ancestry: Ancestry, _ disks: StoredStamps, of forced: ForcedWriteTracker? = nil,
+    onOwnDisk: Stamp?, oldest: Stamp
+  ) {
     self.ancestry = ancestry
     self.disks = disks
+    self.forced = forced
     size = context.settings.size ?? 0
     isLarge = context.isLarge
     all = max(size, context.members.activeCount)
     majority = context.majority ?? context.settings.voters?.majority ?? .max
     // Without a disk, we count as holding every write. With one, our copy counts once it is on the disk.
     if let onOwnDisk {
-      if ancestry.contains(onOwnDisk) == true {
+      if counts(Lineage.Ancestor(onOwnDisk)) {
         held = [onOwnDisk]
         stored = [onOwnDisk]
       }
@@ -299,10 +316,10 @@ private struct CopyCount {
   /// The stamp on a member's disk, or in its memory if it has no disk; nil if that is unknown or concurrent with ours.
   private func safe(_ member: MemberEntry) -> Stamp? {
     guard member.durability != .inMemory else {
-      return member.stamp.flatMap { ancestry.contains($0) == true ? $0 : nil }
+      return member.stamp.flatMap { counts(Lineage.Ancestor($0)) ? $0 : nil }
     }
     return disks.copy(of: member).flatMap {
-      ancestry.contains($0.hash, in: $0.stored.generation) == true ? $0.stored : nil
+      counts(Lineage.Ancestor(generation: $0.stored.generation, hash: $0.hash)) ? $0.stored : nil
     }
   }
 
@@ -310,6 +327,10 @@ private struct CopyCount {
   /// In a large cluster the next one may join before we have asked all the others again.
   private func isLatecomer(_ lifespan: Lifespan, to wait: CopyWaits.Wait) -> Bool {
     isLarge && wait.goal == .all && lifespan.start > wait.since
+  }
+
+  private func counts(_ stamp: Lineage.Ancestor) -> Bool {
+    forced?.isKept(by: stamp, ancestry) ?? (ancestry.contains(stamp) == true)
   }
 
   func needed(for wait: CopyWaits.Wait) -> Int {

@@ -9,19 +9,15 @@
 // sync failed, even if the next sync succeeds. A disk that hangs counts as failed until it answers.
 
 struct PendingWrites: Equatable, Sendable {
-  /// What a write waits for.
-  private enum State: Equatable, Sendable {
-    /// The write waits for the cluster's stamp, because it goes on top of that.
-    case firstStamp(Write)
-    case disk(StampWithLineage)
-  }
-
-  private struct Waiting: Equatable, Sendable {
+  struct Waiting<Content: Equatable & Sendable>: Equatable, Sendable {
+    let write: Content
     let request: RequestID
-    let state: State
   }
 
-  private var list: [Waiting] = []
+  /// The writes that wait for the cluster's stamp, because they go on top of that.
+  private var early: [Waiting<Write>] = []
+  /// The writes that wait for the disk.
+  private var stamped: [Waiting<StampWithLineage>] = []
   let hasDisk: Bool
   /// The error that the disk has reported, if any.
   private(set) var error: String?
@@ -42,33 +38,29 @@ struct PendingWrites: Equatable, Sendable {
     self.stored = stored
   }
 
-  var count: Int { list.count }
+  var count: Int { early.count + stamped.count }
 
   /// Why nothing can be stored now; nil if the disk works.
   var failure: String? { error ?? (isHung ? PendingWrites.silence : nil) }
 
-  /// Whether any write waits for the cluster's stamp. Those that do came before all others.
-  var awaitFirstStamp: Bool { if case .firstStamp = list.first?.state { true } else { false } }
+  /// Whether any write waits for the cluster's stamp.
+  var awaitFirstStamp: Bool { !early.isEmpty }
 
   /// Adds a write that came before the cluster's stamp.
   mutating func add(_ change: Write, _ request: RequestID, at now: Instant) {
     earlyDeadline = min(earlyDeadline, now + PendingWrites.earlyTimeout)
-    list.append(Waiting(request: request, state: .firstStamp(change)))
+    early.append(Waiting(write: change, request: request))
   }
 
   /// Adds a write that the disk does not have yet. Later ones have greater stamps.
   mutating func add(_ write: StampWithLineage, _ request: RequestID) {
-    list.append(Waiting(request: request, state: .disk(write)))
+    stamped.append(Waiting(write: write, request: request))
   }
 
   /// Removes and returns the writes that wait for the cluster's stamp.
-  mutating func takeEarly() -> [(change: Write, request: RequestID)] {
-    let early = list.compactMap { write in
-      if case .firstStamp(let change) = write.state { (change, write.request) } else { nil }
-    }
-    list.removeFirst(early.count)
+  mutating func takeEarly() -> [Waiting<Write>] {
     earlyDeadline = .distantFuture
-    return early
+    return exchange(&early, with: [])
   }
 
   func durability(of stamp: Stamp) -> DurabilityState {
@@ -87,15 +79,15 @@ struct PendingWrites: Equatable, Sendable {
   mutating func storeAgain() { isStale = true }
 
   /// Notes that the disk has the stamp that was in flight, and returns the writes that this covers, oldest first.
-  mutating func finishedStoring() -> [(write: StampWithLineage, request: RequestID)] {
+  mutating func finishedStoring() -> [Waiting<StampWithLineage>] {
     isHung = false
     guard let stamp = inFlight else { return [] }
     stored = stamp
     inFlight = nil
     diskDeadline = .distantFuture
-    let covered = list.prefix { if case .disk(let write) = $0.state { write.stamp <= stamp } else { false } }
-    defer { list.removeFirst(covered.count) }
-    return stamped(covered)
+    let covered = Array(stamped.prefix { $0.write.stamp <= stamp })
+    stamped.removeFirst(covered.count)
+    return covered
   }
 
   /// Notes a disk error, which is final. Removes all waiting writes, and returns their requests to be refused.
@@ -116,24 +108,14 @@ struct PendingWrites: Equatable, Sendable {
 
   private mutating func refuseAll() -> [RequestID] {
     diskDeadline = .distantFuture
-    earlyDeadline = .distantFuture
-    defer { list = [] }
-    return list.map(\.request)
+    return takeEarly().map(\.request) + exchange(&stamped, with: []).map(\.request)
   }
 
   /// Removes the writes that wait for the disk, because their stamps are above the ceiling, and returns their requests.
   mutating func abandon() -> [RequestID] {
     // The stamp on its way covers no write that comes from now on.
     if inFlight != nil { inFlight = .initial }
-    let requests = stamped(list[...]).map(\.request)
-    list.removeLast(requests.count)
-    return requests
-  }
-
-  private func stamped(
-    _ waiting: ArraySlice<Waiting>
-  ) -> [(write: StampWithLineage, request: RequestID)] {
-    waiting.compactMap { if case .disk(let write) = $0.state { (write, $0.request) } else { nil } }
+    return exchange(&stamped, with: []).map(\.request)
   }
 
   /// How long a write waits for the cluster's stamp: longer than a start takes, unless look-ups hang. With more, writes

@@ -25,7 +25,7 @@ package struct Register: Equatable, Sendable {
   }
 
   package var stamp: Stamp { held.stamp }
-  var lineage: Lineage { held.lineage }
+  package var lineage: Lineage { held.lineage }
   /// The write that the next one is made on top of.
   package var latest: StampWithLineage { unaccepted ?? held }
 
@@ -35,7 +35,7 @@ package struct Register: Equatable, Sendable {
     -> StampWithLineage?
   {
     let new =
-      forced.map { StampWithLineage(Stamp(generation: $0, value: value, timer: timer), .forced) }
+      forced.map { latest.forcing(Stamp(generation: $0, value: value, timer: timer)) }
       ?? latest.next(value, timer: timer)
     guard new.stamp.lastGeneration <= ceiling else { return nil }
     ancestry.follow(new)
@@ -46,9 +46,7 @@ package struct Register: Equatable, Sendable {
   /// Accepts a write of ours, once the disk, if any, has it. A greater stamp may have come meanwhile.
   /// - Parameter clock: the wall clock in milliseconds.
   mutating func accept(_ write: StampWithLineage, at now: Instant, clock: UInt64 = 0) {
-    // If a forced write is queued behind this write, this write is the earlier one, whatever the clock says now.
-    let isFollowed = unaccepted != nil && write.generation < ancestry.forcedGeneration
-    ownWrites.accept(write.stamp, at: isFollowed ? 0 : clock)
+    ownWrites.accept(write, at: clock)
     if unaccepted?.stamp == write.stamp { unaccepted = nil }
     if write.stamp > stamp { hold(write, at: now) }
   }
@@ -79,9 +77,9 @@ package struct Register: Equatable, Sendable {
   }
 
   /// Returns the writes of ours that were lost since the last call.
-  mutating func judge() -> OwnWriteOutcomes.Losses {
-    ownWrites.replace(before: ancestry.forcedGeneration)
-    return ownWrites.judge { ancestry.stillContains($0) }
+  /// - Parameter clock: the wall clock in milliseconds, if another node's stamp may have come since.
+  mutating func judge(clock: UInt64 = 0) -> OwnWriteOutcomes.Losses {
+    ownWrites.judge(ancestry, held: held, clock: clock)
   }
 
   /// Replaces our stamp with a lesser one. The ancestry is lost, so the outcomes of our writes become unknown.
@@ -90,7 +88,7 @@ package struct Register: Equatable, Sendable {
     ancestry = Ancestry(of: held, isAgreed: ancestry.isAgreed)
     unaccepted = nil
     retractions += 1
-    return ownWrites.judge { _ in nil }
+    return ownWrites.forgetAll()
   }
 
   private mutating func hold(_ write: StampWithLineage, at now: Instant) {

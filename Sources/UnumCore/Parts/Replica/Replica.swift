@@ -35,17 +35,21 @@ package struct Replica: Equatable, Sendable {
 
   // MARK: Clients
 
-  /// Takes a client's write: at once if the node is authoritative, and otherwise when it becomes so.
+  /// Takes a client's write: at once if the node is authoritative, and otherwise when it becomes so. A node that lacks
+  /// only a majority takes a forced write that needs nothing from the others.
   mutating func set(
     _ change: Write, _ request: RequestID, readiness: DetailedReadiness, isAuthoritative: Bool,
     _ context: Context, into outbox: inout Outbox
   ) {
-    if readiness.refusesWrites { return outbox.emit(.answer(request, .notReady(readiness))) }
+    if readiness.refusesWrites {
+      guard case .withoutMajority = readiness, ForcedWrite.standsAlone(change, onTopOf: register.latest.stamp, context)
+      else { return outbox.emit(.answer(request, .notReady(readiness))) }
+    }
     if let failure = writes.failure { return outbox.emit(.answer(request, .notStored(failure))) }
     guard writes.count < context.settings.maximumWaitingWrites else {
       return outbox.emit(.answer(request, .overloaded))
     }
-    if isAuthoritative {
+    if isAuthoritative || readiness.refusesWrites {
       write(change, request, context, into: &outbox)
     } else {
       writes.add(change, request, at: context.time)
@@ -57,14 +61,14 @@ package struct Replica: Equatable, Sendable {
   mutating func releaseWrites(
     readiness: DetailedReadiness, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
   ) {
-    guard writes.awaitFirstStamp else { return }
-    if readiness.refusesWrites { return refuseEarlyWrites(readiness, into: &outbox) }
-    guard isAuthoritative else { return }
-    for (change, request) in writes.takeEarly() { write(change, request, context, into: &outbox) }
+    guard writes.awaitFirstStamp, isAuthoritative || readiness.refusesWrites else { return }
+    for early in writes.takeEarly() {
+      set(early.write, early.request, readiness: readiness, isAuthoritative: isAuthoritative, context, into: &outbox)
+    }
   }
 
   private mutating func refuseEarlyWrites(_ readiness: DetailedReadiness, into outbox: inout Outbox) {
-    for (_, request) in writes.takeEarly() { outbox.emit(.answer(request, .notReady(readiness))) }
+    for early in writes.takeEarly() { outbox.emit(.answer(early.request, .notReady(readiness))) }
   }
 
   private mutating func write(
@@ -86,9 +90,14 @@ package struct Replica: Equatable, Sendable {
     }
     register.accept(write, at: context.time, clock: context.clockMilliseconds)
     unreplicatedWrite = write.stamp
-    if forced != nil { report(register.judge(), into: &outbox) }
+    if forced != nil { judge(accepted: write, context, into: &outbox) }
     publishOwnWrite(context, into: &outbox)
     outbox.emit(.answer(request, .done(write.stamp)))
+  }
+
+  private mutating func judge(accepted write: StampWithLineage, _ context: Context, into outbox: inout Outbox) {
+    report(register.judge(clock: context.clockMilliseconds), into: &outbox)
+    if write.lineage.isForced { outbox.tell(.writeForced) }
   }
 
   private mutating func publishOwnWrite(_ context: Context, into outbox: inout Outbox) {
@@ -100,11 +109,11 @@ package struct Replica: Equatable, Sendable {
 
   /// Lets a client wait until enough members hold its write.
   mutating func waitForCopies(
-    of stamp: Stamp, _ goal: CopyGoal, within time: Duration, _ request: RequestID, _ context: Context,
-    into outbox: inout Outbox
+    of stamp: Stamp, isForced: Bool, _ goal: CopyGoal, within time: Duration, _ request: RequestID,
+    _ context: Context, into outbox: inout Outbox
   ) {
     let limit = context.settings.maximumCopyWaits
-    if !copies.add(request, for: stamp, goal, within: time, at: context.time, limit: limit) {
+    if !copies.add(request, for: stamp, isForced: isForced, goal, within: time, at: context.time, limit: limit) {
       outbox.emit(.answer(request, .overloaded))
     }
   }
@@ -124,12 +133,12 @@ package struct Replica: Equatable, Sendable {
   mutating func stored(_ context: Context, into outbox: inout Outbox) {
     let stored = writes.finishedStoring()
     let before = register.stamp
-    for (write, _) in stored {
-      register.accept(write, at: context.time, clock: context.clockMilliseconds)
-      report(register.judge(), into: &outbox)
+    for waiting in stored {
+      register.accept(waiting.write, at: context.time, clock: context.clockMilliseconds)
+      judge(accepted: waiting.write, context, into: &outbox)
     }
     if register.stamp != before { publishOwnWrite(context, into: &outbox) }
-    for (write, request) in stored { outbox.emit(.answer(request, .done(write.stamp))) }
+    for waiting in stored { outbox.emit(.answer(waiting.request, .done(waiting.write.stamp))) }
     store(context, into: &outbox)
   }
 
@@ -247,14 +256,18 @@ package struct Replica: Equatable, Sendable {
     if isNew { beginCountdown(context) }
     if let timeLeft, stamp == register.stamp { countdown?.shorten(to: timeLeft, at: context.uptime) }
     guard isNew else { return }
-    report(register.judge(), into: &outbox)
+    report(register.judge(clock: context.clockMilliseconds), into: &outbox)
     outbox.emit(.publish(stamp))
-    outbox.report(isEnd ? .timerEnded(held) : .valueChanged(from: held, to: stamp, notifier: notifier()))
+    outbox.report(
+      isEnd
+        ? .timerEnded(held)
+        : .valueChanged(from: held, to: stamp, notifier: notifier(), isForced: write.lineage.isForced))
     outbox.tell(.stampChanged(cause))
     store(context, into: &outbox)
   }
 
   private func report(_ losses: OwnWriteOutcomes.Losses, into outbox: inout Outbox) {
+    if let last = losses.lastReplaced { outbox.report(.writesReplaced(through: last)) }
     for write in losses.overwritten { outbox.report(.writeOverwritten(write, by: register.stamp)) }
     if losses.unknown > 0 { outbox.report(.writesUnknown(losses.unknown, since: register.stamp)) }
   }
@@ -319,7 +332,8 @@ package struct Replica: Equatable, Sendable {
     }
     guard copies.deadline <= context.time else { return }
     copies.advance(
-      register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, context,
+      register.ancestry, of: register.latest.stamp, held: register.held,
+      onOwnDisk: writes.hasDisk ? writes.stored : nil, context,
       using: &generator, into: &outbox)
   }
 

@@ -422,7 +422,7 @@ function historyRow(entry) {
   const element = document.createElement("tr");
   element.append(
     cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(value),
-    cell(origins[entry.origin](entry) + (entry.token ? ` as ${entry.token}` : "")),
+    cell(origins[entry.origin](entry) + (entry.token ? ` as ${entry.token}` : "") + (entry.forced ? ", forced" : "")),
     cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome ?? repeated,
       entry.outcome ?? (repeated ? "" : "none")));
   return element;

@@ -3,7 +3,8 @@
 // A new process neither claims to be authoritative nor accepts a write until it has heard from an authoritative
 // process, or has timed out waiting for one. By induction, it starts from a stamp that the cluster held. The wait
 // counts from the look-up of its seeds. In a cluster with a size, a process that has met no majority waits for ever if
-// it holds generation 0, and for a minute if it holds a value.
+// it holds generation 0, and for a minute if it holds a value, or until it has accepted a forced write that needs
+// nothing from the old value.
 
 internal import UnumCore
 
@@ -20,6 +21,8 @@ struct ReadinessRule {
   private var heard: Set<Address> = []
   /// Whether the wait is over, or a datagram came from an authoritative process other than the adversary.
   private var mayBeAuthoritative = false
+  /// The requests for forced writes that need nothing from the old value.
+  private var forced: Set<RequestID> = []
 
   init(from started: Instant = Instant(microseconds: 0), _ settings: Settings = Settings()) {
     self.settings = settings
@@ -39,7 +42,9 @@ struct ReadinessRule {
     guard !mayBeAuthoritative else { return }
     note(step)
     mayBeAuthoritative =
-      mayBeAuthoritative || until <= step.time && (hasMetMajority || aloneAt <= step.time && knowsOfAWrite(step))
+      mayBeAuthoritative
+      || until <= step.time
+        && (hasMetMajority || aloneAt <= step.time && knowsOfAWrite(step) || acceptsForcedWrite(step))
     guard !mayBeAuthoritative else { return }
     for effect in step.effects {
       switch effect {
@@ -47,6 +52,8 @@ struct ReadinessRule {
         findings.broken(.authorityIsEarned, "is authoritative for \(step.stamp), and heard nobody")
       case .answer(_, .done(let stamp)) where step.confirmsOwnWrites:
         findings.broken(.authorityIsEarned, "writes \(stamp), and heard nobody")
+      case .report(.notForced(let stamp, _)):
+        findings.broken(.authorityIsEarned, "writes \(stamp) without force, and heard nobody")
       default:
         continue
       }
@@ -63,7 +70,16 @@ struct ReadinessRule {
     case .resolved(let seed, _, _):
       unresolved.remove(seed)
       if unresolved.isEmpty { until = min(until, step.time + ReadinessRule.early(settings.joinTimeout)) }
+    case .writeRequested(.set, let request, true), .writeRequested(.setTimed(_, _, .some), let request, true):
+      if !step.hasVoters { forced.insert(request) }
     default: return
+    }
+  }
+
+  private func acceptsForcedWrite(_ step: Step) -> Bool {
+    for case .report(.notForced) in step.effects { return false }
+    return step.effects.contains {
+      if case .answer(let request, .done) = $0 { forced.contains(request) } else { false }
     }
   }
 

@@ -33,7 +33,7 @@ extension Effect {
   }
 
   private func isChange(to stamp: Stamp) -> Bool {
-    if case .report(.valueChanged(_, stamp, _)) = self { true } else { isEnd(stamp) }
+    if case .report(.valueChanged(_, stamp, _, _)) = self { true } else { isEnd(stamp) }
   }
 
   /// Whether the effect reports that a timed write has ended in this stamp.

@@ -55,7 +55,8 @@ struct AnswerRules {
       // The node may hold what the client asked for, whatever it answers.
       if let stamp = change.expectedStamp(onTopOf: held) { history.mayHold(stamp) }
     case .notified(_, _, _, let request): outstanding.append((request, nil))
-    case .copiesWanted(_, _, _, let request), .operationRequested(_, let request, _): outstanding.append((request, nil))
+    case .copiesWanted(_, _, _, let request, _), .operationRequested(_, let request, _):
+      outstanding.append((request, nil))
     case .drainRequested, .leaveRequested, .timePassed, .received, .dropped, .resolved, .notifyDelivered,
       .connectionEnded, .portAnswered, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed, .moved:
       break

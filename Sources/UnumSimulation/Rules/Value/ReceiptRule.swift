@@ -1,8 +1,8 @@
 // Compares what a client hears about the copies of its write with what processes and their disks really had.
 //
-// A member that is counted may have crashed a moment ago. So we count every process that ever held the write, or one on
-// top of it. But a majority is a majority of hosts, however often they restart. Two majorities share a host, so the two
-// sides of a partition can never both confirm one.
+// A member that is counted may have crashed a moment ago. So we count every process that ever held the write, or a
+// stamp that keeps it. But a majority is a majority of hosts, however often they restart. Two majorities share a host,
+// so the two sides of a partition can never both confirm one.
 
 internal import UnumCore
 
@@ -23,6 +23,8 @@ struct ReceiptRule: Sendable {
   private var accepted: [Int: Stamp] = [:]
   /// The open requests for a majority.
   private var majorities: Set<RequestID> = []
+  /// The open requests for copies of a forced write.
+  private var forced: Set<RequestID> = []
 
   mutating func started(_ host: Int, with stamp: Stamp, stored: Stamp?) {
     current[host] = processes.count
@@ -40,13 +42,14 @@ struct ReceiptRule: Sendable {
     if let process = current[step.host], processes[process].held.last != step.stamp {
       processes[process].held.append(step.stamp)
     }
-    if case .copiesWanted(_, .majority, _, let request) = step.event { majorities.insert(request) }
+    if case .copiesWanted(_, .majority, _, let request, _) = step.event { majorities.insert(request) }
+    if case .copiesWanted(_, _, _, let request, true) = step.event { forced.insert(request) }
     for case .answer(let request, .copied(let receipt)) in step.effects where !history.hasCollision {
-      let holders = holders(of: receipt.stamp, history)
+      let isForced = forced.remove(request) != nil
+      let keepers = history.possibleKeepers(of: receipt.stamp, isForced: isForced)
+      let holders = processes.filter { !keepers.isDisjoint(with: $0.held) }
       check(receipt, holders, &findings)
-      if receipt.outcome == .overwritten,
-        step.latest == receipt.stamp || history.isWritten(step.latest, onTopOf: receipt.stamp)
-      {
+      if receipt.outcome == .overwritten, history.certainlyKeeps(receipt.stamp, isForced: isForced, step.latest) {
         findings.broken(
           .receiptsAreTrue, "says that \(receipt.stamp) is overwritten, but it led to \(step.latest)")
       }
@@ -54,13 +57,6 @@ struct ReceiptRule: Sendable {
       if majorities.remove(request) != nil, receipt.outcome == .copied, 2 * holding <= hosts {
         findings.broken(.majorityIsTrue, "confirms a majority for \(receipt.stamp), which \(holding) of \(hosts) held")
       }
-    }
-  }
-
-  /// The processes that held this write, or one that may be on top of it.
-  private func holders(of write: Stamp, _ history: WriteHistory) -> [Process] {
-    processes.filter { process in
-      process.held.contains { $0 >= write && history.way(to: $0, from: write.generation).passes(write) != false }
     }
   }
 

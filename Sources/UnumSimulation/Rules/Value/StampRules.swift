@@ -21,6 +21,10 @@ struct StampRules {
   /// The requests for forced writes, and the stamps that the node has said it could not force.
   private var forced: Set<RequestID> = []
   private var unforced: Set<Stamp> = []
+  /// The accepted writes that were forced.
+  private var acceptedForced: Set<Stamp> = []
+  /// For each step whose writes wait for the disk: the base of its first unanswered write, and its last write.
+  private var batches: [(base: Stamp, last: Stamp)] = []
 
   init(_ stamp: Stamp = .initial) {
     published = stamp
@@ -47,16 +51,17 @@ struct StampRules {
         published = stamp
         ownWrite = nil
       case .report(.writeOverwritten(let write, let winner))
-      where winner == write.end && history.isWritten(winner, onTopOf: write):
+      where winner == write.end && history.certainlyKeeps(write, winner):
         findings.broken(.endsAreNoCollisions, "\(write) is reported as overwritten by its own end")
       case .report(.writeOverwritten(let write, let winner)):
         ownWrite = nil
         // A write that was overwritten while it waited for the disk is reported just before it is answered.
         let isOurs = accepted.contains(write) || step.effects.contains { $0.isAcceptance(of: write) }
-        if !overwritten.insert(write).inserted || !isOurs || winner < write || history.isWritten(winner, onTopOf: write)
-        {
+        let isKept = winner != write && history.certainlyKeeps(write, isForced: acceptedForced.contains(write), winner)
+        if !overwritten.insert(write).inserted || !isOurs || winner < write || isKept {
           findings.broken(.lossIsTrue, "\(write) is reported as overwritten by \(winner)")
         }
+      case .store(let stamp, let lineage, _) where lineage.isForced: history.storesForced(stamp)
       case .answer(let request, .done(let stamp)) where !step.hasVoters:
         if case .notified(_, _, _, request) = step.event { break }
         ownWrite = overwritten.contains(stamp) ? nil : stamp
@@ -75,7 +80,13 @@ struct StampRules {
   ) {
     let change = changes.removeValue(forKey: request)
     if chained.contains(where: { $0.contains(stamp.nextGeneration) }) { bases[stamp.nextGeneration] = stamp }
-    guard forced.remove(request) == nil || unforced.contains(stamp) else { return history.forced(stamp) }
+    let batch = batches.lastIndex { $0.base < stamp && stamp <= $0.last }
+    let batchBase = batch.map { exchange(&batches[$0].base, with: stamp) }
+    batches.removeAll { $0.last <= stamp }
+    guard forced.remove(request) == nil || unforced.contains(stamp) else {
+      acceptedForced.insert(stamp)
+      return history.wrote(stamp, onTopOf: batchBase ?? base, isForced: true)
+    }
     history.wrote(stamp, onTopOf: base)
     if let change { check(stamp, of: change, onTopOf: base, &findings) }
   }
@@ -105,6 +116,7 @@ struct StampRules {
     guard step.latest != step.stamp, step.latest != latest else { return }
     let base = max(latest, step.stamp)
     bases[base.nextGeneration] = base
+    batches.append((base, step.latest))
     if base.nextGeneration < step.latest.generation {
       chained.append(base.nextGeneration + 1...step.latest.generation)
     }
@@ -145,10 +157,11 @@ struct StampRules {
     if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
   }
 
-  /// How many accepted writes certainly did not lead to the published stamp.
+  /// How many accepted writes the published stamp certainly does not keep, without plain ones before a forced one.
   func losses(_ history: WriteHistory) -> Int {
     let way = history.way(to: published)
-    return accepted.count { way.passes($0) == false }
+    let lostForced = acceptedForced.count { !history.possibleKeepers(of: $0, isForced: true).contains(published) }
+    return lostForced + accepted.subtracting(acceptedForced).count { way.passes($0) == false }
   }
 }
 

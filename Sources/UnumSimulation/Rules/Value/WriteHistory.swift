@@ -3,6 +3,7 @@
 // A node sees hashes of the last few stamps. The simulation sees everything: a node writes on top of what it held. So
 // the history of the value is a tree, and a write is lost when it is not on the path from the first stamp to the last.
 // A timed write takes two generations: its end is on the path, even if a write on top has cancelled the timer.
+// A forced write is also kept by a greater stamp with its value and timer, and by whatever keeps a stamp that keeps it.
 //
 // In two cases even the simulation cannot say whether a write was kept. A stamp from outside has an unknown base. And
 // if two nodes wrote the same value in the same generation on top of different stamps, both led to the same stamp.
@@ -16,9 +17,12 @@ struct WriteHistory {
   private var parents: [Stamp: [Stamp]] = [:]
   /// Stamps that somebody outside brought.
   private var brought: Set<Stamp> = []
+  /// Stamps that some node has forced.
+  private var forced: Set<Stamp> = []
 
   /// Notes that a node accepted this write while it held that stamp.
-  mutating func wrote(_ stamp: Stamp, onTopOf held: Stamp) {
+  mutating func wrote(_ stamp: Stamp, onTopOf held: Stamp, isForced: Bool = false) {
+    if isForced { forced.insert(stamp) }
     link(stamp, to: held.end ?? held)
     noteEnd(of: held)
   }
@@ -38,8 +42,8 @@ struct WriteHistory {
   /// The greatest stamp so far whose generation is below this one.
   func greatest(below generation: UInt64) -> Stamp? { written.filter { $0.generation < generation }.max() }
 
-  /// Notes a forced write. It has no base, so every path ends there.
-  mutating func forced(_ stamp: Stamp) { brought.insert(stamp) }
+  /// Notes a forced write on its way to a disk. The next process may hold it, although nobody was answered.
+  mutating func storesForced(_ stamp: Stamp) { forced.insert(stamp) }
 
   /// Notes a stamp that a notify brought. If no node wrote it, it comes from outside.
   mutating func brought(_ stamp: Stamp) {
@@ -66,8 +70,8 @@ struct WriteHistory {
     var earlier = stamp.generation
     var current: Set<Stamp> = [stamp]
     while earlier > generation {
-      // A stamp of unknown origin ends the path.
-      guard current.allSatisfy({ !brought.contains($0) && parents[$0] != nil }) else {
+      // A stamp of unknown origin ends the path. So does a forced one: the plain writes before it may be replaced.
+      guard current.allSatisfy({ !brought.contains($0) && !forced.contains($0) && parents[$0] != nil }) else {
         way.begin = earlier
         return way
       }
@@ -78,9 +82,38 @@ struct WriteHistory {
     return way
   }
 
-  /// Whether one stamp was certainly written on top of the other, directly or by way of others.
-  func isWritten(_ stamp: Stamp, onTopOf other: Stamp) -> Bool {
-    stamp.generation > other.generation && way(to: stamp, from: other.generation).passes(other) == true
+  /// Whether a stamp certainly keeps a write: each path to it passes the write or, if that was forced, a repetition.
+  func certainlyKeeps(_ write: Stamp, isForced: Bool = false, _ stamp: Stamp) -> Bool {
+    var open: Set<Stamp> = [stamp]
+    while let next = open.max() {
+      open.remove(next)
+      let isRepetition = next > write && next.value == write.value && next.timer == write.timer
+      if next == write || isForced && isRepetition { continue }
+      // If another node forced the very same stamp, this one may be on top of only that node's write.
+      if isRepetition, forced.contains(write), forced.contains(next) { return false }
+      guard next > write, !brought.contains(next), let bases = parents[next], bases.allSatisfy({ $0 < next }) else {
+        return false
+      }
+      open.formUnion(bases)
+    }
+    return true
+  }
+
+  /// All stamps that may keep a write. Repetitions are told by their hashes, as a node tells them.
+  func possibleKeepers(of write: Stamp, isForced: Bool) -> Set<Stamp> {
+    var keepers: Set<Stamp> = [write]
+    var repeatable = isForced ? [write] : []
+    for stamp in written.union(parents.keys).filter({ $0.generation > write.generation }).sorted() {
+      let mayBeOnTop = brought.contains(stamp) || parents[stamp].map { !keepers.isDisjoint(with: $0) } ?? true
+      let hash = Lineage.hash(of: stamp)
+      let isRepetition = repeatable.contains {
+        Lineage.hash(of: Stamp(generation: stamp.generation, value: $0.value, timer: $0.timer)) == hash
+      }
+      guard mayBeOnTop || isRepetition else { continue }
+      keepers.insert(stamp)
+      if isForced, forced.contains(stamp) { repeatable.append(stamp) }
+    }
+    return keepers
   }
 
   /// Whether a lineage cannot tell two stamps of one generation apart, which happens to one pair in 65,535.

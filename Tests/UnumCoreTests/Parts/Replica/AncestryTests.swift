@@ -59,6 +59,19 @@ import Testing
     #expect(contains(reach - 1, reach, 2 * reach - 1, 2 * reach) == [nil, true, true, nil])
   }
 
+  @Test(arguments: [1000, 1001]) func `an ancestry spans forced writes, also after it forgets`(every: Int) {
+    var (write, ancestry, path) = (StampWithLineage.initial, Ancestry(of: .initial), [Stamp.initial])
+    for number in 1..<2 * Ancestry.reach {
+      let forced = Stamp(generation: write.generation + (1 << 36), value: 1)
+      write = number % every == 0 ? write.forcing(forced) : write.next(2)
+      ancestry.follow(write)
+      path.append(write.stamp)
+    }
+    #expect(ancestry.contains(path[Ancestry.reach - 1]) == nil)
+    #expect(path[Ancestry.reach...].count { ancestry.contains($0) != true } == 0)
+    #expect(ancestry.contains(Stamp(generation: path[40 * every].generation - 1, value: 1)) == false)
+  }
+
   @Test func `a lineage that reaches before the first generation does no harm`() {
     let write = StampWithLineage(Stamp(generation: 2, value: 1), Lineage(recent: .max, older: .max))
     var ancestry = Ancestry(of: .initial)

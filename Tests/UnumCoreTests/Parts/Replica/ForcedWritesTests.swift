@@ -1,4 +1,4 @@
-// A forced write takes the clock as its generation, and earlier writes count as replaced by it.
+// A forced write takes the clock as its generation, replaces earlier plain writes, and is never lost in silence.
 
 import Testing
 
@@ -19,12 +19,35 @@ import Testing
     [fixture.status.replacedWrites, fixture.status.overwrittenWrites, fixture.status.unknownWrites]
   }
 
+  private func results(_ effects: [Effect]) -> [Receipt.Outcome] {
+    effects.answers.compactMap { if case .copied(let receipt) = $0 { receipt.outcome } else { nil } }
+  }
+
+  private func notify(_ write: StampWithLineage, in fixture: inout NodeFixture) {
+    _ = fixture.handle(.notified(write.stamp, write.lineage, by: "other", RequestID(50)))
+  }
+
+  private func show(_ write: StampWithLineage, by number: Int, in fixture: inout NodeFixture) -> [Effect] {
+    var peer = Peer(number)
+    (peer.stamp, peer.lineage, peer.timeLeft) = (write.stamp, write.lineage, write.stamp.timer?.duration)
+    return fixture.receive(from: peer)
+  }
+
+  /// A node with silent peers, and its write of 1, whose client waits for all of them.
+  private func waiting(peers: Int, isForced: Bool = true) -> NodeFixture {
+    var fixture = NodeFixture.settled(peers)
+    fixture.answering = []
+    _ = fixture.handle(.writeRequested(.set(1), RequestID(1), isForced: isForced))
+    _ = fixture.handle(.copiesWanted(fixture.node.stamp, .all, within: .seconds(1), RequestID(2), isForced: isForced))
+    return fixture
+  }
+
   @Test func `it takes the clock, and replaces this node's own writes without a warning`() {
     var fixture = NodeFixture.settled(1)
     write(20, in: &fixture)
     let effects = force(in: &fixture)
     #expect(effects.answers == [.done(Stamp(generation: clock(fixture), value: 1))])
-    #expect(effects.reports.isEmpty)
+    #expect(effects.reports == [.writesReplaced(through: Stamp(generation: 20, value: 5))])
     #expect(outcomes(fixture) == [20, 0, 0])
     #expect(force(.set(0), in: &fixture).answers == [.done(Stamp(generation: clock(fixture) + 1, value: 0))])
   }
@@ -33,7 +56,7 @@ import Testing
   func `another side's writes count as replaced while the lineage shows the force`(onTop: Int, counts: [UInt64]) {
     var fixture = NodeFixture.settled(1)
     write(20, in: &fixture)
-    var other = StampWithLineage(Stamp(generation: clock(fixture), value: 1), .forced)
+    var other = StampWithLineage.initial.forcing(Stamp(generation: clock(fixture), value: 1))
     for _ in 0..<onTop { other = other.next(2) }
     _ = fixture.handle(.notified(other.stamp, other.lineage, by: "other", RequestID(50)))
     #expect(outcomes(fixture) == counts)
@@ -45,9 +68,107 @@ import Testing
     let forced = Stamp(generation: clock(fixture), value: 1)
     fixture.pass(.milliseconds(5))
     write(2, in: &fixture)
-    let effects = fixture.handle(.notified(forced, .forced, by: "other", RequestID(50)))
-    #expect(effects.reports.contains(.writesUnknown(2, since: forced)))
-    #expect(outcomes(fixture) == [3, 0, 2])
+    notify(StampWithLineage.initial.forcing(forced), in: &fixture)
+    #expect(outcomes(fixture) == [3, 2, 0])
+  }
+
+  @Test(arguments: [(1000, [3, 0, 0]), (1001, [1, 2, 0])] as [(UInt64, [UInt64])])
+  func `a forced write from our future replaces only its ancestors`(lead: UInt64, counts: [UInt64]) {
+    var fixture = NodeFixture.settled(1)
+    write(3, in: &fixture)
+    notify(StampWithLineage.initial.next(5).forcing(Stamp(generation: clock(fixture) + lead, value: 1)), in: &fixture)
+    #expect(outcomes(fixture) == counts)
+  }
+
+  /// Each story lists the stamps that a member shows after our forced write of 1, separated by commas. A stamp is built
+  /// on `ours` or on the initial `base`, by forced writes (`f2`), timed forced writes (`t1`) and plain writes (`p2`).
+  @Test(
+    arguments: [
+      ("ours f1", .copied), ("ours f2", .copied), ("ours p2 p3 f4 p5", .copied), ("ours f2 f2 f2", .copied),
+      ("base f1", .copied), ("base f2 f3 f1", .copied), ("base f1 p2", .copied), ("base f1 f2", .copied),
+      ("base f2 p1", .copied), ("ours f2, base f2", .copied), ("base f1, ours f2", .copied), ("ours t1", .copied),
+      ("ours f2, ours f3, ours f4, ours f5, ours f6, base f6", .copied),
+      ("base f2", .overwritten), ("base t1", .overwritten), ("base f2 p3 p3 p3", .overwritten),
+      ("base f1, base f2", .overwritten), ("ours p2, base f2", .overwritten),
+      ("base f2 p3 p3 p3 p3", .unknown), ("base f2 f3", .unknown), ("ours f2 f3", .unknown),
+    ] as [(String, Receipt.Outcome)])
+  func `its wait and the report agree on whether it is kept`(story: String, outcome: Receipt.Outcome) {
+    var fixture = waiting(peers: 2)
+    let ours = fixture.node.replica.register.held
+    var (generation, last, effects) = (ours.generation, ours, [Effect]())
+    for words in story.split(separator: ",").map({ $0.split(separator: " ") }) {
+      last = words[0] == "ours" ? ours : .initial
+      for word in words.dropFirst() {
+        generation += 20
+        let timer = word.first == "t" ? Stamp.Timer(duration: .seconds(9), then: 0) : nil
+        let stamp = Stamp(generation: generation, value: Int64(word.dropFirst())!, timer: timer)
+        last = word.first == "p" ? last.next(stamp.value) : last.forcing(stamp)
+      }
+      effects += show(last, by: 1, in: &fixture)
+    }
+    #expect(!results(effects).contains(.copied))
+    #expect(results(effects + show(last, by: 2, in: &fixture)) == [outcome])
+    #expect(outcomes(fixture) == [0, outcome == .overwritten ? 1 : 0, outcome == .unknown ? 1 : 0])
+  }
+
+  @Test func `a member counts only if its own stamp keeps the write`() {
+    var fixture = waiting(peers: 2)
+    let ours = fixture.node.replica.register.held
+    let rival = StampWithLineage.initial.forcing(Stamp(generation: ours.generation + 1, value: 2))
+    #expect(results(show(rival.forcing(Stamp(generation: ours.generation + 2, value: 1)), by: 1, in: &fixture)) == [])
+    var other = fixture
+    #expect(results(show(rival, by: 2, in: &fixture)) == [])
+    #expect(results(show(ours, by: 2, in: &other)) == [.copied])
+  }
+
+  @Test(arguments: [1, 2] as [Int64]) func `a wait outlasts a notify without a lineage`(value: Int64) {
+    var fixture = waiting(peers: 1)
+    let ours = fixture.node.replica.register.held
+    let next = ours.forcing(Stamp(generation: ours.generation + 50, value: value))
+    notify(StampWithLineage(next.stamp), in: &fixture)
+    #expect(results(fixture.pass(.milliseconds(30))) == [])
+    #expect(outcomes(fixture) == [0, 0, value == 1 ? 0 : 1])
+    #expect(results(show(next, by: 1, in: &fixture)) == [.copied])
+  }
+
+  @Test(arguments: [true, false]) func `a waiting plain write is kept only by a forced one on top`(isOnTop: Bool) {
+    var fixture = waiting(peers: 1, isForced: false)
+    let ours = fixture.node.replica.register.held
+    let forced = (isOnTop ? ours : .initial).forcing(Stamp(generation: clock(fixture), value: 1))
+    #expect(results(show(forced, by: 1, in: &fixture)) == [isOnTop ? .copied : .overwritten])
+  }
+
+  @Test func `forced writes are not replaced with the many plain writes after them`() {
+    var fixture = NodeFixture.settled(1)
+    for _ in 0..<12 { _ = force(in: &fixture) }
+    write(20, in: &fixture)
+    #expect(outcomes(fixture) == [0, 0, 0])
+    notify(StampWithLineage.initial.forcing(Stamp(generation: clock(fixture) + 500, value: 0)), in: &fixture)
+    #expect(outcomes(fixture) == [20, 9, 3])
+  }
+
+  @Test(arguments: [true, false]) func `it ends the wait for a majority once it is accepted`(hasDisk: Bool) {
+    var fixture = NodeFixture { ($0.size, $0.hasDisk) = (3, hasDisk) }
+    #expect(force(in: &fixture).answers == [])
+    var effects = fixture.pass(fixture.node.settings.firstStampTimeout)
+    if hasDisk {
+      #expect(effects.answers == [] && !fixture.node.hasFinishedWaiting)
+      effects = fixture.handle(.stored)
+    }
+    #expect(effects.answers == [.done(Stamp(generation: clock(fixture), value: 1))])
+    #expect(effects.contains(.readiness(.ready(.alone))))
+  }
+
+  @Test func `without a majority it is refused if it needs the old value, or cannot be forced`() {
+    var fixture = NodeFixture { $0.size = 3 }
+    fixture.pass(.seconds(2))
+    let refusal = [Answer.notReady(.withoutMajority(met: 1, needed: 2))]
+    #expect(force(.setBit(0, to: true), in: &fixture).answers == refusal)
+    #expect(force(.setTimed(1, for: .seconds(5), then: nil), in: &fixture).answers == refusal)
+    var ahead = fixture
+    notify(StampWithLineage(Stamp(generation: clock(ahead) + 5000, value: 7)), in: &ahead)
+    #expect(force(in: &ahead).answers == refusal)
+    #expect(force(.setTimed(1, for: .seconds(5), then: 0), in: &fixture).published.count == 1)
   }
 
   @Test(arguments: [1000, 1001] as [UInt64])
