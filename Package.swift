@@ -125,7 +125,7 @@ let package = Package(
         "Unum", "UnumClient", "UnumFiles", "UnumHTTP", "UnumText", arguments, lifecycle, locks,
         logging, nio, nioPosix, signals, system,
       ],
-      swiftSettings: strict),
+      resources: [.embedInCode("Process/watchdog.sh")], swiftSettings: strict),
     .executableTarget(
       name: "UnumSimulationCLI", dependencies: ["UnumCore", "UnumSimulation", "UnumText", arguments, system],
       swiftSettings: strict),
@@ -199,7 +199,8 @@ if Context.environment["UNUM_FUZZ"] != nil {
         "Unum", "UnumFiles", "UnumHTTP", "UnumText", arguments, lifecycle, locks, logging, nio, nioPosix, signals,
         system,
       ],
-      exclude: ["Program", "Commands", "Connection"], swiftSettings: strict),
+      exclude: ["Program", "Commands", "Connection"], resources: [.embedInCode("Process/watchdog.sh")],
+      swiftSettings: strict),
     .target(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict),
     .executableTarget(
       name: "fuzz", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Program", swiftSettings: strict,

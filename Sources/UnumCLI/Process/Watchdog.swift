@@ -15,30 +15,9 @@ import SystemPackage
 #endif
 
 final class Watchdog: Sendable {
-  /// The parent's script. It exits with 2 if its group has got SIGINT, which we do not see if the command has the
-  /// terminal. The watchdog is the subshell: it prints its process ID, and reads the IDs of the run's processes until
-  /// the word `end`. On EOF it sends SIGSTOP to those processes, and to all whose parent, group or session is among
-  /// them, so that none can fork. It also stops all that have the marker `$0` in their environment. When it finds no
-  /// more, or exits because it cannot start `grep`, it kills them all.
-  private static let script = """
-    trap '' HUP QUIT TERM USR1 USR2 ALRM PIPE TSTP TTIN TTOU; trap status=2 INT; status=0
-    (
-      trap '' INT; read -r self line < /proc/self/stat; printf %s "$self"; known= found= before=none
-      while read -r line; do [ "$line" != end ] || exit; known=$line; done
-      trap 'kill -s KILL $found 0' EXIT
-      stop() { case " $self $found " in *" $1 "*) ;; *) kill -s STOP "$1"; found="$found $1"; esac; }
-      while [ "$found" != "$before" ]; do
-        before=$found
-        for file in /proc/[0-9]*/stat; do
-          line=; while read -r part; do line=$line$part; done < "$file"; [ -n "$line" ] || continue
-          set -- "${line%% *}" ${line##*) }
-          case " $$ $known $found " in *" $1 "* | *" $3 "* | *" $4 "* | *" $5 "*) stop "$1"; esac
-        done
-        for file in $(grep -ls "$0=" /proc/[0-9]*/environ); do file=${file%/*}; stop "${file##*/}"; done
-      done
-    )
-    exit $status
-    """
+  /// `watchdog.sh` without its comments, which `ps` would show and `pkill -f` would match.
+  private static let script = String(decoding: PackageResources.watchdog_sh, as: UTF8.self)
+    .split(separator: "\n").map { $0.drop(while: \.isWhitespace) }.filter { $0.first != "#" }.joined(separator: "\n")
 
   /// The process group for the command to join, which is the ID of the watchdog's parent.
   let groupID: Int32
