@@ -22,6 +22,8 @@ struct ProcessStatus: CustomStringConvertible {
 
   var description: String { "\(name) (\(identifier))" }
 
+  var refusesSignals: Bool { kill(identifier, 0) != 0 && errno == EPERM }
+
   /// Reads a process's status; nil if the process has ended, even if nobody has reaped it yet.
   init?(_ identifier: Int32) {
     // The format is `72 (sleep) S 71 …`, and the name may contain parentheses. See proc_pid_stat(5).
@@ -67,4 +69,8 @@ struct ProcessStatus: CustomStringConvertible {
   private static func text(of path: String) -> String {
     String(decoding: CurrentProcess.bytes(in: path), as: UTF8.self)
   }
+}
+
+extension [ProcessStatus] {
+  var names: String { map(\.description).joined(separator: ", ") }
 }

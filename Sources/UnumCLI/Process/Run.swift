@@ -2,7 +2,8 @@
 //
 // This process is a child subreaper, so a descendant whose parent ends becomes our child, and cannot slip away. The run
 // is therefore all that descends from us, except what was there before it: the watchdog, and the daemons of earlier
-// runs. Only a run that ends by itself may leave a daemon, which is a child of ours in a session of its own.
+// runs. Only a run that ends by itself may leave a daemon, which is a child of ours in a session of its own. Under a
+// lock that needs `--keep-daemons`, because an exit status cannot tell a daemon from a job whose `su` was killed.
 
 import NIOConcurrencyHelpers
 
@@ -22,23 +23,41 @@ final class Run: Sendable, CustomStringConvertible {
     case killed
   }
 
+  private struct State {
+    var command: Int32?
+    var isReaped = false
+    var ending = Ending.notYet
+    /// Unlike `ending`, it stays true while the processes that the command has left are being ended.
+    var commandEndedByItself = false
+    var daemons: [ProcessStatus] = []
+    var endedDaemons: [Int32: ProcessStatus] = [:]
+  }
+
   let watchdog: Watchdog?
+  private let keepsDaemons: Bool
   private let earlier = ProcessStatus.children(of: getpid()).compactMap(ProcessStatus.init).flatMap(\.tree)
-  private let state = NIOLockedValueBox(
-    (command: Int32?.none, isReaped: false, ending: Ending.notYet, daemons: [ProcessStatus]()))
+  private let state = NIOLockedValueBox(State())
 
   /// Makes a run that has not started. With a watchdog, the command joins that group and has our input and terminal.
   /// Otherwise it has its own session, so Ctrl-C reaches it once.
-  init(watchdog: Watchdog? = nil) { self.watchdog = watchdog }
+  init(watchdog: Watchdog? = nil, keepsDaemons: Bool = true) {
+    self.watchdog = watchdog
+    self.keepsDaemons = keepsDaemons
+  }
 
   var placement: ProcessSpawner.Placement { watchdog.map { .group($0.groupID) } ?? .ownSession }
 
   /// The process groups that a terminal would signal: the one that the command has joined, and the one that it leads.
   var groups: [Int32] { [watchdog?.groupID, state.withLockedValue { $0.command }].compactMap(\.self) }
 
-  var description: String { members.map(\.description).joined(separator: ", ") }
+  var description: String { members.names }
 
-  var mayLeaveDaemons: Bool { state.withLockedValue { $0.ending == .byItself } }
+  var mayLeaveDaemons: Bool { keepsDaemons && state.withLockedValue { $0.ending == .byItself } }
+
+  /// The processes outside our session that `terminate` or `killAll` has signalled.
+  var endedDaemons: [ProcessStatus] {
+    state.withLockedValue { $0.endedDaemons.sorted { $0.key < $1.key }.map(\.value) }
+  }
 
   func commandStarted(_ process: Int32) {
     state.withLockedValue { $0.command = process }
@@ -50,6 +69,7 @@ final class Run: Sendable, CustomStringConvertible {
     // `timeout` exits with 124 if it has ended its command, and shells and `su` with 128 plus the signal.
     if case .exited(let status) = termination, status != 124, !(129...159).contains(status) {
       end(.byItself)
+      state.withLockedValue { $0.commandEndedByItself = $0.ending == .byItself }
     } else {
       end(.interrupted)
     }
@@ -61,17 +81,35 @@ final class Run: Sendable, CustomStringConvertible {
   /// Counts the daemons as part of the run again, once the run turns out to have been interrupted.
   func reclaimDaemons() {
     interrupt()
-    state.withLockedValue { $0.daemons = [] }
+    state.withLockedValue {
+      $0.daemons = []
+      $0.commandEndedByItself = false
+    }
+  }
+
+  /// Returns the daemons that we may not signal. What they start from now on is no part of the run.
+  func abandonUnstoppableDaemons() -> [ProcessStatus] {
+    let daemons = processes(where: isUnstoppableDaemon)
+    state.withLockedValue { $0.daemons += daemons }
+    return daemons
   }
 
   private func end(_ ending: Ending) { state.withLockedValue { $0.ending = max($0.ending, ending) } }
 
   // MARK: Processes
 
-  var members: [ProcessStatus] {
+  var members: [ProcessStatus] { processes { !isUnstoppableDaemon($0) } }
+
+  /// Such a process, as `sudo` or a mail program may leave, would otherwise keep the lock for good.
+  private func isUnstoppableDaemon(_ process: ProcessStatus) -> Bool {
+    watchdog != nil && state.withLockedValue { $0.commandEndedByItself } && process.session != getsid(0)
+      && process.refusesSignals
+  }
+
+  private func processes(where isIncluded: (ProcessStatus) -> Bool) -> [ProcessStatus] {
     var children = ProcessStatus.children(of: getpid())
     while true {
-      let members = children.compactMap(ProcessStatus.init).filter(belongs).flatMap(\.tree)
+      let members = children.compactMap(ProcessStatus.init).filter(belongs).flatMap(\.tree).filter(isIncluded)
       guard members.isEmpty else { return members }
       // A child that has ended meanwhile may have left us children of its own.
       let before = children
@@ -89,7 +127,8 @@ final class Run: Sendable, CustomStringConvertible {
           || other.session == child.session && other.session != getsid(0)
       }
       guard !isOutside, child.group != getpgrp() else { return false }
-      let isDaemon = state.ending == .byItself && child.session != (watchdog == nil ? state.command : getsid(0))
+      let session = watchdog == nil ? state.command : getsid(0)
+      let isDaemon = keepsDaemons && state.ending == .byItself && child.session != session
       if isDaemon { state.daemons.append(child) }
       return !isDaemon
     }
@@ -122,13 +161,20 @@ final class Run: Sendable, CustomStringConvertible {
   /// Sends SIGTERM and then SIGCONT to all processes.
   func terminate() {
     interrupt()
-    send([SIGTERM, SIGCONT], to: members)
+    send([SIGTERM, SIGCONT], to: notingDaemons(among: members))
   }
 
   /// Sends SIGKILL to all processes, and to the watchdog.
   func killAll() {
     end(.killed)
-    send([SIGKILL], to: members)
+    send([SIGKILL], to: notingDaemons(among: members))
+  }
+
+  private func notingDaemons(among members: [ProcessStatus]) -> [ProcessStatus] {
+    for member in members where member.session != getsid(0) && !member.refusesSignals {
+      state.withLockedValue { $0.endedDaemons[member.identifier] = member }
+    }
+    return members
   }
 
   /// The groups come first, because that reads no file, so nothing can delay it. Once the command is reaped, the

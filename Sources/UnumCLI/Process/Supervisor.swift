@@ -3,6 +3,7 @@
 // Processes that remain get time to end or to become daemons, then SIGTERM, and later SIGKILL. Ending them as soon as
 // the command exits would catch a daemon between its fork and its `setsid`.
 
+import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import SystemPackage
@@ -76,6 +77,7 @@ final class Supervisor: Sendable {
 
   /// Ends the processes that are left of a run, and reports those that did not end by themselves.
   func end(_ run: Run, of program: String, isLate: Bool = false) async {
+    defer { abandonUnstoppableDaemons(of: run) }
     let signal = isLate ? .sigterm : Task.isCancelled ? state.withLockedValue { $0.stopSignal } : nil
     if signal != .sigterm {
       if let signal {
@@ -94,9 +96,18 @@ final class Supervisor: Sendable {
       let killed = run.description
       run.killAll()
       Terminal.printError("killed \(killed), still running \(Self.grace.inWords) after SIGTERM")
+      // A daemon might replace its killed workers without end.
+      abandonUnstoppableDaemons(of: run)
     }
     // A process may outlast SIGKILL, as in a write to a slow disk. The lock must not be released before it is gone.
     while !(await empties(run, within: Self.grace)), run.watchdog != nil {}
+  }
+
+  private func abandonUnstoppableDaemons(of run: Run) {
+    guard run.watchdog != nil, case let daemons = run.abandonUnstoppableDaemons(), !daemons.isEmpty else { return }
+    Terminal.printError(
+      "not permitted to signal \(daemons.names), which will run on without the lock; give --keep-daemons if it should",
+      level: .warning)
   }
 
   private func empties(_ run: Run, within time: Duration) async -> Bool {

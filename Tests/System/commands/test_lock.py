@@ -218,7 +218,7 @@ def test_a_run_ends_with_all_its_descendants_in_whichever_group(lock, voter, wra
 
 
 def test_a_killed_supervisor_takes_orphans_in_other_sessions_along_but_no_other_run(lock):
-    finished = lock(DAEMON)
+    finished = lock(DAEMON, "--keep-daemons")
     spared = int(finished.stdout.readline())
     assert finished.wait(PATIENCE) == 0
     holder = lock(f"echo $({DAEMON}); read end")
@@ -234,27 +234,77 @@ def test_a_client_does_not_warn_of_the_variables_that_its_lock_has_set(voter):
     assert (done.returncode, done.stderr) == (0, "")
 
 
+def test_the_watchdog_stops_the_commands_descendants_and_group_before_it_searches_the_host(voter, loopback, tmp_path):
+    # The search waits for as long as this file exists.
+    (slow := tmp_path / "grep").write_text(f"#!/bin/sh\nwhile [ -e {slow} ]; do sleep 0.05; done")
+    slow.chmod(0o755)
+    script = "echo $$ $(trap '' HUP; sleep 100 > /dev/null & echo $!); setsid sh -c 'sleep 100 & echo $$ $!; wait'"
+    holder = loopback.spawn(["unshare", "--mount", "sh", "-c", f'mount --bind {slow} /bin/grep && exec "$@"', "sh",
+                             PROGRAM, "lock", voter.url, "--", "sh", "-c", script], **PIPES)
+    processes = [int(word) for _ in range(2) for word in holder.stdout.readline().split()]
+    assert len(processes) == 4
+    holder.kill()
+    try:
+        until(lambda: all("(stopped)" in pathlib.Path(f"/proc/{process}/status").read_text() for process in processes))
+    finally:
+        slow.unlink()
+    until(lambda: not any(map(is_running, processes)))
+
+
+def test_the_watchdog_finds_an_orphan_without_the_marker_by_its_session(lock):
+    holder = lock("echo $(bash -c 'set -m; sleep 100 > /dev/null & echo $!'); read end", before=["env", "-i", "setsid"])
+    orphan = int(holder.stdout.readline())
+    holder.kill()
+    until(lambda: not is_running(orphan))
+
+
+@pytest.mark.parametrize("status", [0, 1])
+def test_a_daemon_is_ended_before_the_release_and_is_named_with_the_option(lock, status):
+    holder = lock(f"echo $({DAEMON}); exit {status}")
+    daemon = int(holder.stdout.readline())
+    assert (lock(f"! grep -s ') [^Z]' /proc/{daemon}/stat").wait(PATIENCE), holder.wait(PATIENCE)) == (0, status)
+    assert re.search(rf"sleep \({daemon}\).*--keep-daemons", holder.stderr.read())
+
+
+@pytest.mark.parametrize("start, status", [("setsid -f {}", 0), ("(setsid {}; true) &", 0), ("setsid -f {}", 124)],
+                         ids=["orphan", "child of a process that is left", "after a timeout"])
+def test_a_daemon_that_refuses_signals_keeps_the_lock_only_if_the_command_was_interrupted(voter, loopback, start, status):
+    script = start.format("setpriv --reuid 65534 sh -c 'echo $$; exec sleep 100 > /dev/null 2>&1'") + f"\nread end; exit {status}"
+    holder = loopback.spawn(["setpriv", "--bounding-set", "-kill", PROGRAM, "lock", voter.url, "--", "sh", "-c", script], **PIPES)
+    daemon = int(holder.stdout.readline())
+    try:
+        print(file=holder.stdin, flush=True)
+        if status == 0:
+            assert holder.wait(PATIENCE) == 0 and re.search(rf"not permitted to signal \w+ \({daemon}\)", holder.stderr.read())
+        else:
+            assert "sending SIGTERM" in holder.stderr.readline() and "still running" in holder.stderr.readline()
+        assert (voter.read().json["value"] == 0) == (status == 0)
+    finally:
+        os.kill(daemon, signal.SIGKILL)
+    assert holder.wait(PATIENCE) == status
+
+
 def test_only_a_run_that_ends_by_itself_leaves_a_daemon(lock):
     daemon = f"{DAEMON}; read end"
-    finished = lock(daemon)
+    finished = lock(daemon, "--keep-daemons")
     spared = int(finished.stdout.readline())
     assert finished.communicate("\n", PATIENCE)[1] == "" and finished.returncode == 0 and is_running(spared)
     os.kill(spared, signal.SIGKILL)
-    stopped = lock(daemon)
+    stopped = lock(daemon, "--keep-daemons")
     ended = int(stopped.stdout.readline())
     stopped.terminate()
     assert stopped.wait(PATIENCE) == 143 and not is_running(ended)
 
 
 def test_a_command_that_exits_with_0_at_sigterm_leaves_no_daemon(lock):
-    holder = lock(f"trap 'exit 0' TERM; {DAEMON}; read end")
+    holder = lock(f"trap 'exit 0' TERM; {DAEMON}; read end", "--keep-daemons")
     daemon = int(holder.stdout.readline())
     holder.terminate()
     assert holder.wait(PATIENCE) == 0 and not is_running(daemon)
 
 
 def test_a_shell_that_reports_a_signal_in_its_status_leaves_no_daemon(lock):
-    holder = lock(f"{DAEMON}; read end; sh -c 'kill $$'; exit $?")
+    holder = lock(f"{DAEMON}; read end; sh -c 'kill $$'; exit $?", "--keep-daemons")
     daemon = int(holder.stdout.readline())
     holder.communicate("\n", PATIENCE)
     assert holder.returncode == 143 and not is_running(daemon)
@@ -271,7 +321,7 @@ def test_a_supervisor_that_is_killed_after_the_commands_end_takes_what_is_left_a
 
 def test_what_is_left_after_timeout_has_ended_su_is_no_daemon(lock):
     su = wrappers("")["su"]
-    holder = lock("trap '' TERM; echo $$ $PPID; exec sleep 100", before=["timeout", "1000", *su])
+    holder = lock("trap '' TERM; echo $$ $PPID; exec sleep 100", "--keep-daemons", before=["timeout", "1000", *su])
     job, shell = map(int, holder.stdout.readline().split())
     timeout = parent_of(parent_of(shell))
     os.kill(timeout, signal.SIGALRM)
@@ -506,7 +556,7 @@ def test_ctrl_c_ends_the_script_although_the_command_has_caught_it(voter, first,
 def test_a_command_that_exits_with_0_at_ctrl_c_leaves_no_daemon(voter, tmp_path):
     (script := tmp_path / "script").write_text(
         f"trap 'exit 0' INT; read a; ({DAEMON}) | cat > {tmp_path}/daemon; echo runs; while :; do sleep 0.05; done")
-    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh {script}; exit 0") as (shell, expect):
+    with at_a_terminal(f"{PROGRAM} lock --keep-daemons {voter.url} -- sh {script}; exit 0") as (shell, expect):
         expect(b"", b"\n")
         expect(b"runs", b"\x03")
         shell.wait(PATIENCE)

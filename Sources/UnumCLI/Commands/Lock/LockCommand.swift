@@ -45,6 +45,7 @@ struct LockCommand: AsyncParsableCommand {
     help: ArgumentHelp(
       "Keep the lock for this long after it was taken, even if the command ends sooner.", valueName: "time"))
   var atLeast: String?
+  @Flag(help: "Let daemons run on without the lock, if the command ends by itself.") var keepDaemons = false
   @Flag(help: "Say nothing if another command holds the lock.") var quiet = false
   @OptionGroup var trust: TrustOptions
 
@@ -100,7 +101,7 @@ struct LockCommand: AsyncParsableCommand {
         let waiter = LockWaiter(for: lease, with: client, waits: !noWait, isQuiet: quiet)
         let token = try await acquire(with: waiter, within: limit, until: forWait)
         if !current.isAlive { current = try await startWatchdog(replacing: &watchdog) }
-        let holder = LockHolder(command, lease: lease, watchdog: current, on: client.loop)
+        let holder = LockHolder(command, lease: lease, watchdog: current, keepsDaemons: keepDaemons, on: client.loop)
         outcome = await release(lease, after: holder.hold(token: token, forwarding: forCommand), atLeast: least)
       } catch {
         outcome = self.outcome(afterWait: error, of: client)

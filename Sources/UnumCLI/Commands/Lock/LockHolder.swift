@@ -24,12 +24,12 @@ final class LockHolder: Sendable {
   private let supervisor: Supervisor
   private let isLost = NIOLockedValueBox(false)
 
-  init(_ command: ExternalCommand, lease: Lease, watchdog: Watchdog, on loop: any EventLoop) {
+  init(_ command: ExternalCommand, lease: Lease, watchdog: Watchdog, keepsDaemons: Bool, on loop: any EventLoop) {
     self.command = command
     self.lease = lease
     self.watchdog = watchdog
     self.loop = loop
-    run = Run(watchdog: watchdog)
+    run = Run(watchdog: watchdog, keepsDaemons: keepsDaemons)
     supervisor = Supervisor(on: loop)
   }
 
@@ -66,6 +66,7 @@ final class LockHolder: Sendable {
     timer.cancel(promise: stopped)
     try? await stopped.futureResult.get()
     terminal?.takeBack(from: run, isInterrupted: isInterrupted || outcome.isInterrupted)
+    reportEndedDaemons()
     guard case .ended = outcome, isLost.withLockedValue({ $0 }) else { return outcome }
     Terminal.printError("lost the lock, and ended \(command.name): \(lease.causeOfLoss)")
     return .failed(status: LockCommand.Status.lost)
@@ -81,6 +82,13 @@ final class LockHolder: Sendable {
       Terminal.printError("\(command.name) cannot be started (\(cause)); \(remedy)")
       return .failed(status: LockCommand.Status.notStarted)
     }
+  }
+
+  private func reportEndedDaemons() {
+    guard !run.endedDaemons.isEmpty else { return }
+    Terminal.printError(
+      "ended \(run.endedDaemons.names) in another session; "
+        + "a daemon stays only with --keep-daemons, and only if the command ends by itself")
   }
 
   private func enforceLease() {
