@@ -185,7 +185,7 @@ def test_troubleshooting_has_every_reason_why_voters_do_not_agree():
 def test_the_guide_and_openapi_have_every_state_of_a_voter(start):
     voter = start("--voters", "a", name="a", disk=True)
     states = set(re.findall(r'^unum_voter_state.*state="(\w+)"', voter.ask("GET /metrics").text, re.M))
-    schema = voter.ask("GET /openapi.json").json["components"]["schemas"]["consensus"]["properties"]["voters"]["items"]
+    schema = voter.ask("GET /openapi.json").json["components"]["schemas"]["voters"]["items"]
     assert listed("Voters.md", "state") == set(schema["properties"]["state"]["enum"]) == states
 
 
