@@ -24,6 +24,8 @@ struct WriteHistory {
   mutating func wrote(_ stamp: Stamp, onTopOf held: Stamp, isForced: Bool = false) {
     if isForced { forced.insert(stamp) }
     link(stamp, to: held.end ?? held)
+    // A forced write that repeats a timed one may skip its end. Another node's write that equals the end is then lost.
+    if isForced, forced.contains(held), stamp.repeats(held) { link(stamp, to: held) }
     noteEnd(of: held)
   }
 
