@@ -93,6 +93,10 @@ enum ValueBugs {
       bug.event = { _, event in event.retold { $0.lineage = .unknown } }
       bug.show { $0.unknownWrites = 0 }
     },
+    PlantedBug("a forced write is lost in silence", .lossesAreCounted, under: [.partition, .forcedWrites]) { bug in
+      bug.event = { _, event in event.retold { $0.lineage = .unknown } }
+      bug.show { $0.unknownWrites = 0 }
+    },
     PlantedBug("a node is authoritative from its first moment", .authorityIsEarned, under: [.writes], onlyIt: true) {
       bug in
       bug.plant { _, effects in effects.retold { message, _ in message.sender.isAuthoritative = true } }

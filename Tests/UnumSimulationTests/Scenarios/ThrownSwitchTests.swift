@@ -36,6 +36,19 @@ import UnumSimulation
     #expect(cluster.reportedLosses == (0, 0))
   }
 
+  @Test func `receipts and reports stay true when forced writes meet faults`() async {
+    let kinds: [FaultKind] = [
+      .forcedWrites, .timedWrites, .writes, .copies, .notifies, .partition, .reordering, .slowDisk, .restartOfAll,
+    ]
+    let violations = await Parallel.map(Array(1...100 as ClosedRange<UInt64>)) { seed in
+      var trial = Trial(seed: seed, hosts: 4, kinds: kinds, faults: .seconds(15))
+      trial.settings.size = 4
+      trial.disks = Array(0..<Int(seed % 5))
+      return trial.run().violation.map { "seed \(seed): \($0)" }
+    }
+    #expect(violations.compactMap { $0 } == [])
+  }
+
   @Test(arguments: [-120, 0, 120]) func `the loser of two forced writes warns, whatever the clocks say`(error: Int) {
     var cluster = cluster(of: 3)
     cluster.perform(.turnClock(2, by: .seconds(error)))
