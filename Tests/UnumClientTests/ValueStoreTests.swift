@@ -174,7 +174,8 @@ private actor StandIn: ValueStore {
       #expect(plain.shortfalls == [.notForced])
       write.copies = .count(2)
       write.timeout = .milliseconds(1)
-      let error = await #expect(throws: StoreError.self) { [write] in try await store.write(write) }
+      let waiting = write
+      let error = await #expect(throws: StoreError.self) { try await store.write(waiting) }
       #expect(error?.shortfalls == [.notForced, .tooFewCopies])
     }
   }
