@@ -93,7 +93,9 @@ enum ValueBugs {
       bug.event = { _, event in event.retold { $0.lineage = .unknown } }
       bug.show { $0.unknownWrites = 0 }
     },
-    PlantedBug("a forced write is lost in silence", .lossesAreCounted, under: [.partition, .forcedWrites]) { bug in
+    PlantedBug(
+      "a forced write is lost in silence", .lossesAreCounted, under: [.partition, .forcedWrites], for: .seconds(30)
+    ) { bug in
       bug.event = { _, event in event.retold { $0.lineage = .unknown } }
       bug.show { $0.unknownWrites = 0 }
     },

@@ -104,9 +104,10 @@ struct StampRules {
     forced.insert(request)
     let isMade =
       step.latest == step.stamp ? step.effects.contains { $0.isAcceptance(of: step.latest) } : step.latest != latest
-    guard isMade, !unforced.contains(step.latest), let rival = history.greatest(below: step.wall / 1000),
-      rival >= step.latest
-    else { return }
+    guard isMade, !unforced.contains(step.latest) else { return }
+    // A write that did not take the clock is this rule's concern. The other rules treat it as a plain write.
+    if step.latest.generation < step.wall / 1000 { forced.remove(request) }
+    guard let rival = history.greatest(below: step.wall / 1000), rival >= step.latest else { return }
     findings.broken(.forcedWritesWin, "\(step.latest) was forced, and is not above \(rival)")
   }
 
