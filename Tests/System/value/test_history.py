@@ -177,6 +177,6 @@ def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request
         other.process.terminate() if number else other.kill()
         until(lambda: node.statuses()[f"other{number}"] == ("left" if number else "dead"))
     table = unum(["members", node.url]).stdout
-    assert "\nNot shown: 1 dead, 19 left. " in table and "other0" not in table and ", 1 is dead.\n" in table
+    assert "\nNot shown: 1 dead, 19 left. " in table and "\nother0" not in table and "dead: other0" in table
     assert re.search(r"\nvoter .* (proposer|voter)\n", table)
     assert unum(["members", "--all", node.url]).stdout.count("\nother") == 20
