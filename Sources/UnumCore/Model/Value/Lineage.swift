@@ -58,13 +58,13 @@ package struct Lineage: Equatable, Hashable, Sendable {
       older: recent << 16 | stamp.generation >> 32)
   }
 
-  /// Decodes the lineage of a stamp of this generation: its ancestors, the latest first, and the generation of the last
-  /// forced write among them and the stamp.
-  func decoded(at generation: UInt64) -> (ancestors: [Ancestor], forced: UInt64?) {
-    guard self != .unknown else { return ([], nil) }
+  /// Decodes the lineage of a stamp of this generation: its ancestors, and the generations of the forced writes among
+  /// them and the stamp. Both lists begin with the latest.
+  func decoded(at generation: UInt64) -> (ancestors: [Ancestor], forced: [UInt64]) {
+    guard self != .unknown else { return ([], []) }
     var ancestors: [Ancestor] = []
     ancestors.reserveCapacity(Int(Lineage.reach))
-    var forced: UInt64?
+    var forced: [UInt64] = []
     var position: UInt64 = 1
     while case let child = ancestors.last?.generation ?? generation, child > 0 {
       if entry(position) != 0 {
@@ -73,7 +73,7 @@ package struct Lineage: Equatable, Hashable, Sendable {
         continue
       }
       guard entry(position + 1) != 0 else { break }
-      forced = forced ?? child
+      forced.append(child)
       let parent = (position + 2...position + 4).reversed().reduce(UInt64(0)) { $0 << 16 | UInt64(entry($1)) }
       guard position + 4 <= Lineage.reach, parent < child else { break }
       ancestors.append(Ancestor(generation: parent, hash: entry(position + 1)))

@@ -15,7 +15,7 @@ struct Ancestry: Equatable, Sendable {
   private var hashes: [UInt16] = []
   private var runs: [Run] = []
   /// The generation of the last hash.
-  private var last: UInt64 = 0
+  private(set) var last: UInt64 = 0
   /// The generation since which we have known all ancestors. Those before `first` were dropped for their age.
   private var origin: UInt64 = 0
   /// The generation of the last forced write that led to the latest stamp; 0 if we know of none.
@@ -45,9 +45,9 @@ struct Ancestry: Equatable, Sendable {
     (origin..<first).contains(other.generation) ? true : contains(other)
   }
 
-  /// The earliest ancestor that is this stamp, or repeats it. The latest stamp counts as an ancestor.
-  func firstRepetition(of stamp: Stamp) -> Lineage.Ancestor? {
-    (count(below: stamp.generation)..<hashes.count).lazy.map { ancestor(at: $0) }.first { $0.repeats(stamp) }
+  /// The ancestors that are this stamp, or repeat it. The latest stamp counts as an ancestor.
+  func repetitions(of stamp: Stamp) -> [Lineage.Ancestor] {
+    (count(below: stamp.generation)..<hashes.count).map { ancestor(at: $0) }.filter { $0.repeats(stamp) }
   }
 
   /// Makes this write the latest.
@@ -73,7 +73,7 @@ struct Ancestry: Equatable, Sendable {
     hashes.removeLast(hashes.count - kept)
     while let run = runs.last, run.index >= kept { runs.removeLast() }
     if shared == nil { origin = earliest }
-    forcedGeneration = forced ?? (forcedGeneration <= last ? forcedGeneration : 0)
+    forcedGeneration = forced.first ?? (forcedGeneration <= last ? forcedGeneration : 0)
     for ancestor in ancestors.prefix(shared ?? ancestors.count).reversed() { append(ancestor) }
   }
 

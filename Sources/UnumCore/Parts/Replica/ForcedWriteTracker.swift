@@ -20,8 +20,12 @@ struct ForcedWriteTracker: Equatable, Sendable {
   /// Returns whether our latest stamp keeps the write; nil if we cannot tell.
   mutating func update(_ ancestry: Ancestry, held: StampWithLineage) -> Bool? {
     if ancestry.stillContains(keptSince) != true {
-      let repetitions = stamps.compactMap { ancestry.firstRepetition(of: $0) }
-      guard let first = repetitions.min(by: { $0.generation < $1.generation }) else { return ancestry.contains(write) }
+      let repetitions = stamps.flatMap { ancestry.repetitions(of: $0) }.sorted { $0.generation < $1.generation }
+      guard !repetitions.isEmpty else { return ancestry.contains(write) }
+      // Any other ancestor may be the end of a cancelled timer, whose value no node has shown.
+      let shown =
+        stamps.map(\.generation) + held.lineage.decoded(at: held.generation).forced + [held.generation, ancestry.last]
+      guard let first = repetitions.first(where: { shown.contains($0.generation) }) else { return nil }
       keptSince = first
     }
     guard held.lineage.isForced else { return true }

@@ -111,7 +111,8 @@ struct WriteHistory {
       let isRepetition = repeatable.contains {
         Lineage.hash(of: Stamp(generation: stamp.generation, value: $0.value, timer: $0.timer)) == hash
       }
-      guard mayBeOnTop || isRepetition else { continue }
+      // The end of a cancelled timer was never shown, so it repeats nothing.
+      guard mayBeOnTop || isRepetition && (written.contains(stamp) || forced.contains(stamp)) else { continue }
       keepers.insert(stamp)
       if isForced, forced.contains(stamp) { repeatable.append(stamp) }
     }

@@ -82,6 +82,7 @@ import Testing
 
   /// Each story lists the stamps that a member shows after our forced write of 1, separated by commas. A stamp is built
   /// on `ours` or on the initial `base`, by forced writes (`f2`), timed forced writes (`t1`) and plain writes (`p2`).
+  /// Timers end with 1.
   @Test(
     arguments: [
       ("ours f1", .copied), ("ours f2", .copied), ("ours p2 p3 f4 p5", .copied), ("ours f2 f2 f2", .copied),
@@ -91,6 +92,7 @@ import Testing
       ("base f2", .overwritten), ("base t1", .overwritten), ("base f2 p3 p3 p3", .overwritten),
       ("base f1, base f2", .overwritten), ("ours p2, base f2", .overwritten),
       ("base f2 p3 p3 p3 p3", .unknown), ("base f2 f3", .unknown), ("ours f2 f3", .unknown),
+      ("base t2 t3", .unknown), ("base t2 p3", .unknown), ("base f2 p1 p3", .unknown),
     ] as [(String, Receipt.Outcome)])
   func `its wait and the report agree on whether it is kept`(story: String, outcome: Receipt.Outcome) {
     var fixture = waiting(peers: 2)
@@ -100,7 +102,7 @@ import Testing
       last = words[0] == "ours" ? ours : .initial
       for word in words.dropFirst() {
         generation += 20
-        let timer = word.first == "t" ? Stamp.Timer(duration: .seconds(9), then: 0) : nil
+        let timer = word.first == "t" ? Stamp.Timer(duration: .seconds(9), then: 1) : nil
         let stamp = Stamp(generation: generation, value: Int64(word.dropFirst())!, timer: timer)
         last = word.first == "p" ? last.next(stamp.value) : last.forcing(stamp)
       }
