@@ -7,7 +7,8 @@
 //
 // A member counts as a copy if it holds the write, or one written on top of it (see `Ancestry`). A majority is counted
 // from the size that the operator states. This is not consensus: a greater stamp may still win later. And it trusts
-// members: one that lies about itself counts as a copy. For a forced write, any stamp that keeps it counts.
+// members: one that lies about itself counts as a copy. For a forced write, any stamp that keeps it counts, so
+// each forced write takes a count of its own.
 //
 // Members count together only if they ran at the same instant, so that a node that moves never counts twice (see
 // `Lifespan`). A newcomer takes nothing from the count, and adds to it once the others have answered again.
