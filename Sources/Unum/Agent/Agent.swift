@@ -171,7 +171,7 @@ extension Agent {
       if let obstacle { result = result.notForced(warning: obstacle.warning(about: stamp)) }
     }
     if let writer = client.writer, case .success(let written) = result {
-      let isForced = client.isForced && written.warning == nil
+      let isForced = client.isForced && !written.shortfalls.contains(.notForced)
       let isRepetition = history.withLockedValue {
         $0.add(written.stamp, from: writer, isForced: isForced, at: Now.timeOfDay)
       }

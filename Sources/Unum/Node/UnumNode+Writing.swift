@@ -84,7 +84,7 @@ extension UnumNode {
         return completion(Receipt(agreed: new.stamp, by: voters, after: waited).result)
       }
       let left = max(hasVoters ? timeout - waited : timeout, .zero)
-      let isForced = write.isForced && new.warning == nil && !hasVoters
+      let isForced = write.isForced && !new.shortfalls.contains(.notForced) && !hasVoters
       agent.waitForCopies(of: new.stamp, isForced: isForced, goal, within: left, until: cancellation) { result in
         completion(new.warning.map(result.notForced) ?? result)
       }
