@@ -12,16 +12,18 @@ enum FormBody {
     let type = fields["content-type"] ?? ""
     let lines = String(decoding: body, as: UTF8.self).split(whereSeparator: \.isNewline)
     if type.matches("multipart/", asPrefix: true) { return lines.compactMap(partName) }
-    // Forms encode their spaces. A text with spaces may quote a link, whose query is not meant for this node.
-    let isForm = type.matches("application/x-www-form-urlencoded", asPrefix: true) || !body.contains(UInt8(ascii: " "))
-    return isForm ? RequestTarget("?" + lines.joined(separator: "&")).parameters.map(\.name) : []
+    // Forms encode their spaces. After a space, a text may quote a link, whose query is not meant for this node.
+    let isForm = type.matches("application/x-www-form-urlencoded", asPrefix: true)
+    let text = lines.joined(separator: "&")
+    let query = String(text.prefix { isForm || $0 != " " })
+    return query == text || query.contains("=") ? RequestTarget("?" + query).parameters.map(\.name) : []
   }
 
   /// Checks both ends, because a second `-d` appends its field to the JSON of the first.
   private static func looksLikeJSON(_ body: ByteBufferView) -> Bool {
     let isVisible = { (byte: UInt8) in byte > UInt8(ascii: " ") && byte <= UInt8(ascii: "~") }
     guard let first = body.first(where: isVisible), let last = body.last(where: isVisible) else { return false }
-    return #"{[""#.utf8.contains(first) && #"}]""#.utf8.contains(last)
+    return ["{}", "[]", "\"\""].contains { $0.utf8.elementsEqual([first, last]) }
   }
 
   /// The name in a line such as `Content-Disposition: form-data; name="for"` (RFC 7578, section 4.2).
