@@ -148,6 +148,8 @@ def test_after_a_lost_quorum_a_held_lock_ends_and_its_tokens_rise_although_the_o
     survivor.follow("Choose the voters")
     found_cluster([survivor])
     first = survivor.fencing_token()
+    _, stop, start, _ = blocks(PAGE, "Found a new cluster")
+    survivor.type(stop + start)
 
     boot(lost)
     await_alarm([survivor, *lost], "seed_incompatible")
