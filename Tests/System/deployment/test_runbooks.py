@@ -122,11 +122,13 @@ def take_back(old, new):
     _, stop, start, _ = blocks(PAGE, "Found a new cluster")
     for host in old:
         host.type(stop)
-    for host in new:
-        host.run("echo CLUSTER_SIZE=3 | tee -a shop2/variables /etc/default/$unit; systemctl restart $unit")
+    new[0].run("echo CLUSTER_SIZE=3 >> shop2/variables")
     for host in old:
         new[0].copy("shop2", host)
         host.type(start)
+    await_healthy(new)
+    for host in new:
+        host.run("echo CLUSTER_SIZE=3 >> /etc/default/$unit; systemctl restart $unit")
     await_healthy(new + old)
 
 
