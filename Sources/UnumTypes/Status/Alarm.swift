@@ -62,7 +62,8 @@ public struct Alarm: Codable, Equatable, Sendable {
 
 extension Alarm.Kind {
   /// The exception to all advice that would join two nodes: a recovery has set them apart on purpose.
-  package static let afterRecovery = "But after a recovery, stop the old cluster's nodes, and follow \(Alarm.runbooks)"
+  package static let afterRecovery =
+    "After a recovery, stop the old cluster's nodes, as \(Alarm.runbooks) says. Otherwise"
 
   /// What to do, for somebody who knows only the alarm's name.
   package var remedy: String {
@@ -77,7 +78,7 @@ extension Alarm.Kind {
     case .sendRefused: "Check the machine's firewall and routes, and the address that the node binds"
     case .cutOff: "Start the missing nodes, and check the seeds and UDP. If they are gone for good, state the new size"
     case .seedIncompatible:
-      "Give both nodes the same cluster name, voters and keys, or remove that seed. \(Self.afterRecovery)"
+      "\(Self.afterRecovery) give both nodes the same cluster name, voters and keys, or remove that seed"
     case .cannotForce:
       "Correct the clocks of all nodes. Writes stay plain until the time that the node's own status names. If that is "
         + "too far off, follow \(Alarm.runbooks)"

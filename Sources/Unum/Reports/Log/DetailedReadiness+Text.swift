@@ -77,11 +77,13 @@ extension IncompatiblePeer {
   var remedy: String? {
     switch why {
     case .noKey:
-      "Give a running cluster its first key in three steps, each on all nodes: 1. add the line 'accept' to the key "
-        + "file, 2. change it to 'prefer', 3. remove it. \(Alarm.Kind.afterRecovery)"
+      Alarm.Kind.afterRecovery
+        + " give a running cluster its first key in three steps, each on all nodes: 1. add the line 'accept' to the key "
+        + "file, 2. change it to 'prefer', 3. remove it"
     case .otherKey:
-      "Change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. "
-        + "make it the first, 3. remove the old one. \(Alarm.Kind.afterRecovery)"
+      Alarm.Kind.afterRecovery
+        + " change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. "
+        + "make it the first, 3. remove the old one"
     case .version: "Run releases that speak the same version on both nodes, or remove that seed"
     case .heldBack: "Read that member's log, which names the seed"
     case .cluster: nil
