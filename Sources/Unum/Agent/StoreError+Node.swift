@@ -98,8 +98,11 @@ extension StoreError {
   static let abandoned = StoreError.undecided(because: "the request was cancelled")
 
   static func notReady(_ state: DetailedReadiness) -> StoreError {
-    StoreError(
-      .notReady, "Nothing was written, because this node is not ready: \(state.inWords). Write to another node.")
+    var remedy = "Write to another node."
+    if case .withoutMajority = state {
+      remedy += " Without voters, you can force a whole value; if timed, with 'then'."
+    }
+    return StoreError(.notReady, "Nothing was written, because this node is not ready: \(state.inWords). \(remedy)")
   }
 
   static func notRead(_ state: DetailedReadiness) -> StoreError {
