@@ -36,6 +36,15 @@ import UnumCore
     #expect(lines.count == 1 && list.raised == [changed])
   }
 
+  @Test func `an alarm that has just ended needs its five seconds again`() {
+    var list = AlarmList()
+    let raised = (0...12 as ClosedRange<Int64>).filter { second in
+      _ = list.update(second == 6 ? [] : [Alarm(.cutOff, "facts")], at: at(second * 1000))
+      return !list.raised.isEmpty
+    }
+    #expect(raised == [5, 12])
+  }
+
   @Test func `new facts show at once, and are logged every five seconds at most`() {
     var list = AlarmList()
     let logged = (0...12 as ClosedRange<Int64>).filter {

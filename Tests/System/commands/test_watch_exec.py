@@ -168,6 +168,16 @@ def test_a_report_is_escaped_and_bounded_and_ends_with_its_stream(start):
     until(lambda: "watch_failing" not in alarms.raised(node))
 
 
+def test_the_end_of_one_failing_watch_leaves_the_report_of_another(start):
+    node = start()
+    first = node.connect().send("GET /watch?failing=a")
+    assert first.head().status == 200
+    node.watch("?failing=b")
+    until(lambda: 'the watch "a" at 127.0.0.1 and 1 more cannot' in node.ask("GET /status").text)
+    first.close()
+    until(lambda: 'the watch "b" at 127.0.0.1 cannot' in node.ask("GET /status").text)
+
+
 def test_changes_during_a_run_reach_the_file_at_once_and_become_one_run(node, watch):
     one = watch("--file", "value", script=GATED)
     assert one.line() == "1 after []"

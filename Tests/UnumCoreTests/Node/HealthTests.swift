@@ -69,6 +69,16 @@ import Testing
     #expect(fixture.node.replica.unreplicatedWrite == nil)
   }
 
+  @Test(arguments: [4, 6] as [Int64])
+  func `a write stays unreplicated if a member's concurrent write loses to it`(value: Int64) {
+    var fixture = NodeFixture.settled(1)
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    var member = Peer(1)
+    member.stamp = Stamp(generation: 1, value: value)
+    fixture.receive(from: member)
+    #expect(fixture.node.replica.unreplicatedWrite == (value < 5 ? Stamp(generation: 1, value: 5) : nil))
+  }
+
   @Test func `a write on the disk is not unreplicated`() {
     var fixture = NodeFixture.settled(1) { $0.hasDisk = true }
     _ = fixture.handle(.setRequested(5, RequestID(1)))

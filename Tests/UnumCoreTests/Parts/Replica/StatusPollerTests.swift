@@ -128,6 +128,18 @@ import Testing
     #expect(fixture.node.polledStatus(of: .initial, at: fixture.now).members[1].convergence == expected)
   }
 
+  @Test func `a late reply to an earlier ping does not hide an alarm`() throws {
+    var fixture = Self.quiet(1)
+    var peer = fixture.answering.removeLast()
+    let pings = fixture.ask(thenWait: .milliseconds(255)).sent(.ping)
+    try #require(pings.count == 2)
+    peer.alarms = Self.cutOff
+    fixture.receive(.ack, from: peer, nonce: pings[1].message.nonce)
+    peer.alarms = []
+    fixture.receive(.ack, from: peer, nonce: pings[0].message.nonce)
+    #expect(fixture.pass(.milliseconds(10)).rounds == [1] && fixture.polled[1].alarms == ["cut_off"])
+  }
+
   @Test func `a presumed member gets four pings a second, however often clients write and ask`() throws {
     var fixture = Self.quiet(70)
     let crowd = (1000..<1030).map { Peer($0) }
