@@ -36,6 +36,13 @@ def test_a_forgotten_option_does_not_turn_0_into_42_and_both_nodes_say_so(start)
     assert zero.ask("GET /members").text.endswith("2 of 2 hold it.\n")
 
 
+def test_a_forced_write_marks_only_plain_writes_as_replaced(start):
+    node = start(tokens=TOKENS)
+    until(lambda: node.ask("POST /set/1?force", ALICE).status == 200)
+    assert [node.ask(f"POST /set/{write}", ALICE).status for write in ("2", "3?force")] == [200, 200]
+    assert [entry[1:] for entry in history(node, "forced", "outcome")[-3:]] == [(True, None), (None, "replaced"), (True, None)]
+
+
 def test_a_disk_keeps_a_write_and_not_an_initial_value(start, tmp_path):
     data = ["--data", tmp_path / "data"]
     for initial in "100", "-1":

@@ -157,6 +157,17 @@ import Testing
     #expect(fixture.pass(.seconds(10)).changes(of: Self.newcomer) == [status])
   }
 
+  @Test func `after a second-hand refutation, 48 helpers must miss a seconded suspect`() {
+    var fixture = NodeFixture.crowded(80) { $0.witnesses = 0 }
+    fixture.node.detector.probe.stop()
+    let refutation = Self.newcomer.record(incarnation: Self.newcomer.incarnation + 1)
+    Self.name([Self.newcomer.record()], to: &fixture)
+    Self.name([Self.newcomer.record(.dead, accuser: Peer(3).address), refutation], to: &fixture, by: [3])
+    let effects = fixture.pass(.seconds(10))
+    #expect(effects.changes(of: Self.newcomer) == [.dead])
+    #expect(effects.sent(.pingRequest).count >= 48)
+  }
+
   @Test func `we relay no pings to a seconded suspect that has missed our own`() {
     var fixture = NodeFixture.crowded(80) { $0.witnesses = 200 }
     Self.name([Self.newcomer.record()], to: &fixture)

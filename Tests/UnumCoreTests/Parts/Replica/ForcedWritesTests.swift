@@ -123,6 +123,16 @@ import Testing
     #expect(results(show(ours, by: 2, in: &other)) == [.copied])
   }
 
+  @Test func `a rival is no copy because a later write on top of ours has its value`() {
+    var fixture = waiting(peers: 2)
+    let ours = fixture.node.replica.register.held
+    let rival = StampWithLineage.initial.forcing(Stamp(generation: ours.generation + 1, value: 2))
+    let later = ours.forcing(Stamp(generation: ours.generation + 2, value: 2))
+    #expect(results(show(later, by: 1, in: &fixture)) == [])
+    #expect(results(show(rival, by: 2, in: &fixture)) == [])
+    #expect(results(show(later, by: 2, in: &fixture)) == [.copied])
+  }
+
   @Test(arguments: [1, 2] as [Int64]) func `a wait outlasts a notify without a lineage`(value: Int64) {
     var fixture = waiting(peers: 1)
     let ours = fixture.node.replica.register.held
