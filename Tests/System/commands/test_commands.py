@@ -140,9 +140,9 @@ def test_commands_send_their_token_and_a_broken_file_changes_no_token(start, tmp
     node.reload("tokens", "write\n")
     until(lambda: "Keeping the old tokens: --token-file " in node.log())
     assert unum(f"set 6 {node.url}", UNUM_TOKEN_FILE=file).stdout == unum(f"get {node.url} --token-file {file}").stdout == "6\n"
-    assert "name a file with one in --token-file" in complaint(unum(f"keys {node.url}"), 1)
+    assert "name a file with one in --token-file" in complaint(unum(f"status {node.url}"), 1)
     wrong = write_secret(tmp_path / "wrong", f"write {'x' * 24}\n")
-    assert "does not know this token" in complaint(unum(f"keys {node.url} --token-file {wrong}"), 1)
+    assert "does not know this token" in complaint(unum(f"status {node.url} --token-file {wrong}"), 1)
 
 
 def test_health_is_one_line_for_a_ready_node_a_closed_port_and_a_silent_server(node):
