@@ -96,7 +96,7 @@ private actor StandIn: ValueStore {
     let ends = Collected<Result<Void, any Error>>()
     let task = Task { try await call() }
     Task { ends.add(await task.result) }
-    try await eventually("the request waits") { node.agent?.core.withLockedValue { $0.waiting.isEmpty } == false }
+    try await eventually("the request waits") { node.agent?.read { $0.waiting.isEmpty } == false }
     task.cancel()
     let end = try await waitFor("the call ends", within: .seconds(20)) { ends.all.first }
     return #expect(throws: StoreError.self) { try end.get() }

@@ -318,8 +318,8 @@ import UnumCore
     let send = Effect.send([UInt8](repeating: 0, count: 70_000), to: one.address)
     let counts = Collected<UInt64?>()
     let noteCount: @Sendable () -> Void = { counts.add(agent.datagrams.currentCounts.sendErrors[.messageTooLong]) }
-    let request = RequestID(.max)
-    agent.core.withLockedValue { $0.waiting[request] = AgentState.Client(request: .read) { _ in noteCount() } }
+    // The core never hears of this request, so only the answer below ends it.
+    let request = agent.request(for: AgentState.Client(request: .read) { _ in noteCount() }) { _ in .timePassed }
     try await agent.loop.submit {
       agent.perform(AgentState.PendingWork(effects: [send, .answer(request, .done(.initial)), send]))
       noteCount()
@@ -340,7 +340,7 @@ import UnumCore
     }.get()
     let firings: @Sendable () -> Int = {
       var count = 0
-      _ = agent.core.withLockedValue { $0.recorder }.replay(since: since) { entry, _ in
+      _ = agent.read { $0.recorder }.replay(since: since) { entry, _ in
         if case .timePassed = entry.event { count += 1 }
       }
       return count

@@ -1,6 +1,5 @@
 // Keeps the node's one list of alarms, which feeds the log, the metrics, the members and every view.
 
-import NIOConcurrencyHelpers
 import NIOCore
 import UnumCore
 
@@ -18,11 +17,10 @@ extension Agent {
   /// Looks for faults, and passes on what has changed. Runs on the loop.
   func checkAlarms() {
     alarmCheck.value.due = loop.now + Agent.alarmInterval
-    guard let health = core.withLockedValue({ $0.node?.health }), health.readiness != .leaving else { return }
-    let (advertised, keys) = startup.withLockedValue { ($0.advertised, $0.keys) }
+    guard let health = read({ $0.node?.health }), health.readiness != .leaving else { return }
     let faults =
       AlarmFormatter(configuration: configuration.given, advertised: advertised).faults(in: health, keys: keys)
-      + ([sendingFault] + alarmSources.withLockedValue { $0 }.map { $0() }).compactMap(\.self)
+      + ([sendingFault] + alarmSources().map { $0() }).compactMap(\.self)
     for line in alarmCheck.value.list.update(faults, at: .sinceBoot) { log.write(line) }
     let raised = faults.isEmpty ? [] : alarmCheck.value.list.raised
     guard raised != published.alarms else { return }
@@ -35,22 +33,8 @@ extension Agent {
   /// node only listed members count, because the network of one that was lost long ago may be gone for good.
   var sendingFault: Alarm? {
     guard let refusal = datagrams.currentCounts.lastRefusal, .now - refusal.time < .seconds(4) else { return nil }
-    let isListed = core.withLockedValue { $0.node?.claim(about: refusal.target) } != nil
+    let isListed = read { $0.node?.claim(about: refusal.target) } != nil
     guard isListed || published.serving != .synchronised else { return nil }
     return Alarm(.sendRefused, "this machine refuses to send datagrams to \(refusal.target) (\(refusal.error))")
-  }
-
-  /// Asks the members for their stamps and alarms; nil if the node stops first, or the task is cancelled.
-  func pollMembers() async -> StatusSnapshot? {
-    let (work, round, stamp) = core.withLockedValue {
-      ($0.handle(.statusRequested), $0.node?.wantedStatusRound, $0.node?.stamp)
-    }
-    guard let work, let round, let stamp else { return nil }
-    perform(work)
-    let changes = published.changes(of: .status)
-    while published.statusRound < round { guard await changes.next() else { return nil } }
-    guard var status = core.withLockedValue({ $0.node?.polledStatus(of: stamp, at: .system) }) else { return nil }
-    encryption.addKeys(to: &status.members)
-    return status
   }
 }

@@ -5,7 +5,6 @@
 // of a stop has its own time limit, so a stop takes under five seconds, whatever the network does.
 
 import Logging
-import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import SystemPackage
@@ -35,7 +34,7 @@ extension Agent {
   /// Opens the disk, binds the socket, and finds the advertised address.
   static func open(
     _ configuration: AgentConfiguration, on loop: any EventLoop, threads: NIOThreadPool, logger: Logger,
-    published: StatePublisher, alarmSources: NIOLockedValueBox<[AlarmSource]>
+    published: StatePublisher, alarmSources: @escaping @Sendable () -> [AlarmSource]
   ) async throws -> Agent {
     let log = NodeLog(configuration, logger: logger, published: published)
     var disk: Disk?
@@ -79,7 +78,7 @@ extension Agent {
 
   /// Creates the node, which begins to join. `isOpen` says whether the `http` port takes writes without a token.
   func begin(http: Address?, isOpen: Bool) {
-    let (advertised, signatures) = startup.withLockedValue { ($0.advertised, $0.signatures) }
+    let advertised = advertised
     let identity = Identity(
       address: advertised.address, name: configuration.name, httpPort: advertised.httpPort(of: http),
       version: SoftwareVersion(text: Release.version))
@@ -93,24 +92,17 @@ extension Agent {
     ) { [weak self] seed, addresses, failure in
       self?.handle(.resolved(seed: seed, addresses, failure: failure))
     }
-    startup.withLockedValue { startup in
-      startup.identity = identity
-      startup.http = http
-      startup.workers = Workers(notifier: notifier, resolver: resolver)
-    }
     var settings = configuration.settings
     settings.reach = datagramAddress.reach
     settings.hasDisk = disk != nil
     let first = disk?.written ?? StampWithLineage(configuration.given.initial)
-    let source: History.Source = disk?.written == nil ? .initial : .disk
-    history.withLockedValue { _ = $0.add(first.stamp, from: source, at: Now.timeOfDay) }
     var system = SystemRandomNumberGenerator()
     let node = Node(
       identity: identity, settings: settings, seed: system.next(),
       key: SecretKey(low: system.next(), high: system.next()),
       now: .system, restored: first, timeLeft: disk?.timeLeft, lastSeen: disk?.lastSeen ?? [],
       votes: configuration.votes ? disk?.votes : nil)
-    core.withLockedValue { $0.node = node }
+    install(node, holding: first.stamp, http: http, Workers(notifier: notifier, resolver: resolver))
     datagrams.open { [weak self] bytes, sender, moreFollow in
       self?.received(bytes, from: sender, moreFollow: moreFollow)
     } dropped: { [weak self] sender in
@@ -135,24 +127,11 @@ extension Agent {
     if let disk { for line in LogFormatter.restored(disk) { log.write(line) } }
   }
 
-  /// Switches datagram encryption and notify signatures to these keys.
-  func change(_ keys: KeyRing<ClusterKey>) {
-    let signatures = NotifySignatures(keys, cluster: configuration.cluster)
-    let (old, workers) = startup.withLockedValue { startup in
-      defer { (startup.keys, startup.signatures) = (keys, signatures) }
-      return (startup.signatures, startup.workers)
-    }
-    encryption.change(keys)
-    workers?.notifier.sign(with: signatures)
-    log.write(LogFormatter.encrypting(with: keys))
-    if old?.areRequired == true, !signatures.areRequired { log.write(LogFormatter.encryptionNoLongerRequired) }
-  }
-
   /// Reports the node as not ready, and keeps serving for this long, so that load balancers notice.
   func beginDraining(for time: Duration) async {
     guard !isLeaving else { return }
     published.change(.readiness) { $0.beginDraining() }
-    guard startup.withLockedValue({ $0.workers != nil }) else { return }
+    guard workers != nil else { return }
     if time > .zero {
       log.logger.info(
         "Leaving: not ready any more, but serving for another \(time.inWords)", metadata: ["event": "draining"])
@@ -164,25 +143,16 @@ extension Agent {
   /// Announces the leave, and closes everything. Ignores cancellation, and may be called only once.
   func stop() async {
     await beginDraining(for: .zero)
-    let workers = startup.withLockedValue { $0.workers }
     if workers != nil, configuration.votes { await drain() }
     if workers != nil { await announceLeaving() }
-    let waiting = core.withLockedValue { core in
-      core.isOver = true
-      defer { core.waiting = [:] }
-      return core.waiting.values
-    }
-    for client in waiting { give(.notStored("the node stopped"), to: client) }
-    let latest = core.withLockedValue { $0.node?.replica.register.latest }
+    endEvents()
+    let latest = read { $0.node?.replica.register.latest }
     await disk?.close(
       with: latest, timeLeft: latest.flatMap { timeLeft(of: $0.stamp) }, within: Agent.diskCloseTimeout, on: loop)
     await workers?.notifier.close()
     await joinPorts.close()
     await datagrams.close()
-    loop.execute { [self] in
-      timer.value?.callback.cancel()
-      timer.value = nil
-    }
+    loop.execute { [self] in disarm() }
     log.writeDroppedCounts()
     stopped.open()
     if workers != nil { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
@@ -205,7 +175,7 @@ extension Agent {
     handle(.leaveRequested)
     await left.wait()
     bound.cancel()
-    if hasPeers, let write = core.withLockedValue({ $0.node?.replica.unreplicatedWrite }) {
+    if hasPeers, let write = read({ $0.node?.replica.unreplicatedWrite }) {
       log.write(LogFormatter.onlyCopyLost(write))
     }
   }
@@ -230,8 +200,8 @@ extension Agent {
     metrics.append(
       .counter(
         "unum_timed_sets_total", "Timed writes that this node accepted from clients.",
-        timedWrites.withLockedValue { $0 }))
-    if let workers = startup.withLockedValue({ $0.workers }) {
+        timedWriteCount))
+    if let workers {
       metrics += workers.notifier.metrics()
       metrics.append(
         Metric(

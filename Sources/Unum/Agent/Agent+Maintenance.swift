@@ -1,7 +1,6 @@
 // A node's periodic tasks outside the protocol: logging dropped datagrams, and checking disk and address.
 
 import Logging
-import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import SystemPackage
@@ -20,7 +19,7 @@ extension Agent {
   /// Logs the datagrams and the log lines dropped since the last call, and whether the socket was bound again.
   private func summarise(since last: Counters, _ lastRebinds: UInt64) {
     guard !stopped.isOpen else { return }
-    let counters = core.withLockedValue { $0.node?.counters } ?? Counters()
+    let counters = read { $0.node?.counters } ?? Counters()
     let counts = datagrams.currentCounts
     if let line = LogFormatter.dropped(counters, since: last, over: summaryInterval) { log.write(line) }
     log.writeDroppedCounts()
@@ -39,7 +38,7 @@ extension Agent {
     guard let disk, !stopped.isOpen else { return }
     // Check even if nobody writes, because this node keeps telling others that its stamp is on disk.
     disk.check { [weak self] in self?.handle(.storeFailed($0)) }
-    disk.keep(core.withLockedValue { $0.node?.lastSeen } ?? [])
+    disk.keep(read { $0.node?.lastSeen } ?? [])
     // After a crash, the stored list lacks the members that joined within this interval.
     loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.checkDisk() }
   }
@@ -95,21 +94,12 @@ extension Agent {
     // Sort, because name servers shuffle their answers. The node's current address family comes first.
     let rank = { (address: Address) in (address.isIPv4 == current.address.isIPv4 ? 0 : 1, address) }
     let inOrder = { (addresses: [Address]) in addresses.sorted { rank($0) < rank($1) } }
-    let members = core.withLockedValue { $0.node?.lastSeen } ?? []
+    let members = read { $0.node?.lastSeen } ?? []
     let choice = AddressSelector(
       bound: datagramAddress, port: current.address.port, scope: current.source.scope,
       seeds: Array(zip(configuration.seeds, resolver.addresses.map(inOrder))), members: inOrder(members.map(\.address)))
     guard let next = choice.successor(of: current, on: machine, route: SocketCalls.source) else { return nil }
     encryption.addressesChanged()
     return (next, reason)
-  }
-
-  private func move(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) {
-    guard !isLeaving else { return }
-    let identity = Identity(
-      address: new.address, name: configuration.name, httpPort: new.httpPort(of: startup.withLockedValue { $0.http }))
-    startup.withLockedValue { ($0.identity, $0.advertised) = (identity, new) }
-    log.write(LogFormatter.moved(from: old, to: new, because: reason))
-    handle(.moved(to: identity))
   }
 }

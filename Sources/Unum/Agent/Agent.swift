@@ -24,22 +24,22 @@ final class Agent: Sendable {
   let joinPorts: EphemeralJoinSockets
   let encryption: DatagramEncryption
   let disk: Disk?
-  let core: NIOLockedValueBox<AgentState>
+  private let core: NIOLockedValueBox<AgentState>
   /// What clients see, under its own lock.
   let published: StatePublisher
-  let history = NIOLockedValueBox(History())
+  private let history = NIOLockedValueBox(History())
   /// How many timed writes this node accepted. Each counts twice among lost writes: the write and its end.
-  let timedWrites = NIOLockedValueBox<UInt64>(0)
-  let startup: NIOLockedValueBox<StartupState>
+  private let timedWrites = NIOLockedValueBox<UInt64>(0)
+  private let startup: NIOLockedValueBox<StartupState>
   let left = Latch()
   let stopped = Latch()
-  let timer: NIOLoopBoundBox<(callback: NIOScheduledCallback, due: NIODeadline)?>
-  let alarmSources: NIOLockedValueBox<[AlarmSource]>
+  private let timer: NIOLoopBoundBox<(callback: NIOScheduledCallback, due: NIODeadline)?>
+  let alarmSources: @Sendable () -> [AlarmSource]
   let alarmCheck: NIOLoopBoundBox<(list: AlarmList, due: NIODeadline)>
 
   init(
     configuration: AgentConfiguration, datagrams: UDPTransport, disk: Disk?, threads: NIOThreadPool, log: NodeLog,
-    published: StatePublisher, advertised: AdvertisedAddress, alarmSources: NIOLockedValueBox<[AlarmSource]>
+    published: StatePublisher, advertised: AdvertisedAddress, alarmSources: @escaping @Sendable () -> [AlarmSource]
   ) {
     self.configuration = configuration
     self.datagrams = datagrams
@@ -65,10 +65,6 @@ final class Agent: Sendable {
     timer = .makeEmptyBox(eventLoop: datagrams.loop)
     alarmCheck = .makeBoxSendingValue((AlarmList(), .distantPast), eventLoop: datagrams.loop)
   }
-
-  var identity: Identity { startup.withLockedValue { $0.identity } }
-
-  var isLeaving: Bool { published.readiness == .leaving }
 
   // MARK: Client requests; each completion is called exactly once, on any thread
 
@@ -105,6 +101,32 @@ final class Agent: Sendable {
     let identity = request(for: client) { .copiesWanted(stamp, goal, within: time, $0, isForced: isForced) }
     cancellation.whenCancelled { [weak self] in self?.handle(.copiesUnwanted(identity)) }
   }
+}
+
+// MARK: Queries
+
+extension Agent {
+  var identity: Identity { startup.withLockedValue { $0.identity } }
+  var advertised: AdvertisedAddress { startup.withLockedValue { $0.advertised } }
+  var keys: KeyRing<ClusterKey>? { startup.withLockedValue { $0.keys } }
+  var signatures: NotifySignatures? { startup.withLockedValue { $0.signatures } }
+  /// Nil before `begin`.
+  var workers: Workers? { startup.withLockedValue { $0.workers } }
+  var historyEntries: [HistoryEntry] { history.withLockedValue { $0 }.entries(of: identity.name) }
+  var timedWriteCount: UInt64 { timedWrites.withLockedValue { $0 } }
+  var isLeaving: Bool { published.readiness == .leaving }
+
+  /// Reads the node's state. The protocol waits meanwhile, so the query must be short, and must not call the agent.
+  func read<Value>(_ query: (AgentState) -> Value) -> Value { core.withLockedValue { query($0) } }
+
+  /// Returns once the node's lock is free.
+  func checkLiveness() { core.withLockedValue { _ in } }
+
+  /// Whether the node has finished waiting for the cluster's value, and holds this stamp.
+  func hasSettled(on stamp: Stamp) -> Bool { read { $0.node?.hasFinishedWaiting == true && $0.node?.stamp == stamp } }
+
+  /// The time left on the timer of the node's stamp.
+  var timeLeft: Duration? { read { $0.node?.timeLeft(at: .system) } }
 
   /// The voters' status; nil without voters, and before `begin`.
   var consensus: ConsensusStatus? { core.withLockedValue { $0.node?.consensusStatus } }
@@ -119,6 +141,74 @@ final class Agent: Sendable {
     guard var status = core.withLockedValue({ $0.node?.status(at: .system) }) else { return nil }
     encryption.addKeys(to: &status.members)
     return status
+  }
+
+  /// Asks the members for their stamps and alarms; nil if the node stops first, or the task is cancelled.
+  func pollMembers() async -> StatusSnapshot? {
+    let (work, round, stamp) = core.withLockedValue {
+      ($0.handle(.statusRequested), $0.node?.wantedStatusRound, $0.node?.stamp)
+    }
+    guard let work, let round, let stamp else { return nil }
+    perform(work)
+    let changes = published.changes(of: .status)
+    while published.statusRound < round { guard await changes.next() else { return nil } }
+    guard var status = core.withLockedValue({ $0.node?.polledStatus(of: stamp, at: .system) }) else { return nil }
+    encryption.addKeys(to: &status.members)
+    return status
+  }
+
+  /// Starts a replay of the events within `last`, about one member or all.
+  func trace(last: Duration, about member: String?) throws(Trace.UnavailableError) -> Trace {
+    try tracer.trace(last: last, about: member) { core.withLockedValue { $0.copy(at: .sinceBoot) } }
+  }
+}
+
+// MARK: Changes outside the protocol
+
+extension Agent {
+  /// Takes the new node, which gets all events from now on.
+  func install(_ node: Node, holding stamp: Stamp, http: Address?, _ workers: Workers) {
+    startup.withLockedValue { startup in
+      startup.identity = node.identity
+      startup.http = http
+      startup.workers = workers
+    }
+    let source: History.Source = disk?.written == nil ? .initial : .disk
+    history.withLockedValue { _ = $0.add(stamp, from: source, at: Now.timeOfDay) }
+    core.withLockedValue { $0.node = node }
+  }
+
+  /// Switches datagram encryption and notify signatures to these keys.
+  func change(_ keys: KeyRing<ClusterKey>) {
+    let signatures = NotifySignatures(keys, cluster: configuration.cluster)
+    let (old, workers) = startup.withLockedValue { startup in
+      defer { (startup.keys, startup.signatures) = (keys, signatures) }
+      return (startup.signatures, startup.workers)
+    }
+    encryption.change(keys)
+    workers?.notifier.sign(with: signatures)
+    log.write(LogFormatter.encrypting(with: keys))
+    if old?.areRequired == true, !signatures.areRequired { log.write(LogFormatter.encryptionNoLongerRequired) }
+  }
+
+  /// Advertises another address, at which the node is a new member.
+  func move(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) {
+    guard !isLeaving else { return }
+    let identity = Identity(
+      address: new.address, name: configuration.name, httpPort: new.httpPort(of: startup.withLockedValue { $0.http }))
+    startup.withLockedValue { ($0.identity, $0.advertised) = (identity, new) }
+    log.write(LogFormatter.moved(from: old, to: new, because: reason))
+    handle(.moved(to: identity))
+  }
+
+  /// Gives the node no more events, and fails the requests that still wait.
+  func endEvents() {
+    let waiting = core.withLockedValue { core in
+      core.isOver = true
+      defer { core.waiting = [:] }
+      return core.waiting.values
+    }
+    for client in waiting { give(.notStored("the node stopped"), to: client) }
   }
 }
 
@@ -144,7 +234,7 @@ extension Agent {
 
   /// Lets the node handle a client's request. Unless the answer comes at once, the client is kept in `waiting`.
   @discardableResult
-  private func request(
+  func request(
     for client: AgentState.Client,
     via sender: History.Client? = nil, _ event: (RequestID) -> Event
   ) -> RequestID {
@@ -163,7 +253,7 @@ extension Agent {
     return identity
   }
 
-  func give(_ answer: Answer, to client: AgentState.Client?) {
+  private func give(_ answer: Answer, to client: AgentState.Client?) {
     guard let client else { return }
     var result = answer.result(of: client.request, voters: consensus)
     if client.isForced, case .done(let stamp) = answer {
@@ -231,8 +321,6 @@ extension Agent {
     }
   }
 
-  private var workers: Workers? { startup.withLockedValue { $0.workers } }
-
   private func dispatch(_ outgoing: [(bytes: [UInt8], to: Address)], mustArm: Bool) {
     guard !outgoing.isEmpty || mustArm else { return }
     guard loop.inEventLoop else {
@@ -264,6 +352,9 @@ extension Agent: NIOScheduledCallbackHandler {
     let due = loop.now + .microseconds(min(max(wait.microseconds + 1, 0), 3_600_000_000))
     timer.value = try? (loop.scheduleCallback(at: due, handler: self), due)
   }
+
+  /// Cancels the timer. Runs on the loop.
+  func disarm() { timer.value.take()?.callback.cancel() }
 
   func handleScheduledCallback(eventLoop: some EventLoop) {
     // The loop also calls a timer that was cancelled after it came due. Keep the timer that replaced it, so that `arm`

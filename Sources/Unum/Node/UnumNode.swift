@@ -86,7 +86,7 @@ public final class UnumNode: Service {
     do {
       let agent = try await Agent.open(
         try AgentConfiguration(configuration), on: loop, threads: threads, logger: logger, published: published,
-        alarmSources: alarmSources)
+        alarmSources: { [alarmSources] in alarmSources.withLockedValue { $0 } })
       opened = agent
       phase.withLockedValue { $0 = .open(agent) }
       try await serve()
@@ -135,7 +135,7 @@ extension UnumNode {
   /// The time left on ``current`` if it is a timed write, by this node's count; nil if it is not, and before the node's
   /// start. It stays at zero while voters have yet to agree on the end.
   public var timeLeft: Duration? {
-    current.timer == nil ? nil : agent?.core.withLockedValue { $0.node?.timeLeft(at: .system) }
+    current.timer == nil ? nil : agent?.timeLeft
   }
 
   /// The current stamp, and then the newest after each change. A slow reader skips those in between. There is no first
@@ -180,9 +180,7 @@ extension UnumNode {
   public var alarms: [Alarm] { published.alarms }
 
   /// The last values that the node held and where each came from, in the order of their stamps.
-  public var history: [HistoryEntry] {
-    agent.map { agent in agent.history.withLockedValue { $0 }.entries(of: agent.identity.name) } ?? []
-  }
+  public var history: [HistoryEntry] { agent?.historyEntries ?? [] }
 
   /// The node's series of `/metrics`; none before its start. It takes time in proportion to the members.
   /// ``MetricsReporter`` hands them to swift-metrics.
@@ -211,7 +209,7 @@ extension UnumNode {
   /// Returns once the node's loop has run and taken the node's lock, for a watchdog. If either hangs, it never returns.
   /// - Throws: the loop's error if it has been shut down.
   public func checkLiveness() async throws {
-    try await loop.submit { [self] in _ = agent?.core.withLockedValue { $0.isOver } }.get()
+    try await loop.submit { [self] in _ = agent?.checkLiveness() }.get()
   }
 
   /// Switches to these keys, for a rotation without a restart.
@@ -254,7 +252,7 @@ extension UnumNode {
       !knowsValue
     else { return false }
     // The core may have a new stamp that is not published yet.
-    return agent?.core.withLockedValue { $0.node?.hasFinishedWaiting != true || $0.node?.stamp != stamp } ?? true
+    return agent?.hasSettled(on: stamp) != true
   }
 
   /// Why this machine refuses to send the node's datagrams, as a clause; nil if it sends them.
@@ -268,7 +266,7 @@ extension UnumNode {
 
   /// The verifier of members' notifies; nil for a node without keys.
   package var signatures: NotifySignatures? {
-    if let agent = openAgent { return agent.startup.withLockedValue { $0.signatures } }
+    if let agent = openAgent { return agent.signatures }
     return configuration.keys.map { NotifySignatures($0.ring, cluster: configuration.cluster) }
   }
 
@@ -301,6 +299,6 @@ extension UnumNode {
   /// Starts a replay of the events within `last`, about one member or all.
   package func trace(last: Duration, about member: String?) throws(Trace.UnavailableError) -> Trace {
     guard let agent else { throw .off }
-    return try agent.tracer.trace(last: last, about: member) { agent.core.withLockedValue { $0.copy(at: .sinceBoot) } }
+    return try agent.trace(last: last, about: member)
   }
 }
