@@ -1,0 +1,52 @@
+// Moves a node to another address when its own has become useless.
+//
+// A detected address can go out of date: a new DHCP lease, a network that comes late, a seed whose name resolves only
+// after the node has settled for the default route. A move makes the node a new member, and the others declare the old
+// one dead. So a node moves only when its address is useless, and never just because there is a better one. It polls,
+// because the kernel's notices (netlink) exist only on Linux and do not show that members cannot reach us.
+
+import NIOCore
+import NIOPosix
+import UnumCore
+
+struct AddressMonitor: Sendable {
+  let current: AdvertisedAddress
+  let resolver: NameResolver
+
+  /// How often to check the address: about the time that others take to declare the old one dead. A check only reads
+  /// the list of addresses, so an idle node stays idle.
+  private static let interval: TimeAmount = .seconds(2)
+
+  /// Schedules the next check, unless the operator has fixed the address.
+  func checkLater(_ agent: Agent) {
+    guard current.source != .configured, current.source != .bound else { return }
+    agent.loop.scheduleTask(in: Self.interval) { [weak agent] in
+      guard let agent, !agent.isLeaving else { return }
+      // The kernel may block this call for seconds while it removes a container's network.
+      agent.threads.runIfActive(eventLoop: agent.loop) { successor(for: agent) }.whenSuccess { next in
+        if let next { agent.move(from: current.address, to: next.address, because: next.reason) }
+        AddressMonitor(current: next?.address ?? current, resolver: resolver).checkLater(agent)
+      }
+    }
+  }
+
+  /// Where to move, and why; nil to stay, also if the system fails to list its addresses.
+  private func successor(for agent: Agent) -> (address: AdvertisedAddress, reason: MoveReason)? {
+    guard let machine = try? InterfaceAddress.all() else { return nil }
+    let isRefused = if case .unreachable = agent.published.readiness { true } else { false }
+    guard let reason = AddressSelector.reasonToMove(from: current, on: machine, isRefused: isRefused) else {
+      return nil
+    }
+    // Sort, because name servers shuffle their answers. The node's current address family comes first.
+    let rank = { (address: Address) in (address.isIPv4 == current.address.isIPv4 ? 0 : 1, address) }
+    let inOrder = { (addresses: [Address]) in addresses.sorted { rank($0) < rank($1) } }
+    let members = agent.read { $0.node?.lastSeen } ?? []
+    let choice = AddressSelector(
+      bound: agent.datagramAddress, port: current.address.port, scope: current.source.scope,
+      seeds: Array(zip(agent.configuration.seeds, resolver.addresses.map(inOrder))),
+      members: inOrder(members.map(\.address)))
+    guard let next = choice.successor(of: current, on: machine, route: SocketCalls.source) else { return nil }
+    agent.encryption.addressesChanged()
+    return (next, reason)
+  }
+}
