@@ -155,7 +155,7 @@ final class Lease: Sendable {
     let rest = taken.map { $0 + least - now() } ?? .zero
     let change: Write.Change = rest > .zero ? .setTimed(last.value, for: max(rest, .seconds(1)), then: 0) : .set(0)
     let limit = min(max(duration * Self.latestStart, .seconds(1)), Self.longestWait)
-    let verdict = try? await withTimeout(limit) { [self] in
+    let verdict = try? await Task.withTimeout(limit) { [self] in
       let release = { (condition: Stamp) in
         try await self.send(change, on: condition, every: limit / 4, outlastsRefusals: false) { limit }
       }
@@ -234,21 +234,4 @@ struct ReportedCauses {
 
   /// Returns whether the error has a new cause. Digits are ignored, because they may change from try to try.
   mutating func insert(_ error: StoreError) -> Bool { texts.insert(error.description.filter { !$0.isNumber }).inserted }
-}
-
-/// Runs the work and returns its result, or cancels it after this time and returns nil.
-func withTimeout<Value: Sendable>(_ time: Duration?, _ work: @escaping @Sendable () async throws -> Value) async throws
-  -> Value?
-{
-  try await withThrowingTaskGroup(of: Value?.self) { tasks in
-    tasks.addTask { try await work() }
-    if let time {
-      tasks.addTask {
-        try await Task.sleep(for: time)
-        return nil
-      }
-    }
-    defer { tasks.cancelAll() }
-    return try await tasks.next() ?? nil
-  }
 }

@@ -45,7 +45,7 @@ final class LockWaiter: Sendable {
     // The limit of `--no-wait` applies to the nodes. The first DNS lookup has its own timeout.
     if !waits { try await client.chooseCluster() }
     let deadline = limit.map { ContinuousClock.now + $0 }
-    let token = try await withTimeout(limit) { try await self.contend() } ?? nil
+    let token = try await Task.withTimeout(limit) { try await self.contend() } ?? nil
     if let token, deadline.map({ .now < $0 }) ?? true { return token }
     let obstacle = obstacle.withLockedValue { $0 }
     if obstacle == nil { Terminal.printError("the voters, or the name servers, have not answered") }

@@ -1,0 +1,19 @@
+extension Task where Success == Never, Failure == Never {
+  /// Runs the work and returns its result, or cancels it after this time and returns nil.
+  static func withTimeout<Value: Sendable>(_ time: Duration?, _ work: @escaping @Sendable () async throws -> Value)
+    async throws
+    -> Value?
+  {
+    try await withThrowingTaskGroup(of: Value?.self) { tasks in
+      tasks.addTask { try await work() }
+      if let time {
+        tasks.addTask {
+          try await Task.sleep(for: time)
+          return nil
+        }
+      }
+      defer { tasks.cancelAll() }
+      return try await tasks.next() ?? nil
+    }
+  }
+}
