@@ -36,10 +36,10 @@ extension ClusterClient {
       var event = HedgeEvent<Value>.tick
       while true {
         try Task.checkCancellation()
-        let nodes = inTurn(resolver.nodes)
+        let nodes = selector.inTurn(resolver.nodes)
         switch event {
         case .succeeded(let node, let value):
-          note(.ready, of: node)
+          selector.updatePreferredNode(from: .ready, of: node)
           return value
         case .failed(let node, let error):
           schedule.record(error, of: node)
@@ -76,10 +76,10 @@ extension ClusterClient {
     let answers = await survey(nodes)
     guard !Task.isCancelled else { throw .cancelled }
     for (node, answer) in zip(nodes, answers) {
-      if case .success(let head) = answer { note(cluster: head.cluster, of: node) }
+      if case .success(let head) = answer { learnCluster(named: head.cluster, of: node) }
     }
     if let (node, _) = zip(nodes, answers).first(where: { (try? $1?.get())?.state == .ready }) {
-      note(.ready, of: node)
+      selector.updatePreferredNode(from: .ready, of: node)
     }
     let failures = answers.compactMap { answer in if case .failure(let failure) = answer { failure } else { nil } }
     if failures.count == resolver.nodes.count { throw .unavailable(failures) }

@@ -22,7 +22,7 @@ extension ClusterClient {
   /// That takes about two seconds if a member is silent, and up to a minute among 10,000.
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func status() async throws(StoreError) -> ClusterStatus {
-    try await bestAfterProbing { node throws(NodeError) in
+    try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
       // An only node has not been probed, and if it hangs, that must not cost the whole wait.
       if resolver.nodes.count == 1 { _ = try await probe(node) }
       var request = ClientRequest("status")
@@ -37,7 +37,7 @@ extension ClusterClient {
   /// The best node's own alarms, for which it asks nobody. It throws as ``members()`` does.
   package func alarms(within time: Duration) async throws(StoreError) -> [Alarm] {
     struct Answer: Decodable { let alarms: [Alarm] }
-    return try await best { node throws(NodeError) in
+    return try await selector.best { node throws(NodeError) in
       let response = try await ask(node, ClientRequest("members"), within: time)
       let answer: Answer = try response.decoded()
       return (answer.alarms, response.head.state)
@@ -47,7 +47,7 @@ extension ClusterClient {
   /// Fetches the member list of one node, preferably one that is connected to its cluster.
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func members() async throws(StoreError) -> MemberList {
-    try await best { node throws(NodeError) in
+    try await selector.best { node throws(NodeError) in
       let answer = try await ask(node, ClientRequest("members"))
       return (try answer.decoded(), answer.head.state)
     }
@@ -76,7 +76,7 @@ extension ClusterClient {
   {
     var request = ClientRequest(path, query: query)
     request.accept = format.mediaType
-    return try await best { node throws(NodeError) in
+    return try await selector.best { node throws(NodeError) in
       let answer = try await ask(node, request)
       return (answer.text, answer.head.state)
     }
@@ -99,7 +99,7 @@ extension ClusterClient {
     request.isStream = true
     request.limit = .max
     // A busy node may replay for a long time before its first line, so probe first to detect a hung node.
-    let parts = try await bestAfterProbing { node throws(NodeError) in
+    let parts = try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
       let (head, parts) = try await open(node, request, within: .seconds(60))
       return (parts, head.state)
     } verdict: { failure in
@@ -124,7 +124,7 @@ extension ClusterClient {
     includesLog: Bool = false, warnsOfCutOff: Bool = true
   ) async throws(StoreError) -> (node: ClusterClient, events: AsyncThrowingStream<NodeEvent, any Error>) {
     let request = ClientRequest.events(["members", "state"] + (includesLog ? ["log"] : []))
-    let (node, state, parts) = try await best(warnsOfCutOff: warnsOfCutOff) { node throws(NodeError) in
+    let (node, state, parts) = try await selector.best(warnsOfCutOff: warnsOfCutOff) { node throws(NodeError) in
       let (head, parts) = try await open(node, request, within: ClientRequest.longestSilence)
       return ((node, head.state, parts), head.state)
     }
@@ -136,8 +136,8 @@ extension ClusterClient {
         guard let complete = event.add(line) else { continue }
         guard let state = complete.state else { return complete }
         guard status.withLockedValue({ $0.change(to: state) }) else { continue }
-        self.note(state, of: node)
-        if state == .alone, warnsOfCutOff { self.warn(ofCutOff: node.name) }
+        self.selector.updatePreferredNode(from: state, of: node)
+        if state == .alone, warnsOfCutOff { self.selector.warn(ofCutOff: node.name) }
       }
       return nil
     }

@@ -66,12 +66,8 @@ public final class ClusterClient: ValueStore {
   package var addressInOtherCluster: String? { names.withLockedValue { $0.addressOfOther } }
 
   let resolver: EndpointResolver
+  let selector: NodeSelector
   let timeout: Duration
-  /// Nil in a client of one node, whose caller has chosen that node and needs no warning about it.
-  let logger: Logger?
-  /// Whether the client has warned of a cut-off node since a connected node last answered.
-  let hasWarned = NIOLockedValueBox(false)
-  let preferred = NIOLockedValueBox<Preferred?>(nil)
   /// The event loop of the connections and their timers.
   package let loop: any EventLoop
   private let connections: ConnectionPool
@@ -96,10 +92,10 @@ public final class ClusterClient: ValueStore {
     let given = try configuration.addresses.map(Endpoint.init)
     names = NIOLockedValueBox((configuration.cluster ?? configuration.session?.cluster, nil))
     timeout = configuration.timeout
-    self.logger = logger
     loop = eventLoopGroup.any()
     connections = ConnectionPool(configuration.http, on: eventLoopGroup)
     resolver = EndpointResolver(given, connections: connections, on: loop)
+    selector = NodeSelector(among: resolver, logger: logger)
     credentials = NIOLockedValueBox((nil, nil))
     seen = NIOLockedValueBox(configuration.session)
     try replaceToken(with: configuration.token)
@@ -110,10 +106,10 @@ public final class ClusterClient: ValueStore {
   init(of node: Endpoint, like other: ClusterClient) {
     names = other.names
     timeout = other.timeout
-    logger = nil
     loop = other.loop
     connections = other.connections
     resolver = EndpointResolver([node], connections: connections, on: loop)
+    selector = NodeSelector(among: resolver, logger: nil)
     credentials = other.credentials
     seen = NIOLockedValueBox(nil)
   }
@@ -173,7 +169,7 @@ public final class ClusterClient: ValueStore {
 
   /// Reads the value as ``read()`` does, with the time that a timed write has left.
   public func readWithTimeLeft() async throws(StoreError) -> Reading {
-    let (reading, head): (Reading, NodeHeaders) = try await best { node throws(NodeError) in
+    let (reading, head): (Reading, NodeHeaders) = try await selector.best { node throws(NodeError) in
       let answer = try await ask(node, ClientRequest("get", query: sessionQuery))
       guard answer.head.state != .unready else { throw NodeError(node, .unready) }
       return ((try answer.decoded(), answer.head), answer.head.state)
@@ -196,7 +192,7 @@ public final class ClusterClient: ValueStore {
   public func readLinearizableWithTimeLeft(timeout: Duration? = nil) async throws(StoreError) -> Reading {
     var request = ClientRequest("get", query: ["linearizable": ""])
     request.query["timeout"] = timeout?.asParameter
-    return try await best { node throws(NodeError) in
+    return try await selector.best { node throws(NodeError) in
       let answer = try await ask(node, request, within: self.timeout + (timeout ?? .zero))
       let reading: Reading = try answer.decoded()
       keep(answer.head.session(at: reading.stamp))
@@ -211,7 +207,7 @@ public final class ClusterClient: ValueStore {
   /// rounded down to milliseconds, and starts again for each node.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
     try write.validate()
-    return try await bestAfterProbing { node throws(NodeError) in
+    return try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
       var request = ClientRequest(write.change, query: sessionQuery)
       request.condition = write.condition
       request.query["wait"] = write.copies?.text
@@ -228,15 +224,15 @@ public final class ClusterClient: ValueStore {
     } verdict: { failure in
       keep(failure.refusal?.tagged)
       let verdict = StoreError(endingWrite: failure)
-      if verdict?.code.wasWritten == true, failure.state == .alone { warn(ofCutOff: failure.address) }
+      if verdict?.code.wasWritten == true, failure.state == .alone { selector.warn(ofCutOff: failure.address) }
       return verdict
     }
   }
 
   // MARK: The session
 
-  /// Adopts the first cluster name that a node reports, and notes a node that reports another.
-  func note(cluster name: String?, of node: Endpoint) {
+  /// Adopts the first cluster name that a node reports, and remembers a node that reports another.
+  func learnCluster(named name: String?, of node: Endpoint) {
     guard let name else { return }
     names.withLockedValue { names in
       names.ours = names.ours ?? name
@@ -278,9 +274,9 @@ public final class ClusterClient: ValueStore {
     let outcome = await outcomes.next(isolation: #isolation)
     if outcome == nil { cancel() }
     let (head, lines) = collected.withLockedValue { $0 }
-    if let head { note(head, of: node) }
+    if let head { learnClusterAndState(from: head, of: node) }
     if let failure = outcome ?? nil {
-      note(cluster: failure.refusal?.head.cluster, of: node)
+      learnCluster(named: failure.refusal?.head.cluster, of: node)
       throw failure
     }
     guard outcome != nil, let head else { throw NodeError(node, CancellationError()) }
@@ -296,13 +292,40 @@ public final class ClusterClient: ValueStore {
     sink.onTermination = { if case .cancelled = $0 { cancel() } }
     do {
       for try await case .head(let head) in parts {
-        note(head, of: node)
+        learnClusterAndState(from: head, of: node)
         return (head, parts)
       }
       throw CancellationError()
     } catch {
       throw NodeError(node, error)
     }
+  }
+
+  /// Asks for a node's state. The HTTP status does not matter: a draining node says 503, and serves as before.
+  func probe(_ node: Endpoint) async throws(NodeError) -> Readiness {
+    do {
+      return try await ask(node, ClientRequest("readyz")).head.state
+    } catch {
+      guard let state = error.state else { throw error }
+      return state
+    }
+  }
+
+  /// Probes in the background, and calls back if a node that is connected to its cluster answers. The connection is
+  /// closed, so that a load balancer chooses anew each time.
+  func probe(_ node: Endpoint, ifReady: @escaping @Sendable () -> Void) {
+    var request = ClientRequest("readyz")
+    request.closesConnection = true
+    _ = start(node, request, within: timeout) { part in
+      if case .head(let head) = part, head.state == .ready { ifReady() }
+    } end: { failure in
+      if failure?.state == .ready { ifReady() }
+    }
+  }
+
+  private func learnClusterAndState(from head: NodeHeaders, of node: Endpoint) {
+    learnCluster(named: head.cluster, of: node)
+    selector.updatePreferredNode(from: head.state, of: node)
   }
 
   private func pool(of node: Endpoint) -> ConnectionPool { node.pin?.connections ?? connections }

@@ -37,11 +37,6 @@ struct ClientRequest: Sendable {
   }
 }
 
-extension Readiness {
-  /// The order in which a client prefers nodes; the lowest comes first.
-  var rank: Int { self == .ready ? 0 : self == .alone ? 1 : 2 }
-}
-
 /// The response headers that only a node sends.
 struct NodeHeaders: Equatable, Sendable {
   var state: Readiness

@@ -7,17 +7,28 @@
 
 import Logging
 import NIOConcurrencyHelpers
-import NIOCore
 
-extension ClusterClient {
+final class NodeSelector: Sendable {
   /// The last node that reported being connected to its cluster.
-  struct Preferred {
+  private struct Preferred {
     var name: String
     var since: ContinuousClock.Instant
   }
 
   /// How long a node's reported state is trusted. A node takes longer than this to notice that it is cut off.
   private static let freshness: Duration = .seconds(1)
+
+  private let resolver: EndpointResolver
+  /// Nil in a client of one node, whose caller has chosen that node and needs no warning about it.
+  private let logger: Logger?
+  /// Whether the client has warned of a cut-off node since a connected node last answered.
+  private let hasWarned = NIOLockedValueBox(false)
+  private let preferred = NIOLockedValueBox<Preferred?>(nil)
+
+  init(among resolver: EndpointResolver, logger: Logger?) {
+    self.resolver = resolver
+    self.logger = logger
+  }
 
   /// Sends a repeatable request to each node in turn, and returns the best node's result. It stops if a node says that
   /// the request is wrong.
@@ -52,6 +63,7 @@ extension ClusterClient {
   /// Sends an unrepeatable request to the best node, after probing for it, and returns the result.
   /// - Parameter verdict: the error for a failure; nil if the next node may get the request.
   func bestAfterProbing<Result>(
+    with probe: (Endpoint) async throws(NodeError) -> Readiness,
     _ attempt: (Endpoint) async throws(NodeError) -> (Result, Readiness), verdict: (NodeError) -> StoreError?
   ) async throws(StoreError) -> Result {
     var failures: [NodeError] = []
@@ -89,34 +101,8 @@ extension ClusterClient {
     throw Task.isCancelled ? .cancelled : StoreError(afterAll: failures)
   }
 
-  /// Asks for a node's state. The HTTP status does not matter: a draining node says 503, and serves as before.
-  func probe(_ node: Endpoint) async throws(NodeError) -> Readiness {
-    do {
-      return try await ask(node, ClientRequest("readyz")).head.state
-    } catch {
-      guard let state = error.state else { throw error }
-      return state
-    }
-  }
-
-  /// Probes in the background, and calls back if a node that is connected to its cluster answers. The connection is
-  /// closed, so that a load balancer chooses anew each time.
-  func probe(_ node: Endpoint, ifReady: @escaping @Sendable () -> Void) {
-    var request = ClientRequest("readyz")
-    request.closesConnection = true
-    _ = start(node, request, within: timeout) { part in
-      if case .head(let head) = part, head.state == .ready { ifReady() }
-    } end: { failure in
-      if failure?.state == .ready { ifReady() }
-    }
-  }
-
-  func note(_ head: NodeHeaders, of node: Endpoint) {
-    note(cluster: head.cluster, of: node)
-    note(head.state, of: node)
-  }
-
-  func note(_ state: Readiness, of node: Endpoint) {
+  /// Prefers a node that reports being connected, until it reports otherwise.
+  func updatePreferredNode(from state: Readiness, of node: Endpoint) {
     if state == .ready { hasWarned.withLockedValue { $0 = false } }
     preferred.withLockedValue { preferred in
       if state == .ready {
@@ -165,4 +151,9 @@ extension ClusterClient {
     asked.append(node.name)
     return node
   }
+}
+
+extension Readiness {
+  /// The order in which a client prefers nodes; the lowest comes first.
+  fileprivate var rank: Int { self == .ready ? 0 : self == .alone ? 1 : 2 }
 }
