@@ -317,12 +317,12 @@ import UnumCore
     // The system refuses a datagram of this size at once, so the count of refusals shows when each was sent.
     let send = Effect.send([UInt8](repeating: 0, count: 70_000), to: one.address)
     let counts = Collected<UInt64?>()
-    let noteCount: @Sendable () -> Void = { counts.add(agent.datagrams.currentCounts.sendErrors[.messageTooLong]) }
+    let sampleCount: @Sendable () -> Void = { counts.add(agent.datagrams.currentCounts.sendErrors[.messageTooLong]) }
     // The core never hears of this request, so only the answer below ends it.
-    let request = agent.request(for: AgentState.Client(request: .read) { _ in noteCount() }) { _ in .timePassed }
+    let request = agent.request(for: AgentState.Client(request: .read) { _ in sampleCount() }) { _ in .timePassed }
     try await agent.loop.submit {
       agent.perform(AgentState.PendingWork(effects: [send, .answer(request, .done(.initial)), send]))
-      noteCount()
+      sampleCount()
     }.get()
     #expect(counts.all == [1, 2])
     try await one.stop()

@@ -303,14 +303,14 @@ extension Agent {
       case .store(let stamp, let lineage, let timeLeft): store(stamp, lineage, timeLeft: timeLeft, votes: nil)
       case .storeVotes(let votes, let stamp, let timeLeft): store(stamp, .unknown, timeLeft: timeLeft, votes: votes)
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
-      case .report(let report): note(report, via: sender)
+      case .report(let report): addToHistoryAndLog(report, via: sender)
       case .left: left.open()
       }
     }
     dispatch(outgoing, mustArm: outcome.mustArm)
   }
 
-  private func note(_ report: Report, via sender: History.Client?) {
+  private func addToHistoryAndLog(_ report: Report, via sender: History.Client?) {
     let isRepetition = history.withLockedValue { $0.add(report, via: sender, at: Now.timeOfDay) }
     log.write(report, via: sender, isRepetition: isRepetition, unresolved: workers?.resolver.unresolved ?? [:])
   }

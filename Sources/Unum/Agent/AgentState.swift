@@ -70,7 +70,7 @@ struct AgentState {
     guard !isOver else { return nil }
     let now = Now.system
     if recorder.isDue(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
-    recorder.note(event, at: now, moreFollow: moreFollow)
+    recorder.append(event, at: now, moreFollow: moreFollow)
     let wasWaiting = node?.hasFinishedWaiting == false
     guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
     var outcome = PendingWork(effects: effects)

@@ -102,7 +102,7 @@ package final class Disk: Sendable {
       throw error
     }
     if !forgetsMembers { reportingErrors(of: directory + "/members") { _ = try stored.get() } }
-    noteCluster()
+    writeClusterName()
     thread.start()
   }
 
@@ -168,7 +168,7 @@ package final class Disk: Sendable {
   /// Refuses another cluster's store, unless it has no write and no member: services often start once unconfigured.
   private static func requireUnused(_ bytes: [UInt8], in directory: String, for cluster: String) throws(StartError) {
     // The store has only a hash of its cluster. The file `cluster` has the text; failing that, try the default.
-    for other in [try? note(at: directory + "/cluster"), Settings().clusterIdentity].compactMap(\.self) {
+    for other in [try? readAdvisoryFile(at: directory + "/cluster"), Settings().clusterIdentity].compactMap(\.self) {
       guard let last = try? DiskFormat.reading(bytes, cluster: Hash.of(other)).store.last else { continue }
       let members = try mappingErrors(directory + "/members") { try Disk.members(in: directory) }
       if last.stamp.generation == 0, last.votes.state.stamp.generation == 0, members.isEmpty { return }
@@ -252,14 +252,16 @@ extension Disk {
     thread.submit { [self] work in
       guard work == .active else { return }
       if let reason = try? failure() { return onFailure(reason) }
-      if state.withLockedValue({ $0.errors[directory + "/cluster"] != nil }) { noteCluster() }
+      if state.withLockedValue({ $0.errors[directory + "/cluster"] != nil }) { writeClusterName() }
     }
   }
 
   /// Writes the cluster's name beside the store, which has only its hash, so that an error can name it.
-  private func noteCluster() {
-    let note = directory + "/cluster"
-    reportingErrors(of: note) { if (try? Disk.note(at: note)) != cluster { try Disk.putNote(cluster, at: note) } }
+  private func writeClusterName() {
+    let file = directory + "/cluster"
+    reportingErrors(of: file) {
+      if (try? Disk.readAdvisoryFile(at: file)) != cluster { try Disk.writeAdvisoryFile(cluster, at: file) }
+    }
   }
 
   /// Writes and syncs a stamp; returns the reason if the disk has failed. Runs on the disk's thread.
@@ -386,21 +388,21 @@ extension Disk {
       guard (try? self.isInPlace()) == true else { return }
       let text = members.map { member in "\(member.address)\(member.lost.map { " \($0)" } ?? "")\n" }.joined()
       reportingErrors(of: directory + "/members") {
-        try Disk.putNote(text, at: directory + "/members")
+        try Disk.writeAdvisoryFile(text, at: directory + "/members")
         state.withLockedValue { $0.members = members }
       }
     }
   }
 
   /// Replaces a small advisory file, without a sync.
-  private static func putNote(_ text: String, at path: String) throws {
+  private static func writeAdvisoryFile(_ text: String, at path: String) throws {
     let file = try FileDescriptor.ownNew(path + ".new")
     try file.closeAfter { try file.overwrite(Array(text.utf8), at: 0) }
     try Directory.move(path + ".new", to: path)
   }
 
   /// Reads a small advisory file; nil if there is none.
-  private static func note(at path: String) throws -> String? {
+  private static func readAdvisoryFile(at path: String) throws -> String? {
     do {
       let file = try FileDescriptor.own(path)
       return try file.closeAfter { String(decoding: try file.content(limit: maximumMembers * 96), as: UTF8.self) }
@@ -411,7 +413,7 @@ extension Disk {
 
   /// Reads the stored members, one per line: its address, and when it was lost, if it was.
   private static func members(in directory: String) throws -> [RememberedMember] {
-    try (note(at: directory + "/members") ?? "").split(separator: "\n").compactMap { line in
+    try (readAdvisoryFile(at: directory + "/members") ?? "").split(separator: "\n").compactMap { line in
       let words = line.split(separator: " ")
       guard let parts = words.first.flatMap({ HostPort(String($0), defaultPort: 0) }),
         let address = Address(ip: parts.host, port: parts.port), address.isReachable

@@ -75,7 +75,7 @@ final class Run: Sendable, CustomStringConvertible {
     }
   }
 
-  /// Notes that somebody has asked the run to stop, so that it leaves no more daemons.
+  /// Records that somebody has asked the run to stop, so that it leaves no more daemons.
   func interrupt() { end(.interrupted) }
 
   /// Counts the daemons as part of the run again, once the run turns out to have been interrupted.
@@ -161,16 +161,16 @@ final class Run: Sendable, CustomStringConvertible {
   /// Sends SIGTERM and then SIGCONT to all processes.
   func terminate() {
     interrupt()
-    send([SIGTERM, SIGCONT], to: notingDaemons(among: members))
+    send([SIGTERM, SIGCONT], to: rememberingDaemons(among: members))
   }
 
   /// Sends SIGKILL to all processes, and to the watchdog.
   func killAll() {
     end(.killed)
-    send([SIGKILL], to: notingDaemons(among: members))
+    send([SIGKILL], to: rememberingDaemons(among: members))
   }
 
-  private func notingDaemons(among members: [ProcessStatus]) -> [ProcessStatus] {
+  private func rememberingDaemons(among members: [ProcessStatus]) -> [ProcessStatus] {
     for member in members where member.session != getsid(0) && !member.refusesSignals {
       state.withLockedValue { $0.endedDaemons[member.identifier] = member }
     }

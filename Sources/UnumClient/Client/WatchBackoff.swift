@@ -14,7 +14,7 @@ struct WatchBackoff {
   /// jitter spreads the watchers that lost their streams together.
   static func pause() -> Duration { .milliseconds(Int.random(in: 500...1500)) }
 
-  /// Notes how an attempt or its stream has ended.
+  /// Records how an attempt or its stream has ended.
   mutating func record(_ failure: NodeError?) {
     if case .silence(let time) = failure?.cause {
       if time == handshakeTime { handshakeTime = min(time * 2, Self.handshakeTimes.upperBound) }

@@ -111,20 +111,20 @@ struct WatchStateMachine {
     }
   }
 
-  /// Notes that a better node has answered at this address, and returns whether to end the present stream.
+  /// Records that a better node has answered at this address, and returns whether to end the present stream.
   mutating func foundBetter(at node: Endpoint) -> Bool {
     guard lastResorts.contains(where: { $0.name == node.name }), let place = place(of: node) else { return false }
     sources[place].isDue = true
     return true
   }
 
-  /// Notes that a stream is about to be ended and opened again. Its node still counts in between, or the watch might
+  /// Records that a stream is about to be ended and opened again. Its node still counts in between, or the watch might
   /// take a cut-off node's value, or another node's initial one.
   mutating func willReopen(_ node: Endpoint) {
     if let place = place(of: node) { sources[place].isReopening = true }
   }
 
-  /// Notes that a stream has ended, and returns whether to open the next one at once.
+  /// Records that a stream has ended, and returns whether to open the next one at once.
   mutating func end(_ node: Endpoint, with failure: NodeError?) -> Bool {
     guard let place = place(of: node) else { return false }
     if sources[place].isReopening {

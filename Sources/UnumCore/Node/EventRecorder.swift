@@ -87,7 +87,7 @@ package struct EventRecorder: Sendable {
   }
 
   /// Records what the node is about to handle.
-  package mutating func note(_ event: Event, at now: Now, moreFollow: Bool = false) {
+  package mutating func append(_ event: Event, at now: Now, moreFollow: Bool = false) {
     guard !segments.isEmpty else { return }
     let last = segments.count - 1
     let stored = StoredEvent(event)

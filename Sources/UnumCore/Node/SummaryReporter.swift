@@ -21,12 +21,12 @@ struct SummaryReporter: Equatable, Sendable {
     return last + (isChanged ? min(spacing, interval) : interval)
   }
 
-  /// Notes a new stamp. A timed write that is only renewed, as by the holder of a lock, brings no summary forward.
+  /// Records a new stamp. A timed write that is only renewed, as by the holder of a lock, brings no summary forward.
   mutating func changed(to stamp: Stamp) {
     if !stamp.repeats(reported) { isChanged = true }
   }
 
-  /// Notes that a member changed; nil for all of them.
+  /// Records that a member changed; nil for all of them.
   mutating func changed(_ member: Address? = nil) {
     isChanged = true
     guard interval > .zero, let member, !changedMembers.contains(member) else { return }

@@ -69,7 +69,7 @@ final class ConnectionShedder: ChannelInboundHandler {
   }
 
   private func reject(_ connection: any Channel) {
-    table.noteRefusal()
+    table.countRefusal()
     connection.close(promise: nil)
   }
 

@@ -105,7 +105,7 @@ final class ConnectionTable {
     ordinary >= limits.connections && machines[Client.machine(at: address)]?.connections ?? 0 > limits.share
   }
 
-  func noteRefusal() { routes.counts.connections.withLockedValue { $0?.refused += 1 } }
+  func countRefusal() { routes.counts.connections.withLockedValue { $0?.refused += 1 } }
 
   func add(_ connection: HTTPConnection) {
     if ordinary >= limits.connections { makeRoom() }
@@ -150,7 +150,7 @@ final class ConnectionTable {
     guard let (rank, connection) = lowest else { return }
     let isExpendable = rank.0 == 0 && rank.1 < .busy(since: .min)
     guard isExpendable || ordinary >= limits.connections + limits.spare else { return }
-    noteRefusal()
+    countRefusal()
     remove(connection)
     connection.handle(.aborted(.evicted))
   }

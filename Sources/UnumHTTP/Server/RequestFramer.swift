@@ -61,7 +61,7 @@ struct RequestFramer {
       lineLength += length
       let isEmpty = end != nil && lineLength <= 2
       if UInt8(truncatingIfNeeded: ending) != RequestFramer.lineFeed {
-        note(input.readableBytesUInt8Span.extracting(start..<start + length))
+        keepEnds(of: input.readableBytesUInt8Span.extracting(start..<start + length))
       }
       start += length
       if end != nil { lineLength = 0 }
@@ -70,8 +70,8 @@ struct RequestFramer {
     return start
   }
 
-  /// Notes a part of the request line.
-  private mutating func note(_ part: Span<UInt8>) {
+  /// Keeps the first and the last bytes of the request line, which arrives in parts.
+  private mutating func keepEnds(of part: Span<UInt8>) {
     for index in part.indices.prefix(max(5 - size, 0)) { beginning = beginning << 8 | UInt64(part[index]) }
     for index in part.indices.suffix(10) { ending = ending << 8 | UInt128(part[index]) }
   }

@@ -120,9 +120,9 @@ extension Cluster {
   /// Performs an action now.
   package mutating func perform(_ action: Action) {
     let isDone = isApplicable(action)
-    trace.note(action, at: time, isDone: isDone)
+    trace.append(action, at: time, isDone: isDone)
     guard isDone else { return }
-    defer { if changesPaths(action) { notePaths() } }
+    defer { if changesPaths(action) { updatePaths() } }
     switch action {
     case .start(let host): start(host)
     case .crash(let host): end(host)
@@ -250,8 +250,8 @@ extension Cluster {
   }
 
   /// Tells the invariants which hosts can reach each other now.
-  private mutating func notePaths() {
-    invariants.note(surroundings, network, isFlooded: !floods.isEmpty, namesAreTrue: nameServer.isHonest)
+  private mutating func updatePaths() {
+    invariants.updatePaths(surroundings, network, isFlooded: !floods.isEmpty, namesAreTrue: nameServer.isHonest)
   }
 
   // MARK: Processes
@@ -291,7 +291,7 @@ extension Cluster {
     if diskGenerator.chance(0.7) { hosts[host].disk?.cut(using: &diskGenerator) }
     hosts[host].socket = []
     wakeUps.set(host, to: .distantFuture)
-    notePaths()
+    updatePaths()
   }
 
   private mutating func move(_ host: Int) {
@@ -330,7 +330,7 @@ extension Cluster {
 
   private mutating func forge(to host: Int, as liar: Int) {
     let cookie = nodes[liar].cookie(for: hosts[host].address)
-    invariants.noteForgery(as: hosts[liar].address)
+    invariants.allowForgery(as: hosts[liar].address)
     var forgery = adversary.forgery(to: host, as: liar, cookie: cookie, targets)
     // A lying member has the encryption key.
     forgery.bytes = encrypted(forgery.bytes, by: liar)
@@ -338,7 +338,7 @@ extension Cluster {
   }
 
   private mutating func transmit(_ datagram: Adversary.Datagram, to host: Int) {
-    if let claim = datagram.claim { invariants.note(claim) }
+    if let claim = datagram.claim { invariants.allowClaim(claim) }
     transmit(datagram.bytes, from: datagram.source, nil, to: hosts[host].address)
   }
 

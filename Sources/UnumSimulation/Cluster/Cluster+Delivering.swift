@@ -23,7 +23,7 @@ extension Cluster {
     case .left: end(host)
     case .report(.memberChanged(_, let address, let from, let to, let reason)):
       let wasRunning = owner(of: address).map { hosts[$0].activity == .running } ?? false
-      membershipLog.note(
+      membershipLog.append(
         MembershipLog.Change(
           time: time, observer: host, address: address, from: from, to: to, reason: reason, wasRunning: wasRunning))
     case .answer(_, .copied(let receipt)):
@@ -209,7 +209,7 @@ extension Cluster {
     let cluster = Hash.of(hosts[host].settings.clusterIdentity)
     hosts[host].disk = roles?.usesImage == true ? .image(cluster: cluster) : SimulatedDisk()
     hosts[host].store = nil
-    invariants.note(synced: .initial, on: host)
+    invariants.markSynced(.initial, on: host)
   }
 
   /// Reads and rewrites the record on a new process's disk, or creates the file. Returns nil if that fails.
@@ -234,14 +234,14 @@ extension Cluster {
       guard ask(call, on: host) == nil else { return nil }
     }
     hosts[host].store = store
-    noteSynced(store.last.stamp, on: host)
+    reportSynced(store.last.stamp, on: host)
     return roles != nil && store.last.stamp.generation == 0
       ? initial : StampWithLineage(store.last.stamp, store.last.lineage)
   }
 
   /// Tells the rules that the disk has the last record of the host's process.
-  private mutating func noteSynced(_ stamp: Stamp, on host: Int) {
-    invariants.note(synced: stamp, on: host)
+  private mutating func reportSynced(_ stamp: Stamp, on host: Int) {
+    invariants.markSynced(stamp, on: host)
     guard let votes = votes(on: host) else { return }
     let broken = invariants.check(synced: votes, on: host, at: time)
     violation = violation ?? broken
@@ -266,7 +266,7 @@ extension Cluster {
   mutating func synced(_ stamp: Stamp, on host: Int, process: Int) {
     guard hosts[host].process == process, hosts[host].activity != .down else { return }
     if let failure = ask(.sync, on: host) { return bring(.storeFailed(failure), to: host, process: process) }
-    noteSynced(stamp, on: host)
+    reportSynced(stamp, on: host)
     bring(.stored, to: host, process: process)
   }
 

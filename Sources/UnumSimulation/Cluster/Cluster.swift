@@ -153,7 +153,7 @@ package struct Cluster {
       heldBefore: heldBefore, hasVoters: hosts[host].settings.voters != nil)
     violation = nodes.read(host) { [surroundings] in invariants.check(step, $0, slots: owners.count, surroundings) }
     if let before, case .dropped(let reason, _) = event { check(before, of: host, after: reason) }
-    trace.note(step, seeds: hosts[host].settings.seeds)
+    trace.append(step, seeds: hosts[host].settings.seeds)
     if invariants.published(host) != published {
       hosts[host].stampSince = time
       publications?.append(StampAdoption(time: time, host: host, stamp: invariants.published(host)))
@@ -174,7 +174,7 @@ package struct Cluster {
     guard let isDue = replays?.isDue(host, at: now.monotonic) else { return }
     if isDue { replays?.begin(host, with: nodes[host], at: now.monotonic) }
     guard let event = mutation.map({ $0.record(host, event) }) ?? event else { return }
-    replays?.note(event, on: host, at: now, moreFollow: moreFollow)
+    replays?.append(event, on: host, at: now, moreFollow: moreFollow)
   }
 
   var surroundings: HostsSnapshot { HostsSnapshot(hosts: hosts, mappings: mappings, time: time) }

@@ -71,33 +71,33 @@ struct Invariants {
       copies: CopyRules(settings, life: lives.begin(with: node.stamp), isImpostor: isImpostor),
       countdown: CountdownRules(settings, clock: machine.clock))
     processes[host].countdown.begin(node.stamp, left: machine.timeLeftOnDisk, at: time)
-    ends.note(machine.clock)
+    ends.allowDrift(of: machine.clock)
     ends.began(node.stamp, at: time)
-    history.noteEnd(of: node.stamp)
+    history.linkEnd(of: node.stamp)
     if let initial = settings.voters?.initial { history.mayHold(initial) }
     reach.started(host, at: time)
     load.started(host, at: time)
     // The voters' first stamp is part of the cluster's identity, which every disk has.
     receipts.started(host, with: node.stamp, stored: disks[host].synced.map { max($0, settings.voters?.initial ?? $0) })
-    noteOwnIncarnation(of: node, host)
-    processes[host].copies.noteLife(of: node, &lives)
+    trackOwnIncarnation(of: node, host)
+    processes[host].copies.trackIncarnation(of: node, &lives)
   }
 
-  mutating func note(synced stamp: Stamp, on host: Int) {
-    disks[host].note(synced: stamp)
-    receipts.note(synced: stamp, on: host)
+  mutating func markSynced(_ stamp: Stamp, on host: Int) {
+    disks[host].markSynced(stamp)
+    receipts.markSynced(stamp, on: host)
   }
 
   /// Checks the votes that a host's disk has now.
   mutating func check(synced votes: VoterRecord, on host: Int, at time: Instant) -> ViolationError? {
     var findings = ViolationCollector(ignoring: ignored)
-    if voting?.note(synced: votes, &findings) == true {
+    if voting?.markSynced(votes, &findings) == true {
       ends.began(votes.state.stamp, at: time)
       ends.check(votes.state.stamp, at: time, &findings)
     }
     if voting?.ledger.isCommitted(votes.state.stamp) == true { history.mayHold(votes.state.stamp) }
     // A blank disk stands for the first stamp.
-    if let initial = voting?.history.initial { receipts.note(accepted: max(votes.state.stamp, initial), on: host) }
+    if let initial = voting?.history.initial { receipts.markAccepted(max(votes.state.stamp, initial), on: host) }
     return violation(findings, host, at: time)
   }
 
@@ -109,7 +109,7 @@ struct Invariants {
     return violation(findings, host, at: time)
   }
 
-  /// Notes that the host's process knows these members from the start.
+  /// Records that the host's process knows these members from the start.
   mutating func acquaint(_ host: Int, at address: Address, with members: [Record]) {
     guard followsPairs else { return }
     let addresses = members.map(\.address)
@@ -117,23 +117,25 @@ struct Invariants {
     processes[host].authority.acquaint(with: addresses.filter { $0 != address })
   }
 
-  /// Notes an outside action that may have blocked or cleared a path.
-  mutating func note(_ now: HostsSnapshot, _ network: Network, isFlooded: Bool, namesAreTrue: Bool) {
+  /// Records an outside action that may have blocked or cleared a path.
+  mutating func updatePaths(_ now: HostsSnapshot, _ network: Network, isFlooded: Bool, namesAreTrue: Bool) {
     guard followsPairs else { return }
-    reach.note(now, network, isQuiet: network.isQuiet && !isFlooded, namesAreTrue: namesAreTrue)
-    for host in processes.indices { processes[host].countdown.note(isHealthy: now.isHealthy(host), at: now.time) }
+    reach.updatePaths(now, network, isQuiet: network.isQuiet && !isFlooded, namesAreTrue: namesAreTrue)
+    for host in processes.indices {
+      processes[host].countdown.updatePunctuality(isHealthy: now.isHealthy(host), at: now.time)
+    }
   }
 
-  /// Notes a claim of the adversary that nodes may believe.
-  mutating func note(_ claim: Adversary.Claim) {
-    incarnations.note(claim.incarnation, of: claim.address)
-    if claim.source == claim.address { lives.noteLiar(claim.address, claim.incarnation) }
+  /// Records a claim of the adversary that nodes may believe.
+  mutating func allowClaim(_ claim: Adversary.Claim) {
+    incarnations.raise(to: claim.incarnation, of: claim.address)
+    if claim.source == claim.address { lives.markClaimedByLiar(claim.address, claim.incarnation) }
     accusations.insert(Accusation(accuser: claim.source, accused: claim.address, incarnation: claim.incarnation))
   }
 
-  /// Notes that the adversary speaks as this member, whose cookie it has.
-  mutating func noteForgery(as member: Address) {
-    lives.noteMisquoted(member, incarnations.highest(of: member))
+  /// Records that the adversary speaks as this member, whose cookie it has.
+  mutating func allowForgery(as member: Address) {
+    lives.markMisquoted(member, incarnations.highest(of: member))
   }
 
   // MARK: What is known
@@ -158,7 +160,7 @@ struct Invariants {
     let host = step.host
     let members = now.hosts.count
     var findings = ViolationCollector(ignoring: ignored)
-    noteOwnIncarnation(of: node, host)
+    trackOwnIncarnation(of: node, host)
     let held = published(host)
     let released = processes[host].settings.released
     voting?.check(step, shown: held, disk: processes[host].votingDisk, &findings)
@@ -208,9 +210,11 @@ struct Invariants {
     findings.first.map { ViolationError(rule: $0.rule, host: host, time: time, detail: $0.detail) }
   }
 
-  /// Notes the incarnation that a node has chosen, unless it advertises another's address.
-  private mutating func noteOwnIncarnation(of node: Node, _ host: Int) {
+  /// Records the incarnation that a node has chosen, unless it advertises another's address.
+  private mutating func trackOwnIncarnation(of node: Node, _ host: Int) {
     guard !processes[host].isImpostor, let own = node.claim(about: node.identity.address) else { return }
-    if own.incarnation > incarnations.highest(of: own.address) { incarnations.note(own.incarnation, of: own.address) }
+    if own.incarnation > incarnations.highest(of: own.address) {
+      incarnations.raise(to: own.incarnation, of: own.address)
+    }
   }
 }

@@ -43,7 +43,7 @@ struct NodeRules {
 
   mutating func check(_ event: Event, _ before: Before, effects: [Effect], _ node: Node) throws(BrokenRule) {
     let owed = unanswered.count
-    note(event)
+    trackRequest(in: event)
     if event == .statusRequested {
       wantedRound = node.wantedStatusRound
       try expect(wantedRound > finishedRound, "a round that is over answers a new request")
@@ -62,7 +62,7 @@ struct NodeRules {
     try expect(effects.count <= bound, "\(effects.count) effects of \(event)")
   }
 
-  private mutating func note(_ event: Event) {
+  private mutating func trackRequest(in event: Event) {
     switch event {
     case .writeRequested(_, let request, _), .operationRequested(_, let request, _), .notified(_, _, _, let request),
       .copiesWanted(_, _, _, let request, _):

@@ -10,7 +10,7 @@ import Testing
     var (fixture, recorder) = (NodeFixture.settled(4), EventRecorder(limit: limit))
     func happen(_ event: Event) {
       if recorder.isDue(at: fixture.now.monotonic) { recorder.begin(fixture.node, at: fixture.now.monotonic) }
-      recorder.note(event, at: fixture.now)
+      recorder.append(event, at: fixture.now)
       _ = fixture.node.handle(event, at: fixture.now)
     }
     let end = fixture.time + seconds * 1_000_000
@@ -78,7 +78,7 @@ import Testing
     let datagram = Event.received(Array(repeating: 0, count: 100), from: Peer(9).address)
     for step in 0..<6000 {
       if recorder.isDue(at: fixture.now.monotonic) { recorder.begin(fixture.node, at: fixture.now.monotonic) }
-      recorder.note(step.isMultiple(of: 2) ? .timePassed : datagram, at: fixture.now)
+      recorder.append(step.isMultiple(of: 2) ? .timePassed : datagram, at: fixture.now)
       fixture.time += 100_000
     }
     var events = 0
@@ -90,7 +90,7 @@ import Testing
     var (fixture, recorder) = (NodeFixture.settled(4), EventRecorder(limit: 2000))
     recorder.begin(fixture.node, at: fixture.now.monotonic)
     fixture.time += 1
-    recorder.note(.timePassed, at: fixture.now)
+    recorder.append(.timePassed, at: fixture.now)
     #expect(!recorder.isDue(at: fixture.now.monotonic))
   }
 
@@ -99,7 +99,7 @@ import Testing
     let start = fixture.now.monotonic
     for moreFollow in [false, false, true, false] {
       recorder.begin(fixture.node, at: fixture.now.monotonic)
-      recorder.note(.timePassed, at: fixture.now, moreFollow: moreFollow)
+      recorder.append(.timePassed, at: fixture.now, moreFollow: moreFollow)
       fixture.time += 1
     }
     var recorded: [Bool] = []

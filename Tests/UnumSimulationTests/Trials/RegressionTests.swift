@@ -193,7 +193,8 @@ import UnumCore
     var cluster = clusterWithRestoredMember()
     var lie = cluster.ownRecord(of: 1)
     lie.incarnation += 1
-    cluster.invariants.note(Adversary.Claim(address: lie.address, incarnation: lie.incarnation, source: lie.address))
+    cluster.invariants.allowClaim(
+      Adversary.Claim(address: lie.address, incarnation: lie.incarnation, source: lie.address))
     cluster.take(cluster.gossip(lie, stamp: .initial, from: 1, to: 0), from: lie.address, on: 0)
     cluster.accuse(1, by: 2)
     try expectLieIsExcused(&cluster)

@@ -9,7 +9,7 @@ final class DatagramHandler: ChannelInboundHandler {
   private let receiver: ([UInt8], Address, Bool) -> Void
   private let dropped: (Address) -> Void
   private let isSelfTest: ([UInt8]) -> Bool
-  private let noteError: () -> Void
+  private let countError: () -> Void
   private let closed: () -> Void
   /// The datagrams of the current read so far.
   private var batch: [AddressedEnvelope<ByteBuffer>] = []
@@ -19,12 +19,12 @@ final class DatagramHandler: ChannelInboundHandler {
 
   init(
     receiver: @escaping ([UInt8], Address, Bool) -> Void, dropped: @escaping (Address) -> Void,
-    isSelfTest: @escaping ([UInt8]) -> Bool, noteError: @escaping () -> Void, closed: @escaping () -> Void
+    isSelfTest: @escaping ([UInt8]) -> Bool, countError: @escaping () -> Void, closed: @escaping () -> Void
   ) {
     self.receiver = receiver
     self.dropped = dropped
     self.isSelfTest = isSelfTest
-    self.noteError = noteError
+    self.countError = countError
     self.closed = closed
   }
 
@@ -64,7 +64,7 @@ final class DatagramHandler: ChannelInboundHandler {
     receiver(bytes, sender, moreFollow)
   }
 
-  func errorCaught(context: ChannelHandlerContext, error: any Error) { noteError() }
+  func errorCaught(context: ChannelHandlerContext, error: any Error) { countError() }
 
   func channelInactive(context: ChannelHandlerContext) {
     // NIO does not report the end of a read after an error that closes the channel.

@@ -188,7 +188,7 @@ extension UDPTransport {
       receiver: { [weak self] in self?.state.value.receiver?($0, $1, $2) },
       dropped: { [weak self] in self?.state.value.dropped?($0) },
       isSelfTest: { [weak self] in self?.isSelfTest($0) ?? false },
-      noteError: { [weak self] in self?.counts.withLockedValue { $0.receiveErrors += 1 } }, closed: closed)
+      countError: { [weak self] in self?.counts.withLockedValue { $0.receiveErrors += 1 } }, closed: closed)
     do {
       try channel.pipeline.syncOperations.addHandler(handler)
       try channel.syncOptions?.setOption(.autoRead, value: true)

@@ -141,7 +141,7 @@ struct MemberEntry: Equatable, Sendable {
   mutating func apply(_ record: Record, at now: Instant) {
     assert(record.address == address)
     if !isActive, record.state < .dead, now - since > MemberEntry.absence { roundTrip.interrupted(at: now) }
-    if state == .alive, record.state == .suspect { noteSuspicion(at: now) }
+    if state == .alive, record.state == .suspect { updateFlapping(at: now) }
     if state != record.state {
       since = now
       hasReturned = state == .dead
@@ -160,7 +160,7 @@ struct MemberEntry: Equatable, Sendable {
   /// Whether we list the member as dead, or did until some time after this one.
   func wasDead(after time: Instant) -> Bool { state == .dead || hasReturned && since > time }
 
-  private mutating func noteSuspicion(at now: Instant) {
+  private mutating func updateFlapping(at now: Instant) {
     let isSoon = now - since < MemberEntry.steady
     isFlapping = isShaky && isSoon
     isShaky = isSoon

@@ -372,7 +372,7 @@ struct Admission: Equatable, Sendable {
     datagram.isBrief = true
   }
 
-  /// Notes the bytes of a `join`: a node that does not understand us repeats their hash.
+  /// Records the bytes of a `join`: a node that does not understand us repeats their hash.
   mutating func sentJoin(_ bytes: [UInt8], nonce: UInt64) { requests.sent(bytes, nonce: nonce) }
 
   /// Ends all verifications, because we have moved to another address.

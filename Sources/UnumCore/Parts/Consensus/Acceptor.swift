@@ -52,9 +52,9 @@ struct Acceptor: Equatable, Sendable {
     return inFlight != nil && now - storingSince >= Acceptor.longestSync ? .hung : .working
   }
 
-  /// How long a round that began at `start` may take, given our own disk's speed. A batch may have to wait for the
+  /// When a round that began at `start` should have ended, given our own disk's speed. A batch may have to wait for the
   /// previous round and for a stored stamp, and the other disks may be a little slower.
-  func explainsWait(since start: Instant) -> Instant {
+  func expectedRoundEnd(startedAt start: Instant) -> Instant {
     inFlight == nil ? start + lastSyncTime * 4 : storingSince + Acceptor.longestSync
   }
 
@@ -95,7 +95,7 @@ struct Acceptor: Equatable, Sendable {
     if record == synced { owed.removeAll(keepingCapacity: true) }
   }
 
-  /// Notes a disk error. This is final: the acceptor votes for nothing new.
+  /// Records a disk error. This is final: the acceptor votes for nothing new.
   mutating func storeFailed() {
     hasFailed = true
     inFlight = nil

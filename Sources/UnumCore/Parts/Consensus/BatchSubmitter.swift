@@ -63,13 +63,13 @@ struct BatchSubmitter: Equatable, Sendable {
   /// When to begin a ballot.
   /// - Parameter mayHaveProposer: false if we know that nobody proposes, so that there is no slow round to wait for.
   /// - Parameter networkTime: a batch's network latency. We wait at least twice as long.
-  /// - Parameter slowDiskTime: given the start of a wait, the time by which even slow disks should have finished.
+  /// - Parameter expectedRoundEnd: given the start of a wait, the time by which even slow disks should have finished.
   func takeoverTime(
-    mayHaveProposer: @autoclosure () -> Bool, networkTime: Duration, slowDiskTime: (Instant) -> Instant
+    mayHaveProposer: @autoclosure () -> Bool, networkTime: Duration, expectedRoundEnd: (Instant) -> Instant
   ) -> Instant {
     guard let waitingSince else { return .distantFuture }
     let timeout = min(max(takeoverTimeout, networkTime * 2), BatchSubmitter.longestTimeout)
-    let time = max(waitingSince + max(timeout, slowest * 4) * jitter, slowDiskTime(waitingSince))
+    let time = max(waitingSince + max(timeout, slowest * 4) * jitter, expectedRoundEnd(waitingSince))
     let withoutProposer = waitingSince + min(timeout, BatchSubmitter.timeoutWithoutProposer) * jitter
     return time > withoutProposer && !mayHaveProposer() ? withoutProposer : time
   }
@@ -92,13 +92,13 @@ struct BatchSubmitter: Equatable, Sendable {
       // The wait for a seat, or for the end of an impasse, says nothing about how long a round takes.
       let taken = after == 0 || endsImpasse ? .zero : now - waitingSince
       takeoverTimeout = min(max(taken * 4, BatchSubmitter.shortestTimeout), BatchSubmitter.longestTimeout)
-      note(taken, at: now)
+      updateSlowest(with: taken, at: now)
     }
     waitingSince = nil
     dropBatch()
   }
 
-  private mutating func note(_ taken: Duration, at now: Instant) {
+  private mutating func updateSlowest(with taken: Duration, at now: Instant) {
     guard taken * 2 > slowest || slowestAt + BatchSubmitter.memory <= now else { return }
     slowest = min(slowestAt + BatchSubmitter.memory <= now ? taken : max(taken, slowest), BatchSubmitter.longestDelay)
     slowestAt = now

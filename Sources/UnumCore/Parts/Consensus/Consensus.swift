@@ -132,7 +132,7 @@ struct Consensus: Equatable, Sendable {
     case (_, let seat?):
       guard isPlausible(message, from: seat, context) else { return refuse(incoming, as: .stamp, into: &outbox) }
       if case .pollAnswer(let answer) = message, activeVoters.addresses[seat].contains(incoming.sender) {
-        reports.note(disk: answer.identity, in: seat, at: incoming.sender, now: context.time)
+        reports.rememberDisk(answer.identity, in: seat, at: incoming.sender, now: context.time)
       }
       voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
       forwarder?.receive(message, from: incoming.sender, context, into: &output)
@@ -252,7 +252,7 @@ struct Consensus: Equatable, Sendable {
     let now = context.time
     voter?.measure(activeVoters, at: now)
     if let seat = voter?.seat, let identity = voter?.identity {
-      reports.note(disk: identity, in: seat, at: context.ourselves, now: now)
+      reports.rememberDisk(identity, in: seat, at: context.ourselves, now: now)
     }
     if settledAt <= now, let problem = problem(shown: shown), voter?.refusesAtOnce(problem) == true {
       voter?.refuseWaiting(because: problem, into: &output)
@@ -305,7 +305,7 @@ struct Consensus: Equatable, Sendable {
   ) {
     switch group.owner {
     case .forwarder(let id, let node):
-      voter?.deduplicator.note(verdict, on: id)
+      voter?.deduplicator.cacheVerdict(verdict, on: id)
       guard let token = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
       output.send(.verdict(id, verdict, token), toNode: node)
     case .client(let request):

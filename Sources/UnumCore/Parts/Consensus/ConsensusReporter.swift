@@ -38,8 +38,8 @@ struct ConsensusReporter: Equatable, Sendable {
 
   var deadline: Instant { min(duplicates.deadline, copies.deadline) }
 
-  /// Notes the identity of a voter's disk, which may be our own.
-  mutating func note(disk identity: UInt64, in seat: Int, at address: Address, now: Instant) {
+  /// Records the identity of a voter's disk, which may be our own.
+  mutating func rememberDisk(_ identity: UInt64, in seat: Int, at address: Address, now: Instant) {
     disks.removeAll { $0.address == address }
     let disk = Disk(identity: identity, seat: seat, address: address, until: now + ConsensusReporter.diskLifetime)
     disks.insert(disk, at: disks.firstIndex { address < $0.address } ?? disks.endIndex)

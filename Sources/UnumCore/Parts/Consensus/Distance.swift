@@ -12,8 +12,8 @@ struct Distance: Equatable, Sendable {
   /// The distance; nil before the first round trip.
   var value: Duration? { present.map { min($0, previous ?? $0) } }
 
-  /// Notes the round trip of a poll. An implausible send time is ignored.
-  mutating func note(sentAt: Instant, answeredAt now: Instant) {
+  /// Records the round trip of a poll. An implausible send time is ignored.
+  mutating func addRoundTrip(sentAt: Instant, answeredAt now: Instant) {
     guard sentAt <= now, now - Distance.period < sentAt else { return }
     if periodEnd <= now {
       previous = present

@@ -47,11 +47,11 @@ struct Forwarder: Equatable, Sendable {
   ) {
     switch message {
     case .forwardingToken(let token, let view, let askedAt):
-      survey.note(view, problem: token.problem, from: sender, context)
+      survey.replaceReport(view, problem: token.problem, from: sender, context)
       if askedAt >= wantedSince { take(token, from: sender, at: context.time) }
     case .verdict(let id, let verdict, let token) where id == batch?.id && sender == voter:
       endBatch(verdict, into: &output)
-      survey.note(problem: token.problem, from: sender, context)
+      survey.refreshReport(problem: token.problem, from: sender, context)
       if context.time < keepVoterUntil { take(token, from: sender, at: context.time) }
     default: return
     }
@@ -197,7 +197,7 @@ struct ForwardDeduplicator: Equatable, Sendable {
   }
 
   /// Keeps a verdict, in case its datagram is lost.
-  mutating func note(_ verdict: BatchVerdict, on id: ForwardID) {
+  mutating func cacheVerdict(_ verdict: BatchVerdict, on id: ForwardID) {
     if let index = entries.firstIndex(where: { $0.id == id }) { entries[index].verdict = verdict }
   }
 

@@ -21,20 +21,20 @@ struct QuorumMonitor: Equatable, Sendable {
     entries = voters.names.map { _ in nil }
   }
 
-  /// Notes an answer. Of two members with one name, the one that holds the seat counts.
-  mutating func note(_ answer: PollAnswer, from seat: Int, _ activeVoters: ActiveVoters, at now: Instant) {
+  /// Stores an answer. Of two members with one name, the one that holds the seat counts.
+  mutating func storeAnswer(_ answer: PollAnswer, from seat: Int, _ activeVoters: ActiveVoters, at now: Instant) {
     if activeVoters.isDuplicated(seat), let other = entries[seat]?.answer, other.identity != answer.identity,
       other.holdsSeat, !answer.holdsSeat
     {
       return
     }
     var distance = entries[seat]?.distance ?? Distance()
-    distance.note(sentAt: answer.askedAt, answeredAt: now)
+    distance.addRoundTrip(sentAt: answer.askedAt, answeredAt: now)
     entries[seat] = Entry(answer: answer, until: now + QuorumMonitor.window, distance: distance)
   }
 
-  /// Notes a vote, which keeps the seat's last answer from expiring.
-  mutating func note(_ vote: VoterRecord, from seat: Int, at now: Instant) {
+  /// Keeps the seat's last answer from expiring, if the vote is from the same disk.
+  mutating func renewAnswer(after vote: VoterRecord, from seat: Int, at now: Instant) {
     if entries[seat]?.answer.identity == vote.identity { entries[seat]?.until = now + QuorumMonitor.window }
   }
 

@@ -126,7 +126,7 @@ struct Voter: Equatable, Sendable {
       acceptor.accept(state, in: ballot, from: sender, into: &output)
     case .vote(let record):
       see(record.promised, at: now, using: &generator)
-      monitor.note(record, from: sender, at: now)
+      monitor.renewAnswer(after: record, from: sender, at: now)
       let isFirst = proposer?.committed == nil
       proposer?.voted(record, in: sender, at: now, into: &output)
       if isFirst, proposer?.committed != nil { outbox.report(.consensus(.proposing(ballot: highest.counter))) }
@@ -138,7 +138,7 @@ struct Voter: Equatable, Sendable {
       output.send(.pollAnswer(answer), to: sender)
     case .pollAnswer(let answer):
       see(answer.highest, at: now, using: &generator)
-      monitor.note(answer, from: sender, activeVoters, at: now)
+      monitor.storeAnswer(answer, from: sender, activeVoters, at: now)
       switch poller.receive(answer, from: sender, of: activeVoters.addresses.count, at: now, into: &output) {
       case .committed(let state):
         learn(state, isOurs: false, at: now, into: &output, &outbox)
@@ -203,7 +203,7 @@ struct Voter: Equatable, Sendable {
     else { return .distantFuture }
     let timeout = submitter.takeoverTime(
       mayHaveProposer: mayHaveProposer(activeVoters), networkTime: monitor.networkTime(in: highest),
-      slowDiskTime: acceptor.explainsWait)
+      expectedRoundEnd: acceptor.expectedRoundEnd)
     return wantsToPreempt(activeVoters) ? min(timeout, mayPreemptAt) : timeout
   }
 
@@ -224,7 +224,7 @@ struct Voter: Equatable, Sendable {
   /// Brings what we know of the voters, ourselves included, up to date.
   mutating func measure(_ activeVoters: ActiveVoters, at now: Instant) {
     monitor.expire(activeVoters, at: now)
-    monitor.note(answer(to: 0, sentAt: now, at: now), from: seat, activeVoters, at: now)
+    monitor.storeAnswer(answer(to: 0, sentAt: now, at: now), from: seat, activeVoters, at: now)
   }
 
   mutating func poll(

@@ -50,7 +50,7 @@ struct VoterSurvey: Equatable, Sendable {
     return report.problem?.isLasting != true || problem != nil
   }
 
-  mutating func note(_ view: VoterView, problem: ConsensusProblem?, from voter: Address, _ context: Context) {
+  mutating func replaceReport(_ view: VoterView, problem: ConsensusProblem?, from voter: Address, _ context: Context) {
     reports.removeAll { $0.voter == voter }
     if reports.count == VoterSurvey.capacity { reports.removeFirst() }
     silentAt = VoterSurvey.expiry(context)
@@ -59,7 +59,7 @@ struct VoterSurvey: Equatable, Sendable {
   }
 
   /// Refreshes a voter's report after a verdict, which has no view but shows that the voter answers.
-  mutating func note(problem: ConsensusProblem?, from voter: Address, _ context: Context) {
+  mutating func refreshReport(problem: ConsensusProblem?, from voter: Address, _ context: Context) {
     guard let index = reports.firstIndex(where: { $0.voter == voter }) else { return }
     reports[index].problem = problem
     silentAt = VoterSurvey.expiry(context)

@@ -8,7 +8,7 @@ extension FailureDetector {
     _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> (owed: [Record], learnt: Bool) {
     incoming.locate(in: context)
-    noteArrival(of: incoming, &context, into: &outbox)
+    recordContact(from: incoming, &context, into: &outbox)
     let sender = incoming.message.sender
     let records = incoming.message.rumours
     let isPulled = incoming.message.body.kind == .page && incoming.isFirstAnswer
@@ -60,8 +60,8 @@ extension FailureDetector {
     return held.state == .alive && claim.outranks(held)
   }
 
-  /// Notes the cookie of a member that has answered us, and has the member verified again if it may be another process.
-  func noteIdentity(of incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
+  /// Records the cookie of a member that has answered us, and has the member verified again if it may be another process.
+  func updateIdentity(from incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
     guard let index = incoming.member else { return }
     let sender = incoming.message.sender
     let held = context.members[index].incarnation
@@ -80,8 +80,8 @@ extension FailureDetector {
     if isInQuestion { outbox.tell(.doubt(sender.address, by: nil)) }
   }
 
-  /// Notes when we heard from a member, and which stamp it holds.
-  func noteStamp(of incoming: inout Incoming, _ context: inout Context) {
+  /// Records when we heard from a member, and which stamp it holds.
+  func updateMemberStamp(from incoming: inout Incoming, _ context: inout Context) {
     guard let index = incoming.listedProcess(in: context) else { return }
     let isShown = incoming.isStampTaken(context) && !incoming.message.withholdsStamp
     let (now, sender, stamp) = (context.time, incoming.message.sender, incoming.message.stamp)
@@ -101,7 +101,7 @@ extension FailureDetector {
     context.members.observe(at: index) { $0.learn(version: own.version) }
   }
 
-  private mutating func noteArrival(of incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
+  private mutating func recordContact(from incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
     // A `join` and its answers need not use anybody's advertised address.
     let purpose = incoming.request?.purpose
     guard incoming.message.body != .join, purpose != .join, purpose != .reach else { return }
@@ -252,7 +252,7 @@ extension FailureDetector {
 
   // MARK: Changes of the list
 
-  /// Adds a member that is not in the list. If it has answered us itself, `noteIdentity` then takes its cookie.
+  /// Adds a member that is not in the list. If it has answered us itself, `updateIdentity` then takes its cookie.
   mutating func admit(
     _ claim: Record, as verification: MemberEntry.Verification = .indirect, because reason: StatusChangeReason,
     _ context: inout Context,

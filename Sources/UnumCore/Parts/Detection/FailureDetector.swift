@@ -106,8 +106,8 @@ struct FailureDetector: Equatable, Sendable {
     _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> (owed: [Record], learnt: Bool) {
     let (owed, learnt) = merge(&incoming, &context, using: &generator, into: &outbox)
-    noteIdentity(of: incoming, &context, into: &outbox)
-    noteStamp(of: &incoming, &context)
+    updateIdentity(from: incoming, &context, into: &outbox)
+    updateMemberStamp(from: &incoming, &context)
     let message = incoming.message
     if let request = incoming.answered {
       answered(request, by: message, &context, using: &generator, into: &outbox)
@@ -200,7 +200,7 @@ struct FailureDetector: Equatable, Sendable {
   /// Worsens the local health, because this process was paused for `stall` (Lifeguard).
   mutating func stalled(for stall: Duration, _ settings: Settings) {
     probe.worsenHealth(by: 1, settings)
-    refutation.noteStall(of: stall)
+    refutation.shortenWaits(by: stall)
   }
 
   /// Forgets the members' stamps that are above the ceiling, because our clock has been set back.

@@ -25,7 +25,7 @@ struct LostConnections: Equatable, Sendable {
   /// Whether this member has no connection now.
   func contains(_ address: Address) -> Bool { list.contains { $0.address == address && !$0.isBack } }
 
-  /// Notes that a connection ended, and schedules the next attempt.
+  /// Records that a connection ended, and schedules the next attempt.
   mutating func add(_ address: Address, at now: Instant) {
     guard let index = list.firstIndex(where: { $0.address == address }) else {
       return list.append(Lost(address: address, retryAt: now))

@@ -135,13 +135,13 @@ struct Probe: Equatable, Sendable {
     localHealth = max(localHealth - 1, 0)
   }
 
-  /// Notes that a member's datagram has reached us.
+  /// Records that a member's datagram has reached us.
   mutating func heardMember() {
     attempt?.hasHeard = true
     isIsolated = false
   }
 
-  /// Notes a helper's answer of any kind, which shows that datagrams get through both ways.
+  /// Records a helper's answer of any kind, which shows that datagrams get through both ways.
   mutating func helperAnswered(_ address: Address) {
     if let index = attempt?.helpers.firstIndex(where: { $0.address == address }) {
       attempt?.helpers[index].hasSpoken = true

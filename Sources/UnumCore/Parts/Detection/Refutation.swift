@@ -38,7 +38,7 @@ struct Refutation: Equatable, Sendable {
 
   /// Counts a stall of this process towards the waits, so that a node that was declared dead meanwhile refutes at once.
   /// The waits limit the load on other members, whose clocks ran on.
-  mutating func noteStall(of stall: Duration) {
+  mutating func shortenWaits(by stall: Duration) {
     accusationAt = accusationAt - stall
     claimAt = claimAt - stall
     schedule()
@@ -60,12 +60,12 @@ struct Refutation: Equatable, Sendable {
     if record.incarnation == own.incarnation, record.state <= own.state {
       return record.state == own.state ? .agrees : .outdated
     }
-    note(record, own: own.incarnation)
+    enqueue(record, own: own.incarnation)
     return .disputed
   }
 
-  /// Notes a record to refute. A record at the very end of the range can't be refuted, and must not hide one that can.
-  mutating func note(_ record: Record, own incarnation: UInt64) {
+  /// Queues a record to refute. A record at the very end of the range can't be refuted, and must not hide one that can.
+  mutating func enqueue(_ record: Record, own incarnation: UInt64) {
     guard record.incarnation < Wire.maximumIncarnation else { return }
     defer { schedule() }
     if record.incarnation > incarnation {

@@ -105,7 +105,7 @@ struct Suspicion: Equatable, Sendable {
     return true
   }
 
-  /// Notes a bystander's ping, and puts off the next one for this window.
+  /// Records a bystander's ping, and puts off the next one for this window.
   mutating func checked(window: Duration, _ context: Context) {
     isAwaiting = true
     turn = BystanderSchedule(delay: nil, next: context.time + window)
@@ -124,7 +124,7 @@ struct Suspicion: Equatable, Sendable {
   /// Whether the port refuses us and the suspect has missed this many pings.
   func isProven(by pings: Int) -> Bool { evidence == .seen && unanswered >= pings }
 
-  /// Notes the first report of evidence, and brings the next ping forward.
+  /// Records the first report of evidence, and brings the next ping forward.
   mutating func heardOfEvidence(at now: Instant) {
     guard evidence == .none else { return }
     evidence = .told
@@ -156,7 +156,7 @@ struct Suspicion: Equatable, Sendable {
     isConfirmed = true
   }
 
-  /// Notes that the suspect answered: whatever others say, it was alive a round trip ago.
+  /// Records that the suspect answered: whatever others say, it was alive a round trip ago.
   mutating func answered() {
     unanswered = 0
     hasAnswered = true

@@ -114,22 +114,22 @@ struct Suspicions: Equatable, Sendable {
     return Rumour(address: address, incarnation: suspicion.incarnation, state: .suspect, accuser: accuser)
   }
 
-  /// Notes that another member declared a suspect dead.
+  /// Records that another member declared a suspect dead.
   mutating func confirmFully(_ address: Address, at now: Instant) { table[address]?.confirmFully(at: now) }
 
-  /// Notes a second-hand refutation for a seconded suspect.
+  /// Records a second-hand refutation for a seconded suspect.
   mutating func dispute(_ address: Address) { table[address]?.isDisputed = true }
 
   /// Whether this member is suspect, and has missed our last ping.
   func isSilent(_ address: Address) -> Bool { table[address]?.unanswered ?? 0 > 0 }
 
-  /// Notes the evidence against a suspect, if the accuser in this record has any.
+  /// Records the evidence against a suspect, if the accuser in this record has any.
   mutating func heardOfEvidence(in record: Record, _ context: Context) {
     guard record.hasEvidence, self[record.address]?.incarnation == record.incarnation else { return }
     heardOfEvidence(against: record.address, context)
   }
 
-  /// Notes evidence against a suspect, if we may connect to its port.
+  /// Records evidence against a suspect, if we may connect to its port.
   mutating func heardOfEvidence(against address: Address, _ context: Context) {
     guard let member = context.members.index(of: address), context.members[member].maySoonBeDialled else { return }
     table[address]?.heardOfEvidence(at: context.time)

@@ -221,7 +221,7 @@ struct AntiEntropy: Equatable, Sendable {
 
   // MARK: Progress
 
-  /// Notes whether a member's digest differs from ours. True when it is time to pull from it.
+  /// Records whether a member's digest differs from ours. True when it is time to pull from it.
   mutating func isTimeToPull(
     from peer: Address, isEqual: Bool, isOnRequest: Bool, at now: Instant, _ settings: Settings
   ) -> Bool {

@@ -39,7 +39,7 @@ struct Gossip: Equatable, Sendable {
   /// so there a few newcomers a second are no burst, unless we are new ourselves.
   mutating func announce(_ newcomer: Rumour, _ context: Context) {
     let expectsChurn = context.isLarge && !antiEntropy.isNew(at: context.time)
-    let isPushed = newsRounds.noteNewcomer(expectingChurn: expectsChurn, at: context.time)
+    let isPushed = newsRounds.allowNewcomerPush(expectingChurn: expectsChurn, at: context.time)
     if isPushed || !context.isLarge { rumours.add(newcomer, limit: 2 * context.settings.maximumMembers) }
     if isPushed { newsRounds.added(context) }
   }
@@ -162,7 +162,7 @@ struct Gossip: Equatable, Sendable {
 
   // MARK: Notifies
 
-  /// Notes an answer to our notify, and returns whether it came from the member. A dead member's address may belong to
+  /// Records an answer to our notify, and returns whether it came from the member. A dead member's address may belong to
   /// anybody by now, so there only an accepted notify counts, and not, for example, a demand for a token.
   mutating func notifyAnswered(by address: Address, isTaken: Bool, _ context: Context, into outbox: inout Outbox)
     -> Bool

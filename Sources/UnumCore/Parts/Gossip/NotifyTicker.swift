@@ -68,7 +68,7 @@ struct NotifyTicker: Equatable, Sendable {
     }
   }
 
-  /// Notes an answered notify. If the member is dead, we report that at the second answer, the fourth and so on. A
+  /// Records an answered notify. If the member is dead, we report that at the second answer, the fourth and so on. A
   /// single answer may come from a process that has just restarted, or at the end of a partition.
   mutating func delivered(to address: Address, _ context: Context, into outbox: inout Outbox) {
     guard let index = context.members.index(of: address), context.members[index].state == .dead else { return }
@@ -78,7 +78,7 @@ struct NotifyTicker: Equatable, Sendable {
       .answersOnlyHTTP(name: context.members[index].name, address, despite: exchange(&unreadable, with: nil)))
   }
 
-  /// Notes a datagram that we could not read. If it is a member's, then the keys keep us apart, and no firewall.
+  /// Records a datagram that we could not read. If it is a member's, then the keys keep us apart, and no firewall.
   mutating func dropped(_ reason: DropReason, from source: Address, _ context: Context) {
     guard reason == .encrypted || reason == .unencrypted, context.members.index(of: source) != nil else { return }
     unreadable = IncompatiblePeer(reason == .encrypted ? .otherKey : .noKey, source)

@@ -21,7 +21,7 @@ struct PathMTU: Equatable, Sendable {
   /// The size of the pull that is try number `number` for its page at this peer.
   func sizeOfPull(ofTry number: Int, at now: Instant) -> Int { number > 1 ? Wire.safePlainSize : limit(at: now) }
 
-  /// Notes a page that arrived after this many tries. A pull that is never answered says nothing about sizes.
+  /// Records a page that arrived after this many tries. A pull that is never answered says nothing about sizes.
   mutating func receivedPage(afterTries tries: Int, at now: Instant, _ settings: Settings) {
     if tries > 1 { smallUntil = now + settings.smallPathLifetime }
   }

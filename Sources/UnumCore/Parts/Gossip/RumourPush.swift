@@ -31,8 +31,8 @@ struct RumourPush: Equatable, Sendable {
     schedule(context)
   }
 
-  /// Notes a newcomer, and returns whether to push it: if it came alone, or within the expected churn.
-  mutating func noteNewcomer(expectingChurn: Bool, at now: Instant) -> Bool {
+  /// Records a newcomer, and returns whether to push it: if it came alone, or within the expected churn.
+  mutating func allowNewcomerPush(expectingChurn: Bool, at now: Instant) -> Bool {
     defer { lastNewcomer = now }
     return now - lastNewcomer >= RumourPush.burstGap || expectingChurn && churn.take(at: now)
   }

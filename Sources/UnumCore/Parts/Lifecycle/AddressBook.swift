@@ -108,7 +108,7 @@ struct AddressBook: Equatable, Sendable {
 
   mutating func remove(_ address: Address) { gone.removeAll { $0.address == address } }
 
-  /// Notes which node answered our `join` to this address. The node may be this one.
+  /// Records which node answered our `join` to this address. The node may be this one.
   mutating func met(_ node: Address, at address: Address, _ context: Context) {
     for seed in seeds.indices { seeds[seed].met(node, at: address) }
     if node != context.ourselves || !missesSeeds(context) { isJoining = false }

@@ -13,7 +13,7 @@ struct ClusterMergeDetector: Equatable, Sendable {
 
   mutating func becameReady(at now: Instant) { settledAt = now + ClusterMergeDetector.settling }
 
-  /// Notes an answer at the address of a lost member that is not a seed.
+  /// Records an answer at the address of a lost member that is not a seed.
   mutating func answered(at address: Address, at now: Instant) {
     guard settledAt <= now else { return }
     answer = address

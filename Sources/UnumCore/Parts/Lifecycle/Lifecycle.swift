@@ -117,7 +117,7 @@ struct Lifecycle: Equatable, Sendable {
     }
   }
 
-  /// Notes whether the node at this address is held back, as its own datagram says.
+  /// Records whether the node at this address is held back, as its own datagram says.
   private mutating func heard(_ sender: Message.Sender, at address: Address, _ context: Context) {
     guard !gate.isAuthoritative else { return }
     if sender.isHeldBack { return gate.met(IncompatiblePeer(.heldBack, address), context) }
@@ -162,7 +162,7 @@ struct Lifecycle: Equatable, Sendable {
     book.met(context.ourselves, at: address, context)
   }
 
-  /// Notes that a node that we cannot understand has answered our `join`.
+  /// Records that a node that we cannot understand has answered our `join`.
   mutating func answered(by peer: IncompatiblePeer, _ context: Context) {
     guard book.isSeed(peer.node), !context.isActive(peer.node) else { return }
     met(seed: peer, context)

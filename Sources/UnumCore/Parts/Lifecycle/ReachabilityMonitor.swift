@@ -29,7 +29,7 @@ struct ReachabilityMonitor: Equatable, Sendable {
 
   init(at now: Instant) { deadline = now + ReachabilityMonitor.firstRecheckInterval }
 
-  /// Notes that a member pinged us, or showed otherwise that it lists us, and withdraws any complaint.
+  /// Records that a member pinged us, or showed otherwise that it lists us, and withdraws any complaint.
   mutating func reached(at now: Instant) {
     reachedAt = now
     listedBy = nil
@@ -39,10 +39,10 @@ struct ReachabilityMonitor: Equatable, Sendable {
     withdraw()
   }
 
-  /// Notes that the member that we contacted has answered. A notice may still come.
+  /// Records that the member that we contacted has answered. A notice may still come.
   mutating func answered(by member: Address) { listedBy = member }
 
-  /// Notes that a member could not reach us, or found another process at our address; ignored while others ping us.
+  /// Records that a member could not reach us, or found another process at our address; ignored while others ping us.
   /// - Parameter others: how many other members are active.
   mutating func noticed(_ why: AdvertisedAddressProblem, by member: Address, among others: Int, at now: Instant) {
     listedBy = nil

@@ -129,7 +129,7 @@ struct ReadinessGate: Equatable, Sendable {
     withholding = []
   }
 
-  /// Notes whether a listed member withholds its stamp.
+  /// Records whether a listed member withholds its stamp.
   mutating func heard(from member: MemberEntry, withholdsStamp: Bool, _ context: Context) {
     withholding.removeAll { $0 == member.address || !context.isActive($0) }
     if withholdsStamp, member.stamp == nil { withholding.append(member.address) }
@@ -140,7 +140,7 @@ struct ReadinessGate: Equatable, Sendable {
     until = until.map { min($0, now + settings.joinTimeout) }
   }
 
-  /// Notes an incompatible peer, which may know the value but cannot tell us.
+  /// Records an incompatible peer, which may know the value but cannot tell us.
   mutating func met(_ peer: IncompatiblePeer, _ context: Context) {
     guard !isAuthoritative, waitsForIncompatiblePeers(context), !context.settings.seeds.isEmpty else { return }
     sightings.removeAll { $0.peer.node == peer.node }
@@ -148,7 +148,7 @@ struct ReadinessGate: Equatable, Sendable {
     sightings.append(Sighting(peer: peer, until: context.time + ReadinessGate.memory))
   }
 
-  /// Notes that we understand this node. If it was incompatible, it has just restarted and needs time to ask its seeds.
+  /// Records that we understand this node. If it was incompatible, it has just restarted and needs time to ask its seeds.
   mutating func understood(_ node: Address, at now: Instant, _ settings: Settings) {
     guard let index = sightings.firstIndex(where: { $0.peer.node == node }) else { return }
     sightings.remove(at: index)

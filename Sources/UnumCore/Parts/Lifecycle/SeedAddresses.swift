@@ -43,7 +43,7 @@ struct SeedAddresses: Equatable, Sendable {
     !known.isEmpty && known.allSatisfy { condition($0.address) }
   }
 
-  /// Notes which node answered at this address, if the address is one of this seed's.
+  /// Records which node answered at this address, if the address is one of this seed's.
   mutating func met(_ node: Address, at address: Address) {
     if let index = index(of: address) { known[index].answerer = node }
   }

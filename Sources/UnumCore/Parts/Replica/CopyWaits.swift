@@ -92,7 +92,7 @@ struct CopyWaits: Equatable, Sendable {
     budget.take(leaving: CopyWaits.pingBurst - CopyWaits.perRound, at: now)
   }
 
-  /// Notes what a member's own datagram says about its copy.
+  /// Records what a member's own datagram says about its copy.
   mutating func heard(_ message: Message, at now: Instant) {
     guard !list.isEmpty else { return }
     checkAt = now

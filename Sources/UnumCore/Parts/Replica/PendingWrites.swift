@@ -78,7 +78,7 @@ struct PendingWrites: Equatable, Sendable {
 
   mutating func storeAgain() { isStale = true }
 
-  /// Notes that the disk has the stamp that was in flight, and returns the writes that this covers, oldest first.
+  /// Records that the disk has the stamp that was in flight, and returns the writes that this covers, oldest first.
   mutating func finishedStoring() -> [Waiting<StampWithLineage>] {
     isHung = false
     guard let stamp = inFlight else { return [] }
@@ -90,7 +90,7 @@ struct PendingWrites: Equatable, Sendable {
     return covered
   }
 
-  /// Notes a disk error, which is final. Removes all waiting writes, and returns their requests to be refused.
+  /// Records a disk error, which is final. Removes all waiting writes, and returns their requests to be refused.
   mutating func failedStoring(_ reason: String) -> [RequestID] {
     error = reason
     isHung = false
@@ -98,7 +98,7 @@ struct PendingWrites: Equatable, Sendable {
     return refuseAll()
   }
 
-  /// Notes that the disk has timed out. Removes all waiting writes, and returns their requests to be refused. The stamp
+  /// Records that the disk has timed out. Removes all waiting writes, and returns their requests to be refused. The stamp
   /// in flight covers no later write.
   mutating func gaveUpWaiting() -> [RequestID] {
     isHung = true

@@ -22,7 +22,7 @@ struct PropagationTimer: Equatable, Sendable {
     sample = Sample(stamp: stamp, since: now)
   }
 
-  /// Notes the stamp that a member shows. Returns how long the write took, if a majority has it now.
+  /// Records the stamp that a member shows. Returns how long the write took, if a majority has it now.
   /// - Parameters:
   ///   - before: the stamp that the member held before, as far as we know.
   ///   - members: how many are active, this node included.

@@ -205,7 +205,7 @@ package struct Replica: Equatable, Sendable {
     let member = incoming.listedProcess(in: context)
     if incoming.isStampTaken(context) {
       if let member, !message.withholdsStamp {
-        note(message.stamp, heldBy: member, before: incoming.previousStamp, context, into: &outbox)
+        trackPropagation(message.stamp, heldBy: member, before: incoming.previousStamp, context, into: &outbox)
       }
       // Only from a member: otherwise an unverified peer could keep us from passing the stamp on.
       let isSentToAll = message.body.kind == .directMail || message.body.kind == .consensus
@@ -229,7 +229,7 @@ package struct Replica: Equatable, Sendable {
     }
   }
 
-  private mutating func note(
+  private mutating func trackPropagation(
     _ stamp: Stamp, heldBy member: Int, before: Stamp?, _ context: Context, into outbox: inout Outbox
   ) {
     if let write = unreplicatedWrite, stamp >= write { unreplicatedWrite = nil }

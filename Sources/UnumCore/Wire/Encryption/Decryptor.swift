@@ -84,7 +84,7 @@ struct Decryptor: Sendable {
     senders[place].window.prove(EncryptedDatagram.counter(in: encrypted), at: now)
   }
 
-  /// Notes that a sender answered unencrypted. This matters only to operators, while a cluster gets its first key.
+  /// Records that a sender answered unencrypted. This matters only to operators, while a cluster gets its first key.
   mutating func heardPlain(from address: Address?) {
     for place in senders.indices where senders[place].address == address { senders[place].isPlain = true }
   }

@@ -9,7 +9,7 @@ struct IncarnationLedger {
     Host.slot(of: address).flatMap { $0 < bySlot.count ? bySlot[$0] : nil } ?? 0
   }
 
-  mutating func note(_ incarnation: UInt64, of address: Address) {
+  mutating func raise(to incarnation: UInt64, of address: Address) {
     guard let slot = Host.slot(of: address) else { return }
     while bySlot.count <= slot { bySlot.append(0) }
     bySlot[slot] = max(bySlot[slot], incarnation)

@@ -29,21 +29,21 @@ struct CopyRules {
     self.isImpostor = isImpostor
   }
 
-  /// Notes the incarnation of a process that has just started or raised it.
-  mutating func noteLife(of node: Node, _ lives: inout StampHistory) {
+  /// Records the incarnation of a process that has just started or raised it.
+  mutating func trackIncarnation(of node: Node, _ lives: inout StampHistory) {
     guard !isImpostor, let own = node.claim(about: node.identity.address), own.incarnation != incarnation else {
       return
     }
     incarnation = own.incarnation
-    lives.note(own.address, own.incarnation, life)
+    lives.addIncarnation(own.address, own.incarnation, life)
   }
 
   /// Records what this step changed, and checks what the node shows then.
   mutating func check(_ step: Step, _ node: Node, _ lives: inout StampHistory, _ findings: inout ViolationCollector) {
-    noteLife(of: node, &lives)
-    for effect in step.effects { if case .publish(let stamp) = effect { noteCopy(stamp, at: step.time, &lives) } }
+    trackIncarnation(of: node, &lives)
+    for effect in step.effects { if case .publish(let stamp) = effect { trackHeldStamp(stamp, at: step.time, &lives) } }
     for case .report(.stalled) in step.effects { stalled = step.time }
-    noteCopy(step.stamp, at: step.time, &lives)
+    trackHeldStamp(step.stamp, at: step.time, &lives)
     turn = (turn + 1) % max(node.memberCount, 1)
     // The source address does not matter: a member may be behind a port mapping.
     if case .received(let bytes, _) = step.event, let sender = DatagramPreview(bytes)?.sender,
@@ -58,7 +58,7 @@ struct CopyRules {
     checkCopy(node.copy(at: turn), step, node, lives, &findings)
   }
 
-  private mutating func noteCopy(_ stamp: Stamp, at time: Instant, _ lives: inout StampHistory) {
+  private mutating func trackHeldStamp(_ stamp: Stamp, at time: Instant, _ lives: inout StampHistory) {
     if lives.holds(life, stamp) { changed = time }
   }
 

@@ -33,9 +33,9 @@ struct DeathRules {
     if case .portAnswered(let address, let isOpen) = step.event {
       if isOpen { refused.remove(address) } else { refused.insert(address) }
     }
-    if !suspects.isEmpty, case .received(let bytes, _) = step.event { noteAnswer(bytes, at: step.time) }
-    defer { if !suspects.isEmpty, slots > smallCluster { noteDeclaredDeaths(in: step.event) } }
-    if !suspects.isEmpty, slots > smallCluster { noteDeclaredDeaths(in: step.event) }
+    if !suspects.isEmpty, case .received(let bytes, _) = step.event { resetMissedPings(after: bytes, at: step.time) }
+    defer { if !suspects.isEmpty, slots > smallCluster { markDeclaredDeaths(in: step.event) } }
+    if !suspects.isEmpty, slots > smallCluster { markDeclaredDeaths(in: step.event) }
     for effect in step.effects {
       switch effect {
       case .send(let bytes, let address):
@@ -71,9 +71,9 @@ struct DeathRules {
     }
   }
 
-  /// Notes deaths that other members have declared, after which one ping is enough in a large cluster. The datagram
+  /// Records deaths that other members have declared, after which one ping is enough in a large cluster. The datagram
   /// that says so may end a suspicion or begin one, so we look before and after the step's effects.
-  private mutating func noteDeclaredDeaths(in event: Event) {
+  private mutating func markDeclaredDeaths(in event: Event) {
     guard case .received(let bytes, _) = event, let message = try? Wire.decode(bytes, cluster: cluster)
     else { return }
     for record in message.rumours where record.state == .dead {
@@ -82,7 +82,7 @@ struct DeathRules {
   }
 
   /// Resets the missed pings of a suspect that answers. One answer per ping counts, because networks duplicate.
-  private mutating func noteAnswer(_ bytes: [UInt8], at now: Instant) {
+  private mutating func resetMissedPings(after bytes: [UInt8], at now: Instant) {
     guard let peek = DatagramPreview(bytes), peek.kind == .ack,
       let index = suspects.firstIndex(where: { $0.address == peek.sender }),
       let message = try? Wire.decode(bytes, cluster: cluster),

@@ -21,25 +21,25 @@ struct StampHistory {
     return stamps.count - 1
   }
 
-  /// Notes that a process gives itself this incarnation at this address.
-  mutating func note(_ address: Address, _ incarnation: UInt64, _ life: Int) {
+  /// Records that a process gives itself this incarnation at this address.
+  mutating func addIncarnation(_ address: Address, _ incarnation: UInt64, _ life: Int) {
     ofClaims[Key(address: address, incarnation: incarnation), default: []].append(life)
   }
 
-  /// Notes an incarnation that a liar claims as the member itself.
-  mutating func noteLiar(_ address: Address, _ incarnation: UInt64) {
+  /// Records an incarnation that a liar claims as the member itself.
+  mutating func markClaimedByLiar(_ address: Address, _ incarnation: UInt64) {
     ofLiars.insert(Key(address: address, incarnation: incarnation))
   }
 
-  /// Notes the stamp that a process holds now. Returns whether it has changed.
+  /// Records the stamp that a process holds now. Returns whether it has changed.
   mutating func holds(_ life: Int, _ stamp: Stamp) -> Bool {
     guard stamps[life].last != stamp else { return false }
     stamps[life].append(stamp)
     return true
   }
 
-  /// Notes that a liar speaks as this member, and claims to know of no write.
-  mutating func noteMisquoted(_ address: Address, _ incarnation: UInt64) {
+  /// Records that a liar speaks as this member, and claims to know of no write.
+  mutating func markMisquoted(_ address: Address, _ incarnation: UInt64) {
     misquoted.insert(Key(address: address, incarnation: incarnation))
   }
 

@@ -34,13 +34,13 @@ struct ReadinessRule {
   /// Shortens a timeout, because machines' clocks run up to a thousandth too fast.
   private static func early(_ time: Duration) -> Duration { time * 99 / 100 }
 
-  /// Notes the other members that the process lists from its start, which no report announces.
+  /// Records the other members that the process lists from its start, which no report announces.
   mutating func acquaint(with others: [Address]) { heard.formUnion(others) }
 
   /// Checks every datagram and accepted write of a process until it may be authoritative.
   mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     guard !mayBeAuthoritative else { return }
-    note(step)
+    collectEvidence(from: step)
     mayBeAuthoritative =
       mayBeAuthoritative
       || until <= step.time
@@ -60,7 +60,7 @@ struct ReadinessRule {
     }
   }
 
-  private mutating func note(_ step: Step) {
+  private mutating func collectEvidence(from step: Step) {
     for case .report(.memberChanged(_, let address, _, .alive, _)) in step.effects { heard.insert(address) }
     switch step.event {
     case .received(let bytes, let source):

@@ -25,8 +25,8 @@ struct ReplayRecorders {
   mutating func begin(_ host: Int, with node: Node, at time: Instant) { past[host].begin(node, at: time) }
 
   /// Records an event that the host's node is about to handle.
-  mutating func note(_ event: Event, on host: Int, at now: Now, moreFollow: Bool) {
-    past[host].note(event, at: now, moreFollow: moreFollow)
+  mutating func append(_ event: Event, on host: Int, at now: Now, moreFollow: Bool) {
+    past[host].append(event, at: now, moreFollow: moreFollow)
   }
 
   /// Whether replaying a host's last minute ends in this same node.

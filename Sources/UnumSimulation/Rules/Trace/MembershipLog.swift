@@ -24,7 +24,7 @@ package struct MembershipLog: Sendable {
   package private(set) var trueDeaths = 0
 
   /// Records one change. It takes no cluster to find `wasRunning`, because that would copy this log each time.
-  mutating func note(_ change: Change) {
+  mutating func append(_ change: Change) {
     if keepsChanges { changes.append(change) }
     switch (change.to, change.wasRunning) {
     case (.suspect, true): falseAlarms.suspicions += 1

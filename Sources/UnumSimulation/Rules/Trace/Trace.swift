@@ -28,12 +28,12 @@ package struct Trace: Sendable {
   init(tracing: Options?) { self.tracing = tracing }
 
   /// Records an action. A skipped one, which is not `isDone`, gets no line.
-  mutating func note(_ action: Action, at time: Instant, isDone: Bool) {
+  mutating func append(_ action: Action, at time: Instant, isDone: Bool) {
     add(0xA, time)
     if isDone, tracing != nil { lines.append("\(time.inWords) -- \(action.inWords)") }
   }
 
-  mutating func note(_ step: Step, seeds: [String]) {
+  mutating func append(_ step: Step, seeds: [String]) {
     steps += 1
     add(UInt64(step.host), step.time)
     if case .received(let bytes, _) = step.event { add(bytes) }

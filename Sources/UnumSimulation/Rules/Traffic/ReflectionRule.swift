@@ -10,10 +10,10 @@ struct ReflectionRule {
   private var sent: [Address: Int] = [:]
   private var all = 0
 
-  /// Notes that the process began with these members in its list.
+  /// Records that the process began with these members in its list.
   mutating func acquaint(with members: [Address]) { answered.formUnion(members) }
 
-  /// Notes that this address has answered, as a datagram's source or sender, so bytes sent there no longer count.
+  /// Records that this address has answered, as a datagram's source or sender, so bytes sent there no longer count.
   private mutating func answers(_ address: Address) {
     if answered.insert(address).inserted { all -= sent.removeValue(forKey: address) ?? 0 }
   }

@@ -10,7 +10,7 @@ struct AnswerRules {
 
   /// Checks a step's answers. `held` is the stamp that was published before the step.
   mutating func check(_ step: Step, held: Stamp, _ history: inout WriteHistory, _ findings: inout ViolationCollector) {
-    note(step.event, held: held, &history)
+    trackRequest(in: step.event, held: held, &history)
     var held = held
     for effect in step.effects {
       // A node may give up its stamp and take a write in one step.
@@ -48,7 +48,7 @@ struct AnswerRules {
     }
   }
 
-  private mutating func note(_ event: Event, held: Stamp, _ history: inout WriteHistory) {
+  private mutating func trackRequest(in event: Event, held: Stamp, _ history: inout WriteHistory) {
     switch event {
     case .writeRequested(let change, let request, _):
       outstanding.append((request, change))

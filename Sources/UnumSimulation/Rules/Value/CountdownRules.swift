@@ -28,8 +28,8 @@ struct CountdownRules {
     count = stamp.timer.map { (stamp, end(after: left ?? $0.duration, from: time)) }
   }
 
-  /// Notes whether the host runs, and is not busy.
-  mutating func note(isHealthy: Bool, at time: Instant) {
+  /// Records whether the host runs, and is not busy.
+  mutating func updatePunctuality(isHealthy: Bool, at time: Instant) {
     punctualFrom = isHealthy ? min(punctualFrom, time + CountdownRules.longestLateness) : .distantFuture
   }
 

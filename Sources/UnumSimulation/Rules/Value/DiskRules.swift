@@ -9,7 +9,7 @@ struct DiskRules: Sendable {
   /// The greatest write that was answered.
   private var answered = Stamp.initial
 
-  mutating func note(synced stamp: Stamp) { synced = stamp }
+  mutating func markSynced(_ stamp: Stamp) { synced = stamp }
 
   /// Checks that a new process starts with no less than the greatest answered write.
   func checkStart(_ stamp: Stamp, _ findings: inout ViolationCollector) {

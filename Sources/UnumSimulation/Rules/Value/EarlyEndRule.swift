@@ -15,9 +15,9 @@ struct EarlyEndRule {
   /// The drift of the fastest clock so far, in parts per million.
   private var drift: Int64 = 0
 
-  mutating func note(_ clock: HostClock) { drift = max(drift, clock.drift) }
+  mutating func allowDrift(of clock: HostClock) { drift = max(drift, clock.drift) }
 
-  /// Notes that a process holds this stamp, or that the voters have committed it.
+  /// Records that a process holds this stamp, or that the voters have committed it.
   mutating func began(_ stamp: Stamp, at time: Instant) {
     guard let end = stamp.end, let timer = stamp.timer, starts[end]?[stamp] == nil else { return }
     starts[end, default: [:]][stamp] = Start(time: time, duration: timer.duration)
@@ -27,7 +27,7 @@ struct EarlyEndRule {
   mutating func check(_ step: Step, _ history: inout WriteHistory, _ findings: inout ViolationCollector) {
     for case .publish(let stamp) in step.effects {
       began(stamp, at: step.time)
-      history.noteEnd(of: stamp)
+      history.linkEnd(of: stamp)
       guard starts[stamp] != nil, !history.wasWritten(stamp) else { continue }
       check(stamp, at: step.time, &findings)
       history.mayHold(stamp)

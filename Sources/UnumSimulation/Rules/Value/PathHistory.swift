@@ -16,7 +16,7 @@ struct PathHistory {
   }
 
   /// Updates the paths after an action. `isQuiet` says that only cuts lose datagrams, and there is no flood.
-  mutating func note(_ now: HostsSnapshot, _ network: Network, isQuiet: Bool, namesAreTrue: Bool) {
+  mutating func updatePaths(_ now: HostsSnapshot, _ network: Network, isQuiet: Bool, namesAreTrue: Bool) {
     let count = now.hosts.count
     guard count <= PathHistory.mostHosts else { return }
     while since.count < count { since.append([]) }

@@ -29,7 +29,7 @@ struct ProcessHistory {
   /// The stamp that the process held at that time; nil if it was not running yet.
   func held(at time: Instant) -> Held? { history.last { $0.since <= time } }
 
-  mutating func note(_ step: Step, own address: Address, tombstoneLifetime: Duration) {
+  mutating func append(_ step: Step, own address: Address, tombstoneLifetime: Duration) {
     latest = step.latest
     if case .moved = step.event { listed = [:] }
     for effect in step.effects {

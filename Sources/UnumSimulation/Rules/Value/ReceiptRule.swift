@@ -31,11 +31,11 @@ struct ReceiptRule: Sendable {
     processes.append(Process(host: host, held: [stamp], stored: stored))
   }
 
-  mutating func note(synced stamp: Stamp, on host: Int) {
+  mutating func markSynced(_ stamp: Stamp, on host: Int) {
     if let process = current[host] { processes[process].stored = max(processes[process].stored ?? stamp, stamp) }
   }
 
-  mutating func note(accepted stamp: Stamp, on host: Int) { accepted[host] = max(accepted[host] ?? stamp, stamp) }
+  mutating func markAccepted(_ stamp: Stamp, on host: Int) { accepted[host] = max(accepted[host] ?? stamp, stamp) }
 
   /// Checks a step's receipts. `hosts` is the true size of the cluster.
   mutating func check(_ step: Step, _ history: WriteHistory, hosts: Int, _ findings: inout ViolationCollector) {

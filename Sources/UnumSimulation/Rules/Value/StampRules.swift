@@ -36,7 +36,7 @@ struct StampRules {
     _ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout ViolationCollector
   ) {
     checkForced(step, released: released, history, &findings)
-    noteBase(step)
+    rememberBase(of: step)
     if case .writeRequested(let change, let request, _) = step.event { changes[request] = change }
     var before = published
     for effect in step.effects {
@@ -111,8 +111,8 @@ struct StampRules {
     findings.broken(.forcedWritesWin, "\(step.latest) was forced, and is not above \(rival)")
   }
 
-  /// Notes the base of a write that nobody sees yet. Several writes of one step are made on top of each other.
-  private mutating func noteBase(_ step: Step) {
+  /// Records the base of a write that nobody sees yet. Several writes of one step are made on top of each other.
+  private mutating func rememberBase(of step: Step) {
     defer { latest = step.latest }
     guard step.latest != step.stamp, step.latest != latest else { return }
     let base = max(latest, step.stamp)

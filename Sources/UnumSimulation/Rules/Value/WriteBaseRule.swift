@@ -21,8 +21,8 @@ struct WriteBaseRule {
   mutating func started(_ host: Int, at time: Instant) { reaches[host] = ProcessHistory(at: time) }
 
   /// Updates the paths after an action.
-  mutating func note(_ now: HostsSnapshot, _ network: Network, isQuiet: Bool, namesAreTrue: Bool) {
-    paths.note(now, network, isQuiet: isQuiet, namesAreTrue: namesAreTrue)
+  mutating func updatePaths(_ now: HostsSnapshot, _ network: Network, isQuiet: Bool, namesAreTrue: Bool) {
+    paths.updatePaths(now, network, isQuiet: isQuiet, namesAreTrue: namesAreTrue)
   }
 
   /// If the process accepted a client's write, checks that the write went on top of what others certainly held.
@@ -30,7 +30,7 @@ struct WriteBaseRule {
     if now.hosts.count <= PathHistory.mostHosts, now.isHealthy(step.host), let base = base(of: step) {
       checkWrite(step, on: base, now, &findings)
     }
-    reaches[step.host].note(
+    reaches[step.host].append(
       step, own: node.identity.address, tombstoneLifetime: now.hosts[step.host].settings.tombstoneLifetime)
   }
 

@@ -20,23 +20,23 @@ struct WriteHistory {
   /// Stamps that some node has forced.
   private var forced: Set<Stamp> = []
 
-  /// Notes that a node accepted this write while it held that stamp.
+  /// Records that a node accepted this write while it held that stamp.
   mutating func wrote(_ stamp: Stamp, onTopOf held: Stamp, isForced: Bool = false) {
     if isForced { forced.insert(stamp) }
     link(stamp, to: held.end ?? held)
     // A forced write that repeats a timed one may skip its end. Another node's write that equals the end is then lost.
     if isForced, forced.contains(held), stamp.repeats(held) { link(stamp, to: held) }
-    noteEnd(of: held)
+    linkEnd(of: held)
   }
 
   /// Links a timed stamp to its end.
-  mutating func noteEnd(of stamp: Stamp) { if let end = stamp.end { link(end, to: stamp) } }
+  mutating func linkEnd(of stamp: Stamp) { if let end = stamp.end { link(end, to: stamp) } }
 
   private mutating func link(_ stamp: Stamp, to parent: Stamp) {
     if parents[stamp]?.contains(parent) != true { parents[stamp, default: []].append(parent) }
   }
 
-  /// Notes that nodes may hold this stamp, as when a client has asked for it.
+  /// Records that nodes may hold this stamp, as when a client has asked for it.
   mutating func mayHold(_ stamp: Stamp) { written.insert(stamp) }
 
   func wasWritten(_ stamp: Stamp) -> Bool { written.contains(stamp) }
@@ -44,10 +44,10 @@ struct WriteHistory {
   /// The greatest stamp so far whose generation is below this one.
   func greatest(below generation: UInt64) -> Stamp? { written.filter { $0.generation < generation }.max() }
 
-  /// Notes a forced write on its way to a disk. The next process may hold it, although nobody was answered.
+  /// Records a forced write on its way to a disk. The next process may hold it, although nobody was answered.
   mutating func storesForced(_ stamp: Stamp) { forced.insert(stamp) }
 
-  /// Notes a stamp that a notify brought. If no node wrote it, it comes from outside.
+  /// Records a stamp that a notify brought. If no node wrote it, it comes from outside.
   mutating func brought(_ stamp: Stamp) {
     written.insert(stamp)
     if parents[stamp] == nil { brought.insert(stamp) }

@@ -134,7 +134,7 @@ private struct LinearizabilitySweep {
     }
   }
 
-  /// Notes a stamp, and those before it back to the last set.
+  /// Records a stamp, and those before it back to the last set.
   private mutating func learn(_ seen: Stamp) throws(HistoryError) {
     guard seen.generation >= initial.generation, seen.value > 0 else {
       throw HistoryError(words: "nobody wrote \(seen)")

@@ -58,8 +58,8 @@ struct CommitLedger {
     return state.round == 1 ? count == state.seats.count : 2 * count > state.seats.count
   }
 
-  /// Notes and checks a synced record. Returns whether that commits its stamp for the first time.
-  mutating func note(synced record: VoterRecord, _ findings: inout ViolationCollector) -> Bool {
+  /// Records and checks a synced record. Returns whether that commits its stamp for the first time.
+  mutating func markSynced(_ record: VoterRecord, _ findings: inout ViolationCollector) -> Bool {
     if let old = records.updateValue(record, forKey: record.identity),
       record.promised < old.promised || (record.accepted, record.state.round) < (old.accepted, old.state.round)
     {
@@ -81,7 +81,7 @@ struct CommitLedger {
     return proposal.isCommitted && stamps.insert(proposal.state.stamp).inserted
   }
 
-  /// Notes and checks a commit. A slow disk may complete a quorum long after a later ballot has built on that state.
+  /// Records and checks a commit. A slow disk may complete a quorum long after a later ballot has built on that state.
   private mutating func commit(_ state: ConsensusState, in ballot: Ballot, _ findings: inout ViolationCollector) {
     let old = last ?? state
     let oldBallot = lastBallot ?? ballot

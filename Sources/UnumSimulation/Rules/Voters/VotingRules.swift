@@ -41,7 +41,7 @@ struct VotingRules {
     waiting = Array(repeating: [], count: hosts)
   }
 
-  /// Notes a new process, and checks its stamp. The clients of the previous one never get an answer.
+  /// Records a new process, and checks its stamp. The clients of the previous one never get an answer.
   mutating func started(_ host: Int, with stamp: Stamp, at time: Instant, _ findings: inout ViolationCollector) {
     waiting[host] = []
     processes[host] = tick()
@@ -50,9 +50,9 @@ struct VotingRules {
     if !ledger.isCommitted(stamp) { findings.broken(.onlyCommittedIsShown, "starts with \(stamp)") }
   }
 
-  /// Notes a synced record. Returns whether that commits its stamp for the first time.
-  mutating func note(synced record: VoterRecord, _ findings: inout ViolationCollector) -> Bool {
-    guard ledger.note(synced: record, &findings) else { return false }
+  /// Records a synced record. Returns whether that commits its stamp for the first time.
+  mutating func markSynced(_ record: VoterRecord, _ findings: inout ViolationCollector) -> Bool {
+    guard ledger.markSynced(record, &findings) else { return false }
     let end = tick()
     history.entries.append(.init(ConsensusOperation(.read), start: -end, end: end, outcome: .done(record.state.stamp)))
     return true

@@ -28,7 +28,7 @@ import Testing
     var distance = Distance()
     let values = [9, 3, 7, 7, 8, 8, 8, 8, 9].enumerated().map { second, milliseconds in
       let now = Instant(microseconds: 0) + .seconds(10 + second)
-      distance.note(sentAt: now - .milliseconds(milliseconds), answeredAt: now)
+      distance.addRoundTrip(sentAt: now - .milliseconds(milliseconds), answeredAt: now)
       return distance.value
     }
     #expect(values == [9, 3, 3, 3, 3, 3, 3, 3, 8].map { .milliseconds($0) })
@@ -37,7 +37,7 @@ import Testing
   @Test(arguments: [Int64.min, 6_000_000, 10_000_001, .max])
   func `a time that we cannot have sent lately is no round trip`(sentAt: Int64) {
     var distance = Distance()
-    distance.note(sentAt: Instant(microseconds: sentAt), answeredAt: Instant(microseconds: 10_000_000))
+    distance.addRoundTrip(sentAt: Instant(microseconds: sentAt), answeredAt: Instant(microseconds: 10_000_000))
     #expect(distance.value == nil)
   }
 

@@ -22,9 +22,9 @@ import Testing
 
   @Test func `an accusation is refuted at once, even at the start, and the next one a period later`() {
     var refutation = Refutation(at: at(0))
-    refutation.note(Self.record(5), own: 5)
+    refutation.enqueue(Self.record(5), own: 5)
     #expect(refutation.take(at: at(0), Self.settings) == Self.record(5))
-    refutation.note(Self.record(6), own: 6)
+    refutation.enqueue(Self.record(6), own: 6)
     #expect(refutation.deadline == at(400))
     #expect(refutation.take(at: at(399), Self.settings) == nil)
     #expect(refutation.take(at: at(400), Self.settings) == Self.record(6))
@@ -34,7 +34,7 @@ import Testing
     var refutation = Refutation(at: at(0))
     var times: [Int64] = []
     for millisecond in stride(from: Int64(0), to: 4_000, by: 10) {
-      refutation.note(Self.record(5), own: 5)
+      refutation.enqueue(Self.record(5), own: 5)
       if refutation.take(at: at(millisecond), Self.settings) != nil { times.append(millisecond) }
     }
     #expect(times == Array(stride(from: 0, to: 4_000, by: 400)))
@@ -44,7 +44,7 @@ import Testing
   private func answers(toClaimsEvery interval: Int64, until end: Int64) -> [Int64] {
     var refutation = Refutation(at: at(0))
     return stride(from: Int64(0), to: end, by: Int.Stride(interval)).filter { millisecond in
-      refutation.note(Self.record(UInt64(10 + millisecond)), own: 5)
+      refutation.enqueue(Self.record(UInt64(10 + millisecond)), own: 5)
       return refutation.take(at: at(millisecond), Self.settings) != nil
     }
   }
@@ -65,30 +65,30 @@ import Testing
     var refutation = Refutation(at: at(0))
     var time: Int64 = 0
     for _ in 0..<6 {
-      refutation.note(Self.record(UInt64(10 + time)), own: 5)
+      refutation.enqueue(Self.record(UInt64(10 + time)), own: 5)
       while refutation.take(at: at(time), Self.settings) == nil { time += 10 }
     }
     time += 12_800 + 60_001
-    refutation.note(Self.record(9), own: 5)
+    refutation.enqueue(Self.record(9), own: 5)
     #expect(refutation.take(at: at(time), Self.settings) != nil)
-    refutation.note(Self.record(11), own: 5)
+    refutation.enqueue(Self.record(11), own: 5)
     #expect(refutation.deadline == at(time + 400))
   }
 
   @Test func `a fight delays no answer to an accusation`() {
     var refutation = Refutation(at: at(0))
     for time in [0, 400, 1_200] as [Int64] {
-      refutation.note(Self.record(9), own: 5)
+      refutation.enqueue(Self.record(9), own: 5)
       #expect(refutation.take(at: at(time), Self.settings) != nil)
     }
-    refutation.note(Self.record(9), own: 5)
-    refutation.note(Self.record(5), own: 5)
+    refutation.enqueue(Self.record(9), own: 5)
+    refutation.enqueue(Self.record(5), own: 5)
     #expect(refutation.take(at: at(1_300), Self.settings) == Self.record(5))
   }
 
   @Test func `the highest of several records is the one that is outbid`() {
     var refutation = Refutation(at: at(0))
-    for incarnation in [5, 9, 7] as [UInt64] { refutation.note(Self.record(incarnation), own: 5) }
+    for incarnation in [5, 9, 7] as [UInt64] { refutation.enqueue(Self.record(incarnation), own: 5) }
     #expect(refutation.deadline == at(0))
     #expect(refutation.take(at: at(1), Self.settings) == Self.record(9))
     // It also outbids the accusation.
@@ -97,10 +97,10 @@ import Testing
 
   @Test func `a record with the highest possible incarnation does not hide a refutable accusation`() {
     var refutation = Refutation(at: at(0))
-    refutation.note(Self.record(Wire.maximumIncarnation), own: 5)
+    refutation.enqueue(Self.record(Wire.maximumIncarnation), own: 5)
     #expect(refutation.deadline == .distantFuture)
-    refutation.note(Self.record(5), own: 5)
-    refutation.note(Self.record(Wire.maximumIncarnation), own: 5)
+    refutation.enqueue(Self.record(5), own: 5)
+    refutation.enqueue(Self.record(Wire.maximumIncarnation), own: 5)
     #expect(refutation.take(at: at(1), Self.settings) == Self.record(5))
   }
 
@@ -152,8 +152,8 @@ import Testing
   @Test func `a node refutes the worst of the claims against it`() {
     let settings = Settings()
     var refutation = Refutation(at: start)
-    refutation.note(Peer(0).record(.dead), own: Peer(0).incarnation)
-    refutation.note(Peer(0).record(.suspect), own: Peer(0).incarnation)
+    refutation.enqueue(Peer(0).record(.dead), own: Peer(0).incarnation)
+    refutation.enqueue(Peer(0).record(.suspect), own: Peer(0).incarnation)
     let refuted = refutation.take(at: refutation.deadline, settings)
     #expect(refuted?.state == .dead)
     #expect(refutation.deadline == .distantFuture)
