@@ -88,18 +88,18 @@ let package = Package(
       name: "UnumSimulation", dependencies: ["UnumCore"], exclude: ["README.md"], swiftSettings: strict + optimised),
     // Helpers that the libraries and the program share. They are no products, and know nothing of nodes.
     .target(name: "UnumText", swiftSettings: strict),
-    .target(name: "UnumFiles", dependencies: [system], swiftSettings: strict),
+    .target(name: "UnumSystem", dependencies: [system], swiftSettings: strict),
     .target(
       name: "Unum",
       dependencies: [
-        "UnumCore", "UnumFiles", "UnumText", "UnumTypes", crypto, lifecycle, locks, logging, metrics, nio, nioHTTP,
+        "UnumCore", "UnumSystem", "UnumText", "UnumTypes", crypto, lifecycle, locks, logging, metrics, nio, nioHTTP,
         nioPosix, system,
       ],
       swiftSettings: strict),
     .target(
       name: "UnumHTTP",
       dependencies: [
-        "Unum", "UnumCore", "UnumFiles", "UnumText", crypto, httpTypes, lifecycle, locks, logging, nio, nioHTTP,
+        "Unum", "UnumCore", "UnumSystem", "UnumText", crypto, httpTypes, lifecycle, locks, logging, nio, nioHTTP,
         nioPosix, nioSSL,
       ],
       exclude: ["Reports/Page/page.png"],
@@ -111,18 +111,18 @@ let package = Package(
       swiftSettings: strict),
     .target(
       name: "UnumHummingbird",
-      dependencies: ["Unum", "UnumFiles", "UnumHTTP", httpTypes, hummingbird, lifecycle, locks, nio, nioHTTP],
+      dependencies: ["Unum", "UnumHTTP", "UnumSystem", httpTypes, hummingbird, lifecycle, locks, nio, nioHTTP],
       swiftSettings: strict),
     .target(
       name: "UnumClient",
       dependencies: [
-        "UnumFiles", "UnumTypes", httpClient, lifecycle, locks, logging, nio, nioHTTP, nioPosix, nioSSL, system,
+        "UnumSystem", "UnumTypes", httpClient, lifecycle, locks, logging, nio, nioHTTP, nioPosix, nioSSL, system,
       ],
       swiftSettings: strict),
     .executableTarget(
       name: "UnumCLI",
       dependencies: [
-        "Unum", "UnumClient", "UnumFiles", "UnumHTTP", "UnumText", arguments, lifecycle, locks,
+        "Unum", "UnumClient", "UnumHTTP", "UnumSystem", "UnumText", arguments, lifecycle, locks,
         logging, nio, nioPosix, signals, system,
       ],
       resources: [.embedInCode("Process/watchdog.sh")], swiftSettings: strict),
@@ -146,7 +146,7 @@ let package = Package(
     .testTarget(
       name: "UnumTests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumCore", "UnumFiles", "UnumText", lifecycle, locks, logging, metrics, nio, nioHTTP,
+        "TestHelpers", "Unum", "UnumCore", "UnumSystem", "UnumText", lifecycle, locks, logging, metrics, nio, nioHTTP,
         nioPosix, system,
       ],
       swiftSettings: strict),
@@ -196,7 +196,7 @@ if Context.environment["UNUM_FUZZ"] != nil {
     .target(
       name: "UnumCLI",
       dependencies: [
-        "Unum", "UnumFiles", "UnumHTTP", "UnumText", arguments, lifecycle, locks, logging, nio, nioPosix, signals,
+        "Unum", "UnumHTTP", "UnumSystem", "UnumText", arguments, lifecycle, locks, logging, nio, nioPosix, signals,
         system,
       ],
       exclude: ["Program", "Commands", "Connection"], resources: [.embedInCode("Process/watchdog.sh")],

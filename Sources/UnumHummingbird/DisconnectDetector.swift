@@ -8,8 +8,8 @@ import Hummingbird
 import NIOConcurrencyHelpers
 import ServiceLifecycle
 import Unum
-import UnumFiles
 import UnumHTTP
+import UnumSystem
 
 struct DisconnectDetector: Sendable {
   /// The wait before detection starts: longer than most waits for copies, but too short for stale slots to pile up.

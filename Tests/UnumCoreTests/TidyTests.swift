@@ -148,7 +148,7 @@ import Testing
   @Test func `only the files that talk to the operating system import its C library`() {
     let libraries: [Substring] = ["Glibc", "Darwin", "CMalloc"]
     let places = [
-      "Sources/Unum/Primitives/System/", "Sources/UnumFiles/", "Sources/UnumCLI/Process/",
+      "Sources/Unum/Primitives/System/", "Sources/UnumSystem/", "Sources/UnumCLI/Process/",
       "Sources/UnumCLI/Primitives/", "/SessionFile.swift",
       "UnumSimulationCLI/Output/Output.swift",
     ]

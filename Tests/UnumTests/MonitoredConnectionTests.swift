@@ -5,7 +5,7 @@ import NIOPosix
 import TestHelpers
 import Testing
 import UnumCore
-import UnumFiles
+import UnumSystem
 
 @testable import Unum
 

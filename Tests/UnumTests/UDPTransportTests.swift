@@ -4,7 +4,7 @@ import SystemPackage
 import TestHelpers
 import Testing
 import UnumCore
-import UnumFiles
+import UnumSystem
 
 @testable import Unum
 

@@ -9,7 +9,7 @@ import NIOCore
 import NIOPosix
 import SystemPackage
 import UnumCore
-import UnumFiles
+import UnumSystem
 
 extension Agent {
   /// The workers for effects that take time.

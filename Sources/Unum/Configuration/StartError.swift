@@ -1,7 +1,7 @@
 import NIOCore
 import SystemPackage
 package import UnumCore
-import UnumFiles
+import UnumSystem
 import UnumText
 
 /// Why a node or its server does not start: what failed, and what to change.

@@ -16,7 +16,7 @@ import NIOConcurrencyHelpers
 import NIOPosix
 import SystemPackage
 import UnumCore
-import UnumFiles
+import UnumSystem
 
 import protocol NIOCore.EventLoop
 import struct NIOCore.TimeAmount

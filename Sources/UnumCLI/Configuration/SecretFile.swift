@@ -2,8 +2,8 @@
 
 import SystemPackage
 import Unum
-import UnumFiles
 import UnumHTTP
+import UnumSystem
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials

@@ -6,7 +6,7 @@
 import SystemPackage
 import Unum
 import UnumClient
-import UnumFiles
+import UnumSystem
 import UnumText
 
 #if canImport(FoundationEssentials)

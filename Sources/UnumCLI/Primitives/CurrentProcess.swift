@@ -1,7 +1,7 @@
 // The arguments, environment, descriptors, signals and limits of this process.
 
 import SystemPackage
-import UnumFiles
+import UnumSystem
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials

@@ -2,7 +2,7 @@
 
 import SystemPackage
 import Unum
-import UnumFiles
+import UnumSystem
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials

@@ -11,7 +11,7 @@ import Logging
 import NIOConcurrencyHelpers
 import SystemPackage
 import Unum
-import UnumFiles
+import UnumSystem
 
 #if canImport(Glibc)
   import Glibc

@@ -6,7 +6,7 @@
 import Dispatch
 import NIOConcurrencyHelpers
 import NIOCore
-import UnumFiles
+import UnumSystem
 
 final class EndpointResolver: Sendable {
   private struct Entry {

@@ -4,7 +4,7 @@
 // were replaced in between. So a client that does not read costs no more than one that does.
 
 import Unum
-import UnumFiles
+import UnumSystem
 
 struct EventStream: Sendable {
   static let mediaType = "text/event-stream"

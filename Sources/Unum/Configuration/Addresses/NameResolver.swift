@@ -6,7 +6,7 @@
 import NIOConcurrencyHelpers
 package import NIOCore
 package import NIOPosix
-import UnumFiles
+import UnumSystem
 
 package final class NameResolver: Sendable {
   /// Receives each answer on the loop: the seed's number, and its addresses or why there are none.

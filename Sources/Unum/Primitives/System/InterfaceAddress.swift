@@ -1,7 +1,7 @@
 // Lists this machine's addresses. NIO's list of devices does not tell about carriers or temporary addresses.
 
 package import SystemPackage
-import UnumFiles
+import UnumSystem
 
 #if canImport(Glibc)
   import Glibc

@@ -1,7 +1,7 @@
 package import NIOCore
 import SystemPackage
 import UnumCore
-import UnumFiles
+import UnumSystem
 
 #if canImport(Glibc)
   import Glibc

@@ -7,7 +7,7 @@
 import NIOConcurrencyHelpers
 import ServiceLifecycle
 import UnumCore
-import UnumFiles
+import UnumSystem
 
 /// The kinds of change that somebody can wait for.
 package struct ChangeKinds: OptionSet, Sendable {

@@ -5,7 +5,7 @@
 import ArgumentParser
 import SystemPackage
 import Unum
-import UnumFiles
+import UnumSystem
 import UnumText
 
 struct KeygenCommand: ParsableCommand {
