@@ -135,6 +135,7 @@ let package = Package(
       path: "Tests/Benchmarks/Operations", swiftSettings: strict),
     // It has no tests, but as a test target it stays out of other builds.
     .testTarget(name: "TestHelpers", dependencies: [locks, logging], swiftSettings: strict),
+    .testTarget(name: "SourceTests", swiftSettings: strict),
     .testTarget(name: "UnumCoreTests", dependencies: ["UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
     .testTarget(
       name: "UnumSimulationTests", dependencies: ["TestHelpers", "Unum", "UnumCore", "UnumSimulation"],
@@ -182,7 +183,7 @@ let package = Package(
 // each sanitizer's build.
 if Context.environment["UNUM_SANITIZE"] != nil {
   package.products.removeAll { $0.name == "unum-sim" }
-  let unwatched = ["UnumSimulation", "UnumCoreTests", "operations"]
+  let unwatched = ["UnumSimulation", "UnumCoreTests", "SourceTests", "operations"]
   package.targets.removeAll { unwatched.contains(where: $0.name.hasPrefix) }
 }
 

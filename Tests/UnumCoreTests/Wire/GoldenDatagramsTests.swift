@@ -105,7 +105,7 @@ import Testing
 
   static let all = messages + variants + voting
   private static let cluster = Hash.of("unum")
-  private static let folder = TidyTests.root + "/Tests/Golden"
+  private static let folder = repositoryRoot + "/Tests/Golden"
   /// The release whose bytes this version writes. To write others, add a folder, and name it here.
   private static let latest = "0.1.0"
 

@@ -14,7 +14,7 @@ import Testing
     let process = Process()
     let pipe = Pipe()
     process.executableURL = URL(filePath: try #require(Self.python))
-    process.arguments = ["-B", TidyTests.root + "/Tests/Models/record.py"]
+    process.arguments = ["-B", repositoryRoot + "/Tests/Models/record.py"]
     process.standardOutput = pipe
     try process.run()
     let output = try pipe.fileHandleForReading.readToEnd()

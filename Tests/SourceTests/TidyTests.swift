@@ -1,4 +1,4 @@
-// Rules that grep can check. A rule that nobody checks is a wish.
+// Rules for the sources of all targets that their text is enough to check.
 
 import Testing
 
