@@ -49,7 +49,7 @@ extension Effect {
     case .storeVotes(let record, _, _): "stores \(record.inWords)"
     case .store(let stamp, _, _): "stores \(stamp.inWords)"
     case .resolve(let seed): "looks up seed \(seed)"
-    case .readiness(let state): "is \(state)"
+    case .readiness(let state): "is \(state.asPredicate)"
     case .report: ""
     case .left(let confirmed): "has left, confirmed by \(confirmed)"
     }
@@ -63,14 +63,29 @@ extension Answer {
     case .conditionFailed(let stamp): "the condition fails at \(stamp.inWords)"
     case .overflow(let stamp): "the sum overflows at \(stamp.inWords)"
     case .timerRunning(let stamp): "a timer runs at \(stamp.inWords)"
-    case .notApplied(let problem): "not applied (\(problem))"
-    case .unknown(let problem): "unknown (\(problem))"
+    case .notApplied(let problem): "not applied (\(problem.code.rawValue))"
+    case .unknown(let problem): "unknown (\(problem.code.rawValue))"
     case .copied(let receipt): "\(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.inWords)"
     case .aboveCeiling(let most): "above generation \(most)"
     case .overloaded: "too many are waiting"
-    case .notReady(let state): "this node is \(state)"
+    case .notReady(let state): "this node is \(state.asPredicate)"
     case .notStored(let reason): "the disk failed (\(reason))"
     case .notAgreed: "the voters have not agreed on that"
+    }
+  }
+}
+
+extension DetailedReadiness {
+  /// The words after "the node is".
+  fileprivate var asPredicate: String {
+    switch self {
+    case .starting, .ready, .leaving: Readiness(self).rawValue
+    case .unreachable(.unreachable, let member): "unreachable for \(member)"
+    case .unreachable(.taken, let member): "at an address where \(member) finds another process"
+    case .heldBack(let peer): "unable to learn the value from \(peer.node)"
+    case .withoutMajority(let met, let needed): "without a majority, having met \(met) of \(needed)"
+    case .withoutSeat: "a voter without its seat"
+    case .notStoring(let reason): "without a working disk (\(reason))"
     }
   }
 }

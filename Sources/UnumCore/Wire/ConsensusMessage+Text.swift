@@ -43,11 +43,12 @@ extension ConsensusMessage {
     case .pollAnswer(let answer):
       "has synced round \(answer.round) of ballot \(answer.accepted.counter) (\(answer.disk))"
     case .forwardingToken(let token, _, _):
-      token.problem.map { "gives no forwarding token (\($0))" } ?? "gives a forwarding token"
+      token.problem.map { "gives no forwarding token (\($0.code.rawValue))" } ?? "gives a forwarding token"
     case .forward(let forward): "forwards its batch \(forward.id.number), of \(forward.operations.count)"
     case .verdict(let id, .applied(let before), _): "batch \(id.number) was applied to \(before.inWords)"
-    case .verdict(let id, .notApplied(let problem), _): "batch \(id.number) was not applied (\(problem))"
-    case .verdict(let id, .unknown(let problem), _): "the outcome of batch \(id.number) is unknown (\(problem))"
+    case .verdict(let id, .notApplied(let problem), _): "batch \(id.number) was not applied (\(problem.code.rawValue))"
+    case .verdict(let id, .unknown(let problem), _):
+      "the outcome of batch \(id.number) is unknown (\(problem.code.rawValue))"
     }
   }
 }
