@@ -23,7 +23,7 @@ extension ClusterClient {
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func status() async throws(StoreError) -> ClusterStatus {
     try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
-      // An only node has not been probed, and if it hangs, that must not cost the whole wait.
+      // The selector does not probe a single node. Do it here, so that a hung node fails before the long timeout.
       if resolver.nodes.count == 1 { _ = try await probe(node) }
       var request = ClientRequest("status")
       request.limit = ClientRequest.largestStatus

@@ -217,7 +217,7 @@ package struct Node: Equatable, Sendable {
     replica.releaseWrites(
       readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context, into: &outbox)
     passOnNews()
-    // A forced write that was released has ended the wait.
+    // Releasing a forced write ends the wait for a majority, so update the readiness again.
     if case .withoutMajority = lifecycle.readiness, lifecycle.gate.isAuthoritative { catchUp() }
   }
 

@@ -79,7 +79,7 @@ enum PageText {
     "<li><b>\(escaped(alarm.headline))</b><p>\(escaped(alarm.remedy)).</p>"
   }
 
-  /// Members in trouble come first. Nobody was asked for this page, so an unheard member is not in trouble.
+  /// Members in trouble come first. The page polls no members, so an unheard one does not count as such.
   private static func rank(_ member: Member) -> Int {
     member.status == .suspect || member.status == .dead || member.convergence == .behind ? 0 : 1
   }

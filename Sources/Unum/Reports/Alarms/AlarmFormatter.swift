@@ -76,7 +76,7 @@ struct AlarmFormatter {
     guard obstacle != .beforeRelease else {
       return Alarm(.cannotForce, "a write cannot be forced until this node's clock is set", remedy: "Set the clock")
     }
-    // In whole seconds, or each write would change the alarm.
+    // Round down to seconds. Otherwise each write would change the text of the alarm.
     let until = Timestamp.text(microseconds: health.latest.lastGeneration / 1000 * 1_000_000)
     return Alarm(
       .cannotForce, "a write cannot be forced until \(until), because the generation is ahead of this node's clock")

@@ -32,7 +32,7 @@ struct AlarmList {
     guard entry.raised != entry.logged, entry.raised == nil || entry.quietUntil <= now else { return nil }
     entry.logged = entry.raised
     guard let alarm = entry.raised else {
-      // A warning, or a log that shows only warnings would never show the end.
+      // Log the end as a warning too, so that it appears in a log that shows only warnings.
       return LogLine(.warning, "Alarm \(kind.rawValue) has ended").event("alarm_ended", ["alarm": kind.rawValue])
     }
     entry.quietUntil = now + AlarmList.logSpacing

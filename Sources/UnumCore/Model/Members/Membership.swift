@@ -184,7 +184,7 @@ extension Membership {
   func random(_ count: Int, using generator: inout Generator, where qualifies: (MemberEntry) -> Bool) -> [Address] {
     var chosen: [Address] = []
     let draws = count * Membership.drawsPerChoice
-    // With fewer members, the pass is quicker than the draws.
+    // Draw at random only from a long list. Scanning a short one is quicker.
     if activeCount > draws {
       for _ in 0..<draws where chosen.count < count {
         let index = gone.position(ofActive: generator.below(activeCount))
@@ -221,7 +221,7 @@ extension Membership {
   package init?(of records: [Record]) {
     let sorted = records.sorted { $0.address < $1.address }
     guard let first = sorted.first else { return nil }
-    // When they became active does not matter before they die.
+    // The records do not say when the members became active, so use the start of time.
     let start = Instant(microseconds: 0)
     self.init(ourselves: MemberEntry(record: first, since: start))
     for record in sorted.dropFirst() { _ = insert(MemberEntry(record: record, since: start)) }

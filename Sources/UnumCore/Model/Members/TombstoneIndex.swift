@@ -14,7 +14,7 @@ struct TombstoneIndex: Equatable, Sendable {
 
   /// The position of the active member with this number, counted from zero.
   func position(ofActive number: Int) -> Int {
-    // Of the members before tombstone `index`, `index` are tombstones, and all others are active.
+    // Tombstone n has n tombstones before it, and so `positions[n] - n` active members.
     number + BinarySearch.first(below: positions.count) { positions[$0] - $0 > number }
   }
 

@@ -218,7 +218,7 @@ struct AddressVerifier: Equatable, Sendable {
         unreached.append(list[index].address)
         left -= context.settings.helpers - 1
       } else if case .told = list[index].reason, context.isUnreached(list[index].address) {
-        // Others reach it. We may have failed by chance, so we go on, but less and less often after a while.
+        // Other members reach this address, so our pings may have been lost by chance. Keep pinging, with backoff.
         let pause = AddressVerifier.pause * min(max(list[index].tries - 6, 1), AddressVerifier.longestPause)
         list[index].next = now + max(pause, context.window)
         ping(index, into: &outbox)

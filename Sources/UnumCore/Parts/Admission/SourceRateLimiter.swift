@@ -37,7 +37,7 @@ struct SourceRateLimiter: Equatable, Sendable {
     known = FairShareLimiter(perSecond: rate, key: key.derived(for: 1), at: now)
     unknown = FairShareLimiter(perSecond: rate, key: key.derived(for: 2), at: now)
     challenges = FairShareLimiter(perSecond: settings.challengeRate, key: key.derived(for: 3), at: now)
-    // One machine has thousands of ports, and can prove them all.
+    // Limit proven sources too, because one machine can answer challenges on thousands of ports.
     proven = FairShareLimiter(perSecond: settings.newcomerRate, openRate: rate, key: key.derived(for: 4), at: now)
     hearsay = FairShareLimiter(
       perSecond: rate / SourceRateLimiter.hearsayRateDivisor, burst: rate * 9 / 5, key: key.derived(for: 5), at: now)

@@ -98,8 +98,8 @@ struct ConnectionMonitor: Equatable, Sendable {
         timeout: context.evidenceTimeout(for: context.members[index]), due: context.time))
   }
 
-  /// Records whether a member's port accepted our connection. An open port does not prove that the process runs: when the
-  /// kernel ends a process, it may close the connection a moment before the port.
+  /// Records whether a member's port accepted our connection. An open port does not prove that the process runs: when
+  /// the kernel ends a process, it may close the connection a moment before the port.
   mutating func portAnswered(_ address: Address, isOpen: Bool) {
     guard let index = inquiries.firstIndex(where: { $0.address == address }) else { return }
     inquiries[index].isRefused = !isOpen

@@ -47,7 +47,7 @@ extension FailureDetector {
   /// the other side meanwhile, we would suspect our own. The accused refute as soon as that side pings them.
   private static func hasOutdatedView(_ member: Address, _ context: Context) -> Bool {
     guard context.isLarge, let index = context.members.index(of: member) else { return false }
-    // A node pulls after the grace or a window, and pings within two more. One window is to spare.
+    // Allow the grace and one window for the member to pull, two windows for its pings, and one as a margin.
     let healing = context.settings.mismatchGrace + context.window * 4
     return context.members[index].wasDead(after: context.time - healing)
   }
@@ -60,7 +60,8 @@ extension FailureDetector {
     return held.state == .alive && claim.outranks(held)
   }
 
-  /// Records the cookie of a member that has answered us, and has the member verified again if it may be another process.
+  /// Records the cookie of a member that has answered us, and has the member verified again if it may be another
+  /// process.
   func updateIdentity(from incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
     guard let index = incoming.member else { return }
     let sender = incoming.message.sender

@@ -159,7 +159,7 @@ struct FailureDetector: Equatable, Sendable {
   ) {
     guard let index = context.members.index(of: address) else { return }
     if context.members[index].isPresumed {
-      // It has missed our own pings by now, so only others reach it.
+      // The member has missed our own pings by now, so list it as reachable only through helpers.
       guard context.members.mayListUnreached else { return }
       context.members.observe(at: index) { $0.markVerified(.indirect) }
     }

@@ -123,7 +123,7 @@ struct Probe: Equatable, Sendable {
   /// - Parameter asked: when we sent the ping that it answered; nil if the answer came through a helper.
   mutating func answered(by address: Address, asked: Instant?, _ settings: Settings) {
     guard let attempt, attempt.target == address else { return }
-    // Averaged over half as many answers, 20 % loss would now and then look like 30 % to one node in a hundred.
+    // Average over 32 answers. With 16, one node in a hundred would at times measure 20 % loss as 30 %.
     answered = min(answered + 1, 31)
     pingsPerAnswer += (Double(max(attempt.pingsSent, 1)) - pingsPerAnswer) / Double(answered + 1)
     let isFirst = asked.map { attempt.mostPings < 2 || $0 < attempt.time(of: settings.directPings[1]) } ?? false

@@ -56,7 +56,7 @@ struct Refutation: Equatable, Sendable {
   /// Compares a record of ourselves with our own, and notes it if it has to be refuted.
   mutating func merge(_ record: Record, own: Record) -> Reaction {
     if record.incarnation < own.incarnation { return .outdated }
-    // Once we leave, no state is worse than the one that we announce.
+    // Refute only a state that is worse than our own. No state is worse than `left`.
     if record.incarnation == own.incarnation, record.state <= own.state {
       return record.state == own.state ? .agrees : .outdated
     }

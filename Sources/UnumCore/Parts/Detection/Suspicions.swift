@@ -198,7 +198,7 @@ struct Suspicions: Equatable, Sendable {
   /// How many pings go without helpers, as in a probe. With fewer, one lost datagram would make a member unreached.
   private static let pingsBeforeHelpers = 2
   /// How many pings a disputed suspect must miss. That makes 48 helpers: if a quarter of the members reach the suspect,
-  /// we miss them all once in a million times. With more, a fake for which liars refute would stay longer.
+  /// we miss them all once in a million times. More would let liars keep an invented member listed for longer.
   private static let pingsIfDisputed = 18
 
   /// The time between two pings to a member that only others reach. An attacker may have said that it reaches this

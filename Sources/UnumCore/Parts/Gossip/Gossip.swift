@@ -136,7 +136,7 @@ struct Gossip: Equatable, Sendable {
     // cost a stream of writes half as many datagrams again. But a sender that is further behind gets our stamp at once.
     let isOvertaken = message.body == .directMail && message.stamp.generation + 2 >= stamp.generation
     guard message.stamp < stamp && !isOvertaken || !records.isEmpty, push.allowsReply(at: context.time) else { return }
-    // A sender that may be somebody else gets no more than it sent.
+    // If the sender may be forged, reply with no more bytes than it sent, to prevent amplification.
     let limit = incoming.isOwnWord ? nil : incoming.size
     outbox.send(
       Outgoing(
@@ -162,8 +162,8 @@ struct Gossip: Equatable, Sendable {
 
   // MARK: Notifies
 
-  /// Records an answer to our notify, and returns whether it came from the member. A dead member's address may belong to
-  /// anybody by now, so there only an accepted notify counts, and not, for example, a demand for a token.
+  /// Records an answer to our notify, and returns whether it came from the member. A dead member's address may belong
+  /// to anybody by now, so there only an accepted notify counts, and not, for example, a demand for a token.
   mutating func notifyAnswered(by address: Address, isTaken: Bool, _ context: Context, into outbox: inout Outbox)
     -> Bool
   {

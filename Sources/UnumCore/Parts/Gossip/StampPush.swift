@@ -99,7 +99,7 @@ struct StampPush: Equatable, Sendable {
     guard cause == .write, round == 0, !context.isLarge, settings.pushes.count > 1 else { return nil }
     for copies in [StampPush.copiesForLossy, 1] {
       var receivers = context.members.lacking(stamp, except: context.ourselves, copies: copies)
-      // The voters have it from the commit.
+      // Skip the voters, which get the stamp with the commit.
       if let voters = settings.voters {
         receivers.removeAll { context.record(of: $0).flatMap { voters.seat(of: $0.name) } != nil }
       }

@@ -192,7 +192,7 @@ struct AddressBook: Equatable, Sendable {
     let rank = count - index
     let recent = gone.count { now - $0.since <= settings.longGoneAfter }
     if rank > recent, !generator.chance(0.1) {
-      // Recent members get the turns that they would have in a book without the long gone.
+      // Draw again without the members that are long gone, so that they do not delay contact with recent ones.
       let heir = drawRank(upTo: recent + seeds.count, among: others, using: &generator)
       return heir.flatMap { $0 <= recent ? member(ranked: $0) : nil }
     }

@@ -142,7 +142,7 @@ struct Lifecycle: Equatable, Sendable {
   mutating func stopJoining() { book.stopJoining() }
 
   /// Adds a dead member to the address book, or removes one that left gracefully. A member that we have only presumed
-  /// may be a fake, which would get our joins for ever, in the place of a real member.
+  /// may be invented, and would then get our joins for ever, in the place of a real member.
   mutating func memberGone(_ address: Address, isDead: Bool, _ context: Context) {
     if isDead, let index = context.members.index(of: address), context.members[index].isPresumed { return }
     if isDead { book.add(address, at: context.time, context.settings) } else { book.remove(address) }

@@ -148,7 +148,8 @@ struct ReadinessGate: Equatable, Sendable {
     sightings.append(Sighting(peer: peer, until: context.time + ReadinessGate.memory))
   }
 
-  /// Records that we understand this node. If it was incompatible, it has just restarted and needs time to ask its seeds.
+  /// Records that we understand this node. If it was incompatible, it has just restarted and needs time to ask its
+  /// seeds.
   mutating func understood(_ node: Address, at now: Instant, _ settings: Settings) {
     guard let index = sightings.firstIndex(where: { $0.peer.node == node }) else { return }
     sightings.remove(at: index)

@@ -98,8 +98,8 @@ struct PendingWrites: Equatable, Sendable {
     return refuseAll()
   }
 
-  /// Records that the disk has timed out. Removes all waiting writes, and returns their requests to be refused. The stamp
-  /// in flight covers no later write.
+  /// Records that the disk has timed out. Removes all waiting writes, and returns their requests to be refused. The
+  /// stamp in flight covers no later write.
   mutating func gaveUpWaiting() -> [RequestID] {
     isHung = true
     if inFlight != nil { inFlight = .initial }
@@ -113,7 +113,7 @@ struct PendingWrites: Equatable, Sendable {
 
   /// Removes the writes that wait for the disk, because their stamps are above the ceiling, and returns their requests.
   mutating func abandon() -> [RequestID] {
-    // The stamp on its way covers no write that comes from now on.
+    // Forget the stamp that is being stored. Otherwise its sync would confirm later writes, whose stamps are lower.
     if inFlight != nil { inFlight = .initial }
     return exchange(&stamped, with: []).map(\.request)
   }

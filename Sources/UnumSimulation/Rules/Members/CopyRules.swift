@@ -66,7 +66,7 @@ struct CopyRules {
     _ shown: PeerCopySnapshot, _ step: Step, _ node: Node, _ lives: StampHistory, _ findings: inout ViolationCollector
   ) {
     guard shown.address != node.identity.address else { return }
-    // An incarnation that a liar gave it belongs to nobody.
+    // An incarnation that a liar invented belongs to no process.
     if let copy = shown.stamp, lives.held(shown.address, shown.incarnation, copy) == false {
       findings.broken(
         .copiesAreShownTruly, "shows \(shown.address), at \(shown.incarnation), with \(copy), which it never held")
