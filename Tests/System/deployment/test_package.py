@@ -128,7 +128,7 @@ def apt(machine, command):
 
 
 def install(machine):
-    return apt(machine, documented("README.md", "apt-get install"))
+    return apt(machine, documented("deploy/README.md", r"apt-get install \./"))
 
 
 def upgrade(machine):
