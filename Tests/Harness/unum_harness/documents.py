@@ -65,7 +65,7 @@ def blocks(path, heading=None):
     tokens = section(path, heading) if heading else parse(path)
     for token, following in zip(tokens, [*tokens[1:], tokens[-1]]):
         if token.info == "sh":
-            commands = [Command(re.sub(r"\s+# .*", "", line)) for line in token.content.splitlines()]
+            commands = [Command(re.sub(r"\s+# .*", "", line)) for line in token.content.replace("\\\n", "").splitlines()]
             commands[-1].shown = following.content if following.info == "text" else None
             yield commands
         elif token.info == "console":

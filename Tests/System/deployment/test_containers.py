@@ -90,17 +90,6 @@ def test_a_node_without_any_privilege_is_healthy_and_stops_in_order(container):
     assert absent.returncode != 0 and (absent.stdout + absent.stderr).startswith("not ready: ")
 
 
-def test_the_first_pages_commands_make_a_cluster():
-    try:
-        for line in re.findall(r"(?m)^docker (?:network create|run -d) .*", (ROOT / "README.md").read_text()):
-            run(line)
-        await_members(NODES[:3], 3)
-        share(NODES[:3], 5)
-        until(lambda: "Value 5, generation 1: 3 of 3 hold it" in NODES[2].ask("GET /members").text)
-    finally:
-        run("docker rm --force node1 node2 node3; docker network rm unum")
-
-
 @pytest.fixture
 def empty_bridge():
     """Docker gives the lowest free address first."""

@@ -29,11 +29,13 @@ ELSEWHERE = {
     r"kubectl|.* deploy/kubernetes/encrypted/keys|\.ci/kubernetes": "test_kubernetes.py, and the step of CI that runs it",
     r"apt-get install nginx|cp deploy/nginx|nginx -t|systemctl reload nginx": "test_proxy.py",
     r".*deploy/examples/single-active-service|systemctl enable --now scheduler": "test_lock.py",
-    r"deploy/chaos": "test_chaos.py",
+    r"deploy/chaos": "test_readme.py",
     r"deploy/package|apt-get \w+ \S*unum|tar .*unum-": "test_package.py",
     r".* /etc/default/unum|systemctl enable --now unum": "test_systemd.py and test_package.py",
     r"systemd-sysusers|.*(unum[@-]rollout|rollout\.tar|--cluster rollout)": "test_systemd.py and test_package.py",
 }
+# test_readme.py types these blocks.
+IN_CONTAINERS = list(blocks(ROOT / "README.md", "In containers"))
 
 
 def is_elsewhere(command):
@@ -75,7 +77,8 @@ def test_commands_print_what_is_shown(path, network, tmp_path):
         return  # test_package.py and test_runbooks.py type them, on three machines.
     reader = Reader(network, tmp_path)
     for commands in blocks(path):
-        reader.follow([command for command in commands if not is_elsewhere(command)])
+        if commands not in IN_CONTAINERS:
+            reader.follow([command for command in commands if not is_elsewhere(command)])
     reader.stop_nodes()
 
 
