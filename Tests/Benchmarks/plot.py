@@ -23,10 +23,6 @@ from matplotlib import pyplot  # noqa: E402 (the kind of output is chosen first)
 RESULTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "results")
 BLUE, ORANGE, PURPLE, GREY = "#0072B2", "#D55E00", "#CC79A7", "#777777"
 
-# The Go tutorial's program on a machine of this kind: the fewest and the most seconds from a write to all nodes, by
-# number of nodes. `run` does not measure that program, because it needs a Go toolchain.
-ORIGINAL = {5: (1, 5), 20: (5, 7), 50: (6, 9)}
-
 
 def percentile(values, share):
     ordered = sorted(values)
@@ -61,13 +57,9 @@ def convergence():
     if serf:
         axes.plot(list(serf), [statistics.median(times) for times in serf.values()], "s-", color=ORANGE,
                   label="Serf, an event, median")
-    middles = [1000 * (low + high) / 2 for low, high in ORIGINAL.values()]
-    reach = [1000 * (high - low) / 2 for low, high in ORIGINAL.values()]
-    axes.errorbar(list(ORIGINAL), middles, yerr=reach, fmt="^", capsize=4, color=GREY,
-                  label="the Go tutorial, least to most")
     axes.set(xscale="log", yscale="log", xlabel="nodes, real processes on two cores", ylabel="milliseconds",
              title="From a write to the last node that shows it")
-    ticks = sorted(set(unum) | set(ORIGINAL))
+    ticks = list(unum)
     axes.set_xticks(ticks, [str(tick) for tick in ticks])
     axes.minorticks_off()
     axes.legend(frameon=False, loc="center left", bbox_to_anchor=(1, 0.5))
