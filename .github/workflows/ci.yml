@@ -59,8 +59,8 @@ jobs:
       - if: always()
         run: sudo chown --recursive "$USER" .
 
-  # What the lists cannot show here: real arm64 processors, and Kubernetes, because .ci/kubernetes does not know
-  # cgroup v2.
+  # What the job `lists` leaves out: real arm64 processors, and Kubernetes. Hosted machines have cgroup v2, which
+  # .ci/kubernetes does not support.
   containers:
     if: github.event_name == 'schedule'
     strategy:
@@ -71,7 +71,7 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
-      # Without an engine the tests would skip themselves. Here they are what the job is for.
+      # Without an engine the tests would skip themselves, and this job would prove nothing.
       - run: sudo .ci/engine image
       - run: sudo env UNUM_BIN=.build-shipped/unum .ci/run install dockerfile system alone
       # Kind starts last, because it would slow the other tests.
