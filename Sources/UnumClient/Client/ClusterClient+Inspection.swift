@@ -25,8 +25,7 @@ extension ClusterClient {
     try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
       // The selector does not probe a single node. Do it here, so that a hung node fails before the long timeout.
       if resolver.nodes.count == 1 { _ = try await probe(node) }
-      var request = ClientRequest("status")
-      request.limit = ClientRequest.largestStatus
+      let request = ClientRequest("status")
       let answer = try await ask(node, request, within: timeout + ClientRequest.longestStatus)
       return (try answer.decoded(), answer.head.state)
     } verdict: { failure in
@@ -193,8 +192,6 @@ extension ClusterClient {
 extension ClientRequest {
   /// The time for a status among 10,000 members: a round that is under way for an older stamp, and then our own.
   static let longestStatus: Duration = .seconds(120)
-  /// The most bytes of a status: enough for 10,000 members with the longest names and all alarms.
-  static let largestStatus = 16 << 20
   /// The silence after which a stream is dead: two missed heartbeats, which a node promises every 4 s.
   static let longestSilence: Duration = .seconds(9)
   /// How often a stream from a cut-off or unready node looks for a better node. Nodes notice a fault no sooner.

@@ -27,8 +27,8 @@ struct ClientRequest: Sendable {
   var closesConnection = false
   /// The time to connect with TLS, if the request's own timeout should begin only after that.
   var handshakeTime: Duration?
-  /// The most bytes of an answer. The members of the largest cluster take a tenth of this.
-  var limit = 4 << 20
+  /// The most bytes of an answer: enough for 10,000 members with the longest names and all alarms.
+  var limit = 16 << 20
 
   init(_ path: String, query: [String: String] = [:], isWrite: Bool = false) {
     self.path = path
