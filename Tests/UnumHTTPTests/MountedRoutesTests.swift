@@ -101,7 +101,7 @@ extension HTTPField.Name {
   @Test func `a node with a key takes notifies from members, and from those with a token`() async throws {
     let key = ClusterKeys.generate()
     let keys = try ClusterKeys(text: key)
-    let signature = NotifySignatures(keys.ring, cluster: "unum").signature(
+    let signature = NotifyKeys(keys.ring, cluster: "unum").signature(
       of: Stamp(generation: 7, value: -5), .unknown, by: "n1")
     let tokens = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(token)"))
     for rules in [UnumRoutes.Configuration(), tokens] {

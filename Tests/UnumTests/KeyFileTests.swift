@@ -56,14 +56,14 @@ import UnumText
   }
 }
 
-@Suite(.ownThreads) struct NotifySignaturesTests {
+@Suite(.ownThreads) struct NotifyKeysTests {
   private static let stamp = Stamp(generation: 7, value: -5)
   private static let lineage = Lineage(recent: 1, older: 2)
 
   @Test func `a signature is for exactly one notify, one cluster and one key`() throws {
-    let ours = NotifySignatures(try EncryptionFixtures.ring(1), cluster: "unum")
+    let ours = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
     let text = ours.signature(of: Self.stamp, Self.lineage, by: "n1")
-    let rotated = NotifySignatures(try EncryptionFixtures.ring(2, 1), cluster: "unum")
+    let rotated = NotifyKeys(try EncryptionFixtures.ring(2, 1), cluster: "unum")
     #expect(ours.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
     #expect(rotated.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
     let others = [
@@ -75,8 +75,8 @@ import UnumText
       #expect(!ours.accept(strange, for: Self.stamp, Self.lineage, by: "n1"))
     }
     for other in [
-      NotifySignatures(try EncryptionFixtures.ring(1), cluster: "other"),
-      NotifySignatures(try EncryptionFixtures.ring(2), cluster: "unum"),
+      NotifyKeys(try EncryptionFixtures.ring(1), cluster: "other"),
+      NotifyKeys(try EncryptionFixtures.ring(2), cluster: "unum"),
     ] {
       #expect(!other.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
     }

@@ -57,9 +57,9 @@ import UnumCore
   }
 
   @Test func `a signature covers the timer`() throws {
-    let signatures = NotifySignatures(try EncryptionFixtures.ring(1), cluster: "unum")
+    let notifyKeys = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
     let timers = [(1, 0), (2, 0), (1, 1)].map { Stamp.Timer(duration: .seconds($0.0), then: Int64($0.1)) } + [nil]
-    let texts = timers.map { signatures.signature(of: Stamp(generation: 1, value: 5, timer: $0), .unknown, by: "n1") }
+    let texts = timers.map { notifyKeys.signature(of: Stamp(generation: 1, value: 5, timer: $0), .unknown, by: "n1") }
     #expect(Set(texts).count == timers.count)
   }
 }

@@ -23,7 +23,7 @@ extension Agent {
     var identity: Identity
     var advertised: AdvertisedAddress
     var keys: KeyRing<ClusterKey>?
-    var signatures: NotifySignatures?
+    var notifyKeys: NotifyKeys?
     var http: Address?
     var workers: Workers?
   }
@@ -85,7 +85,7 @@ extension Agent {
     logStart(of: identity, advertised, http: http, isOpen: isOpen)
     let notifier = Notifier(
       peers: configuration.notify, name: identity.name, cluster: configuration.cluster, loop: loop, threads: threads,
-      signatures: signatures
+      notifyKeys: notifyKeys
     ) { [weak self] in self?.handle($0) }
     let resolver = NameResolver(
       seeds: configuration.seeds, loop: loop, threads: threads, bound: datagramAddress

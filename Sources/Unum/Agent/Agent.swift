@@ -59,9 +59,9 @@ final class Agent: Sendable {
     let identity = Identity(
       address: advertised.address, name: configuration.name, httpPort: 0,
       version: SoftwareVersion(text: Release.version))
-    let signatures = keys.map { NotifySignatures($0, cluster: configuration.cluster) }
+    let notifyKeys = keys.map { NotifyKeys($0, cluster: configuration.cluster) }
     startup = NIOLockedValueBox(
-      StartupState(identity: identity, advertised: advertised, keys: keys, signatures: signatures))
+      StartupState(identity: identity, advertised: advertised, keys: keys, notifyKeys: notifyKeys))
     timer = .makeEmptyBox(eventLoop: datagrams.loop)
     alarmCheck = .makeBoxSendingValue((AlarmList(), .distantPast), eventLoop: datagrams.loop)
   }
@@ -109,7 +109,7 @@ extension Agent {
   var identity: Identity { startup.withLockedValue { $0.identity } }
   var advertised: AdvertisedAddress { startup.withLockedValue { $0.advertised } }
   var keys: KeyRing<ClusterKey>? { startup.withLockedValue { $0.keys } }
-  var signatures: NotifySignatures? { startup.withLockedValue { $0.signatures } }
+  var notifyKeys: NotifyKeys? { startup.withLockedValue { $0.notifyKeys } }
   /// Nil before `begin`.
   var workers: Workers? { startup.withLockedValue { $0.workers } }
   var historyEntries: [HistoryEntry] { history.withLockedValue { $0 }.entries(of: identity.name) }
@@ -178,17 +178,17 @@ extension Agent {
     core.withLockedValue { $0.node = node }
   }
 
-  /// Switches datagram encryption and notify signatures to these keys.
+  /// Switches datagrams and notifies to these keys.
   func change(_ keys: KeyRing<ClusterKey>) {
-    let signatures = NotifySignatures(keys, cluster: configuration.cluster)
+    let notifyKeys = NotifyKeys(keys, cluster: configuration.cluster)
     let (old, workers) = startup.withLockedValue { startup in
-      defer { (startup.keys, startup.signatures) = (keys, signatures) }
-      return (startup.signatures, startup.workers)
+      defer { (startup.keys, startup.notifyKeys) = (keys, notifyKeys) }
+      return (startup.notifyKeys, startup.workers)
     }
     encryption.change(keys)
-    workers?.notifier.sign(with: signatures)
+    workers?.notifier.use(notifyKeys)
     log.write(LogFormatter.encrypting(with: keys))
-    if old?.areRequired == true, !signatures.areRequired { log.write(LogFormatter.encryptionNoLongerRequired) }
+    if old?.areRequired == true, !notifyKeys.areRequired { log.write(LogFormatter.encryptionNoLongerRequired) }
   }
 
   /// Advertises another address, at which the node is a new member.

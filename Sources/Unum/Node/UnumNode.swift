@@ -264,10 +264,10 @@ extension UnumNode {
   /// The status after a round of asking the other members; nil unless the node runs, and if the task is cancelled.
   package func pollMembers() async -> StatusSnapshot? { await agent?.pollMembers() }
 
-  /// The verifier of members' notifies; nil for a node without keys.
-  package var signatures: NotifySignatures? {
-    if let agent = openAgent { return agent.signatures }
-    return configuration.keys.map { NotifySignatures($0.ring, cluster: configuration.cluster) }
+  /// The keys for members' notifies; nil for a node without keys.
+  package var notifyKeys: NotifyKeys? {
+    if let agent = openAgent { return agent.notifyKeys }
+    return configuration.keys.map { NotifyKeys($0.ring, cluster: configuration.cluster) }
   }
 
   /// The last lines of the log, oldest first, without the periodic ones.

@@ -225,7 +225,7 @@ extension UnumRoutes {
 
 extension UnumRoutes {
   func allows(_ needed: AccessRights, with authorization: [String] = []) -> Bool {
-    let isEncrypted = needed.contains(.notify) && node.signatures?.areRequired == true
+    let isEncrypted = needed.contains(.notify) && node.notifyKeys?.areRequired == true
     return access.withLockedValue { $0.rights(authorization, isEncrypted: isEncrypted) }.contains(needed)
   }
 
@@ -242,13 +242,13 @@ extension UnumRoutes {
   func authorize(_ request: RouteRequest) throws(RouteError) {
     guard !allows(request.specification.rights, in: request) else { return }
     if request.route == .notify, let signature = request.fields["unum-signature"], let notify = try? request.notify(),
-      node.signatures?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true
+      node.notifyKeys?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true
     {
       return
     }
     throw access.withLockedValue { $0 }
       .problem(
-        for: request.specification.rights, request.fields.values("authorization"), hasKeys: node.signatures != nil)
+        for: request.specification.rights, request.fields.values("authorization"), hasKeys: node.notifyKeys != nil)
   }
 
   /// The client's address and the name of its token, for the history.

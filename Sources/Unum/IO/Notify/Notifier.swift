@@ -37,7 +37,7 @@ package final class Notifier: Sendable {
   private let counts = NIOLockedValueBox([PostResult: UInt64]())
 
   private struct State {
-    var signatures: NotifySignatures?
+    var notifyKeys: NotifyKeys?
     var peers: [Key: Peer] = [:]
     /// Members whose connections are kept for as long as they last, because a close may mean a crash.
     var monitored: [Key] = []
@@ -84,7 +84,7 @@ package final class Notifier: Sendable {
   package init(
     peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton,
     times: NotifyTimeouts = NotifyTimeouts(),
-    signatures: NotifySignatures? = nil, report: @escaping @Sendable (Event) -> Void
+    notifyKeys: NotifyKeys? = nil, report: @escaping @Sendable (Event) -> Void
   ) {
     self.peers = peers.map { HostPort($0, defaultPort: DefaultPort.http) }
     self.name = name
@@ -93,7 +93,7 @@ package final class Notifier: Sendable {
     self.threads = threads
     self.times = times
     self.report = report
-    state = .makeBoxSendingValue(State(signatures: signatures), eventLoop: loop)
+    state = .makeBoxSendingValue(State(notifyKeys: notifyKeys), eventLoop: loop)
   }
 
   /// Posts the stamp, now or after the peer's current request. Any thread may call it.
@@ -120,7 +120,7 @@ package final class Notifier: Sendable {
   }
 
   /// Signs all further posts with these keys.
-  func sign(with signatures: NotifySignatures?) { loop.execute { [self] in state.value.signatures = signatures } }
+  func use(_ notifyKeys: NotifyKeys?) { loop.execute { [self] in state.value.notifyKeys = notifyKeys } }
   package func count(of outcome: PostResult) -> UInt64 { counts.withLockedValue { $0[outcome] ?? 0 } }
 
   package func metrics() -> [Metric] {
@@ -215,7 +215,7 @@ extension Notifier {
     let lineage = notify.lineage == .unknown ? "" : "&lineage=\(notify.lineage.text)"
     let timer = notify.stamp.timer.map { "&for=\($0.milliseconds)ms&then=\($0.then)" } ?? ""
     let uri = "/notify/\(notify.stamp.value)/\(notify.stamp.generation)?\(query)\(lineage)\(timer)"
-    let signature = state.value.signatures?.signature(of: notify.stamp, notify.lineage, by: name)
+    let signature = state.value.notifyKeys?.signature(of: notify.stamp, notify.lineage, by: name)
     connection.post(uri, signature: signature).assumeIsolated().whenComplete { [self] result in
       switch result {
       case .success(let answer):

@@ -90,7 +90,7 @@ final class NotifyConnection: Sendable {
   /// Sends the request, and returns the head of the answer.
   func post(_ uri: String, signature: String? = nil) -> EventLoopFuture<HTTPResponseHead> {
     var headers: HTTPHeaders = ["Host": host, "Content-Length": "0"]
-    if let signature { headers.add(name: NotifySignatures.field, value: signature) }
+    if let signature { headers.add(name: NotifyKeys.signatureField, value: signature) }
     let head = HTTPRequestHead(version: .http1_1, method: .POST, uri: uri, headers: headers)
     let promise = channel.eventLoop.makePromise(of: HTTPResponseHead.self)
     let handler = self.handler.value

@@ -8,9 +8,9 @@ import Crypto
 package import UnumCore
 import UnumText
 
-package struct NotifySignatures: Equatable, Sendable {
+package struct NotifyKeys: Equatable, Sendable {
   /// The request header that carries a signature.
-  package static let field = "Unum-Signature"
+  package static let signatureField = "Unum-Signature"
 
   private let keys: [SymmetricKey]
   /// Whether to refuse notifies without a signature.
@@ -25,14 +25,14 @@ package struct NotifySignatures: Equatable, Sendable {
   /// Signs a notify with the first key, and returns the header's value.
   package func signature(of stamp: Stamp, _ lineage: Lineage, by notifier: String) -> String {
     let code = HMAC<SHA256>.authenticationCode(
-      for: NotifySignatures.message(stamp, lineage, notifier), using: keys[0])
+      for: NotifyKeys.message(stamp, lineage, notifier), using: keys[0])
     return Base64.text(Array(code))
   }
 
   /// Whether `text` is a signature of exactly this notify with one of our keys.
   package func accept(_ text: String, for stamp: Stamp, _ lineage: Lineage, by notifier: String) -> Bool {
     guard let code = Base64.bytes(Array(text.utf8.prefix(64))) else { return false }
-    let message = NotifySignatures.message(stamp, lineage, notifier)
+    let message = NotifyKeys.message(stamp, lineage, notifier)
     return keys.contains { HMAC<SHA256>.isValidAuthenticationCode(code, authenticating: message, using: $0) }
   }
 
