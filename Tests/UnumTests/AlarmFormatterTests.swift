@@ -60,7 +60,8 @@ import Testing
 
   @Test func `a node says whether it waits for an incompatible seed`() {
     let peer = IncompatiblePeer(.otherKey, address)
-    expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "goes on without it. Change a key")
+    expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "goes on without it. After a")
+    expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "Otherwise change a key")
     let held = faults { ($0.incompatiblePeer, $0.readiness) = (peer, .heldBack(peer)) }
     expect(held, .seedIncompatible, says: "waits for a member")
   }
