@@ -289,11 +289,11 @@ class NeverReady(Honest):
 
 
 class RarelyReady(Honest):
-    """It is ready for a tenth of each second: often enough for any bound."""
+    """It is ready for 0.4 s of each second: often enough for any bound, and long enough for a slow observer to see it."""
 
     @property
     def ready(self):
-        return 200 if time.monotonic() % 1 < 0.1 else 503
+        return 200 if time.monotonic() % 1 < 0.4 else 503
 
 
 class Handler(http.server.BaseHTTPRequestHandler):

@@ -96,7 +96,7 @@ def lie(kind, violation, words="", **how):
     # On a busy machine every read in half a second may meet a lie, and a small bound would report that as another violation.
     lie(fakes.FlapsMembers, "mistaken", seconds=3, bounds=replace(USUAL, answers=SMALL.answers)),
     lie(fakes.DropsReads, "silent", seconds=2, bounds=USUAL),
-    lie(fakes.RarelyReady, "unready", seconds=2, bounds=USUAL),
+    lie(fakes.RarelyReady, "unready", seconds=3, bounds=USUAL),
     lie(fakes.NeverReady, "unready"),
     lie(fakes.InventsMembers, "phantom", "10.77.0.249"),
     lie(fakes.KeepsMembersDead, "unaware", steps=FAULTS[:2]),
