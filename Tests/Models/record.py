@@ -66,9 +66,9 @@ class Recorder(Host):
         self.batch_line = self.answer_line = None  # the lines that take verdicts, and the result of a poll
         self.last_begun, self.answered = None, set()  # the last batch, and which of its requests have had their verdict
         self.was_confirmed = False
-        self.note("start", name, len(world.names), of_record(self.disk))
+        self.emit("start", name, len(world.names), of_record(self.disk))
 
-    def note(self, *parts):
+    def emit(self, *parts):
         lines.append([words(self.number, *parts)])
         return lines[-1]
 
@@ -85,13 +85,13 @@ class Recorder(Host):
     # Acceptor.
 
     def on_prepare(self, sender, ballot):
-        self.during(self.note("prepare", sender, of_ballot(ballot)), super().on_prepare, sender, ballot)
+        self.during(self.emit("prepare", sender, of_ballot(ballot)), super().on_prepare, sender, ballot)
 
     def on_accept(self, sender, ballot, state):
-        self.during(self.note("accept", sender, of_ballot(ballot), of_state(state)), super().on_accept, sender, ballot, state)
+        self.during(self.emit("accept", sender, of_ballot(ballot), of_state(state)), super().on_accept, sender, ballot, state)
 
     def synced(self, record):
-        self.during(self.note("synced"), super().synced, record)
+        self.during(self.emit("synced"), super().synced, record)
 
     def sync(self):
         was_idle = self.sync_began is None
@@ -105,15 +105,15 @@ class Recorder(Host):
         if self.decisions:
             self.decisions.append("overtaken")
         super().prepare()
-        self.note("ballot", of_ballot(self.ballot), of_stamp(self.shown))
+        self.emit("ballot", of_ballot(self.ballot), of_stamp(self.shown))
 
     def on_vote(self, sender, record):
-        line = self.ballot and self.ballot >= record.promised and self.note("vote", of_stamp(self.shown), sender, of_record(record))
+        line = self.ballot and self.ballot >= record.promised and self.emit("vote", of_stamp(self.shown), sender, of_record(record))
         self.during(line, super().on_vote, sender, record)
 
     def on_submit(self, sender, identity, batch):
         ops = of_list([of_op(op) for request in batch.requests for op in request.ops])
-        line = self.ballot and self.note("submit", of_stamp(self.shown), sender, identity, batch.id, batch.after, ops)
+        line = self.ballot and self.emit("submit", of_stamp(self.shown), sender, identity, batch.id, batch.after, ops)
         self.during(line, super().on_submit, sender, identity, batch)
 
     def propose(self, state):
@@ -127,7 +127,7 @@ class Recorder(Host):
             self.last_begun, self.answered = self.batch.id, set()
             self.batch = self.batch._replace(requests=[self.watched(*it) for it in enumerate(self.batch.requests)])
             requests = [words(of_time(it.deadline), of_list([of_op(op) for op in it.ops])) for it in self.batch.requests]
-            self.note("batch", self.batch.id, of_list(requests)).append(words("after", self.batch.after))
+            self.emit("batch", self.batch.id, of_list(requests)).append(words("after", self.batch.after))
         super().submit()
 
     def watched(self, index, request):
@@ -144,7 +144,7 @@ class Recorder(Host):
 
     def on_commit(self, sender, state):
         if state.round > self.known.round:
-            self.batch_line = self.note("commit", of_state(state))
+            self.batch_line = self.emit("commit", of_state(state))
         super().on_commit(sender, state)
         self.batch_line = None
 
@@ -155,20 +155,20 @@ class Recorder(Host):
 
     def expire_batch(self):
         if any(self.world.now > request.deadline for request in self.batch.requests):
-            self.batch_line = self.note("expire", of_time(self.world.now))
+            self.batch_line = self.emit("expire", of_time(self.world.now))
         super().expire_batch()
         self.batch_line = None
 
     # Poller.
 
     def begin_poll(self):
-        self.note("poll", self.poll.nonce.number + 1, of_record(self.disk), of_stamp(self.shown))
+        self.emit("poll", self.poll.nonce.number + 1, of_record(self.disk), of_stamp(self.shown))
         self.was_confirmed = False
         super().begin_poll()
 
     def on_answer(self, sender, nonce, answer):
         if nonce.process == self.process:
-            self.answer_line = self.note("answer", nonce.number, sender, answer.identity, of_ballot(answer.accepted[0]), answer.accepted[1])
+            self.answer_line = self.emit("answer", nonce.number, sender, answer.identity, of_ballot(answer.accepted[0]), answer.accepted[1])
         super().on_answer(sender, nonce, answer)
 
     def is_confirmed(self, poll):

@@ -427,9 +427,9 @@ class TestJudge:
 
     def test_a_new_process_that_has_missed_a_change_of_keys_may_wait_until_it_has_them(self):
         self.truth.change(1, UP, 0.0)
-        self.truth.note_old_keys({0}, 1.0)
+        self.truth.set_old_keys({0}, 1.0)
         self.write(20.0, queries.Refused())
-        self.truth.note_old_keys(set(), 20.0)
+        self.truth.set_old_keys(set(), 20.0)
         self.write(25.9, queries.Refused())
         assert self.found == []
         self.write(26.2, queries.Refused())

@@ -62,9 +62,9 @@ class Keys:
         while True:
             states = self.truth.view()
             behind = {node for node in behind if states[node].name != DOWN and not self._uses(node, keys)}
-            self.truth.note_old_keys(self.truth.with_old_keys & behind, time.monotonic())
+            self.truth.set_old_keys(self.truth.with_old_keys & behind, time.monotonic())
             if not any(is_last or states[node].name != PAUSED for node in behind):
-                self.truth.note_old_keys(behind, time.monotonic())
+                self.truth.set_old_keys(behind, time.monotonic())
                 return self.report.say(f"the key {what}: after {time.monotonic() - begun:.2f} s")
             for node in [node for node in behind if states[node].name == UP]:
                 if time.monotonic() - max(begun, states[node].since) > self.bound:

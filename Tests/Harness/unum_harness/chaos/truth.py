@@ -121,7 +121,7 @@ class Truth:
                 is_mute=it.is_mute if side is None else is_mute)
             self._update_reach(now)
 
-    def note_old_keys(self, nodes, now):
+    def set_old_keys(self, nodes, now):
         with self.lock:
             self.with_old_keys = frozenset(nodes)
             self._update_reach(now)
