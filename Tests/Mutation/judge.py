@@ -59,7 +59,7 @@ def run(kind, command, number, is_failure):
 
 
 def by_tests(tests, number, chosen):
-    command = [str(tests), "--testing-library", "swift-testing", "--filter", chosen, "--skip", "TidyTests"]
+    command = [str(tests), "--testing-library", "swift-testing", "--filter", chosen]
     status, failure, last = run("tests", command, number, lambda line: line.startswith("✘ Test "))
     if failure:
         return failure.removeprefix("✘ Test ")[:150]
