@@ -7,6 +7,26 @@ import UnumCore
 @testable import UnumSimulation
 
 @Suite(.simulationThreads) struct RegressionTests {
+  // MARK: Voters
+
+  @Test func `a read may miss a write whose voter has not heard of its sync yet`() throws {
+    var configuration = ClusterConfiguration(seed: 1, hosts: 1)
+    configuration.roles = ConsensusRoles(voters: [0], hosts: 1)
+    var cluster = Cluster(configuration)
+    cluster.run(for: .seconds(5))
+    cluster.perform(.operate(0, .set(1_000_000), if: nil, within: nil))
+    cluster.run(for: .microseconds(20))
+    cluster.perform(.pause(0))
+    cluster.run(for: .milliseconds(20))
+    try #require(cluster.invariants.voting?.ledger.stamp.generation == 1)
+    cluster.perform(.resume(0))
+    cluster.perform(.operate(0, .read, if: nil, within: nil))
+    cluster.run(for: .seconds(1))
+    try #require(cluster.invariants.voting?.history.entries.last { $0.start > 0 }?.stamp == .initial)
+    #expect(cluster.stamp(of: 0).generation == 1)
+    #expect(cluster.invariants.checkHistory(at: cluster.time) == nil)
+  }
+
   // MARK: Lost writes
 
   /// A node that started within a partition must go on following a write that all of its members hold.

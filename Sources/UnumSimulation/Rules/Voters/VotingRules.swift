@@ -1,8 +1,9 @@
 // The guarantees of a cluster with voters: nobody sees what was not committed, clients are answered in time, and one
 // order explains all their answers.
 //
-// Each commit enters the clients' history as a read that ends at that moment. So a write that no client ever saw needs
-// an explanation too, and a read must not be behind the disks.
+// Each commit enters the clients' history as a read that ends when a node first shows it. So a write that no client
+// ever saw needs an explanation too, and a read must not be behind any node. It may be behind the disks, because a
+// process learns of a finished sync only later.
 
 internal import UnumCore
 
@@ -19,6 +20,8 @@ struct VotingRules {
 
   private(set) var ledger: CommitLedger
   private(set) var history: ClientHistory
+  /// The committed stamps that no node has shown yet, oldest first.
+  private var unshown: [Stamp] = []
   /// The unanswered requests of each host, oldest first.
   private var waiting: [[Waiting]]
   /// Counts starts, answers and commits. Virtual time would not order those of one microsecond.
@@ -53,9 +56,16 @@ struct VotingRules {
   /// Records a synced record. Returns whether that commits its stamp for the first time.
   mutating func markSynced(_ record: VoterRecord, _ findings: inout ViolationCollector) -> Bool {
     guard ledger.markSynced(record, &findings) else { return false }
-    let end = tick()
-    history.entries.append(.init(ConsensusOperation(.read), start: -end, end: end, outcome: .done(record.state.stamp)))
+    unshown.append(record.state.stamp)
     return true
+  }
+
+  private mutating func addCommitsToHistory(through shown: Stamp) {
+    while let stamp = unshown.first, stamp <= shown {
+      unshown.removeFirst()
+      let end = tick()
+      history.entries.append(.init(ConsensusOperation(.read), start: -end, end: end, outcome: .done(stamp)))
+    }
   }
 
   /// Checks a step. `shown` was published before it, and `disk` is the identity of the node's disk, if it votes.
@@ -69,6 +79,7 @@ struct VotingRules {
       begin(operation, request, within: timeout, shown, step)
     default: break
     }
+    addCommitsToHistory(through: step.stamp)
     for effect in step.effects {
       switch effect {
       case .publish(let stamp), .retract(let stamp), .notify(_, let stamp, _): checkShown(stamp, &findings)
@@ -86,6 +97,9 @@ struct VotingRules {
 
   /// Checks the whole history. Once is enough, at the end: no later event can make up for a flaw.
   func checkHistory(_ findings: inout ViolationCollector) {
+    var rules = self
+    rules.addCommitsToHistory(through: unshown.max() ?? .least)
+    let history = rules.history
     guard let flaw = history.flaw else { return }
     findings.broken(history.withoutPromises.flaw == nil ? .notAppliedIsTrue : .historyIsLinearizable, flaw)
   }
