@@ -114,13 +114,16 @@ public final class ClusterClient: ValueStore {
     seen = NIOLockedValueBox(nil)
   }
 
-  /// A client of one node, with the token, the TLS settings and the connections of another client.
+  /// A client of a listed member, with the token, the TLS settings and the connections of another client.
+  ///
+  /// Another service may have the member's port. So without TLS, the token is sent only after a node has asked for it.
   /// - Parameters:
   ///   - address: the node's, in any form of ``addresses``.
   ///   - ip: the IP address of the node's host, in place of a look-up.
   ///   - other: the client to share with.
   package convenience init(of address: String, at ip: String? = nil, like other: ClusterClient) throws(StoreError) {
-    let node = try Endpoint(address)
+    var node = try Endpoint(address)
+    node.withholdsToken = !node.isSecure
     let pinned = ip.flatMap { ip in
       node.hostToResolve.map { node.pinned(to: ip, with: other.connections.pinning($0, to: ip)) }
     }
@@ -277,7 +280,11 @@ public final class ClusterClient: ValueStore {
     if let head { learnClusterAndState(from: head, of: node) }
     if let failure = outcome ?? nil {
       learnCluster(named: failure.refusal?.head.cluster, of: node)
-      throw failure
+      // Only a node refuses with `Unum-State`, and one of another cluster says 409.
+      guard node.withholdsToken, hasToken, failure.refusal?.status == 401 else { throw failure }
+      var member = node
+      member.withholdsToken = false
+      return try await ask(member, request, within: time)
     }
     guard outcome != nil, let head else { throw NodeError(node, CancellationError()) }
     return ClientResponse(node: node, head: head, text: lines.joined(separator: "\n"))
@@ -357,7 +364,7 @@ public final class ClusterClient: ValueStore {
       end(failure)
     }
     let client = pool(of: node).client(trusting: authorities, connectTime: connectTime)
-    return exchange.start(token: token, with: client, on: loop)
+    return exchange.start(token: node.withholdsToken ? nil : token, with: client, on: loop)
   }
 }
 

@@ -26,6 +26,8 @@ struct Endpoint: Sendable {
   private(set) var pin: (ip: String, connections: ConnectionPool)?
   /// Whether connections stay on this machine, as they also do for the unspecified address.
   let isLoopback: Bool
+  /// Whether requests go without the token, because another service may have this address.
+  var withholdsToken = false
   private let base: URLComponents
   /// The base URL as text, without a trailing slash.
   private let baseText: String
