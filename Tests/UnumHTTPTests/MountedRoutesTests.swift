@@ -98,6 +98,20 @@ extension HTTPField.Name {
     }
   }
 
+  @Test func `mounted routes take an encrypted notify without a token, and answer with the status alone`() async throws
+  {
+    let keys = try ClusterKeys(text: ClusterKeys.generate())
+    let stamp = Stamp(generation: 7, value: -5)
+    let body = try #require(NotifyKeys(keys.ring, cluster: "unum").encrypt((stamp, .unknown, "n2")))
+    try await run(keys: keys, .init(tokens: try AccessTokens(text: "write \(token)"))) { client, node in
+      let answer = try await client.execute(
+        uri: "/unum/notify", method: .post, headers: [.contentType: NotifyBody.mediaType], body: ByteBuffer(bytes: body)
+      )
+      #expect(answer.status == .ok && answer.headers[.unumState] == nil)
+      #expect(node.current == stamp)
+    }
+  }
+
   @Test func `a node with a key takes notifies from members, and from those with a token`() async throws {
     let key = ClusterKeys.generate()
     let keys = try ClusterKeys(text: key)

@@ -79,6 +79,17 @@ import Testing
     #expect(notifyKeys.signature(of: timed, lineage, by: "n1") == golden)
   }
 
+  @Test func `the encrypted notifies of the first release decrypt, and their plaintext is still written`() throws {
+    let golden = try datagrams(in: "0.1.0/notifies.txt")
+    let ring = try EncryptionFixtures.ring(1)
+    for (name, stamp) in [("untimed", plain), ("timed", timed)] {
+      let body = try #require(golden[name[...]])
+      let notify = try #require(NotifyKeys(ring, cluster: "unum").decrypt(body))
+      #expect(notify.stamp == stamp && notify.lineage == lineage && notify.notifier == "n1")
+      #expect(NotifyBody.decrypt(body, with: ring.first, cluster: Hash.of("unum")) == NotifyBody.encode(notify))
+    }
+  }
+
   private func datagrams(in file: String) throws -> [Substring: [UInt8]] {
     let lines = try String(contentsOfFile: "\(Self.folder)/\(file)", encoding: .utf8).split(separator: "\n")
     return try Dictionary(

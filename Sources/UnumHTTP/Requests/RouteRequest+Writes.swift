@@ -2,14 +2,12 @@
 
 import HTTPTypes
 import NIOCore
+import NIOHTTP1
 import Unum
 import UnumCore
 import UnumText
 
 extension RouteRequest {
-  /// The content of a notify, from a member or anybody else.
-  typealias Notify = (stamp: Stamp, lineage: Lineage, notifier: String)
-
   private static let integer = "an integer from \(Int64.min) to \(Int64.max)"
   private static let valueForms = "\(integer), or up to 64 bits after 0x or 0b"
   /// The most bytes of a body with a value: room for 64 binary digits, and for the whitespace around them.
@@ -119,7 +117,23 @@ extension RouteRequest {
     return stamp
   }
 
-  func notify() throws(RouteError) -> Notify {
+  var isEncryptedNotify: Bool {
+    route == .notify && method == .POST && arguments.isEmpty && fields["content-type"] == NotifyBody.mediaType
+  }
+
+  /// Decrypts the body. A node of another cluster must not answer 401, which a notifier takes for its member's answer.
+  func notify(decryptedWith keys: NotifyKeys?, cluster: String) throws(RouteError) -> NotifyContent {
+    let bytes = body.map { Array(buffer: $0) } ?? []
+    guard NotifyBody.isFor(cluster: cluster, bytes) else {
+      throw RouteError(.conflict, "other_cluster", "This notify is for another cluster.")
+    }
+    guard let notify = keys?.decrypt(bytes) else {
+      throw RouteError(.unauthorized, "other_key", "No key of this node decrypts this notify.")
+    }
+    return notify
+  }
+
+  func notify() throws(RouteError) -> NotifyContent {
     guard arguments.count == 2 else {
       throw .badRequest("A notify is /notify/<value>/<generation>?notifier=<name>, with exactly these two numbers.")
     }

@@ -399,13 +399,17 @@ extension UnumRoutes {
 
   /// Merges a notify. The response has no body: only then can the Go tutorial's clients reuse a connection.
   private func notify(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
-    let (stamp, lineage, notifier) = try request.notify()
+    let (stamp, lineage, notifier) =
+      try request.isEncryptedNotify
+      ? request.notify(decryptedWith: node.notifyKeys, cluster: node.configuration.cluster) : request.notify()
     return ask { [self] in
       node.merge(stamp, lineage, from: notifier, via: writer(of: request), completion: $0)
     } then: { [self] result throws(RouteError) in
       guard case .failure(let error) = result else { return .ready(RouteResponse()) }
-      // Hide this error from non-readers: whether a stamp is ahead of the voters' would let them guess the value.
-      if error.current != nil, !allows(.read, in: request) { return .ready(RouteResponse()) }
+      // Hide this error from non-readers and eavesdroppers: that a stamp is ahead of the voters' hints at the value.
+      if error.current != nil, request.isEncryptedNotify || !allows(.read, in: request) {
+        return .ready(RouteResponse())
+      }
       guard let ceiling = error.ceiling else { throw RouteError(error) }
       throw RouteError(
         .badRequest, "above_ceiling",

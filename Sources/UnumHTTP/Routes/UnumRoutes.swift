@@ -112,6 +112,8 @@ extension UnumRoutes {
       if case .OPTIONS = request.method, !request.specification.isProbe { return .ready(RouteResponse()) }
       // The page's script asks the user for a token.
       if request.wantsPage, !allows(.read, in: request) { return .ready(PageText.lockedPage) }
+      // Its handler authorizes it, by decrypting it.
+      if request.isEncryptedNotify { return try answer(request) }
       try authorize(request)
       try request.checkParameters()
       return try answer(request)
@@ -195,10 +197,18 @@ extension UnumRoutes {
 
   /// Adds the fields that do not come from the route, and counts the response.
   func finished(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
+    if request.isEncryptedNotify { return onlyStatus(response.status, to: request) }
     if case .OPTIONS = request.method { response.fields.add("Allow", request.allowedMethods) }
     response.fields.add(browsers.grants(for: request))
     let hasWaited = response.stream != nil || request["wait"] != nil || request.fields["prefer"] != nil
     return finished(response, of: request.route, after: hasWaited ? nil : .sinceBoot - request.began)
+  }
+
+  /// Makes and counts the response to an encrypted notify. It travels in clear, and errors may name stamps or members.
+  private func onlyStatus(_ status: HTTPResponse.Status, to request: RouteRequest) -> RouteResponse {
+    var response = finished(RouteResponse(status: status), of: request.route, after: .sinceBoot - request.began)
+    response.commonFields = ["Cache-Control": "no-store"]
+    return response
   }
 
   /// Adds the common fields to any response, and counts it. `time` is its latency; nil if the client asked to wait.

@@ -10,7 +10,7 @@ import NIOHTTP1
   case set
   /// `/add/<n>`, and `/add` with the amount as its body. It needs voters.
   case add
-  /// `/notify/<value>/<generation>`, which members post to each other.
+  /// `/notify/<value>/<generation>`, and `/notify` with an encrypted body, which members post to each other.
   case notify
   /// `/members`: the members, and the value that each holds.
   case members
@@ -129,7 +129,8 @@ extension UnumRoute {
     // Members of a later version may add parameters to their notifies.
     case .notify:
       .init(
-        "/notify", arguments: "/<value>/<generation>", .merges, needs: .notify, methods: [.GET, .POST],
+        "/notify", arguments: "/<value>/<generation>", .merges, needs: .notify, methods: [.POST],
+        withArguments: [.GET, .POST],
         parameters: ["notifier", "lineage", "for", "then"], ignoresOtherParameters: true,
         examples: [("/5/7", "tells this node the value 5 of generation 7, as other nodes do")])
     case .status:

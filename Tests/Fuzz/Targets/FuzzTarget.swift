@@ -20,6 +20,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case options
   /// Encrypted datagrams, and what clients send as a token.
   case encryption
+  /// Encrypted notifies, and their plaintext.
+  case notify
   /// What a client sends to the HTTP server.
   case server
 
@@ -33,6 +35,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .pages: try PagesTarget.run(bytes)
     case .options: try OptionsTarget.run(bytes)
     case .encryption: try EncryptionTarget.run(bytes)
+    case .notify: try NotifyBodyTarget.run(bytes)
     case .server: try ServerTarget.run(bytes)
     }
   }

@@ -32,6 +32,11 @@ def filled(path):
     return re.sub(r"{\w+}", "1", path.replace("{key}", "on").replace("{state}", "on"))
 
 
+def content_type(path):
+    """An encrypted notify needs its type. Without a body it names no cluster, and gets 409."""
+    return "Content-Type: application/octet-stream" if path == "/notify" else None
+
+
 def operations(document):
     for path, item in document["paths"].items():
         for method in METHODS & item.keys():
@@ -54,8 +59,8 @@ def test_each_operation_takes_the_format_that_generated_clients_send(start, docu
     for method, path, parameters, _ in operations(document):
         assert [one["schema"].get("default") for one in parameters if one["name"] == "format"] == ["json"], path
         line = f"{method} {filled(path)}?format=json"
-        status = node.connect().send(line, body="5" * (path in ("/set", "/add"))).head().status
-        assert status == 200 or (status, path[:6]) == (503, "/check"), line
+        status = node.connect().send(line, content_type(path), body="5" * (path in ("/set", "/add"))).head().status
+        assert status == 200 or (status, path[:6]) == (503, "/check") or (status, path) == (409, "/notify"), line
 
 
 def test_the_document_describes_the_status_the_fields_and_the_json_of_each_answer(node, start, document):
@@ -70,7 +75,7 @@ def test_the_document_describes_the_status_the_fields_and_the_json_of_each_answe
         for server, query, fields in circumstances if path != "/watch" else []:
             # The writes on that node keep its timer running, and the other requests meet it.
             line = f"{method} {filled(path)}" + ("" if server is timed and path not in ("/set", "/set/{value}") else query)
-            answer = server.ask(line, JSON, *fields, body="5" * (path == "/set"))
+            answer = server.ask(line, JSON, content_type(path), *fields, body="5" * (path == "/set"))
             response = resolved(document, responses.get(str(answer.status), responses["default"]))
             assert str(answer.status) in responses or str(answer.status) in response["description"], (line, answer)
             # The document says once that every answer has Unum-State.

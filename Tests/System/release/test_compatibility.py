@@ -54,6 +54,7 @@ ROUTES = {
     "/add/{amount}": "POST If-Match cluster format seen timeout wait",
     "/add": "POST If-Match cluster format seen timeout wait",
     "/notify/{value}/{generation}": "GET POST cluster for format lineage notifier then",
+    "/notify": "POST cluster format",
     "/status": "GET cluster format",
     "/members": "GET all cluster format",
     "/watch": "GET Last-Event-ID after cluster flags format log members seen state",

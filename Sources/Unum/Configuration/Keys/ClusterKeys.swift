@@ -1,7 +1,7 @@
 public import UnumCore
 import UnumText
 
-/// The secrets with which members encrypt their datagrams (AES-256-GCM) and sign their notifies (HMAC-SHA-256).
+/// The secrets with which members encrypt their datagrams and notifies (AES-256-GCM).
 public struct ClusterKeys: Sendable {
   package let ring: KeyRing<ClusterKey>
 

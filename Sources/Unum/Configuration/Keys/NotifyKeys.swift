@@ -1,6 +1,6 @@
-// Signs the notifies that this node posts over HTTP, and verifies those of other members.
+// Encrypts or signs the notifies that this node posts over HTTP, and decrypts or verifies those of other nodes.
 //
-// A signature has no timestamp, because nodes whose clocks differ by days work together. Anybody who records a notify
+// Neither form has a timestamp, because nodes whose clocks differ by days work together. Anybody who records a notify
 // can replay it, but merging a stamp twice changes nothing, and a cluster that starts over with its first value needs a
 // new key (see `SECURITY.md`).
 
@@ -12,20 +12,38 @@ package struct NotifyKeys: Equatable, Sendable {
   /// The request header that carries a signature.
   package static let signatureField = "Unum-Signature"
 
-  private let keys: [SymmetricKey]
-  /// Whether to refuse notifies without a signature.
-  package let areRequired: Bool
+  private let ring: KeyRing<ClusterKey>
+  private let cluster: UInt64
+  private let signingKeys: [SymmetricKey]
 
-  package init(_ ring: KeyRing<ClusterKey>, cluster: String) {
-    let cluster = Hash.of(cluster)
-    keys = ring.keys.map { $0.derived(for: "unum notify 1", cluster: cluster) }
-    areRequired = ring.mode == .require
+  package init(_ ring: KeyRing<ClusterKey>, cluster name: String) {
+    self.ring = ring
+    cluster = Hash.of(name)
+    signingKeys = ring.keys.map { $0.derived(for: "unum notify 1", cluster: Hash.of(name)) }
+  }
+
+  /// Whether to refuse notifies that are neither encrypted nor signed.
+  package var areRequired: Bool { ring.mode == .require }
+  /// Whether to encrypt notifies to members. In the mode `accept`, some members may have no key yet.
+  var encrypts: Bool { ring.mode != .accept }
+
+  /// Encrypts a notify with the first key; nil if the cipher fails.
+  package func encrypt(_ notify: NotifyContent) -> [UInt8]? {
+    NotifyBody.encrypt(NotifyBody.encode(notify), with: ring.first, cluster: cluster)
+  }
+
+  /// Decrypts a notify with any of our keys, in every mode.
+  package func decrypt(_ body: [UInt8]) -> NotifyContent? {
+    for key in ring.keys {
+      if let plaintext = NotifyBody.decrypt(body, with: key, cluster: cluster) { return NotifyBody.decode(plaintext) }
+    }
+    return nil
   }
 
   /// Signs a notify with the first key, and returns the header's value.
   package func signature(of stamp: Stamp, _ lineage: Lineage, by notifier: String) -> String {
     let code = HMAC<SHA256>.authenticationCode(
-      for: NotifyKeys.message(stamp, lineage, notifier), using: keys[0])
+      for: NotifyKeys.message(stamp, lineage, notifier), using: signingKeys[0])
     return Base64.text(Array(code))
   }
 
@@ -33,13 +51,11 @@ package struct NotifyKeys: Equatable, Sendable {
   package func accept(_ text: String, for stamp: Stamp, _ lineage: Lineage, by notifier: String) -> Bool {
     guard let code = Base64.bytes(Array(text.utf8.prefix(64))) else { return false }
     let message = NotifyKeys.message(stamp, lineage, notifier)
-    return keys.contains { HMAC<SHA256>.isValidAuthenticationCode(code, authenticating: message, using: $0) }
+    return signingKeys.contains { HMAC<SHA256>.isValidAuthenticationCode(code, authenticating: message, using: $0) }
   }
 
-  /// The bytes to sign. Numbers have a fixed length, so no two notifies have the same bytes. 0 ms stands for no timer.
+  /// The bytes to sign. Numbers have a fixed length, so no two notifies have the same bytes.
   private static func message(_ stamp: Stamp, _ lineage: Lineage, _ notifier: String) -> [UInt8] {
-    let numbers = [stamp.generation, UInt64(bitPattern: stamp.value), lineage.recent, lineage.older]
-    let timer = [UInt64(stamp.timer?.milliseconds ?? 0), UInt64(bitPattern: stamp.timer?.then ?? 0)]
-    return (numbers + timer).flatMap(\.bigEndianBytes) + Array(notifier.utf8)
+    NotifyBody.numbers(of: stamp, lineage) + Array(notifier.utf8)
   }
 }

@@ -1,5 +1,6 @@
 // Sends the value to peers over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&cluster=<name>`, with
-// `&lineage=<hashes>` if it is known, and `&for=<n>ms&then=<value>` for a timed write. All work is on one loop.
+// `&lineage=<hashes>` if it is known, and `&for=<n>ms&then=<value>` for a timed write. A node that encrypts sends
+// members `POST /notify` with a `NotifyBody` instead. All work is on one loop.
 //
 // This is the slow fallback for the datagrams, and the only transport that the Go tutorial understands. Each peer has
 // at most one request in flight. Meanwhile only the newest stamp waits, because an older one adds nothing to it.
@@ -119,7 +120,7 @@ package final class Notifier: Sendable {
     }
   }
 
-  /// Signs all further posts with these keys.
+  /// Encrypts or signs all further posts with these keys.
   func use(_ notifyKeys: NotifyKeys?) { loop.execute { [self] in state.value.notifyKeys = notifyKeys } }
   package func count(of outcome: PostResult) -> UInt64 { counts.withLockedValue { $0[outcome] ?? 0 } }
 
@@ -211,12 +212,24 @@ extension Notifier {
       }
   }
 
-  private func deliver(_ connection: NotifyConnection, _ notify: Notify, _ key: Key, isFresh: Bool) {
+  /// Sends the request. Extra peers get the plain form, because they may have no key, or run another program.
+  private func send(_ notify: Notify, to key: Key, on connection: NotifyConnection) -> EventLoopFuture<HTTPResponseHead>
+  {
+    if case .member = key, let keys = state.value.notifyKeys, keys.encrypts {
+      guard let body = keys.encrypt((notify.stamp, notify.lineage, name)) else {
+        return loop.makeFailedFuture(NotifyError.cipherFailed)
+      }
+      return connection.post("/notify", fields: ["Content-Type": NotifyBody.mediaType], body: body)
+    }
     let lineage = notify.lineage == .unknown ? "" : "&lineage=\(notify.lineage.text)"
     let timer = notify.stamp.timer.map { "&for=\($0.milliseconds)ms&then=\($0.then)" } ?? ""
     let uri = "/notify/\(notify.stamp.value)/\(notify.stamp.generation)?\(query)\(lineage)\(timer)"
     let signature = state.value.notifyKeys?.signature(of: notify.stamp, notify.lineage, by: name)
-    connection.post(uri, signature: signature).assumeIsolated().whenComplete { [self] result in
+    return connection.post(uri, fields: signature.map { [NotifyKeys.signatureField: $0] } ?? [:])
+  }
+
+  private func deliver(_ connection: NotifyConnection, _ notify: Notify, _ key: Key, isFresh: Bool) {
+    send(notify, to: key, on: connection).assumeIsolated().whenComplete { [self] result in
       switch result {
       case .success(let answer):
         conclude(key, Notifier.isDelivered(answer, to: key) ? .delivered : .rejected, connection)

@@ -88,9 +88,9 @@ final class NotifyConnection: Sendable {
   }
 
   /// Sends the request, and returns the head of the answer.
-  func post(_ uri: String, signature: String? = nil) -> EventLoopFuture<HTTPResponseHead> {
-    var headers: HTTPHeaders = ["Host": host, "Content-Length": "0"]
-    if let signature { headers.add(name: NotifyKeys.signatureField, value: signature) }
+  func post(_ uri: String, fields: HTTPHeaders = [:], body: [UInt8] = []) -> EventLoopFuture<HTTPResponseHead> {
+    var headers: HTTPHeaders = ["Host": host, "Content-Length": String(body.count)]
+    headers.add(contentsOf: fields)
     let head = HTTPRequestHead(version: .http1_1, method: .POST, uri: uri, headers: headers)
     let promise = channel.eventLoop.makePromise(of: HTTPResponseHead.self)
     let handler = self.handler.value
@@ -100,6 +100,7 @@ final class NotifyConnection: Sendable {
     }
     promise.futureResult.whenComplete { _ in timeout.cancel() }
     channel.write(HTTPClientRequestPart.head(head), promise: nil)
+    if !body.isEmpty { channel.write(HTTPClientRequestPart.body(.byteBuffer(ByteBuffer(bytes: body))), promise: nil) }
     channel.writeAndFlush(HTTPClientRequestPart.end(nil)).assumeIsolated().whenFailure { handler.fail($0) }
     return promise.futureResult
   }
@@ -107,7 +108,7 @@ final class NotifyConnection: Sendable {
 
 /// Why a post got no answer.
 enum NotifyError: Error {
-  case noAddress, timedOut, tooLong, unsolicited, closed
+  case noAddress, timedOut, tooLong, unsolicited, closed, cipherFailed
 }
 
 /// Collects one answer at a time.

@@ -1,0 +1,87 @@
+// The body of `POST /notify`: an encrypted notify. Numbers are big-endian.
+//
+//   offset  size
+//        0     8  the hash of the cluster's name
+//        8    16  salt: random
+//       24    12  nonce: random
+//       36     n  the plaintext, encrypted with AES-256-GCM
+//     36+n    16  the tag
+//
+// The key is derived from the cluster's key, the hash and the salt, so each notify has its own. Random nonces alone
+// would not do: a large cluster sends more than the 2^32 messages that GCM then allows for one key.
+//
+// The plaintext always has 113 bytes, so that its size reveals nothing. A later version may append more.
+//
+//        0    16  generation and value
+//       16    16  lineage
+//       32    16  the timer's milliseconds, or 0 for none, and the value that follows
+//       48     1  the length of the notifier's name
+//       49    64  the name, padded with zeros
+
+import Crypto
+import NIOCore
+package import UnumCore
+import UnumText
+
+/// The content of a notify, from a member or anybody else.
+package typealias NotifyContent = (stamp: Stamp, lineage: Lineage, notifier: String)
+
+/// Writes and reads encrypted notifies.
+package enum NotifyBody {
+  /// The `Content-Type` that marks one.
+  package static let mediaType = "application/octet-stream"
+  private static let saltOffset = 8
+  private static let nonceOffset = saltOffset + 16
+
+  /// Whether a body claims to be for this cluster. That needs no key, so a node without one can tell too.
+  package static func isFor(cluster: String, _ body: [UInt8]) -> Bool {
+    body.starts(with: Hash.of(cluster).bigEndianBytes)
+  }
+
+  /// Encrypts a plaintext; nil if the cipher fails.
+  static func encrypt(_ plaintext: [UInt8], with key: ClusterKey, cluster: UInt64) -> [UInt8]? {
+    let salt = UInt64.random(in: 0 ... .max).bigEndianBytes + UInt64.random(in: 0 ... .max).bigEndianBytes
+    guard let box = try? AES.GCM.seal(plaintext, using: derive(from: key, cluster, salt)).combined else { return nil }
+    return cluster.bigEndianBytes + salt + Array(box)
+  }
+
+  /// The plaintext of a body; nil unless this key encrypted it for this cluster.
+  static func decrypt(_ body: [UInt8], with key: ClusterKey, cluster: UInt64) -> [UInt8]? {
+    guard body.count > nonceOffset, body.starts(with: cluster.bigEndianBytes),
+      let box = try? AES.GCM.SealedBox(combined: body[nonceOffset...]),
+      let plaintext = try? AES.GCM.open(box, using: derive(from: key, cluster, Array(body[saltOffset..<nonceOffset])))
+    else { return nil }
+    return Array(plaintext)
+  }
+
+  private static func derive(from key: ClusterKey, _ cluster: UInt64, _ salt: [UInt8]) -> SymmetricKey {
+    key.derived(for: "unum encrypted notify 1", cluster: cluster, salt: salt)
+  }
+
+  /// The first 48 bytes of a plaintext. A signature covers the same.
+  static func numbers(of stamp: Stamp, _ lineage: Lineage) -> [UInt8] {
+    let numbers = [stamp.generation, UInt64(bitPattern: stamp.value), lineage.recent, lineage.older]
+    let timer = [UInt64(stamp.timer?.milliseconds ?? 0), UInt64(bitPattern: stamp.timer?.then ?? 0)]
+    return (numbers + timer).flatMap(\.bigEndianBytes)
+  }
+
+  static func encode(_ notify: NotifyContent) -> [UInt8] {
+    let name = Array(UntrustedText.prefix(notify.notifier, bytes: Wire.maximumName).utf8)
+    let padding = [UInt8](repeating: 0, count: Wire.maximumName - name.count)
+    return numbers(of: notify.stamp, notify.lineage) + [UInt8(name.count)] + name + padding
+  }
+
+  /// Parses a plaintext; nil if it is too short, or its timer or name is invalid.
+  static func decode(_ plaintext: [UInt8]) -> NotifyContent? {
+    var buffer = ByteBuffer(bytes: plaintext)
+    guard let (generation, value) = buffer.readMultipleIntegers(as: (UInt64, Int64).self),
+      let (recent, older) = buffer.readMultipleIntegers(as: (UInt64, UInt64).self),
+      let (milliseconds, then) = buffer.readMultipleIntegers(as: (Int64, Int64).self),
+      let length = buffer.readInteger(as: UInt8.self), let padded = buffer.readBytes(length: Wire.maximumName),
+      length <= padded.count, let name = String(validating: padded.prefix(Int(length)), as: UTF8.self)
+    else { return nil }
+    let timer = Stamp.Timer(duration: .milliseconds(milliseconds), then: then)
+    guard timer != nil || milliseconds == 0 else { return nil }
+    return (Stamp(generation: generation, value: value, timer: timer), Lineage(recent: recent, older: older), name)
+  }
+}
