@@ -37,6 +37,9 @@ class Terminal:
         """All that a command prints, even if it fails."""
         return self.run(f"{script} 2>&1 || true")
 
+    def succeeds(self, script):
+        return self.run(f"{script} > /dev/null 2>&1 && echo yes || true") == "yes"
+
     def type(self, commands, **choices):
         """`choices` replace the page's examples in assignments."""
         for command in commands:
@@ -245,3 +248,63 @@ def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_c
     assert away.output("unum set 6 --force --cluster shop2") == "6"
     if unit == "unum":
         until(lambda: first.run("cat /var/lib/unum-watch/file/value") == "6")
+
+
+def replace_keys(hosts, *keys):
+    count = "journalctl -u $unit | grep -c 'Reloaded the keys'"
+    for host in hosts:
+        before = host.output(count)
+        host.run("cat > /etc/$unit/keys; systemctl reload $unit", "\n".join([*keys, ""]))
+        until(lambda: host.output(count) != before, pause=0.5)
+
+
+@pytest.mark.release
+@each_unit
+def test_after_a_leak_the_checks_pass_only_when_the_old_token_and_key_work_nowhere(start_cluster, network):
+    hosts = start_cluster()
+    (token_check,), (key_check,) = blocks(PAGE, "Replace a leaked secret")
+    for host in hosts:
+        host.run("umask 077; grep ^write /etc/$unit/tokens > leaked")
+        assert not token_check.fits(host.output(token_check.line))
+        host.run(f"sed -i '/^write/c write {'n' * 24}' /etc/$unit/tokens")
+        until(lambda: token_check.fits(host.output(token_check.line)), pause=0.5)
+
+    old, new = hosts[0].run("grep -v '^#' /etc/$unit/keys"), hosts[0].run("unum keygen")
+    old_name = re.search(r"Keys: .* (\w{16})", hosts[0].run(key_check.line))[1]
+    thief = network.host("10.0.0.9/24").start("--cluster", "shop", "--join", "10.0.0.1", keys=old)
+    until(lambda: thief.write("5?wait=4"))
+    replace_keys(hosts, old, new)
+    replace_keys(hosts, new, old)
+    replace_keys(hosts[:2], new)
+    until(lambda: "key_change_unfinished on node3" in hosts[0].output(key_check.line), pause=0.5)
+    assert not any(host.succeeds(key_check.line) for host in hosts)
+    replace_keys(hosts[2:], new)
+    await_healthy(hosts)
+    assert all(re.search(rf"\b(?!{old_name})\w{{16}} on node1", host.run(key_check.line)) for host in hosts)
+
+    assert thief.write(6)
+    rejected = 'unum_notifies_sent_total{outcome="rejected"}'
+    before = thief.metrics()[rejected]
+    until(lambda: thief.metrics()[rejected] >= before + 2, pause=0.5)
+    assert [host.run("unum get --cluster $cluster") for host in hosts] == ["5"] * 3
+
+
+@pytest.mark.release
+@each_unit
+def test_a_client_writes_at_each_step_of_turning_tls_on(start_cluster):
+    first, _, client = hosts = start_cluster()
+    turn_on, (check,) = blocks(PAGE, "Turn TLS on")
+    (prepare,) = blocks(GUIDE / "Production.md", "Prepare once")
+    first.run("mkdir -p setup/secrets")
+    first.type([command for command in prepare if command.line.startswith("openssl")])
+    for host in hosts[1:]:
+        first.copy("setup", host)
+    write = "unum set --wait all --token-file secrets/tokens"
+    for number, host in enumerate(hosts, 1):
+        assert not first.succeeds(check.line)
+        host.type(turn_on)
+        await_healthy(hosts)
+        if host is first:
+            assert "only over https" in client.output(f"{write} 9 node1") and client.run(f"{write} 9 node2 node3") == "9"
+        client.run(f"{write} {number} --ca-file setup/secrets/ca.crt https://node{{3,2,1}}:8443")
+    assert first.succeeds(check.line)
