@@ -109,6 +109,15 @@ def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start
     until(lambda: "1 (for 2h, then -7)" in page["entries"].text and "the end of a timed write" in page["entries"].text)
 
 
+def test_the_history_names_a_changed_bit_and_counts_repetitions(start, browse):
+    node = start().writable()
+    for value in 42 - 2**63, 42, 42, 42:
+        node.ask(f"POST /set/{value}")
+    page = browse(node.url)
+    page.all("#history summary")[0].click()
+    until(lambda: all(words in page["entries"].text for words in ("766 (bit 63 on)", "42 (bit 63 off)", "repeated 2 times until")))
+
+
 def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_has_a_readable_history(start, browse, tmp_path):
     node = start("--cluster", "shop").writable()
     page = browse(node.url, setDeviceMetricsOverride=PHONE)

@@ -4,6 +4,8 @@ import datetime
 import json
 import re
 
+import pytest
+
 from unum_harness.client import JSON
 from unum_harness.commands import run, tool, unum, write_secret
 from unum_harness.project import ENVIRONMENT, PROGRAM
@@ -50,6 +52,7 @@ def test_a_disk_keeps_a_write_and_not_an_initial_value(start, tmp_path):
         assert node.stamp() == f"0.{initial}" and history(node, "origin") == [(f"0.{initial}", "initial")]
         node.stop()
     start(*data).writable().kill()
+    (tmp_path / "data/history").unlink(missing_ok=True)
     node = start(*data, "--initial", "100")
     assert node.stamp() == "1.42" and history(node, "origin") == [("1.42", "disk")]
 
@@ -169,10 +172,23 @@ def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logg
     tokens = one.directory / "tokens"
     entries = json.loads(unum(["history", "--json", "--token-file", tokens, one.url]).stdout)["entries"][2:]
     assert [(entry["stamp"]["generation"], entry["token"], entry.get("repeated_until", {}).get("generation")) for entry in entries] == [
-        (2, "alice@ops", 14), (12, "root", 14), (16, "root", None)]
-    assert "as alice@ops  repeated until 2" in unum(["history", "--token-file", tokens, one.url]).stdout
+        (2, "alice@ops", 10), (12, "root", 14), (16, "root", None)]
+    assert "as alice@ops  repeated 4 times until 2" in unum(["history", "--token-file", tokens, one.url]).stdout
     until(lambda: "NewVal: 1 Gen: 16" in one.log())
     assert re.findall(r"(?i)(debug|info).* NewVal: 1 ", one.log()) == ["info", *["debug"] * 4, "info", "debug", "info"]
+
+
+@pytest.mark.parametrize("options", [[], ["--voters", "n1"]], ids=["plain", "voters"])
+def test_a_job_that_repeats_a_value_on_changing_nodes_pushes_no_change_out(start, options):
+    one = start(*options, tokens=TOKENS, disk=True).writable(ADMIN)
+    two = start(*options, "--join", one.address, tokens=TOKENS)
+    until(lambda: len(one.statuses()) == 2 and two.is_ready())
+    for node, token in [(one, ALICE)] + [(two, ADMIN), (one, ADMIN)] * 260:
+        assert node.ask(f"POST /set/{42 + 2**40}?wait=2&timeout=15s", token).status == 200
+    lines = unum(["history", "--token-file", one.directory / "tokens", one.url]).stdout.splitlines()
+    assert [" ".join(line.partition(" until 2")[0].split()[3:]) for line in lines[3:]] == [
+        "(bit 40 on) n1 written by 127.0.0.1 as alice@ops -", "n2 written by 127.0.0.1 as root repeated 259 times",
+        "n1 written by 127.0.0.1 as root repeated 259 times"]
 
 
 def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request(start):

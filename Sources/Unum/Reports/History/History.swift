@@ -3,6 +3,9 @@
 // A write only appends to a ring buffer; text, order and the status of writes are worked out when somebody asks.
 // Threads may deliver a write and its loss in either order, so losses have their own ring, and name writes by their
 // stamps. The writer is not gossiped, which would cost every datagram; `unum history` asks the members instead.
+//
+// A run is a series of stamps with the same value and timer, as from a lock's holder or a periodic job. It takes one
+// entry for each writer and one for all that other nodes bring, however long it is, so it pushes no changes out.
 
 import NIOCore
 import UnumCore
@@ -26,24 +29,37 @@ package struct History: Sendable {
     /// The end of a timed write.
     case timer
 
-    /// Whether a timed write from this source continues one from `earlier`. Only the node that accepts a write knows
-    /// its writer, so a local write after a remote one begins a new entry, which records the writer.
-    fileprivate func continues(_ earlier: Source) -> Bool {
-      switch (self, earlier) {
-      case (.client(let one), .client(let other)): one.address?.host == other.address?.host && one.token == other.token
-      case (.application, .application), (.notifier, _): true
+    /// Whether repetitions from both sources share an entry.
+    fileprivate func matches(_ other: Source) -> Bool {
+      switch (self, other) {
+      case (.client(let one), .client(let other)):
+        one.address?.with(port: 0) == other.address?.with(port: 0) && one.token == other.token
+      case (.application, .application), (.notifier, .notifier): true
       default: false
       }
     }
+
+    fileprivate var isNotifier: Bool { if case .notifier = self { true } else { false } }
+  }
+
+  /// Counts what was recorded, so that `HistoryFile` can tell what it lacks.
+  struct Revision: Equatable {
+    var changes: UInt64 = 0
+    var repetitions: UInt64 = 0
   }
 
   /// A value, with the repetitions that were folded into it.
   private struct Value {
     let stamp: Stamp
-    let source: Source
+    var source: Source
     let isForced: Bool
     let time: UInt64
-    var lastRepetition: (generation: UInt64, time: UInt64)?
+    var repeated: (count: UInt64, generation: UInt64, time: UInt64)?
+
+    mutating func addRepetition(_ other: Value) {
+      let generation = max(other.stamp.generation, repeated?.generation ?? stamp.generation)
+      repeated = ((repeated?.count ?? 0) + 1, generation, other.time)
+    }
   }
 
   private enum Loss {
@@ -56,25 +72,78 @@ package struct History: Sendable {
   /// program that writes in a loop fills any ring.
   private static let limit = 500
 
+  /// How many entries of a run name their client's address. Further clients share one entry for each token, because a
+  /// job may run on every host, or at a new address each time. More would leave less room for changes.
+  private static let runLimit = 4
+
+  /// The entries of earlier processes, oldest first. Their outcomes are final: the core tracks only its own writes.
+  private var restored: CircularBuffer<HistoryEntry>
   private var values = CircularBuffer<Value>()
-  /// The lost writes. Each entry concerns at least one write, so this ring reaches back at least as far as `values`.
+  /// The lost writes. Those of a run are combined, so that this ring reaches back about as far as `values`.
   private var losses = CircularBuffer<Loss>()
+  private var newest = Stamp.least
+  /// The last generation that changed the value, or may have because we did not see the one before it.
+  private var lastChange: UInt64 = 0
+  private(set) var revision = Revision()
+
+  init(restoring entries: [HistoryEntry] = []) {
+    restored = CircularBuffer(entries.suffix(History.limit))
+  }
+
+  /// Records the stamp that the node starts with, unless its origin is known. This alone is not worth saving.
+  mutating func begin(with stamp: Stamp, from source: Source, at time: UInt64) {
+    newest = stamp
+    if restored.contains(where: { $0.beginsOrEnds(with: stamp) }) { return }
+    append(Value(stamp: stamp, source: source, isForced: false, time: time))
+  }
 
   /// Records a value at `time`, in microseconds since 1970.
-  /// - Returns: whether the stamp only repeats the timed write before it, and was folded into that.
+  /// - Returns: whether the stamp only repeats a timed write, and names no new writer.
   @discardableResult
   mutating func add(_ stamp: Stamp, from source: Source, isForced: Bool = false, at time: UInt64) -> Bool {
-    if stamp.timer != nil, let last = values.last, stamp.repeats(last.stamp), source.continues(last.source),
-      isForced == last.isForced
-    {
-      if stamp.generation > last.lastRepetition?.generation ?? last.stamp.generation {
-        values[values.index(before: values.endIndex)].lastRepetition = (stamp.generation, time)
-      }
-      return true
+    let isSame = stamp.hasSameContent(as: newest)
+    if stamp > newest {
+      // A forced write skips generations by design.
+      if !isSame || !isForced && stamp.generation > newest.lastGeneration &+ 1 { lastChange = stamp.generation }
+      newest = stamp
     }
-    if values.count == History.limit { values.removeFirst() }
-    values.append(Value(stamp: stamp, source: source, isForced: isForced, time: time))
-    return false
+    var value = Value(stamp: stamp, source: source, isForced: isForced, time: time)
+    if isSame, fold(&value) {
+      revision.repetitions += 1
+      return stamp.timer != nil
+    }
+    append(value)
+    revision.changes += 1
+    return stamp.timer != nil && isSame && source.isNotifier
+  }
+
+  /// Counts the value in its source's entry of the current run, and returns whether it did. If the run is full, it
+  /// removes the client's address from the value.
+  private mutating func fold(_ value: inout Value) -> Bool {
+    var run = values.count..<values.count
+    while run.lowerBound > 0, values[offset: run.lowerBound - 1].stamp.hasSameContent(as: value.stamp) {
+      run = run.lowerBound - 1..<values.count
+    }
+    let isFull = run.count >= History.runLimit
+    // Only we know who made a write here, so one that may be a change gets its own entry.
+    guard value.stamp.generation > lastChange || value.source.isNotifier || isFull else { return false }
+    if fold(value, into: run) { return true }
+    guard isFull, case .client(let client) = value.source else { return false }
+    value.source = .client((nil, client.token))
+    return fold(value, into: run)
+  }
+
+  private mutating func fold(_ value: Value, into run: Range<Int>) -> Bool {
+    let match = run.last {
+      values[offset: $0].isForced == value.isForced && values[offset: $0].source.matches(value.source)
+    }
+    if let match { values[offset: match].addRepetition(value) }
+    return match != nil
+  }
+
+  private mutating func append(_ value: Value) {
+    if restored.count + values.count == History.limit, restored.popFirst() == nil { values.removeFirst() }
+    values.append(value)
   }
 
   /// Records a report if it concerns a value; returns whether the value only repeats a timed write.
@@ -83,7 +152,9 @@ package struct History: Sendable {
     case .valueChanged(_, let stamp, let notifier, let isForced):
       return add(stamp, from: .notifier(notifier, via: client), isForced: isForced, at: time())
     case .timerEnded(let timed): if let end = timed.end { add(end, from: .timer, at: time()) }
-    case .stampGivenUp(_, let stamp): add(stamp, from: .clock, at: time())
+    case .stampGivenUp(_, let stamp):
+      newest = .least
+      add(stamp, from: .clock, at: time())
     case .writeOverwritten(let write, let winner): add(.overwritten(write, by: winner))
     case .writesUnknown(let count, let stamp): add(.unknown(count: count, before: stamp))
     case .writesReplaced(let last): add(.replaced(through: last))
@@ -93,44 +164,53 @@ package struct History: Sendable {
   }
 
   private mutating func add(_ loss: Loss) {
-    if losses.count == History.limit { losses.removeFirst() }
-    losses.append(loss)
+    revision.changes += 1
+    switch (losses.last, loss) {
+    case (.replaced(let earlier), .replaced(let last)) where earlier < last: losses[offset: losses.count - 1] = loss
+    case (.unknown(let some, let earlier), .unknown(let more, let stamp)) where stamp.hasSameContent(as: earlier):
+      losses[offset: losses.count - 1] = .unknown(count: some + more, before: stamp)
+    default:
+      if losses.count == History.limit { losses.removeFirst() }
+      losses.append(loss)
+    }
   }
 
   /// The values in the order of their stamps.
   func entries(of node: String) -> [HistoryEntry] {
+    HistoryEntry.markingBits(in: entriesByAge(of: node).sorted { $0.stamp < $1.stamp })
+  }
+
+  /// The values in the order in which they came, and will be dropped.
+  func entriesByAge(of node: String) -> [HistoryEntry] {
     var entries = values.map {
-      HistoryEntry(
-        $0.stamp, from: $0.source, isForced: $0.isForced, at: $0.time, on: node, lastRepetition: $0.lastRepetition)
+      HistoryEntry($0.stamp, from: $0.source, isForced: $0.isForced, at: $0.time, on: node, repeated: $0.repeated)
     }
     // With voters, a write here also arrives as an agreed value, or as the end of a timer if it equals that.
-    let written = entries.filter(\.isWrite).map(\.stamp)
-    entries.removeAll { ($0.origin == .notifier || $0.origin == .timer) && written.contains($0.stamp) }
-    entries.sort { $0.stamp < $1.stamp }
+    let written = Set(entries.filter(\.isWrite).flatMap { [$0.stamp, $0.lastStamp] })
+    entries.removeAll {
+      ($0.origin == .notifier || $0.origin == .timer) && written.isSuperset(of: [$0.stamp, $0.lastStamp])
+    }
     markLosses(in: &entries)
-    return entries
+    return Array(restored) + entries
   }
 
   private func markLosses(in entries: inout [HistoryEntry]) {
     // Our writes for which no loss has been seen yet, in order.
-    var open = entries.indices.filter { entries[$0].isWrite }
+    var open = entries.indices.filter { entries[$0].isWrite }.sorted { entries[$0].stamp < entries[$1].stamp }
     for loss in losses {
       switch loss {
       case .overwritten(let write, let winner):
-        guard let place = open.firstIndex(where: { entries[$0].includes(write) }) else { continue }
+        guard let place = open.firstIndex(where: { entries[$0].beginsOrEnds(with: write) }) else { continue }
         let index = open.remove(at: place)
         entries[index].outcome = .overwritten
         entries[index].overwrittenBy = winner
-      case .unknown(let count, let stamp):
-        // The report has only a count. It refers to our latest writes below the new stamp.
-        let passed = open.prefix { entries[$0].stamp < stamp }
-        var places = passed.indices.suffix(Int(clamping: count))
-        // The repetitions of a timed write are writes too, and may account for the whole count.
-        if let repeated = places.last(where: { entries[open[$0]].repeatedUntil != nil }) {
-          places = places[repeated...]
+      case .unknown(var count, let stamp):
+        // The report has only a count. It refers to our latest writes below the new stamp, repetitions included.
+        while count > 0, let place = open.lastIndex(where: { entries[$0].stamp < stamp }) {
+          let index = open.remove(at: place)
+          entries[index].outcome = .unknown
+          count -= min(count, 1 + entries[index].latest.count)
         }
-        for index in open[places] { entries[index].outcome = .unknown }
-        open.removeSubrange(places)
       case .replaced(let last):
         for index in open where entries[index].forced == nil && entries[index].latest.generation <= last.generation {
           entries[index].outcome = .replaced

@@ -30,11 +30,13 @@ public struct HistoryEntry: Codable, Sendable {
     case replaced
   }
 
-  /// A write that repeated the value and the timer of a running timed write, by the same writer as far as is known.
+  /// The later writes with the same value and timer, by the same writer as far as is known.
   public struct Repetition: Codable, Sendable {
-    /// The repetition's generation.
+    /// How many there were. A node may miss some that other nodes accepted.
+    public let count: UInt64
+    /// The generation of the last one.
     public let generation: UInt64
-    /// When the node got the repetition, by its own clock (RFC 3339).
+    /// When the node got the last one, by its own clock (RFC 3339).
     public let time: String
   }
 
@@ -58,14 +60,16 @@ public struct HistoryEntry: Codable, Sendable {
   public internal(set) var outcome: WriteStatus?
   /// The write that overwrote this one, if that is known.
   public internal(set) var overwrittenBy: Stamp?
-  /// The last repetition of a timed write, such as a lock's last renewal. Repetitions have no entries of their own.
+  /// The repetitions, such as a lock's renewals. They have no entries of their own.
   public private(set) var repeatedUntil: Repetition?
+  /// The number of the bit, if the value differs in exactly one from the value before it in the list.
+  public private(set) var changedBit: Int?
 
   init(
     _ stamp: Stamp, from source: History.Source, isForced: Bool, at time: UInt64, on node: String,
-    lastRepetition: (generation: UInt64, time: UInt64)?
+    repeated: (count: UInt64, generation: UInt64, time: UInt64)?
   ) {
-    repeatedUntil = lastRepetition.map { Repetition(generation: $0, time: Timestamp.text(microseconds: $1)) }
+    repeatedUntil = repeated.map { Repetition(count: $0, generation: $1, time: Timestamp.text(microseconds: $2)) }
     self.stamp = stamp
     self.time = Timestamp.text(microseconds: time)
     self.node = node
@@ -91,35 +95,87 @@ public struct HistoryEntry: Codable, Sendable {
   /// Whether the entry's node accepted the value as a write.
   public var isWrite: Bool { origin == .client || origin == .application }
 
-  var latest: Repetition { repeatedUntil ?? Repetition(generation: stamp.generation, time: time) }
+  var latest: Repetition { repeatedUntil ?? Repetition(count: 0, generation: stamp.generation, time: time) }
 
-  /// Whether this stamp is the entry's own, or one of its repetitions.
-  func includes(_ other: Stamp) -> Bool {
-    other == stamp || other.repeats(stamp) && (stamp.generation...latest.generation).contains(other.generation)
-  }
+  /// The stamp of the last repetition, or else the entry's own.
+  var lastStamp: Stamp { Stamp(generation: latest.generation, value: stamp.value, timer: stamp.timer) }
+
+  func beginsOrEnds(with other: Stamp) -> Bool { other == stamp || other == lastStamp }
 
   /// Merges the entries of several nodes: every write, and for each other stamp the first node that held it. The result
   /// is in the order of the stamps, which decides which write wins, and not in that of the clocks, which may differ.
   package static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
     let order = { (entry: HistoryEntry) in (entry.stamp, entry.isWrite ? 0 : 1, entry.time, entry.node) }
-    return entries.sorted { order($0) < order($1) }.reduce(into: []) { list, entry in
-      guard let last = list.last, entry.continues(last) else { return list.append(entry) }
-      if entry.latest.generation > last.latest.generation { list[list.count - 1].repeatedUntil = entry.latest }
+    var runs: [[HistoryEntry]] = []
+    for entry in entries.sorted(by: { order($0) < order($1) }) {
+      if runs.last?.last?.stamp.hasSameContent(as: entry.stamp) != true { runs.append([]) }
+      runs[runs.count - 1].append(entry)
+    }
+    return markingBits(in: runs.flatMap(folded))
+  }
+
+  /// Folds entries with the same value and timer into one for each writer.
+  private static func folded(_ run: [HistoryEntry]) -> [HistoryEntry] {
+    var kept: [HistoryEntry] = []
+    for entry in run {
+      if let index = kept.lastIndex(where: entry.repeatsWrite) {
+        let (known, more) = (kept[index].latest.count, entry.latest.count)
+        // Two nodes have the same entry if one has a copy of the other's data directory.
+        let isCopy = (entry.stamp, entry.time) == (kept[index].stamp, kept[index].time)
+        kept[index].extend(to: entry, count: isCopy ? max(known, more) : known &+ 1 &+ more)
+      } else if entry.isWrite || !kept.contains(where: entry.addsNothing) {
+        kept.append(entry)
+      }
+    }
+    // Other nodes may know of repetitions that no writer's node has told us about.
+    for entry in run where entry.origin == .notifier && kept.allSatisfy({ $0.lastStamp < entry.lastStamp }) {
+      let last = kept.count - 1
+      kept[last].extend(to: entry, count: max(kept[last].latest.count &+ 1, entry.latest.count))
+    }
+    return kept
+  }
+
+  /// Whether both are writes by one writer. A lock's holder may change nodes; other writes keep theirs.
+  private func repeatsWrite(of earlier: HistoryEntry) -> Bool {
+    let hasSameWriter = (origin, from, token, forced) == (earlier.origin, earlier.from, earlier.token, earlier.forced)
+    let isKept = outcome == nil && earlier.outcome == nil
+    return isWrite && hasSameWriter && isKept && (stamp.timer != nil || node == earlier.node)
+  }
+
+  /// Whether this entry, which is not a write, only shows that a node held the same value as the earlier one.
+  private func addsNothing(to earlier: HistoryEntry) -> Bool {
+    let isSecondHand = origin == .notifier || origin == .disk
+    return stamp == earlier.stamp
+      || isSecondHand && earlier.origin != .initial && (forced == nil || earlier.forced == true)
+  }
+
+  private mutating func extend(to other: HistoryEntry, count: UInt64) {
+    let last = other.lastStamp > lastStamp ? other.latest : latest
+    if count > 0 { repeatedUntil = Repetition(count: count, generation: last.generation, time: last.time) }
+  }
+
+  /// Sets `changedBit` in entries that are in the order of their stamps.
+  static func markingBits(in entries: [HistoryEntry]) -> [HistoryEntry] {
+    entries.indices.map { index in
+      var entry = entries[index]
+      // A write that was kept is not based on one that was overwritten, and no write on one of its own generation.
+      let base = entries[..<index].last {
+        $0.stamp.generation < entry.stamp.generation && (!$0.isWhollyOverwritten || entry.isWhollyOverwritten)
+      }
+      let difference = entry.stamp.value ^ (base ?? entry).stamp.value
+      entry.changedBit = difference.nonzeroBitCount == 1 ? difference.trailingZeroBitCount : nil
+      return entry
     }
   }
 
-  /// Whether this entry adds nothing to the one before it, except perhaps later repetitions.
-  private func continues(_ earlier: HistoryEntry) -> Bool {
-    guard isWrite else { return stamp == earlier.stamp || stamp.repeats(earlier.stamp) }
-    let hasSameWriter = (origin, from, token) == (earlier.origin, earlier.from, earlier.token)
-    return stamp.repeats(earlier.stamp) && hasSameWriter && outcome == nil && forced == earlier.forced
-  }
+  /// With repetitions, the outcome is that of the last one.
+  private var isWhollyOverwritten: Bool { outcome == .overwritten && repeatedUntil == nil }
 
   /// Formats entries as a table for people, as `/history` shows it. Names are escaped, because they are untrusted.
   package static func table(_ entries: [HistoryEntry]) -> String {
     let rows = entries.map { entry in
       [
-        UntrustedText.visible(entry.time), String(entry.stamp.generation), entry.stamp.valueInWords,
+        UntrustedText.visible(entry.time), String(entry.stamp.generation), entry.valueInWords,
         UntrustedText.name(entry.node),
         entry.originInWords + (entry.token.map { " as \(UntrustedText.name($0))" } ?? "")
           + (entry.forced == true ? ", forced" : ""),
@@ -129,9 +185,15 @@ public struct HistoryEntry: Codable, Sendable {
     return Table.aligned([["TIME", "GENERATION", "VALUE", "NODE", "ORIGIN", "OUTCOME"]] + rows)
   }
 
+  private var valueInWords: String {
+    stamp.valueInWords + (changedBit.map { " (bit \($0) \((stamp.value >> $0) & 1 == 1 ? "on" : "off"))" } ?? "")
+  }
+
   private var outcomeInWords: String {
     let parts = [
-      repeatedUntil.map { "repeated until \(UntrustedText.visible($0.time))" },
+      repeatedUntil.map {
+        "repeated \($0.count == 1 ? "once" : "\($0.count) times") until \(UntrustedText.visible($0.time))"
+      },
       overwrittenBy.map { "overwritten by \($0.text)" } ?? outcome?.rawValue,
     ].compactMap { $0 }
     return parts.isEmpty ? "-" : parts.joined(separator: ", ")
@@ -149,6 +211,11 @@ public struct HistoryEntry: Codable, Sendable {
     case .timer: "the end of a timed write"
     }
   }
+}
+
+extension Stamp {
+  /// Whether both have the same value and timer, so that writing one on top of the other changes nothing.
+  func hasSameContent(as other: Stamp) -> Bool { value == other.value && timer == other.timer }
 }
 
 /// The answer to `/history`.

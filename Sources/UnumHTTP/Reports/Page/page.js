@@ -418,13 +418,15 @@ let shownHistory = "", historyTimer = 0;
 function historyRow(entry) {
   const { text, timer } = entry.stamp;
   const value = timer ? `${text} (for ${timeText(timer.for_ms).replace(/( 0\w)+$/, "")}, then ${timer.then_text})` : text;
-  const repeated = entry.repeated_until && `repeated until ${new Date(entry.repeated_until.time).toLocaleString()}`;
+  const { changed_bit: bit, repeated_until: last } = entry;
+  const change = bit === undefined ? "" : ` (bit ${bit} ${BigInt(text) >> BigInt(bit) & 1n ? "on" : "off"})`;
+  const repeated = last && `repeated ${last.count === 1 ? "once" : `${last.count} times`} until ${new Date(last.time).toLocaleString()}`;
+  const outcome = entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome;
   const element = document.createElement("tr");
   element.append(
-    cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(value),
+    cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(value + change),
     cell(origins[entry.origin](entry) + (entry.token ? ` as ${entry.token}` : "") + (entry.forced ? ", forced" : "")),
-    cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome ?? repeated,
-      entry.outcome ?? (repeated ? "" : "none")));
+    cell(repeated && outcome ? `${repeated}, ${outcome}` : outcome ?? repeated, entry.outcome ?? (repeated ? "" : "none")));
   return element;
 }
 
