@@ -60,9 +60,12 @@ extension Agent {
       let advertised = try await AdvertisedAddress.find(
         configured: configuration.advertise, bound: datagrams.localAddress, seeds: configuration.seeds, loop: loop,
         lookUp: { NameResolver.lookUp($0, on: $1, threads: threads) }, onWait: { log.write(LogFormatter.noAddressYet) })
+      let historyFile = try await disk.map { disk in
+        threads.runIfActive(eventLoop: loop) { HistoryFile(on: disk, node: configuration.name) }
+      }?.get()
       return Agent(
-        configuration: configuration, datagrams: datagrams, disk: disk, threads: threads, log: log,
-        published: published, advertised: advertised, alarmSources: alarmSources)
+        configuration: configuration, datagrams: datagrams, disk: disk, historyFile: historyFile, threads: threads,
+        log: log, published: published, advertised: advertised, alarmSources: alarmSources)
     } catch {
       await bound?.close()
       await disk?.close(with: nil, within: diskCloseTimeout, on: loop)
@@ -147,8 +150,10 @@ extension Agent {
     if workers != nil { await announceLeaving() }
     endEvents()
     let latest = read { $0.node?.replica.register.latest }
+    historyFile?.save(currentHistory, at: .sinceBoot)
     await disk?.close(
-      with: latest, timeLeft: latest.flatMap { timeLeft(of: $0.stamp) }, within: Agent.diskCloseTimeout, on: loop)
+      with: latest, timeLeft: latest.flatMap { timeLeft(of: $0.stamp) }, within: Agent.diskCloseTimeout, on: loop,
+      beforeRelease: { [historyFile] in historyFile?.wait() })
     await workers?.notifier.close()
     await joinPorts.close()
     await datagrams.close()

@@ -24,10 +24,11 @@ final class Agent: Sendable {
   let joinPorts: EphemeralJoinSockets
   let encryption: DatagramEncryption
   let disk: Disk?
+  let historyFile: HistoryFile?
   private let core: NIOLockedValueBox<AgentState>
   /// What clients see, under its own lock.
   let published: StatePublisher
-  private let history = NIOLockedValueBox(History())
+  private let history: NIOLockedValueBox<History>
   /// How many timed writes this node accepted. Each counts twice among lost writes: the write and its end.
   private let timedWrites = NIOLockedValueBox<UInt64>(0)
   private let startup: NIOLockedValueBox<StartupState>
@@ -38,12 +39,15 @@ final class Agent: Sendable {
   let alarmCheck: NIOLoopBoundBox<(list: AlarmList, due: NIODeadline)>
 
   init(
-    configuration: AgentConfiguration, datagrams: UDPTransport, disk: Disk?, threads: NIOThreadPool, log: NodeLog,
-    published: StatePublisher, advertised: AdvertisedAddress, alarmSources: @escaping @Sendable () -> [AlarmSource]
+    configuration: AgentConfiguration, datagrams: UDPTransport, disk: Disk?, historyFile: HistoryFile?,
+    threads: NIOThreadPool, log: NodeLog, published: StatePublisher, advertised: AdvertisedAddress,
+    alarmSources: @escaping @Sendable () -> [AlarmSource]
   ) {
     self.configuration = configuration
     self.datagrams = datagrams
     self.disk = disk
+    self.historyFile = historyFile
+    history = NIOLockedValueBox(History(restoring: historyFile?.restored ?? []))
     self.threads = threads
     self.log = log
     self.published = published
@@ -112,7 +116,8 @@ extension Agent {
   var notifyKeys: NotifyKeys? { startup.withLockedValue { $0.notifyKeys } }
   /// Nil before `begin`.
   var workers: Workers? { startup.withLockedValue { $0.workers } }
-  var historyEntries: [HistoryEntry] { history.withLockedValue { $0 }.entries(of: identity.name) }
+  var currentHistory: History { history.withLockedValue { $0 } }
+  var historyEntries: [HistoryEntry] { currentHistory.entries(of: identity.name) }
   var timedWriteCount: UInt64 { timedWrites.withLockedValue { $0 } }
   var isLeaving: Bool { published.readiness == .leaving }
 
@@ -174,7 +179,7 @@ extension Agent {
       startup.workers = workers
     }
     let source: History.Source = disk?.written == nil ? .initial : .disk
-    history.withLockedValue { _ = $0.add(stamp, from: source, at: Now.timeOfDay) }
+    history.withLockedValue { $0.begin(with: stamp, from: source, at: Now.timeOfDay) }
     core.withLockedValue { $0.node = node }
   }
 

@@ -62,7 +62,7 @@ package final class Disk: Sendable {
   let forgotten: Int
   let path: String
   private let directory: String
-  private let cluster: String
+  let cluster: String
   private let lock: FileDescriptor
   private let file: FileDescriptor
   /// The file's device and inode, cached because `fstat` fails on a network file system once the file is replaced.
@@ -328,12 +328,16 @@ extension Disk {
     report(path, cause)
   }
 
-  private func reportingErrors(of path: String, _ body: () throws -> Void) {
+  /// Runs `body`, and returns whether it succeeded.
+  @discardableResult
+  private func reportingErrors(of path: String, _ body: () throws -> Void) -> Bool {
     do {
       try body()
       track(nil, of: path)
+      return true
     } catch {
       track(error, of: path)
+      return false
     }
   }
 
@@ -349,10 +353,13 @@ extension Disk {
   }
 
   /// Stores this stamp, if it is not on the disk yet, and releases the directory. Waits at most `time` for a hung disk.
-  /// - Parameter timeLeft: the time left on the stamp's timer; nil for its whole duration.
-  func close(with latest: StampWithLineage?, timeLeft: Duration? = nil, within time: Duration, on loop: any EventLoop)
-    async
-  {
+  /// - Parameters:
+  ///   - timeLeft: the time left on the stamp's timer; nil for its whole duration.
+  ///   - beforeRelease: blocks until other threads are done with the directory.
+  func close(
+    with latest: StampWithLineage?, timeLeft: Duration? = nil, within time: Duration, on loop: any EventLoop,
+    beforeRelease: @escaping @Sendable () -> Void = {}
+  ) async {
     isClosing.lock()
     isClosing.unlock(withValue: true)
     let isDone = Latch()
@@ -361,6 +368,7 @@ extension Disk {
       guard work == .active else { return }
       let held = state.withLockedValue { $0.store.last.stamp }
       if let latest, held != latest.stamp { _ = put(latest.stamp, latest.lineage, timeLeft: timeLeft) }
+      beforeRelease()
       try? file.close()
       try? lock.close()
       _ = isDone.open()
@@ -368,6 +376,53 @@ extension Disk {
     await isDone.wait()
     timer.cancel()
     thread.shutdownGracefully { _ in }
+  }
+
+  // MARK: Advisory files, whose errors stop nothing
+
+  /// Reads and parses a file of the directory; nil if there is none. An unusable one is reported, and renamed to
+  /// `<name>.old`, where people can still read it and no later start does.
+  func load<Content>(_ name: String, limit: Int, parse: (String) throws -> Content) -> Content? {
+    let path = directory + "/" + name
+    do {
+      return try Disk.readAdvisoryFile(at: path, limit: limit).map(parse)
+    } catch {
+      track(error, of: path)
+      try? Directory.move(path, to: path + ".old")
+      return nil
+    }
+  }
+
+  /// Replaces a file of the directory so that it survives a power cut, and returns whether it did. Blocks the caller.
+  func replace(_ name: String, with text: String) -> Bool {
+    // A directory that was replaced may be another node's.
+    guard (try? isInPlace()) == true else { return false }
+    let path = directory + "/" + name
+    return reportingErrors(of: path) {
+      try Disk.writeAdvisoryFile(text, at: path, syncs: true)
+      try Directory.sync(directory)
+    }
+  }
+
+  /// Replaces an advisory file. After an error, no partial file takes up room.
+  private static func writeAdvisoryFile(_ text: String, at path: String, syncs: Bool = false) throws {
+    let file = try FileDescriptor.ownNew(path + ".new")
+    defer { try? Directory.remove(path + ".new") }
+    try file.closeAfter {
+      try file.overwrite(Array(text.utf8), at: 0)
+      if syncs { try file.sync() }
+    }
+    try Directory.move(path + ".new", to: path)
+  }
+
+  /// Reads an advisory file; nil if there is none.
+  private static func readAdvisoryFile(at path: String, limit: Int = maximumMembers * 96) throws -> String? {
+    do {
+      let file = try FileDescriptor.own(path)
+      return try file.closeAfter { String(decoding: try file.content(limit: limit), as: UTF8.self) }
+    } catch Errno.noSuchFileOrDirectory {
+      return nil
+    }
   }
 
   // MARK: Members last seen
@@ -391,23 +446,6 @@ extension Disk {
         try Disk.writeAdvisoryFile(text, at: directory + "/members")
         state.withLockedValue { $0.members = members }
       }
-    }
-  }
-
-  /// Replaces a small advisory file, without a sync.
-  private static func writeAdvisoryFile(_ text: String, at path: String) throws {
-    let file = try FileDescriptor.ownNew(path + ".new")
-    try file.closeAfter { try file.overwrite(Array(text.utf8), at: 0) }
-    try Directory.move(path + ".new", to: path)
-  }
-
-  /// Reads a small advisory file; nil if there is none.
-  private static func readAdvisoryFile(at path: String) throws -> String? {
-    do {
-      let file = try FileDescriptor.own(path)
-      return try file.closeAfter { String(decoding: try file.content(limit: maximumMembers * 96), as: UTF8.self) }
-    } catch Errno.noSuchFileOrDirectory {
-      return nil
     }
   }
 

@@ -1,0 +1,81 @@
+// Keeps the history across restarts, in the file `history` of the data directory.
+//
+// The file has the entries of `/history` as JSON, and is replaced as a whole. That happens on a queue of its own,
+// because clients' writes wait for the disk's thread. Rejected: appending, which would need a second way to shorten it.
+
+import Dispatch
+import NIOConcurrencyHelpers
+import UnumCore
+import UnumText
+
+final class HistoryFile: Sendable {
+  private struct Content: Codable {
+    /// The `Settings.clusterIdentity`.
+    let cluster: String
+    let entries: [HistoryEntry]
+  }
+
+  private enum ContentError: String, Error, CustomStringConvertible {
+    case damaged = "it is damaged, or is not a history"
+    case otherCluster = "it belongs to another cluster"
+    case valueRemoved = "it belongs to a value that was removed"
+
+    var description: String { rawValue + ", so the history starts over" }
+  }
+
+  private struct State {
+    var saved = History.Revision()
+    var savedAt = Instant.sinceBoot
+    var isSaving = false
+  }
+
+  private static let name = "history"
+  /// The most bytes to read: about twice a full history with the longest names.
+  private static let sizeLimit = 1 << 20
+  /// How long repetitions alone stay unsaved. Less would let a lock's renewals wear the disk.
+  private static let repetitionInterval: Duration = .seconds(60)
+
+  /// The entries that the file held at the start.
+  let restored: [HistoryEntry]
+  private let disk: Disk
+  private let node: String
+  private let state = NIOLockedValueBox(State())
+  private let queue = DispatchQueue(label: "unum.history")
+
+  /// Reads the file, and blocks meanwhile.
+  init(on disk: Disk, node: String) {
+    self.disk = disk
+    self.node = node
+    let content = disk.load(HistoryFile.name, limit: HistoryFile.sizeLimit) { text in
+      guard let content = JSON.value(Content.self, from: text) else { throw ContentError.damaged }
+      guard content.cluster == disk.cluster else { throw ContentError.otherCluster }
+      // The generations may begin again, and the old entries would then pass for the newest.
+      guard disk.written != nil else { throw ContentError.valueRemoved }
+      return content
+    }
+    restored = content?.entries ?? []
+  }
+
+  /// Begins to save the history if it is time to, unless the disk is still busy with an earlier one.
+  func saveIfDue(_ history: History, at now: Instant) {
+    let state = state.withLockedValue { $0 }
+    let isDue = history.revision.changes != state.saved.changes || now - state.savedAt >= HistoryFile.repetitionInterval
+    if isDue, !state.isSaving { save(history, at: now) }
+  }
+
+  /// Begins to save the history, unless the file has all of it.
+  func save(_ history: History, at now: Instant) {
+    guard history.revision != state.withLockedValue({ $0.saved }) else { return }
+    state.withLockedValue { $0.isSaving = true }
+    queue.async { [self] in
+      let text = JSON.text(Content(cluster: disk.cluster, entries: history.entriesByAge(of: node)))
+      let isSaved = disk.replace(HistoryFile.name, with: text + "\n")
+      state.withLockedValue { state in
+        if isSaved { state = State(saved: history.revision, savedAt: now) } else { state.isSaving = false }
+      }
+    }
+  }
+
+  /// Blocks until all saves have ended.
+  func wait() { queue.sync {} }
+}
