@@ -73,7 +73,16 @@ extension [HistoryEntry] {
     for generation in 5...9 { second.write("\(generation).5") }
     #expect(second.list.brief == ["2.5 job +2", "5.5 job +4"])
     #expect(HistoryEntry.merged(first.list + second.list + other.list).brief == ["1.5 alice +0", "2.5 job +7"])
-    #expect(HistoryEntry.merged(other.list).map(\.lastStamp.text) == ["9.5"])
+    #expect(HistoryEntry.merged(other.list).brief == ["1.5 alice +0", "9.5 notifier +0"])
+  }
+
+  @Test func `a repetition that wins over another side's write names its writer`() {
+    var (ours, theirs) = (History(), History())
+    for write in ["100.1", "300.1"] { ours.write(write, as: "alice", isForced: true) }
+    theirs.hear("100.1")
+    theirs.write("200.0", as: "bob", isForced: true)
+    theirs.hear("300.1")
+    #expect(HistoryEntry.merged(ours.list + theirs.list).brief == ["100.1 alice +0", "200.0 bob +0", "300.1 alice +0"])
   }
 
   @Test func `the losses of a run neither displace older outcomes nor change restored ones`() {

@@ -41,9 +41,9 @@ public struct HistoryEntry: Codable, Sendable {
   }
 
   /// The value and its generation.
-  public let stamp: Stamp
+  public private(set) var stamp: Stamp
   /// When the node got the value, by its own clock (RFC 3339).
-  public let time: String
+  public private(set) var time: String
   /// The node's name.
   public let node: String
   /// Where the node got the value from.
@@ -107,11 +107,31 @@ public struct HistoryEntry: Codable, Sendable {
   package static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
     let order = { (entry: HistoryEntry) in (entry.stamp, entry.isWrite ? 0 : 1, entry.time, entry.node) }
     var runs: [[HistoryEntry]] = []
-    for entry in entries.sorted(by: { order($0) < order($1) }) {
+    let stamps = Set(entries.map(\.stamp))
+    for entry in entries.flatMap({ $0.split(around: stamps) }).sorted(by: { order($0) < order($1) }) {
       if runs.last?.last?.stamp.hasSameContent(as: entry.stamp) != true { runs.append([]) }
       runs[runs.count - 1].append(entry)
     }
     return markingBits(in: runs.flatMap(folded))
+  }
+
+  /// Separates the last repetition if another value came before it, as on the other side of a partition. That
+  /// repetition has then changed the value.
+  private func split(around stamps: Set<Stamp>) -> [HistoryEntry] {
+    guard repeatedUntil != nil,
+      stamps.contains(where: { stamp < $0 && $0 < lastStamp && !$0.hasSameContent(as: stamp) })
+    else { return [self] }
+    var first = self
+    (first.repeatedUntil, first.outcome, first.overwrittenBy) = (nil, nil, nil)
+    var last = lastRepetition
+    last.extend(to: self, count: max(latest.count, 1) - 1)
+    return [first, last]
+  }
+
+  private var lastRepetition: HistoryEntry {
+    var last = self
+    (last.stamp, last.time, last.repeatedUntil) = (lastStamp, latest.time, nil)
+    return last
   }
 
   /// Folds entries with the same value and timer into one for each writer.
@@ -127,10 +147,15 @@ public struct HistoryEntry: Codable, Sendable {
         kept.append(entry)
       }
     }
-    // Other nodes may know of repetitions that no writer's node has told us about.
+    // Other nodes may know of repetitions that no writer's node has told us about. We credit them to the last
+    // writer only if they are timed, because only its holder renews a lock.
     for entry in run where entry.origin == .notifier && kept.allSatisfy({ $0.lastStamp < entry.lastStamp }) {
       let last = kept.count - 1
-      kept[last].extend(to: entry, count: max(kept[last].latest.count &+ 1, entry.latest.count))
+      if entry.stamp.timer == nil, kept[last].isWrite {
+        kept.append(entry.lastRepetition)
+      } else {
+        kept[last].extend(to: entry, count: max(kept[last].latest.count &+ 1, entry.latest.count))
+      }
     }
     return kept
   }
