@@ -99,6 +99,15 @@ extension [HistoryEntry] {
     #expect(history.list.map(\.outcome) == [nil, .overwritten, .unknown])
   }
 
+  @Test func `unknown outcomes of different runs stay with their writes`() {
+    var history = History()
+    history.write("2.0")
+    history.lose(.writesUnknown(1, since: Stamp(generation: 50, value: 1)))
+    for write in ["51.0", "52.1", "53.0"] { history.write(write) }
+    history.lose(.writesUnknown(1, since: Stamp(generation: 90, value: 1)))
+    #expect(history.list.map(\.outcome) == [.unknown, nil, nil, .unknown])
+  }
+
   @Test func `restored entries are listed by stamp and dropped by age`() {
     var earlier = History()
     for write in ["9000.0", "1.1"] { earlier.write(write) }

@@ -167,7 +167,8 @@ package struct History: Sendable {
     revision.changes += 1
     switch (losses.last, loss) {
     case (.replaced(let earlier), .replaced(let last)) where earlier < last: losses[offset: losses.count - 1] = loss
-    case (.unknown(let some, let earlier), .unknown(let more, let stamp)) where stamp.hasSameContent(as: earlier):
+    case (.unknown(let some, let earlier), .unknown(let more, let stamp))
+    where stamp.hasSameContent(as: earlier) && earlier.generation >= lastChange:
       losses[offset: losses.count - 1] = .unknown(count: some + more, before: stamp)
     default:
       if losses.count == History.limit { losses.removeFirst() }
