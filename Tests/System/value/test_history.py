@@ -125,6 +125,18 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     assert done.returncode == 1 and "written by" not in done.stdout and "what n1 knows: add its address" in done.stderr
 
 
+def test_the_command_names_a_dead_member_until_it_runs_again(start):
+    node = start().writable()
+    other = start("--join", node.address, name="other")
+    until(lambda: node.statuses().get("other") == "alive")
+    other.kill()
+    until(lambda: node.statuses()["other"] == "dead")
+    done = unum(["history", node.url])
+    assert done.returncode == 0 and done.stderr.endswith("dead or stopped members: other\n")
+    start("--join", node.address, name="other")
+    until(lambda: unum(["history", node.url]).stderr == "")
+
+
 def test_commands_that_lack_a_token_say_how_a_command_gets_one(start, tmp_path):
     node = start(tokens=f"read {'r' * 24}\n{TOKENS}")
     for command in "members", "top", "trace", "history":

@@ -27,7 +27,8 @@ struct HistoryCommand: AsyncParsableCommand {
 
   func run() async throws {
     try await ClusterClient.run(addresses, trust: trust, json: json) { client in
-      let members = try await client.members().members.filter(\.isActive)
+      let listed = try await client.members().members
+      let members = listed.filter(\.isActive)
       let named = await client.clientsOfEachNode()
       var answers = await ask(named)
       // If all the nodes that the user named refuse, the other members would too.
@@ -46,10 +47,19 @@ struct HistoryCommand: AsyncParsableCommand {
         Terminal.printError(
           "the list lacks what \(UntrustedText.name(member.name)) knows: \(why)add its address to the command")
       }
+      warnAboutInactive(among: listed, answers)
       let entries = HistoryEntry.merged(answers.histories.values.flatMap(\.entries))
       try Terminal.answer(json ? JSON.text(["entries": entries]) : String(HistoryEntry.table(entries).dropLast()))
       if !ways.isEmpty { throw ExitCode.failure }
     }
+  }
+
+  /// Names the members that we could not ask. One that runs again under its name has usually kept its history.
+  private func warnAboutInactive(among members: [Member], _ answers: Answers) {
+    let asked = members.filter { $0.isActive || answers.histories[$0.address.description] != nil }
+    let absent = Set(members.map(\.name)).subtracting(asked.map(\.name)).sorted()
+    guard !absent.isEmpty else { return }
+    Terminal.printError("warning: the list lacks who wrote on dead or stopped members: \(UntrustedText.list(absent))")
   }
 
   /// Histories by their node's gossip address, and errors by the address that was asked.
