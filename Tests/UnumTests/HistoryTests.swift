@@ -108,6 +108,15 @@ extension [HistoryEntry] {
     #expect(history.list.map(\.outcome) == [.unknown, nil, nil, .unknown])
   }
 
+  @Test func `rival writes are unknown until a node says which has lost`() {
+    var (ours, theirs) = (History(), History())
+    for write in ["1.20", "2.21"] { ours.write(write) }
+    theirs.write("1.99")
+    #expect(HistoryEntry.merged(ours.list + theirs.list).map(\.outcome) == [.unknown, .unknown, nil])
+    theirs.lose(.writeOverwritten(Stamp(generation: 1, value: 99), by: Stamp(generation: 2, value: 21)))
+    #expect(HistoryEntry.merged(ours.list + theirs.list).map(\.outcome) == [nil, .overwritten, nil])
+  }
+
   @Test func `restored entries are listed by stamp and dropped by age`() {
     var earlier = History()
     for write in ["9000.0", "1.1"] { earlier.write(write) }

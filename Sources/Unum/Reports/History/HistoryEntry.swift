@@ -112,7 +112,19 @@ public struct HistoryEntry: Codable, Sendable {
       if runs.last?.last?.stamp.hasSameContent(as: entry.stamp) != true { runs.append([]) }
       runs[runs.count - 1].append(entry)
     }
-    return markingBits(in: runs.flatMap(folded))
+    return markingBits(in: markingCollisions(in: runs.flatMap(folded)))
+  }
+
+  /// Of different writes in one generation, at most one was kept. If no node has said which, as after a restart, their
+  /// outcomes are unknown.
+  private static func markingCollisions(in entries: [HistoryEntry]) -> [HistoryEntry] {
+    var marked = entries
+    let open = entries.indices.filter { entries[$0].isWrite && entries[$0].outcome == nil }
+    for rivals in Dictionary(grouping: open, by: { entries[$0].latest.generation }).values {
+      guard Set(rivals.map { entries[$0].lastStamp }).count > 1 else { continue }
+      for index in rivals { marked[index].outcome = .unknown }
+    }
+    return marked
   }
 
   /// Separates the last repetition if another value came before it, as on the other side of a partition. That
