@@ -91,7 +91,7 @@ struct Invariants {
   /// Checks the votes that a host's disk has now.
   mutating func check(synced votes: VoterRecord, on host: Int, at time: Instant) -> ViolationError? {
     var findings = ViolationCollector(ignoring: ignored)
-    if voting?.markSynced(votes, &findings) == true {
+    if voting?.markSynced(votes, on: host, &findings) == true {
       ends.began(votes.state.stamp, at: time)
       ends.check(votes.state.stamp, at: time, &findings)
     }

@@ -1,9 +1,9 @@
 // The guarantees of a cluster with voters: nobody sees what was not committed, clients are answered in time, and one
 // order explains all their answers.
 //
-// Each commit enters the clients' history as a read that ends when a node first shows it. So a write that no client
-// ever saw needs an explanation too, and a read must not be behind any node. It may be behind the disks, because a
-// process learns of a finished sync only later.
+// Each commit enters the clients' history as a read that ends when the voters have heard of its syncs, which in a
+// paused process takes a while, or when a node shows it. So a write that no client ever saw needs an explanation too,
+// and a read must not be behind what the voters know of their disks.
 
 internal import UnumCore
 
@@ -20,8 +20,10 @@ struct VotingRules {
 
   private(set) var ledger: CommitLedger
   private(set) var history: ClientHistory
-  /// The committed stamps that no node has shown yet, oldest first.
-  private var unshown: [Stamp] = []
+  /// The hosts whose process has not heard yet that its last sync has ended.
+  private var unaware: Set<Int> = []
+  /// The commits that are not in the history yet, oldest first, each with the hosts that have been unaware since.
+  private var commits: [(stamp: Stamp, unaware: Set<Int>)] = []
   /// The unanswered requests of each host, oldest first.
   private var waiting: [[Waiting]]
   /// Counts starts, answers and commits. Virtual time would not order those of one microsecond.
@@ -47,6 +49,7 @@ struct VotingRules {
   /// Records a new process, and checks its stamp. The clients of the previous one never get an answer.
   mutating func started(_ host: Int, with stamp: Stamp, at time: Instant, _ findings: inout ViolationCollector) {
     waiting[host] = []
+    markAware(host)
     processes[host] = tick()
     starts[host] = time
     ready.remove(host)
@@ -54,15 +57,21 @@ struct VotingRules {
   }
 
   /// Records a synced record. Returns whether that commits its stamp for the first time.
-  mutating func markSynced(_ record: VoterRecord, _ findings: inout ViolationCollector) -> Bool {
+  mutating func markSynced(_ record: VoterRecord, on host: Int, _ findings: inout ViolationCollector) -> Bool {
+    unaware.insert(host)
     guard ledger.markSynced(record, &findings) else { return false }
-    unshown.append(record.state.stamp)
+    commits.append((record.state.stamp, unaware))
     return true
   }
 
+  private mutating func markAware(_ host: Int) {
+    unaware.remove(host)
+    for index in commits.indices { commits[index].unaware.remove(host) }
+  }
+
   private mutating func addCommitsToHistory(through shown: Stamp) {
-    while let stamp = unshown.first, stamp <= shown {
-      unshown.removeFirst()
+    while let first = commits.first, first.unaware.isEmpty || first.stamp <= shown {
+      let stamp = commits.removeFirst().stamp
       let end = tick()
       history.entries.append(.init(ConsensusOperation(.read), start: -end, end: end, outcome: .done(stamp)))
     }
@@ -77,6 +86,7 @@ struct VotingRules {
       begin(ConsensusOperation(change), request, within: nil, shown, step)
     case .operationRequested(let operation, let request, let timeout):
       begin(operation, request, within: timeout, shown, step)
+    case .stored: markAware(step.host)
     default: break
     }
     addCommitsToHistory(through: step.stamp)
@@ -98,7 +108,7 @@ struct VotingRules {
   /// Checks the whole history. Once is enough, at the end: no later event can make up for a flaw.
   func checkHistory(_ findings: inout ViolationCollector) {
     var rules = self
-    rules.addCommitsToHistory(through: unshown.max() ?? .least)
+    rules.addCommitsToHistory(through: commits.map(\.stamp).max() ?? .least)
     let history = rules.history
     guard let flaw = history.flaw else { return }
     findings.broken(history.withoutPromises.flaw == nil ? .notAppliedIsTrue : .historyIsLinearizable, flaw)
