@@ -207,7 +207,8 @@ def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request
     # Its name comes last, so its row moves when the table is folded.
     node = start("--voters", "voter", name="voter", disk=True)
     for number in range(20):
-        other = start("--join", node.address, "--voters", "voter", name=f"other{number}")
+        # The kernel may pick a port again, and a node at an earlier member's address takes that member's row.
+        other = start("--join", node.address, "--voters", "voter", name=f"other{number}", bind=f"127.0.1.{number + 1}:0")
         until(lambda: node.statuses().get(f"other{number}") == "alive")
         other.process.terminate() if number else other.kill()
         until(lambda: node.statuses()[f"other{number}"] == ("left" if number else "dead"))
