@@ -91,6 +91,7 @@ def test_a_new_cluster_in_an_old_directory_never_shows_the_old_history(start, da
     run("rm -f value members", cwd=data)
     node = start("--data", data, "--cluster", cluster)
     assert origins(node) == ["initial"]
+    until(lambda: "so it becomes history.old" in node.log())
     # It is killed when it has a value again, and hardly yet a history.
     assert {entry["stamp"]["value"] for entry in entries(node.writable().start())} == {42}
     assert '"value":777' in (data / "history.old").read_text()

@@ -20,7 +20,7 @@ final class HistoryFile: Sendable {
     case otherCluster = "it belongs to another cluster"
     case valueRemoved = "it belongs to a value that was removed"
 
-    var description: String { rawValue + ", so the history starts over" }
+    var description: String { rawValue + ", so it becomes history.old and the history starts over" }
   }
 
   private struct State {
