@@ -43,15 +43,22 @@ struct HistoryCommand: AsyncParsableCommand {
       }
       ways.removeAll { answers.histories[$0.member.address.description] != nil }
       for (member, clients) in ways {
-        let why = clients.compactMap { answers.errors[$0.addresses[0]].map { "\($0); " } }.joined()
-        Terminal.printError(
-          "the list lacks what \(UntrustedText.name(member.name)) knows: \(why)add its address to the command")
+        reportMissing(member, errors: clients.compactMap { answers.errors[$0.addresses[0]] })
       }
       warnAboutInactive(among: listed, answers)
       let entries = HistoryEntry.merged(answers.histories.values.flatMap(\.entries))
       try Terminal.answer(json ? JSON.text(["entries": entries]) : String(HistoryEntry.table(entries).dropLast()))
       if !ways.isEmpty { throw ExitCode.failure }
     }
+  }
+
+  /// Says why an active member's history is missing. There are no errors if we knew no safe way to ask it.
+  private func reportMissing(_ member: Member, errors: [any Error]) {
+    let name = UntrustedText.name(member.name)
+    let heading = "the list lacks what \(name) knows"
+    guard !errors.isEmpty else { return Terminal.printError("\(heading): add its address to the command") }
+    for error in errors { Terminal.printError("\(heading): \(error)") }
+    Terminal.printError("if \(name) has another address, add that to the command")
   }
 
   /// Names the members that we could not ask. One that runs again under its name has usually kept its history.
