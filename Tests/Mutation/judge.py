@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import dataclasses
+import itertools
 import json
 import os
 import re
@@ -71,8 +72,8 @@ def by_tests(tests, number, chosen):
 def by_trials(program, count, number):
     """Why the trials broke; or, if they held, the hashes of what happened in them."""
     hashes = []
-    for first in range(0, count, PART):
-        command = [str(program), "trials", "--count", str(min(PART, count - first)), "--seed", str(100_001 + first)]
+    for first, mode in itertools.product(range(0, count, PART), ([], ["--voters"])):
+        command = [str(program), "trials", *mode, "--count", str(min(PART, count - first)), "--seed", str(100_001 + first)]
         status, _, last = run("trials", [*command, "--seconds", str(SECONDS), "--json"], number, lambda line: False)
         if not last.startswith("{"):
             return f"ended with {signal_name(status)}", ""
