@@ -76,6 +76,15 @@ extension [HistoryEntry] {
     #expect(HistoryEntry.merged(other.list).brief == ["1.5 alice +0", "9.5 notifier +0"])
   }
 
+  @Test func `merging does not fold an overwritten write into one that was kept`() {
+    var earlier = History()
+    earlier.write("1.5")
+    var history = History(restoring: earlier.list)
+    history.write("2.5")
+    history.lose(.writeOverwritten(Stamp(generation: 2, value: 5), by: Stamp(generation: 2, value: 6)))
+    #expect(HistoryEntry.merged(history.list).map(\.outcome) == [nil, .overwritten])
+  }
+
   @Test func `a repetition that wins over another side's write names its writer`() {
     var (ours, theirs) = (History(), History())
     for write in ["100.1", "300.1"] { ours.write(write, as: "alice", isForced: true) }
@@ -128,6 +137,14 @@ extension [HistoryEntry] {
     #expect(History(restoring: history.list + history.list).list.count == 500)
   }
 
+  @Test func `a write is still the base of a bit's change if only its repetition was overwritten`() {
+    var history = History()
+    for write in ["1.0", "2.4", "3.4"] { history.write(write) }
+    history.hear("3.5")
+    history.lose(.writeOverwritten(Stamp(generation: 3, value: 4), by: Stamp(generation: 3, value: 5)))
+    #expect(history.list.map(\.changedBit) == [nil, 2, 0])
+  }
+
   @Test func `a change of one bit is named, against the value that it was written on`() {
     var history = History()
     for write in ["1.0", "2.\(1 << 40)", "3.0", "4.\(Int64.min)", "4.2", "5.3", "6.0"] { history.write(write) }
@@ -159,6 +176,20 @@ extension [HistoryEntry] {
       let entries = HistoryFile(on: disk, node: "b").restored
       #expect(entries.brief == ["10.1.1800000.-7 alice +3", "17.-2 notifier +0"])
       #expect(text.contains(JSON.text(entries)))
+    }
+  }
+
+  @Test func `a full history with long names and numbers is read back`() async throws {
+    try await withDisk { disk in
+      let name = String(repeating: "n", count: Wire.maximumName)
+      var history = History()
+      for turn in 0..<1000 {
+        history.write("\(1_000_000_000 + 2 * turn).\(Int.min + turn / 2).3600000.\(Int.min)", as: name, isForced: true)
+      }
+      let file = HistoryFile(on: disk, node: name)
+      file.save(history, at: .sinceBoot)
+      file.wait()
+      #expect(HistoryFile(on: disk, node: name).restored.count == 500)
     }
   }
 
