@@ -60,6 +60,11 @@ import UnumText
   private static let stamp = Stamp(generation: 7, value: -5)
   private static let lineage = Lineage(recent: 1, older: 2)
 
+  @Test(arguments: [(EncryptionMode.accept, false), (.prefer, true), (.require, true)])
+  func `notifies are encrypted in the same modes as datagrams`(mode: EncryptionMode, encrypts: Bool) throws {
+    #expect(NotifyKeys(try EncryptionFixtures.ring(1, mode: mode), cluster: "unum").encrypts == encrypts)
+  }
+
   @Test func `a signature is for exactly one notify, one cluster and one key`() throws {
     let ours = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
     let text = ours.signature(of: Self.stamp, Self.lineage, by: "n1")
