@@ -133,6 +133,14 @@ import UnumClient
     #expect(good.writes == 20 && good.requests.count < 40)
   }
 
+  @Test func `one node's recent answer spares no other node its probe`() async throws {
+    let full = try await FakeNode(.problem(503, "overloaded"))
+    let alone = try await FakeNode { _ in .value(9, state: "alone") }
+    let good = try await FakeNode(.value(5))
+    try await client(full.address, alone.address, good.address).set(5)
+    #expect([full, alone, good].map(\.writes) == [1, 0, 1])
+  }
+
   @Test func `the first call after an outage succeeds, however many have failed`() async throws {
     let port = try await FakeNode(.value(4)).stop()
     let client = try client("127.0.0.1:\(port)")
