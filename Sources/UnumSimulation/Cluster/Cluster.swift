@@ -202,6 +202,7 @@ package struct Cluster {
     let most = Int(hosts[host].lateness.microseconds) + Cluster.timerLateness
     let due = max(hosts[host].clock.trueTime(of: deadline), time)
     wakeUps.set(host, to: due + .microseconds(latenessGenerator.below(most)))
+    hosts[host].lateWakeUp = hosts[host].lateness > .zero ? wakeUps.time(of: host) : nil
   }
 
   /// How late a timer may fire, in microseconds, as in real event loops.

@@ -122,7 +122,7 @@ struct Invariants {
     guard followsPairs else { return }
     reach.updatePaths(now, network, isQuiet: network.isQuiet && !isFlooded, namesAreTrue: namesAreTrue)
     for host in processes.indices {
-      processes[host].countdown.updatePunctuality(isHealthy: now.isHealthy(host), at: now.time)
+      processes[host].countdown.updatePunctuality(of: host, now)
     }
   }
 

@@ -62,6 +62,24 @@ import UnumSimulation
     try expectEnd(at: cluster.time + .seconds(20), within: .milliseconds(100), &cluster)
   }
 
+  @Test func `the rules excuse a late end if its wake-up was set while the host was busy`() throws {
+    var cluster = cluster(1)
+    var lateEnds = 0
+    // In some rounds the node wakes for something else first, and then sets a punctual wake-up.
+    for _ in 0..<10 {
+      cluster.perform(.slow(0, .milliseconds(200)))
+      cluster.perform(.write(0, .setTimed(1, for: .seconds(1), then: 0)))
+      cluster.run(for: .milliseconds(550))
+      cluster.perform(.slow(0, .zero))
+      cluster.run(for: .milliseconds(460))
+      if values(cluster) == [1] { lateEnds += 1 }
+      cluster.run(for: .milliseconds(300))
+      #expect(values(cluster) == [0])
+    }
+    try cluster.check()
+    #expect(lateEnds > 0)
+  }
+
   @Test func `members correct the count of a node that restarts`() throws {
     var cluster = cluster(3, disks: [2])
     let end = write(for: .seconds(10), on: 0, &cluster)

@@ -56,6 +56,8 @@ package struct Host: Sendable {
   package internal(set) var isLeaving = false
   /// The deadline that its wake-up was set for, so that its lateness is drawn once.
   var deadline = Instant.distantFuture
+  /// When its wake-up comes, if that was set while the host was busy. It stays late when the host is no longer busy.
+  var lateWakeUp: Instant?
   /// Datagrams that its process has not read yet, oldest first.
   var socket: ArraySlice<(bytes: [UInt8], from: Address, arrived: Instant)> = []
   var backlog = LoadShedder()

@@ -29,8 +29,9 @@ struct CountdownRules {
   }
 
   /// Records whether the host runs, and is not busy.
-  mutating func updatePunctuality(isHealthy: Bool, at time: Instant) {
-    punctualFrom = isHealthy ? min(punctualFrom, time + CountdownRules.longestLateness) : .distantFuture
+  mutating func updatePunctuality(of host: Int, _ now: HostsSnapshot) {
+    let caughtUp = max(now.time + CountdownRules.longestLateness, now.hosts[host].lateWakeUp ?? now.time)
+    punctualFrom = now.isHealthy(host) ? min(punctualFrom, caughtUp) : .distantFuture
   }
 
   mutating func check(_ step: Step, _ node: Node, _ findings: inout ViolationCollector) {
@@ -98,6 +99,6 @@ struct CountdownRules {
 
   /// The tolerance: the time left is rounded up to a millisecond, and a wake-up comes up to 0.1 ms late.
   private static let rounding: Duration = .microseconds(1100)
-  /// The most by which a wake-up is late if it was set while its host was busy.
+  /// The most by which a busy host delays an event that is due.
   private static let longestLateness: Duration = .milliseconds(400)
 }
