@@ -20,6 +20,15 @@ import Testing
     tellers.flatMap { teller in records.flatMap { fixture.receive(from: Peer(teller), rumours: [$0]) } }
   }
 
+  @Test func `a ping that has waited for its turn is repeated only in the next turn`() {
+    func context(at time: Duration) -> Context { .withPeers(79, at: time) { $0.turnSpacing = .milliseconds(100) } }
+    var (verifier, outbox) = (AddressVerifier(), Outbox())
+    verifier.verify(Self.newcomer.address, because: .told(by: Peer(1).address), after: .seconds(1), context(at: .zero))
+    let turn = context(at: .seconds(1))
+    _ = verifier.advance(turn, into: &outbox)
+    #expect(verifier.deadline == turn.time + .seconds(8))
+  }
+
   @Test func `the second member that names a newcomer gets it listed and passed on`() {
     var fixture = Self.fixture()
     var effects = Self.name([Self.newcomer.record()], to: &fixture, by: [1, 1, 1])

@@ -207,6 +207,14 @@ import Testing
     #expect(effects.answers == [.unknown(.timeout)])
   }
 
+  @Test(arguments: [[1, 2], [2, 1]])
+  func `of two voters with a quorum, a follower shows the view of the one that hears more`(order: [Int]) {
+    var voting = VoterFixture(name: "follower")
+    let partial = VoterView(states: [.cutOff, .voting, .voting], proposer: 1)
+    for seat in order { voting.hear(.token(forwardingToken(1), seat == 1 ? .healthy : partial), from: seat) }
+    #expect(voting.states == VoterView.healthy.states)
+  }
+
   @Test func `an idle follower asks every two seconds, and shows what the best voter sees`() {
     var voting = VoterFixture(name: "follower")
     let isolated = VoterView(states: [.voting, .voting, .cutOff], proposer: 1)

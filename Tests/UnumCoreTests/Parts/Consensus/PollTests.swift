@@ -94,6 +94,20 @@ import Testing
     #expect(idle.status?.problem == .belowKnown)
   }
 
+  @Test func `a read whose time ends during its poll names the voter's problem`() {
+    var taken = state
+    taken.seats[0].holder = 777
+    var voting = VoterFixture(taken)
+    voting.fixture.pollAnswers = [:]
+    #expect(voting.ask(.read, within: .milliseconds(1)).answers.isEmpty)
+    #expect(voting.pass(1).answers == [.notApplied(.noSeat)])
+  }
+
+  @Test func `the member list shows who proposes, who votes and who follows`() {
+    let fixture = VoterFixture.seated().fixture
+    #expect([0, 1, 2, 9].map { fixture.member(Peer($0))?.role } == [.voter, .proposer, .voter, .follower])
+  }
+
   @Test func `a voter answers a poll at once, with what its disk has synced`() {
     var voting = VoterFixture.seated()
     voting.fixture.syncsAtOnce = false

@@ -260,6 +260,17 @@ import Testing
     #expect(held?.name == "p1" && held?.httpPort == 8080)
   }
 
+  /// The fourth missed ping decides once the shortest suspicion of 500 ms is over, and before that only the eighth.
+  @Test(arguments: [(3, 399, 10), (3, 400, 100), (2, 400, 10), (6, 0, 10), (7, 0, 100)])
+  func `with evidence, only a ping that may decide gets the whole timeout`(missed: Int, elapsed: Int, wait: Int) {
+    var suspicion = Suspicion(
+      of: Peer(1).address, incarnation: 1, accuser: nil, isConfirmed: false, unanswered: missed, timeoutMultiplier: 1,
+      firstPing: .zero, evidence: .seen, evidenceTimeout: .milliseconds(100), at: start)
+    let now = start + .milliseconds(elapsed)
+    suspicion.pinged(interval: .seconds(1), needed: 8, Settings(), at: now)
+    #expect(suspicion.nextPing == now + .milliseconds(wait))
+  }
+
   @Test func `forty confirmations neither trap nor shorten a suspicion below the minimum`() {
     let settings = Settings()
     var suspicion = Suspicion(

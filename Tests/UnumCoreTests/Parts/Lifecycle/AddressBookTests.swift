@@ -234,6 +234,16 @@ import Testing
     }
   }
 
+  @Test func `a restored member keeps its age, which is zero if the clock has been set back`() {
+    var book = AddressBook(seeds: 0, at: at(0))
+    let members = [
+      RememberedMember(address: Peer(1).address, lost: 2_000_000),
+      RememberedMember(address: Peer(2).address, lost: 9_000_000),
+    ]
+    book.restore(members, except: Peer(0).address, at: Now(monotonic: at(100), wall: 5_000_000), Self.settings)
+    #expect(book.gone.map(\.since) == [at(97), at(100)])
+  }
+
   @Test func `a node with a disk remembers where each of many members was`() {
     var fixture = NodeFixture()
     fixture.join((1...40).map { Peer($0) })

@@ -64,6 +64,15 @@ import Testing
     #expect(joined.count == 16)
   }
 
+  @Test func `a name with many addresses does not speed up the contacts with another seed`() {
+    var fixture = NodeFixture { $0.seeds = ["service", "single"] }
+    fixture.join([Peer(900)])
+    _ = fixture.handle(.resolved(seed: 0, addresses(1...250), failure: nil))
+    _ = fixture.handle(.resolved(seed: 1, [Peer(800).address], failure: nil))
+    let tried = contacts(fixture.pass(.seconds(1)))
+    #expect(tried.count >= 160 && tried.count { $0 == Peer(800).address } <= 2)
+  }
+
   @Test func `all addresses of a name are tried soon after the start, and then a few at a time`() {
     var fixture = NodeFixture { $0.seeds = ["service"] }
     fixture.join([Peer(900)])

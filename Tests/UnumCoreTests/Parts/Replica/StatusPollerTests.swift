@@ -105,6 +105,17 @@ import Testing
     #expect(fixture.polled[2].convergence == .current)
   }
 
+  @Test func `a member that joins between two passes costs no other member an extra ping`() {
+    var fixture = Self.quiet(1)
+    fixture.join([Peer(3)])
+    fixture.pass(.seconds(6))
+    fixture.answering.removeLast()
+    fixture.ask()
+    fixture.join([Peer(2)])
+    #expect(fixture.pass(.milliseconds(100)).sent(.ping, to: Peer(3).address).isEmpty)
+    #expect(fixture.pass(.milliseconds(200)).sent(.ping, to: Peer(3).address).count == 1)
+  }
+
   @Test func `a member that withholds its alarms is asked again`() {
     var fixture = Self.quiet(1)
     fixture.answering[0].alarms = nil

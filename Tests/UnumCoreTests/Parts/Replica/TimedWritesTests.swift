@@ -114,6 +114,15 @@ extension [Effect] {
     #expect(fixture.handle(.leaveRequested).storedTimes == [.seconds(35)])
   }
 
+  @Test func `a voter stores the time with its votes, although they have not changed`() {
+    var voting = VoterFixture.seated()
+    voting.pass(60_000)
+    voting.hear(.commit(VoterFixture.state(round: 6, stamp: .timed(4, 5, seconds: 100, then: 0))), from: 1)
+    voting.pass(30_000)
+    let times = voting.pass(31_000).compactMap { if case .storeVotes(_, _, let left) = $0 { left } else { nil } }
+    #expect(times == [.seconds(40)])
+  }
+
   @Test func `an unverified peer learns nothing of a timed stamp`() throws {
     var fixture = NodeFixture.settled(1)
     fixture.hear(tenSeconds, secondsLeft: 8)
