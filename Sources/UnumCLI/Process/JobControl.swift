@@ -5,8 +5,6 @@
 
 #if canImport(Glibc)
   import Glibc
-  // The compiler may attribute the members of `timespec` to this module, which includes the same C header.
-  import SwiftOverlayShims
 #else
   import Darwin
 #endif
