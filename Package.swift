@@ -3,22 +3,15 @@ import PackageDescription
 
 /// The settings of every target. `MemberImportVisibility` is left out on purpose: what it accepts depends on which files
 /// share a compiler process, and so on the number of cores (findings/swift-member-import-file-order.sh).
-var strict: [SwiftSetting] = [
+let strict: [SwiftSetting] = [
   .enableUpcomingFeature("ExistentialAny"),
   .enableUpcomingFeature("InternalImportsByDefault"),
   .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
   .enableUpcomingFeature("InferIsolatedConformances"),
   .strictMemorySafety(),
+  // This is the default, but `deploy/build` turns it off for the whole build. Only dependencies should lose the checks.
+  .unsafeFlags(["-Xfrontend", "-enforce-exclusivity=checked"], .when(configuration: .release)),
 ]
-
-// `.ci/run` and `deploy/build` set this variable. Elsewhere a newer compiler's warning must not stop a build.
-if Context.environment["UNUM_STRICT"] != nil {
-  strict += [
-    .treatAllWarnings(as: .error),
-    // `deploy/build` turns these checks off for the whole build. This overrides that, so only dependencies lose them.
-    .unsafeFlags(["-Xfrontend", "-enforce-exclusivity=checked"], .when(configuration: .release)),
-  ]
-}
 
 /// The core and its simulation are optimised in debug builds too: tests simulate days, and take one minute instead of
 /// four. Their assertions stay on. `-Xswiftc -Onone` turns the optimiser off. A debugger needs that, and so does

@@ -6,9 +6,9 @@ swift-syntax, each of which takes minutes to build.
 
 import collections
 import ctypes
-import json
 import pathlib
-import subprocess
+
+from toolchain import Handle, library
 
 Occurrence = collections.namedtuple("Occurrence", "file line symbol name is_definition")
 
@@ -16,30 +16,14 @@ Occurrence = collections.namedtuple("Occurrence", "file line symbol name is_defi
 ROLE_DEFINITION = 1 << 1
 DEPENDENCY_RECORD = 2
 
+call = library("libIndexStore.so", prefix="indexstore_")
+
 
 class Text(ctypes.Structure):
     _fields_ = [("data", ctypes.c_void_p), ("length", ctypes.c_size_t)]
 
     def __bytes__(self):
         return ctypes.string_at(self.data, self.length)
-
-
-def load_library():
-    paths = json.loads(subprocess.check_output(["swift", "-print-target-info"]))["paths"]
-    return ctypes.CDLL(pathlib.Path(paths["runtimeResourcePath"]).parent / "libIndexStore.so")
-
-
-LIBRARY = load_library()
-
-
-class Handle(ctypes.c_void_p):
-    """A pointer to one of the library's objects. ctypes would turn a plain `c_void_p` into an integer."""
-
-
-def call(name, result, *arguments):
-    function = getattr(LIBRARY, f"indexstore_{name}")
-    function.restype = result
-    return function(*arguments)
 
 
 def text(name, handle):

@@ -28,6 +28,11 @@ def run(command, within=300, **options):
     return done.stdout.strip()
 
 
+def attempt(*command, **options):
+    """Runs a command that may fail. `stdout` of the result has both streams."""
+    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, **options)
+
+
 def unum(line, directory=None, before=(), **variables):
     """Runs the program to its end. `line` is a list of words, or is split at spaces. `before` is a command that runs it."""
     command = [*before, PROGRAM, *(line.split() if isinstance(line, str) else map(str, line))]

@@ -24,9 +24,8 @@ LINE, URL, SERIES = re.search(r'(?m)^(\.package\(url: "(.+?)", from: "(\d+\.\d+)
 
 
 def swift(command, *words):
-    """Runs SwiftPM as a user does, without UNUM_STRICT. Git finds the copy at the README's address, and no shared cache learns of it."""
-    variables = {name: value for name, value in os.environ.items() if name != "UNUM_STRICT"}
-    variables |= {"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": f"url.{REPOSITORY}.insteadOf", "GIT_CONFIG_VALUE_0": URL}
+    """Runs SwiftPM as a user does. Git finds the copy at the README's address, and no shared cache learns of it."""
+    variables = os.environ | {"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": f"url.{REPOSITORY}.insteadOf", "GIT_CONFIG_VALUE_0": URL}
     own_caches = ["--disable-dependency-cache", "--security-path", FOLDER / "security"]
     return run(["swift", command, *own_caches, *words], within=None, cwd=APPLICATION, env=variables)
 

@@ -7,11 +7,10 @@ import json
 import os
 import re
 import shutil
-import subprocess
 
 import pytest
 
-from unum_harness.commands import run, tool
+from unum_harness.commands import attempt, run, tool
 from unum_harness.project import PROGRAM, ROOT
 from unum_harness.waiting import until
 
@@ -20,10 +19,6 @@ GH = """#!/bin/sh
 echo "$@" > "$RELEASED/arguments"
 for word; do [ ! -f "$word" ] || cp "$word" "$RELEASED"; done
 """
-
-
-def attempt(*command, **options):
-    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, **options)
 
 
 @pytest.mark.parametrize("step", ["build", "publish"])
