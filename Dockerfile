@@ -66,7 +66,7 @@ COPY . .
 ENV XDG_CACHE_HOME=/var/cache
 RUN --mount=type=cache,id=unum-debug,target=/src/.build,sharing=locked \
     --mount=type=cache,id=unum-test-packages,target=/var/cache/org.swift.swiftpm,sharing=locked \
-    .ci/run build tests
+    swift test
 
 FROM scratch
 # The program's own version; a test compares them.

@@ -5,7 +5,6 @@ no declaration that others have seen.
 """
 
 import json
-import os
 import pathlib
 import re
 import subprocess
@@ -112,7 +111,7 @@ def run(command, folder=ROOT):
 
 def debug_build(*options):
     """Brings the debug build up to date, and returns its folder."""
-    run(["swift", "build", *os.environ.get("UNUM_BUILD_FLAGS", "").split(), *options])
+    run(["swift", "build", *options])
     return (ROOT / ".build" / "debug").resolve()
 
 

@@ -18,7 +18,7 @@ from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT, SIMULATOR
 from unum_harness.waiting import until
 
 GUIDE = ROOT / "deploy/docs"
-# What runs in place of the reader's words: the program under test, and an end for a stream.
+# What runs in place of the reader's words: the program under test, and an end for a stream. `.ci/readme` types `swift run` itself.
 STAND_INS = {r"^(swift run (-c release )?|\.build/release/)unum": "unum", r"^curl -N .*": r"\g<0> --max-time 1 || true"}
 STAND_INS[r"^unum watch .*"] = r"timeout 2 \g<0> || [ $? = 124 ]"
 STARTS_NODES = r"unum (local|serve|--(?!version|help))"

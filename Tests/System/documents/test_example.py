@@ -19,7 +19,7 @@ def test_the_first_page_shows_lines_of_the_example():
 @pytest.mark.builds
 def test_the_example_and_the_program_see_each_others_writes(loopback, tmp_path):
     tool("swift")
-    run("swift build --package-path deploy/examples --scratch-path .build-example $UNUM_BUILD_FLAGS", within=None)
+    run("swift build --package-path deploy/examples --scratch-path .build-example", within=None)
     node = loopback.start("--cluster", "demo").writable()
     node.ask("POST /set/7")
     example = loopback.spawn([ROOT / ".build-example/debug/example", node.address], log=tmp_path / "example.log")

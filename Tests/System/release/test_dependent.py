@@ -58,7 +58,7 @@ def test_hummingbird_is_not_fetched():
 
 @pytest.mark.parametrize("builder", ["native", "swiftbuild"])
 def test_the_application_builds_and_its_node_takes_a_write(builder, tmp_path):
-    options = ["--build-system", builder, "-debug-info-format", "none", "--disable-index-store"]
+    options = ["--build-system", builder]
     swift("build", *options)
     with Sandbox(tmp_path) as sandbox:
         example = sandbox.spawn([f"{swift('build', *options, '--show-bin-path')}/example"], log=tmp_path / "log")
