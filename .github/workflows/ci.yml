@@ -52,10 +52,12 @@ jobs:
       - run: sudo chown --recursive root .
       - env:
           LIST: ${{ matrix.list }}
+          # The job `containers` has Kubernetes.
+          UNUM_EXPECTED_SKIPS: needs cgroup v1
         run: >
           docker run --rm --init --privileged --cgroupns host --volume /var/lib/docker --volume /var/lib/containerd
           --volume /usr/local/bin/micromamba:/usr/local/bin/micromamba --volume "$PWD:/unum" --workdir /unum
-          swift:6.3-bookworm .ci/run ${LIST:+"$LIST"}
+          --env UNUM_EXPECTED_SKIPS swift:6.3-bookworm .ci/run ${LIST:+"$LIST"}
       - if: always()
         run: sudo chown --recursive "$USER" .
 
@@ -71,9 +73,11 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
-      # Without an engine the tests would skip themselves, and this job would prove nothing.
       - run: sudo .ci/engine image
-      - run: sudo env UNUM_BIN=.build-shipped/unum .ci/run install dockerfile system alone
+      # Ubuntu has no package of Chromium, so only the lists, on Debian, must test the page.
+      - run: >
+          sudo env UNUM_BIN=.build-shipped/unum UNUM_EXPECTED_SKIPS='chromedriver is not installed'
+          .ci/run install dockerfile system alone
       # Kind starts last, because it would slow the other tests.
       - uses: helm/kind-action@v1
         with:

@@ -28,10 +28,12 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      # Without an engine the tests would skip themselves.
       - run: sudo .ci/engine image
       # The libraries are resolved anew, so no earlier check has seen this program.
-      - run: sudo env UNUM_BIN=.build-shipped/unum .ci/run install dockerfile system alone
+      # Ubuntu has no package of Chromium, so only the lists, on Debian, must test the page.
+      - run: >
+          sudo env UNUM_BIN=.build-shipped/unum UNUM_EXPECTED_SKIPS='chromedriver is not installed'
+          .ci/run install dockerfile system alone
       - run: .ci/release build "$GITHUB_REF_NAME" "$RUNNER_TEMP/release"
       - uses: actions/upload-artifact@v4
         with:

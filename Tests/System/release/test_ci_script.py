@@ -15,10 +15,11 @@ from unum_harness.waiting import until
 STEPS = "step_good() { echo it ran; }; step_bad() { false | cat; true; }"
 
 
-def run_list(body):
+def run_list(body, expected_skips=""):
     """Runs a list of our own. The script takes functions from its environment."""
     script = f"{STEPS}; step_list() {{ {body}; }}; export -f step_good step_bad step_list; .ci/run list"
-    return subprocess.run(["bash", "-c", script], cwd=ROOT, capture_output=True, text=True, timeout=60)
+    variables = os.environ | {"UNUM_EXPECTED_SKIPS": expected_skips}
+    return subprocess.run(["bash", "-c", script], cwd=ROOT, env=variables, capture_output=True, text=True, timeout=60)
 
 
 @pytest.mark.parametrize("body", ["run {} good", "start {} good; await", "start_idle {} good; await"])
@@ -31,6 +32,29 @@ def test_a_failed_step_fails_its_list_but_the_next_step_still_runs(body):
 def test_a_list_ends_when_its_tools_cannot_be_installed():
     done = run_list("step_install() { false; }; start install; await; run good")
     assert done.returncode == 1 and "it ran" not in done.stdout, done
+
+
+SWIFT_TESTS = "run_tests printf '%s\\n' '✔ Test run with 1 tests passed' "
+LONG = SWIFT_TESTS + """'➜ Suite A skipped: "It takes long; LONG=1 runs it."'"""
+
+
+@pytest.mark.parametrize("command", [
+    "skip absent", "pytest {test}", SWIFT_TESTS + """'➜ Test a() skipped: "absent"'""", SWIFT_TESTS + "'➜ Test absent() skipped.'"])
+def test_a_skip_fails_its_list_unless_it_is_expected(command, tmp_path):
+    (test := tmp_path / "test_tool.py").write_text("from unum_harness.commands import tool\ndef test_tool(): tool('absent')")
+    body = f"step_skips() {{ {command.format(test=f'-c Tests/pyproject.toml {test}')}; }}; start skips good; await"
+    done = run_list(body)
+    assert done.returncode == 1 and re.search("SKIPPED in skips: .*absent", done.stderr) and "it ran" in done.stdout, done
+    done = run_list(body, expected_skips="absent")
+    assert done.returncode == 0 and re.search("NOT checked:\n.*absent", done.stdout), done
+
+
+def test_the_step_that_is_there_for_the_long_suites_may_not_skip_them():
+    assert [run_list(f"step_{step}() {{ {LONG}; }}; run {step}").returncode for step in ("tests", "trials")] == [0, 1]
+
+
+def test_a_wrong_expression_excuses_no_skip():
+    assert run_list("skip absent", expected_skips="(").returncode != 0
 
 
 def test_each_list_waits_for_all_the_steps_that_its_table_names_and_every_step_is_in_a_list():

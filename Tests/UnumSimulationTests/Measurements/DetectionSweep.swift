@@ -10,7 +10,8 @@ import UnumSimulation
 
 private let isWanted = ProcessInfo.processInfo.environment["DETECTION"] != nil
 
-@Suite(.enabled(if: isWanted), .simulationThreads) struct DetectionSweep {
+@Suite(.enabled(if: isWanted, "It is a measurement; DETECTION=1 runs it."), .simulationThreads)
+struct DetectionSweep {
   /// One changed setting, and its value.
   private struct Variant {
     var name: String

@@ -68,7 +68,7 @@ import UnumSimulation
     #expect(found.lost > 0 && found.lost <= found.overwritten + found.unknown && found.unfinished == 0)
   }
 
-  @Test(.enabled(if: ProcessInfo.processInfo.environment["CURVE"] != nil))
+  @Test(.enabled(if: ProcessInfo.processInfo.environment["CURVE"] != nil, "It is a measurement; CURVE=1 runs it."))
   func `the curve of rate, size, loss and bytes`() throws {
     print(
       "direct mail,fanout,neighbours,pushes a second,nodes,loss,writes a second,lost,median ms,99 % ms,packets,bytes")
