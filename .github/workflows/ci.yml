@@ -74,9 +74,9 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: sudo .ci/engine image
-      # Ubuntu has no package of Chromium, so only the lists, on Debian, must test the page.
+      # These machines may lack Chromium and Swift. The lists run those tests on Debian.
       - run: >
-          sudo env UNUM_BIN=.build-shipped/unum UNUM_EXPECTED_SKIPS='chromedriver is not installed'
+          sudo env UNUM_BIN=.build-shipped/unum UNUM_EXPECTED_SKIPS='(chromedriver|swiftc) is not installed'
           .ci/run install dockerfile system alone
       # Kind starts last, because it would slow the other tests.
       - uses: helm/kind-action@v1

@@ -30,9 +30,9 @@ jobs:
           persist-credentials: false
       - run: sudo .ci/engine image
       # The libraries are resolved anew, so no earlier check has seen this program.
-      # Ubuntu has no package of Chromium, so only the lists, on Debian, must test the page.
+      # These machines may lack Chromium and Swift. The lists run those tests on Debian.
       - run: >
-          sudo env UNUM_BIN=.build-shipped/unum UNUM_EXPECTED_SKIPS='chromedriver is not installed'
+          sudo env UNUM_BIN=.build-shipped/unum UNUM_EXPECTED_SKIPS='(chromedriver|swiftc) is not installed'
           .ci/run install dockerfile system alone
       - run: .ci/release build "$GITHUB_REF_NAME" "$RUNNER_TEMP/release"
       - uses: actions/upload-artifact@v4
