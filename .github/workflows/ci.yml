@@ -1,4 +1,4 @@
-# Runs `.ci/run` for each change, and its three longer lists each night. The lists run in a container of Debian 12 with
+# Runs `.ci/run` for each change, and all four of its lists each night. The lists run in a container of Debian 12 with
 # a Docker engine of its own: Ubuntu has no package of Chromium, and the limits of `counters` were measured with
 # Debian's C library. Rejected: a job's `container`, which shares the machine's engine but cannot see its published
 # ports.
@@ -26,7 +26,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        list: ${{ fromJSON(github.event_name == 'schedule' && '["release", "nightly", "platforms"]' || '[""]') }}
+        list: ${{ fromJSON(github.event_name == 'schedule' && '["", "release", "nightly", "platforms"]' || '[""]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
