@@ -53,6 +53,11 @@ def test_the_step_that_is_there_for_the_long_suites_may_not_skip_them():
     assert [run_list(f"step_{step}() {{ {LONG}; }}; run {step}").returncode for step in ("tests", "trials")] == [0, 1]
 
 
+def test_a_command_that_fails_still_has_its_skips_listed():
+    done = run_list("noting_skips sh -c 'echo SKIPPED absent; exit 1'", expected_skips="absent")
+    assert done.returncode == 1 and "SKIPPED in list: absent" in done.stdout, done
+
+
 def test_a_wrong_expression_excuses_no_skip():
     assert run_list("skip absent", expected_skips="(").returncode != 0
 
