@@ -29,9 +29,19 @@ def test_a_failed_step_fails_its_list_but_the_next_step_still_runs(body):
     assert bad.returncode == 1 and "FAILED: bad " in bad.stderr and "it ran" in bad.stdout and "Passed" not in bad.stdout, bad
 
 
-def test_a_list_ends_when_its_tools_cannot_be_installed():
-    done = run_list("step_install() { false; }; start install; await; run good")
+@pytest.mark.parametrize("step", ["install", "readme"])
+def test_a_list_ends_without_its_tools_or_its_program(step):
+    done = run_list(f"step_{step}() {{ false; }}; start {step}; await; run good")
     assert done.returncode == 1 and "it ran" not in done.stdout, done
+
+
+@pytest.mark.parametrize("step, part", [("readme", "run"), ("tests", "test"), ("readme_install", "install")])
+def test_the_first_build_of_these_steps_is_that_of_the_readme(step, part):
+    assert f"\n.ci/readme {part}\n" in run_list(f'swift() {{ :; }}; quietly() {{ echo "$@"; exit; }}; run {step}').stdout
+
+
+def test_lint_checks_a_current_build_for_warnings():
+    assert re.search(r"swift_build --build-tests;\s+\.ci/warnings;", run_list("declare -f step_lint").stdout)
 
 
 SWIFT_TESTS = "run_tests printf '%s\\n' '✔ Test run with 1 tests passed' "

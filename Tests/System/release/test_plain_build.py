@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from unum_harness.commands import attempt, run, tool
+from unum_harness.commands import attempt, run, shell, tool
 from unum_harness.project import ROOT
 
 # What `swift run unum local` does, as far as `.ci/readme` can see.
@@ -27,7 +27,9 @@ def type_readme(tmp_path):
             write_files(tmp_path, {name: f'#!/bin/bash\necho "${{!UNUM_@}}" {name} "$@" >> typed\n{script}'})
             (tmp_path / name).chmod(0o755)
         write_files(tmp_path, {"README.md": (ROOT / "README.md").read_text().replace(*change), "typed": ""})
-        done = attempt(ROOT / ".ci/readme", part, cwd=tmp_path, env={"PATH": f"{tmp_path}:{os.defpath}", "UNUM_FUZZ": "1"}, timeout=60)
+        # As in a run in the background, SIGINT is ignored.
+        command = [*shell('trap "" INT; exec "$@"'), ROOT / ".ci/readme", part]
+        done = attempt(*command, cwd=tmp_path, env={"PATH": f"{tmp_path}:{os.defpath}", "UNUM_FUZZ": "1"}, timeout=60)
         return done, (tmp_path / "typed").read_text().splitlines()
 
     return type_commands
@@ -62,12 +64,14 @@ def test_a_warning_is_found_in_our_sources_until_it_is_fixed_but_not_in_a_depend
     manifest = "// swift-tools-version: 6.2\nimport PackageDescription\nlet package = Package({})"
     write_files(tmp_path, {
         "Package.swift": manifest.format(
-            'name: "Ours", dependencies: [.package(path: ".build/Theirs")], targets: [.target(name: "Ours", dependencies: ["Theirs"])]'),
+            'name: "Ours", dependencies: [.package(path: ".build/Theirs")], '
+            'targets: [.target(name: "Ours", dependencies: ["Theirs"], path: ".", sources: ["Sources", "Tests"])]'),
         "Sources/Ours/A.swift": "",
         "Sources/Ours/B.swift": "func f() { let ours = 1 }",
+        "Tests/C.swift": "func g() { let ours = 1 }",
         ".build/Theirs/Package.swift": manifest.format(
             'name: "Theirs", products: [.library(name: "Theirs", targets: ["Theirs"])], targets: [.target(name: "Theirs")]'),
-        ".build/Theirs/Sources/Theirs/C.swift": "func f() { let theirs = 1 }",
+        ".build/Theirs/Sources/Theirs/D.swift": "func f() { let theirs = 1 }",
     })
 
     def check():
@@ -76,8 +80,9 @@ def test_a_warning_is_found_in_our_sources_until_it_is_fixed_but_not_in_a_depend
 
     # The second build compiles nothing, and prints no warning.
     for done in check(), check():
-        assert done.returncode == 1 and re.fullmatch(r".*/B.swift:1:16: warning: .*'ours'.*\n", done.stdout), done
+        assert done.returncode == 1 and re.fullmatch(r"(.*/[BC].swift:1:16: warning: .*'ours'.*\n){2}", done.stdout), done
     (tmp_path / "Sources/Ours/B.swift").unlink()
+    (tmp_path / "Tests/C.swift").write_text("")
     assert check().returncode == 0
 
 
