@@ -13,8 +13,8 @@ let strict: [SwiftSetting] = [
   .unsafeFlags(["-Xfrontend", "-enforce-exclusivity=checked"], .when(configuration: .release)),
 ]
 
-/// The core and its simulation are optimised in debug builds too: tests simulate days, and take one minute instead of
-/// four. Their assertions stay on. `-Xswiftc -Onone` turns the optimiser off. A debugger needs that, and so does
+/// The core and its simulation are optimised in debug builds too: tests simulate days, and would take several times as
+/// long. Their assertions stay on. `-Xswiftc -Onone` turns the optimiser off. A debugger needs that, and so does
 /// ThreadSanitizer: once reference counting is inlined, it no longer sees that only an array's last owner writes to it.
 let optimised: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
