@@ -269,4 +269,11 @@ import UnumClient
     #expect(client.session?.stamp.value == 3 && !node.requests.contains { $0.contains("seen=") })
     for await _ in node.closings.prefix(3) {}
   }
+
+  @Test func `a node that is cut off gets a write if the connected one has no working disk`() async throws {
+    let alone = try await FakeNode { _ in .value(9, state: "alone") }
+    let broken = try await FakeNode(.problem(503, "not_ready"))
+    try await client(alone.address, broken.address).set(5)
+    #expect([alone, broken].map(\.writes) == [1, 1])
+  }
 }

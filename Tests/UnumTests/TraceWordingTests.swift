@@ -38,7 +38,9 @@ private var events: [Event] {
 }
 
 private var states: [DetailedReadiness] {
-  var states: [DetailedReadiness] = [.starting, .withoutMajority(met: 1, needed: 2), .notStoring("full"), .leaving]
+  var states: [DetailedReadiness] = [
+    .starting, .withoutMajority(met: 1, needed: 2), .notStoring("full", serving: nil), .leaving,
+  ]
   for connectivity in connectivities { states += [.ready(connectivity), .withoutSeat(connectivity)] }
   for problem in AdvertisedAddressProblem.allCases { states.append(.unreachable(problem, by: peer)) }
   return states + incompatiblePeers.map(DetailedReadiness.heldBack)

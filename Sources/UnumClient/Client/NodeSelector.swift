@@ -86,7 +86,9 @@ final class NodeSelector: Sendable {
         }
       } else {
         // If a ready node refuses for now, the caller should retry. A write to a cut-off node may be lost later.
-        guard !lastResorts.isEmpty, !failures.contains(where: { $0.state == .ready }) else { break }
+        // But a node that stops, or whose disk has failed, will not take a retry either.
+        let isWorthRetrying = failures.contains { $0.state == .ready && $0.refusal?.code != .notReady }
+        guard !lastResorts.isEmpty, !isWorthRetrying else { break }
         node = lastResorts.removeFirst().node
       }
       do throws(NodeError) {

@@ -22,7 +22,7 @@ extension StoreError {
   /// A node's own error, with its code and its message.
   static func refused(_ failure: NodeError) -> StoreError {
     guard let refusal = failure.refusal else { return .unavailable([failure]) }
-    let code = refusal.reason.flatMap(Code.init(rawValue:)) ?? .refused
+    let code = refusal.code
     let receipt = Receipt(json: refusal.body)
     let current = code.wasWritten == false ? refusal.tagged?.stamp ?? Stamp(json: refusal.body) : nil
     return StoreError(code, refusal.detail, current: current, receipt: receipt, causes: [failure])
@@ -75,6 +75,7 @@ public struct NodeRefusal: Equatable, Sendable {
   var tagged: ClusterSession? { head.tag.flatMap(head.session) }
   let head: NodeHeaders
 
+  var code: StoreError.Code { reason.flatMap(StoreError.Code.init(rawValue:)) ?? .refused }
   /// Whether nothing was done, for a reason that the next node may not have.
   var isRetryableElsewhere: Bool { [408, 429, 503].contains(status) || reason == "other_cluster" }
   /// Whether the request itself is wrong.

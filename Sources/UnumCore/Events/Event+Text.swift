@@ -85,7 +85,7 @@ extension DetailedReadiness {
     case .heldBack(let peer): "unable to learn the value from \(peer.node)"
     case .withoutMajority(let met, let needed): "without a majority, having met \(met) of \(needed)"
     case .withoutSeat: "a voter without its seat"
-    case .notStoring(let reason): "without a working disk (\(reason))"
+    case .notStoring(let reason, _): "without a working disk (\(reason))"
     }
   }
 }

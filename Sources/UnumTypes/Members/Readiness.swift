@@ -7,7 +7,8 @@
 @nonexhaustive public enum Readiness: String, Codable, Sendable {
   /// The node is waiting to hear the cluster's value, usually for milliseconds.
   case starting
-  /// The node has the cluster's value, or is the first node. A voter with a new disk may still wait for its seat.
+  /// The node has the cluster's value, or is the first node. A voter with a new disk may still wait for its seat, and
+  /// a node whose disk has failed refuses writes.
   case ready
   /// The node is ready, but cut off: its active members include no majority of the voters or, without voters, are no
   /// majority of the size. With neither, it knows of other nodes, and none is active. Its value may be out of date.

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from unum_harness.commands import run
+from unum_harness.commands import run, unum
 from unum_harness.tools.strace import FOR_EVER, attached, strace, syncs_take
 from unum_harness.waiting import meanwhile, until
 
@@ -234,3 +234,18 @@ def test_an_idle_node_notices_a_restored_backup_and_leaves_it_as_it_is(start):
     node.ask("GET /notify/9/9")
     assert node.stop() == 0
     run("cmp backup/value data/value", cwd=node.directory)
+
+
+def test_a_node_whose_disk_has_failed_serves_readers_as_before_and_clients_write_elsewhere(start, spawn):
+    node = start(disk=True).writable()
+    other = start("--join", node.address).writable()
+    watch = spawn(f"watch {node.url}")
+    (node.directory / "data/value").unlink()
+    until(lambda: node.ask("POST /set/42").status == 503)
+    assert unum(f"set 1 --for 1s --then 7 {node.url} {other.url}").stdout == "1\n"
+    until(lambda: "7" in watch.output().splitlines())
+    assert unum(f"get {node.url}").stdout == "7\n"
+    assert node.ask("POST /ofrep/v1/evaluate/flags/value").json["value"] == 7
+    assert node.ask("GET /readyz").status == 503
+    other.kill()
+    until(lambda: node.ask("GET /get").fields["unum-state"] == "alone")

@@ -6,11 +6,12 @@ extension DetailedReadiness {
   /// Whether `/readyz` says yes.
   package var isReady: Bool { if case .ready = self { true } else { false } }
 
-  /// How the node became ready, if it serves clients. A voter without its seat serves them, although it is not ready.
+  /// How the node became ready, if it serves clients. Without its seat or its disk it does, although it is not ready.
   package var serving: Connectivity? {
     switch self {
     case .ready(let readiness), .withoutSeat(let readiness): readiness
-    case .starting, .unreachable, .heldBack, .withoutMajority, .notStoring, .leaving: nil
+    case .notStoring(_, let serving): serving
+    case .starting, .unreachable, .heldBack, .withoutMajority, .leaving: nil
     }
   }
 
@@ -27,7 +28,7 @@ extension DetailedReadiness {
     case .heldBack(let obstacle): obstacle.inWords
     case .withoutMajority(let met, let needed):
       "it has met \(met) of the \(needed) nodes that are a majority"
-    case .notStoring(let reason): "its disk failed (\(reason)), so it takes no writes"
+    case .notStoring(let reason, _): "its disk failed (\(reason)), so it takes no writes"
     case .withoutSeat: "it is a voter with a new disk, and the other voters have not given it its seat yet"
     case .leaving: "leaving the cluster"
     case .ready(.synchronised): "has the cluster's value"

@@ -26,8 +26,9 @@ package enum DetailedReadiness: Equatable, Sendable {
   /// The node serves clients, but is a voter whose disk has no seat yet. Can move to: any other.
   case withoutSeat(Connectivity)
   /// The disk failed, for this reason: the node refuses writes, but keeps gossiping. An error lasts until a restart; a
-  /// disk that only timed out may recover. Can move to: any other.
-  case notStoring(String)
+  /// disk that only timed out may recover. Readers are served as with a working disk; `serving` is nil if they would
+  /// not be. Can move to: any other.
+  case notStoring(String, serving: Connectivity?)
   /// The node was asked to stop: it announces that it is leaving, and drains its connections. Can move to: nothing.
   case leaving
 
@@ -44,8 +45,9 @@ extension Readiness {
   package init(_ readiness: DetailedReadiness) {
     switch readiness {
     case .starting: self = .starting
-    case .ready(let connectivity), .withoutSeat(let connectivity): self = connectivity == .alone ? .alone : .ready
-    case .unreachable, .heldBack, .withoutMajority, .notStoring: self = .unready
+    case .ready(let connectivity), .withoutSeat(let connectivity), .notStoring(_, let connectivity?):
+      self = connectivity == .alone ? .alone : .ready
+    case .unreachable, .heldBack, .withoutMajority, .notStoring(_, nil): self = .unready
     case .leaving: self = .leaving
     }
   }

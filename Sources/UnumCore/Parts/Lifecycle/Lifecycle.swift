@@ -56,7 +56,9 @@ struct Lifecycle: Equatable, Sendable {
 
   private func state(diskFailure: String?, awaitsSeat: Bool, _ context: Context) -> DetailedReadiness {
     if isLeaving { return .leaving }
-    if let diskFailure { return .notStoring(diskFailure) }
+    if let diskFailure {
+      return .notStoring(diskFailure, serving: reachability.complaint == nil ? reliability(context) : nil)
+    }
     if let complaint = reachability.complaint { return .unreachable(complaint.why, by: complaint.by) }
     return reliability(context).map { awaitsSeat ? .withoutSeat($0) : .ready($0) } ?? gate.reasonNotReady(context)
       ?? .starting

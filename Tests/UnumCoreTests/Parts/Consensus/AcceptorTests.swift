@@ -82,7 +82,7 @@ import Testing
     #expect(voting.fixture.node.health.diskFailure == "no room")
     let later = voting.fixture.handle(.stored) + voting.hear(.accept(higher, next), from: 2)
     #expect(later.votes.isEmpty && later.storedVotes.isEmpty && voting.states?.first == .diskFailed)
-    #expect(voting.ask(.add(1)).answers == [.notReady(.notStoring("no room"))])
+    #expect(voting.ask(.add(1)).answers == [.notReady(.notStoring("no room", serving: .synchronised))])
   }
 
   @Test func `a disk that hangs has failed until its sync ends`() {
@@ -96,7 +96,7 @@ import Testing
     let reason = "no answer for 30 s"
     voting.pass(27_000)
     #expect(voting.fixture.node.health.diskFailure == reason && voting.states?.first == .diskHung)
-    #expect(voting.ask(.add(1)).answers == [.notReady(.notStoring(reason))])
+    #expect(voting.ask(.add(1)).answers == [.notReady(.notStoring(reason, serving: .synchronised))])
     let late = voting.fixture.handle(.stored)
     #expect(late.votes.map(\.promised) == [higher] && voting.fixture.node.health.diskFailure == nil)
     #expect(voting.fixture.node.readinessState == .ready(.synchronised) && voting.states?.first == .voting)

@@ -298,4 +298,12 @@ import Testing
     fixture.receive(from: seed)
     #expect(fixture.node.readinessState == .ready(.synchronised))
   }
+
+  @Test func `a node whose disk fails while it waits serves nobody until the wait is over`() {
+    var fixture = Self.lookedUp { $0.hasDisk = true }
+    _ = fixture.handle(.storeFailed("x"))
+    #expect(Readiness(fixture.node.readinessState) == .unready)
+    fixture.pass(.seconds(3))
+    #expect(Readiness(fixture.node.readinessState) == .alone)
+  }
 }

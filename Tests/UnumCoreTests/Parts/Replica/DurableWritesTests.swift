@@ -109,7 +109,7 @@ import Testing
     let failed = fixture.handle(.storeFailed("Input/output error"))
     #expect(failed.answers == Array(repeating: .notStored("Input/output error"), count: 3))
     #expect(failed.published.isEmpty && fixture.node.stamp == .initial)
-    #expect(fixture.node.readinessState == .notStoring("Input/output error"))
+    #expect(fixture.node.readinessState == .notStoring("Input/output error", serving: .synchronised))
     #expect(fixture.status.sets == 0 && fixture.status.overwrittenWrites == 0)
     #expect(fixture.handle(.setRequested(6, RequestID(4))).answers == [.notStored("Input/output error")])
     let brought = fixture.handle(.notified(stamp(3, 9), by: "it", RequestID(5)))
@@ -150,7 +150,9 @@ import Testing
     _ = fixture.handle(.storeFailed("no room"))
     #expect(fixture.node.health.diskFailure == "no room")
     _ = fixture.handle(.stored)
-    #expect(fixture.node.health.diskFailure == "no room" && fixture.node.readinessState == .notStoring("no room"))
+    #expect(
+      fixture.node.health.diskFailure == "no room"
+        && fixture.node.readinessState == .notStoring("no room", serving: .synchronised))
   }
 
   @Test func `the number of writes that wait for the disk is limited`() {
@@ -172,6 +174,8 @@ import Testing
     var fixture = fixture()
     _ = fixture.handle(.storeFailed("no room"))
     _ = fixture.handle(.storeFailed("later"))
-    #expect(fixture.node.health.diskFailure == "no room" && fixture.node.readinessState == .notStoring("no room"))
+    #expect(
+      fixture.node.health.diskFailure == "no room"
+        && fixture.node.readinessState == .notStoring("no room", serving: .synchronised))
   }
 }
