@@ -19,7 +19,7 @@ struct Lifecycle: Equatable, Sendable {
   init(restored: Stamp, lastSeen: [RememberedMember], _ context: Context) {
     book = AddressBook(seeds: context.settings.seeds.count, at: context.time)
     book.restore(lastSeen, except: context.ourselves, at: context.now, context.settings)
-    gate = ReadinessGate(restored: restored, at: context.time, context.settings)
+    gate = ReadinessGate(restored: restored, knowsOthers: book.knowsOthers(context), at: context.time, context.settings)
     reachability = ReachabilityMonitor(at: context.time)
   }
 

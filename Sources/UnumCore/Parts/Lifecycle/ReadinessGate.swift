@@ -11,7 +11,8 @@
 //
 // Otherwise an upgrade to another protocol version, a mistyped name or a dead name server would make the new nodes
 // ready with 42, one after the other, until the value is gone; and nodes that all restart would each go on from their
-// own disk, and reuse generations. A node without seeds has nobody to ask, so it answers reads while it waits.
+// own disk, and reuse generations. A node without seeds has nobody to ask, so it answers reads while it waits. With a
+// size of 1 and no remembered members it expects nobody either, and does not wait at all.
 //
 // Rejected: ending the wait early if all seeds have answered (a balanced address may lead to ourselves now and to the
 // cluster next time), and taking readiness back (one newcomer with a wrong setting would stop a cluster).
@@ -45,7 +46,7 @@ struct ReadinessGate: Equatable, Sendable {
   /// The members that have withheld their stamps from us so far. They do not count as met.
   private var withholding: [Address] = []
 
-  init(restored: Stamp, at now: Instant, _ settings: Settings) {
+  init(restored: Stamp, knowsOthers: Bool, at now: Instant, _ settings: Settings) {
     let hasValue = restored.generation > settings.voters?.initial.generation ?? 0
     condition =
       if settings.startsAlone || hasValue && settings.size == nil {
@@ -55,7 +56,8 @@ struct ReadinessGate: Equatable, Sendable {
       } else {
         .noValueElsewhere
       }
-    until = now + (settings.seeds.isEmpty ? settings.firstStampTimeout : settings.lookUpTimeout)
+    let waitWithoutSeeds = settings.size == 1 && !knowsOthers ? .zero : settings.firstStampTimeout
+    until = now + (settings.seeds.isEmpty ? waitWithoutSeeds : settings.lookUpTimeout)
   }
 
   /// Whether to tell others that we cannot understand a seed. A node that is held back only by another held-back member

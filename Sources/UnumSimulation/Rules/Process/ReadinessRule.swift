@@ -26,7 +26,8 @@ struct ReadinessRule {
 
   init(from started: Instant = Instant(microseconds: 0), _ settings: Settings = Settings()) {
     self.settings = settings
-    until = started + ReadinessRule.early(settings.seeds.isEmpty ? settings.firstStampTimeout : settings.lookUpTimeout)
+    let waitWithoutSeeds = settings.size == 1 ? .zero : settings.firstStampTimeout
+    until = started + ReadinessRule.early(settings.seeds.isEmpty ? waitWithoutSeeds : settings.lookUpTimeout)
     aloneAt = started + ReadinessRule.early(.seconds(60))
     unresolved = Set(settings.seeds.indices)
   }

@@ -306,4 +306,14 @@ import Testing
     fixture.pass(.seconds(3))
     #expect(Readiness(fixture.node.readinessState) == .alone)
   }
+
+  @Test(arguments: [[], ["seed"]], [[], [RememberedMember(address: Peer(3).address, lost: nil)]])
+  func `a cluster of one waits only if it knows of others`(seeds: [String], lastSeen: [RememberedMember]) {
+    var fixture = NodeFixture(lastSeen: lastSeen) {
+      $0.size = 1
+      $0.seeds = seeds
+    }
+    fixture.pass(.milliseconds(1))
+    #expect(fixture.node.hasFinishedWaiting == (seeds.isEmpty && lastSeen.isEmpty))
+  }
 }
