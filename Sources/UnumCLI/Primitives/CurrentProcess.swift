@@ -23,6 +23,13 @@ enum CurrentProcess {
 
   static var identifier: Int { Int(getpid()) }
 
+  /// Releases glibc's cached free memory to the system (`malloc_trim`). That holds up all allocations, here for about
+  /// a millisecond, so no library may do it. Swift's module for glibc leaves the function out, so we look it up.
+  static func releaseFreeMemory() {
+    guard let function = unsafe dlsym(nil, "malloc_trim") else { return }
+    _ = unsafe unsafeBitCast(function, to: (@convention(c) (Int) -> CInt).self)(0)
+  }
+
   /// The bytes of each argument, beginning with the program's name.
   ///
   /// Swift's runtime locates them relative to `environ`, which fails once a preloaded library has added a variable.

@@ -12,6 +12,8 @@ import Unum
 /// How long an orderly stop may take, once nodes no longer serve. A node needs 4 s at worst (2 s to drain HTTP, 1 s to
 /// announce that it is leaving, 1 s for the disk), and we promise five.
 private let timeLimit: Duration = .milliseconds(4500)
+/// The time between two releases of free memory. A release after each closed connection would cost more than the close.
+private let releaseInterval: Duration = .seconds(10)
 
 /// The signals that ask for a stop. They are trapped from `init` on.
 struct StopSignals: Sendable {
@@ -42,6 +44,7 @@ func supervise(
   try await withThrowingTaskGroup(of: Void.self) { tasks in
     tasks.addTask { try await group.run() }
     tasks.addTask { await handleSignals(signals, stopping: group, within: serving + timeLimit, logger: logger, reload) }
+    tasks.addTask { while (try? await Task.sleep(for: releaseInterval)) != nil { CurrentProcess.releaseFreeMemory() } }
     // Only the services return by themselves. After that there is nothing left for signals to stop.
     defer { tasks.cancelAll() }
     try await tasks.next()

@@ -50,8 +50,6 @@ final class ConnectionTable {
   /// The gap between sweeps that counts as a stall: the loop stood still for at least a second, and few clients give up
   /// sooner. It takes about as long to read the backlog afterwards.
   private static let stall: Duration = .seconds(2)
-  /// The sweeps between two releases of free memory. A release after each close would cost more than the close.
-  private static let releaseInterval = 10
 
   init(
     routes: UnumRoutes, limits: HTTPLimits, loop: any EventLoop, jobs: AsyncThrowingStream<Job, any Error>.Continuation
@@ -94,7 +92,6 @@ final class ConnectionTable {
     swept = .sinceBoot
     for connection in unsubscribed.values { connection.guard.handle(.swept) }
     broadcaster.visitAll()
-    if tick.isMultiple(of: ConnectionTable.releaseInterval) { Machine.releaseFreeMemory() }
   }
 
   /// The number of connections besides watchers, which have a limit of their own.

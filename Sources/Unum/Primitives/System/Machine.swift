@@ -17,11 +17,4 @@ package enum Machine {
 
   /// How many files this process may open.
   package static var openFiles: Int { sysconf(Int32(_SC_OPEN_MAX)) }
-
-  /// Releases glibc's cached free memory to the system (`malloc_trim`), which takes about a millisecond. Other C
-  /// libraries keep none, and lack the function. Swift's module for glibc leaves it out, so we look it up.
-  package static func releaseFreeMemory() {
-    guard let function = unsafe dlsym(nil, "malloc_trim") else { return }
-    _ = unsafe unsafeBitCast(function, to: (@convention(c) (Int) -> CInt).self)(0)
-  }
 }
