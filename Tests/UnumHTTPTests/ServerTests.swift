@@ -59,7 +59,7 @@ import Unum
     let error = await #expect(throws: StartError.self) {
       try await UnumServer(node: node, configuration: configuration).run()
     }
-    #expect(error?.settings == [.https])
+    #expect(error?.settings == [.secureAddress])
   }
 
   @Test func `a port in use is named, and the node never joins`() async throws {
@@ -68,7 +68,8 @@ import Unum
       let (log, address) = (Log(), try #require(first.address))
       let second = server(at: "\(address)", log: log)
       let error = await #expect(throws: StartError.self) { try await second.run() }
-      #expect(error?.cause == .portInUse && error?.settings == [.http] && error?.problem.contains("\(address)") == true)
+      #expect(
+        error?.cause == .portInUse && error?.settings == [.address] && error?.problem.contains("\(address)") == true)
       await #expect(throws: try #require(error)) { try await second.node.waitUntilReady() }
       #expect(log.all == [])
     }

@@ -204,7 +204,7 @@ import UnumCore
       (["b\n"], 0, "voters: has control"),
       (["a"], 0, "dataDirectory: a is a voter"),
       ([], 7, "voters: only a cluster with voters can begin at generation 7"),
-      (["b"], 1_000_000_000_000_001, "initial: generation 1000000000000001 is too high"),
+      (["b"], 1_000_000_000_000_001, "initialGeneration: generation 1000000000000001 is too high"),
     ] as [([String], UInt64, String)])
   func `a wrong setting is one line`(voters: [String], generation: UInt64, words: String) {
     var configuration = UnumNode.Configuration(name: "a")

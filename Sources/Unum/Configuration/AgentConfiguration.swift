@@ -77,17 +77,18 @@ package struct AgentConfiguration: Sendable {
     let names = given.voters
     let generation = given.initialGeneration
     guard generation <= highestInitialGeneration else {
-      throw .wrong(.initial, "generation \(generation) is too high", "give at most \(highestInitialGeneration)")
+      throw .wrong(
+        .initialGeneration, "generation \(generation) is too high", "give at most \(highestInitialGeneration)")
     }
     // Nodes neither merge nor restore a stamp of generation 0, so they could not share its countdown.
     guard generation > 0 || given.initialTimer == nil else {
-      throw .wrong(.initial, "generation 0 cannot have a timer", "give a generation above 0")
+      throw .wrong(.initialTimer, "generation 0 cannot have a timer", "give a generation above 0")
     }
     guard !names.isEmpty else {
       guard generation > 0 else { return nil }
       throw StartError(
         .configuration, "only a cluster with voters can begin at generation \(generation)",
-        remedy: "name the voters, or restore the stamp as \(Alarm.runbooks) says", with: [.initial, .voters])
+        remedy: "name the voters, or restore the stamp as \(Alarm.runbooks) says", with: [.initialGeneration, .voters])
     }
     if let mistake = try mistake(in: names) {
       throw .wrong(.voters, mistake, "give the names of 1, 3 or 5 different nodes, as in a,b,c")

@@ -1,17 +1,18 @@
 /// A setting of ``NodeConfiguration``, or of the server and the routes in `UnumHTTP`. Errors and log lines carry these
-/// keys rather than names, so that a program can show its own options in their place.
+/// keys rather than names, so that a program can show its own options in their place. A raw value is the
+/// name of the property.
 @nonexhaustive public enum ConfigurationKey: String, Sendable {
   /// The node's UDP address, the address that members are told, and the other nodes that it contacts.
   case bind, advertise, seeds, notifyPeers
-  /// The node's name, and what all nodes of a cluster share. `initial` is the initial value with its generation.
-  case name, cluster, size, voters, initial
+  /// The node's name, and what all nodes of a cluster share.
+  case name, cluster, size, voters, initialValue, initialGeneration, initialTimer
   /// Where the value is stored, whether the members stored there are ignored, and whether the node may start without a
   /// majority.
   case dataDirectory, forgetsMembers, startsAlone
   /// The keys that encrypt datagrams, and whether plain datagrams are accepted too.
   case keys, mode
   /// The addresses of the HTTP server, without and with TLS.
-  case http, https
+  case address, secureAddress
   /// Who may use the routes.
   case tokens, opensNotify, allowedHosts
   /// Who may ask for traces, and how much the node records for them.

@@ -51,9 +51,9 @@ extension StartError {
     StartError(.configuration, problem, remedy: remedy, with: [setting])
   }
 
-  /// The error for a failure to bind the socket of `bind`, `http` or `https`.
+  /// The error for a failure to bind the socket of `bind`, `address` or `secureAddress`.
   package static func binding(_ setting: ConfigurationKey, to address: Address, _ error: any Error) -> StartError {
-    let socket = "\(setting == .bind ? "UDP" : setting.rawValue.uppercased()) address \(address)"
+    let socket = "\(setting == .bind ? "UDP" : setting == .address ? "HTTP" : "HTTPS") address \(address)"
     let number = (error as? IOError).map { Errno(rawValue: $0.errnoCode) }
     guard number != .addressInUse else {
       return StartError(

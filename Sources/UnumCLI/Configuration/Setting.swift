@@ -95,7 +95,10 @@ struct Setting: Sendable {
     case .allowedHosts: named("allowed-host")
     case .showsTraces: named("trace-from")
     case .traceMemory: named("trace-memory")
-    case .bind, .advertise, .name, .cluster, .size, .voters, .initial, .http, .https: named(setting.rawValue)
+    case .initialValue, .initialGeneration, .initialTimer: named("initial")
+    case .address: named("http")
+    case .secureAddress: named("https")
+    case .bind, .advertise, .name, .cluster, .size, .voters: named(setting.rawValue)
     }
   }
 

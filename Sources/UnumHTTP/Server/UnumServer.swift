@@ -45,13 +45,13 @@ public final class UnumServer: Service {
     /// The address that the server will bind.
     /// - Throws: a `StartError` if ``address`` is not one.
     package func bindAddress() throws(StartError) -> Address {
-      try Address(listening: address, defaultPort: DefaultPort.http, for: .http)
+      try Address(listening: address, defaultPort: DefaultPort.http, for: .address)
     }
 
     /// The address that the server will bind for ``secureAddress``, by default with port 8443; nil if there is none.
     package func secureBindAddress() throws(StartError) -> Address? {
       guard let secureAddress else { return nil }
-      return try Address(listening: secureAddress, defaultPort: 8443, for: .https)
+      return try Address(listening: secureAddress, defaultPort: 8443, for: .secureAddress)
     }
   }
 
@@ -98,10 +98,10 @@ public final class UnumServer: Service {
   }
 
   /// The address at which the server listens, with the real port; nil until the node has started.
-  public var address: Address? { bound.withLockedValue { $0[.http] } }
+  public var address: Address? { bound.withLockedValue { $0[.address] } }
 
   /// The address at which the server listens for TLS; nil until the node has started, and without TLS.
-  public var secureAddress: Address? { bound.withLockedValue { $0[.https] } }
+  public var secureAddress: Address? { bound.withLockedValue { $0[.secureAddress] } }
 
   /// Uses this certificate for new connections. Open ones are unaffected. A server without TLS ignores it.
   /// - Throws: if the new certificate is outside its dates while the present one is valid. Try again when it is valid.
@@ -122,11 +122,13 @@ public final class UnumServer: Service {
     try await node.run {
       guard (configuration.secureAddress == nil) == (configuration.certificate == nil) else {
         throw StartError(
-          .configuration, "TLS needs a secure address and a certificate", remedy: "give both or neither", with: [.https]
+          .configuration, "TLS needs a secure address and a certificate", remedy: "give both or neither",
+          with: [.secureAddress]
         )
       }
       let addresses = [
-        ConfigurationKey.http: try configuration.bindAddress(), .https: try configuration.secureBindAddress(),
+        ConfigurationKey.address: try configuration.bindAddress(),
+        .secureAddress: try configuration.secureBindAddress(),
       ]
       try await serve(at: addresses.compactMapValues { $0 })
     }
@@ -152,7 +154,7 @@ public final class UnumServer: Service {
       defer { tasks.cancelAll() }
       var real = addresses
       for (setting, address) in addresses.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
-        do { real[setting] = try await listen(at: address, isSecure: setting == .https, table) } catch {
+        do { real[setting] = try await listen(at: address, isSecure: setting == .secureAddress, table) } catch {
           throw StartError.binding(setting, to: address, error)
         }
       }

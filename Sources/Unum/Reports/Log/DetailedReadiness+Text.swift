@@ -67,7 +67,7 @@ extension IncompatiblePeer {
   /// The settings in which the two nodes may differ.
   var settings: [ConfigurationKey] {
     switch why {
-    case .cluster: [.cluster, .voters, .initial]
+    case .cluster: [.cluster, .voters, .initialValue]
     case .otherKey: [.keys]
     case .noKey: [.mode]
     case .version, .heldBack: []

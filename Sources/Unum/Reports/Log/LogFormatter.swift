@@ -195,7 +195,8 @@ package struct LogFormatter: Sendable {
     LogLine(
       .warning,
       "Initial values differ: member \(UntrustedText.name(name)) \(address) started with \(theirs), and this node with "
-        + "\(ours). Each keeps its own until somebody writes; give all nodes the same initial value", about: [.initial])
+        + "\(ours). Each keeps its own until somebody writes; give all nodes the same initial value",
+      about: [.initialValue])
   }
 
   private static func clockLine(_ name: String, _ address: Address, _ ahead: Duration) -> LogLine {
