@@ -154,7 +154,6 @@ private actor StandIn: ValueStore {
     try await withStore(kind) { store, node in
       #expect(await code { try await store.setBit(64, to: true) } == .invalid)
       #expect(await code { try await store.set(5, waitFor: .majority) } == .noSize)
-      #expect(await code { try await store.set(5, timeout: .seconds(1)) } == .invalid)
       #expect(await code { try await store.readLinearizable() } == .noVoters)
       #expect(node.current == .initial)
       #expect(await code { try await store.set(5, waitFor: .count(2), timeout: .milliseconds(1)) } == .tooFewCopies)
@@ -196,18 +195,20 @@ private actor StandIn: ValueStore {
   @Test(arguments: Kind.allCases)
   func `a wait for no copy succeeds, and a timeout that is out of range is refused`(kind: Kind) async throws {
     try await withStore(kind) { store, node in
-      for timeout in [Duration.seconds(-1), .seconds(3601)] {
+      for timeout in [Duration.seconds(-1), .seconds(3601), .seconds(Int64.max)] {
         #expect(await code { try await store.set(5, waitFor: .all, timeout: timeout) } == .invalid)
       }
       #expect(node.current == .initial)
       let receipt = try await store.set(5, waitFor: .count(0)).receipt
       #expect(receipt?.copies == 1)
+      #expect(try await store.set(6, timeout: .seconds(5)).stamp.value == 6, "a needless timeout does no harm")
     }
   }
 
   @Test(arguments: Kind.allCases)
   func `with voters a timeout below a millisecond is valid`(kind: Kind) async throws {
     try await withStore(kind, hasVoters: true) { store, _ in
+      #expect(await code { try await store.readLinearizable(timeout: .seconds(Int64.max)) } == .invalid)
       do throws(StoreError) {
         _ = try await store.readLinearizable(timeout: .microseconds(500))
       } catch {

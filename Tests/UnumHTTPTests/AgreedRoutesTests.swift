@@ -137,7 +137,6 @@ private struct TestServer {
     #expect(try await one.ask("POST /set/1", "If-Match: *").has(400, "See the setting voters."))
     #expect(try await one.ask("GET /get?linearizable").has(400, "See the setting voters."))
     #expect(try await one.ask("GET /get?linearizable&timeout=1s").has(400, "See the setting voters."))
-    #expect(try await one.ask("POST /set/1?timeout=1s").has(400, "See the setting voters."))
     #expect(try await one.ask("GET /get?linearizable=false").has(200, "42", tag: "0.42"))
     for path in ["/metrics", "/members", "/members?format=json", "/"] {
       #expect(try await !one.ask("GET \(path)").body.contains(/agree|voter|role|\/add/.ignoresCase()), "\(path)")

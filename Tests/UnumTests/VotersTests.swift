@@ -97,12 +97,11 @@ import UnumCore
     await #expect(throws: StoreError.noVoters) { try await one.node.add(1) }
     await #expect(throws: StoreError.noVoters) { try await one.node.set(1, ifCurrent: .initial) }
     await #expect(throws: StoreError.noVoters) { try await one.node.readLinearizable() }
-    await #expect(throws: StoreError.needlessTimeout) { try await one.node.set(1, timeout: .seconds(1)) }
     #expect(one.node.current == .initial)
     try await one.stop()
   }
 
-  @Test(arguments: [Duration.zero, .seconds(-1), .seconds(121)])
+  @Test(arguments: [Duration.zero, .seconds(121)])
   func `a timeout that the voters do not take is refused`(timeout: Duration) async throws {
     let a = try await start("a", of: ["a"])
     let refusal = StoreError.invalidTimeout(timeout)

@@ -92,9 +92,6 @@ extension StoreError {
     .noVoters,
     "Nothing was done: adding, conditional writes and linearizable reads need voters. Start the cluster with some.")
 
-  static let needlessTimeout = StoreError(
-    .invalid, "Nothing was written: without voters, a timeout is only for copies. Say how many to wait for, too.")
-
   static let abandoned = StoreError.undecided(because: "the request was cancelled")
 
   static func notReady(_ state: DetailedReadiness) -> StoreError {
@@ -116,10 +113,6 @@ extension StoreError {
         + "each second, so try again.")
     error.ceiling = ceiling
     return error
-  }
-
-  static func invalidWait(_ timeout: Duration) -> StoreError {
-    StoreError(.invalid, "Nothing was written: a wait for copies takes from 0 to an hour, and \(timeout) is not that.")
   }
 
   static func invalidTimeout(_ timeout: Duration) -> StoreError {

@@ -60,10 +60,6 @@ extension UnumNode {
       return propose(ConsensusOperation(write), by: writer, within: write.timeLimit, completion: completion)
     }
     guard !write.needsVoters else { return completion(.failure(.noVoters)) }
-    guard write.timeout == nil || write.copies != nil else { return completion(.failure(.needlessTimeout)) }
-    if let timeout = write.timeout, timeout < .zero || timeout > .seconds(3600) {
-      return completion(.failure(.invalidWait(timeout)))
-    }
     guard let agent = writingAgent else { return completion(.failure(.notReady(detailedReadiness))) }
     agent.write(write, by: writer, completion: completion)
   }

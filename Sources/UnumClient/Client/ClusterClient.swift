@@ -36,9 +36,9 @@ public final class ClusterClient: ValueStore {
     public var cluster: String?
     /// The ``ClusterClient/session`` of an earlier client, so that this client never reads an older value.
     public var session: ClusterSession?
-    /// How long one node may take to answer, in addition to a call's own timeout. Connecting may take two fifths of
-    /// this time, or 2 s if that is more. A node that has just started holds back writes for up to 4 s. A watch gives
-    /// a TLS handshake 15 s, and twice as long after each timeout, up to two minutes.
+    /// How long one node may take to answer, an hour at most, in addition to a call's own timeout. Connecting may take
+    /// two fifths of this time, or 2 s if that is more. A node that has just started holds back writes for up to 4 s.
+    /// A watch gives a TLS handshake 15 s, and twice as long after each timeout, up to two minutes.
     public var timeout = Duration.seconds(5)
     /// The settings of async-http-client, such as a proxy or a client certificate. The client replaces the connect and
     /// read timeouts, never retries a failed connection, and never follows a redirect.
@@ -89,6 +89,7 @@ public final class ClusterClient: ValueStore {
     if let cluster = configuration.cluster, let session = configuration.session, session.cluster != cluster {
       throw .invalid("the session is from the cluster '\(session.cluster)', not from '\(cluster)'")
     }
+    try Write.validate(timeout: configuration.timeout)
     let given = try configuration.addresses.map(Endpoint.init)
     names = NIOLockedValueBox((configuration.cluster ?? configuration.session?.cluster, nil))
     timeout = configuration.timeout
@@ -193,6 +194,7 @@ public final class ClusterClient: ValueStore {
   /// Reads as ``readLinearizable(timeout:)`` does, and adds the time that a timed write has left, according to the
   /// node that answers.
   public func readLinearizableWithTimeLeft(timeout: Duration? = nil) async throws(StoreError) -> Reading {
+    try Write.validate(timeout: timeout)
     var request = ClientRequest("get", query: ["linearizable": ""])
     request.query["timeout"] = timeout?.asParameter
     return try await selector.best { node throws(NodeError) in

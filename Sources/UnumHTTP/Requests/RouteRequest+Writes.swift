@@ -170,11 +170,6 @@ extension RouteRequest {
       throw .badRequest(
         "Nothing was done: a read takes timeout= only with linearizable. To wait for a change, give after= and wait=.")
     }
-    guard !isWrite || hasVoters || self["wait"] != nil else {
-      let detail =
-        "Nothing was written: without voters, timeout= is only for copies; say how many too, as in wait=majority."
-      throw RouteError(.badRequest, "bad_request", detail, about: [.voters])
-    }
     return time
   }
 

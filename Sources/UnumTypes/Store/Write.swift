@@ -47,9 +47,10 @@ public struct Write: Equatable, Sendable {
   /// Whether the write depends on the present value, which only a cluster with voters can know.
   public var needsVoters: Bool { if case .add = change { true } else { condition != nil } }
 
-  /// Checks a timer's duration and a bit's number. Nodes and clients do this before they write.
-  /// - Throws: `invalid` if either is out of range.
+  /// Checks a timer's duration, a bit's number and the timeout. Nodes and clients do this before they write.
+  /// - Throws: `invalid` if one is out of range.
   public func validate() throws(StoreError) {
+    try Self.validate(timeout: timeout)
     switch change {
     case .setTimed(_, let duration, _) where !Stamp.Timer.durations.contains(duration):
       throw StoreError(.invalid, "Nothing was written: a timer runs for 1 s to 30 days, and \(duration) is not that.")
@@ -57,6 +58,12 @@ public struct Write: Equatable, Sendable {
       throw StoreError(.invalid, "Nothing was written: bits are numbered from 0 to 63, and \(bit) is not.")
     case .set, .setTimed, .setBit, .add: break
     }
+  }
+
+  /// Refuses a timeout that no node would take. Voters and the HTTP interface have lower limits.
+  package static func validate(timeout: Duration?) throws(StoreError) {
+    guard let timeout, timeout < .zero || timeout > .seconds(3600) else { return }
+    throw StoreError(.invalid, "Nothing was done: a timeout is from 0 to an hour, and \(timeout) is not that.")
   }
 
   /// The timeout, or the default if the write waits for copies; nil leaves the time to the node.

@@ -185,7 +185,7 @@ def test_the_status_of_an_agreed_write_says_whether_it_was_applied(start):
 def test_a_write_that_cannot_be_agreed_says_what_is_missing(start, options, missing):
     node = start(*options, disk=True)
     until(node.is_ready)
-    for line in "add 1", "set 1 --timeout 1s", "set 1 --if 0.42", "get --linearizable":
+    for line in "add 1", "set 1 --if 0.42 --timeout 1s", "get --linearizable":
         assert missing in complaint(unum(f"{line} {node.url}"), 1)
     assert node.stamp() == "0.42"
 
