@@ -75,10 +75,12 @@ import UnumHummingbird
   func `a client that has gone gives up its place`(line: String, bodyLength: Int) async throws {
     try await connected { channel, _, routes in
       try await channel.writeAndFlush(request(line, body: String(repeating: "5", count: bodyLength)))
-      try await eventually("it waits") { routes.watchers.count == 1 }
+      try await eventually("it waits") { routes.watchers.count + routes.waitingWrites.count == 1 }
       // A stream's signs of life still get through, so they cannot be what ends it.
       try await channel.close(mode: .output)
-      try await eventually("its place is free", within: .seconds(20)) { routes.watchers.count == 0 }
+      try await eventually("its place is free", within: .seconds(20)) {
+        routes.watchers.count + routes.waitingWrites.count == 0
+      }
     }
   }
 
@@ -94,7 +96,7 @@ import UnumHummingbird
     let start = ContinuousClock.now
     try await connected { channel, _, routes in
       try await channel.writeAndFlush(request("POST /set/5?wait=2&timeout=300s"))
-      try await eventually("it waits") { routes.watchers.count == 1 }
+      try await eventually("it waits") { routes.watchers.count + routes.waitingWrites.count == 1 }
       try await channel.close(mode: .output)
     }
     #expect(start.duration(to: .now) < .seconds(200))
@@ -116,9 +118,11 @@ import UnumHummingbird
     routes.add(to: router)
     try await Application(router: router, services: [node], logger: Log().logger).test(.router) { client in
       let write = Task { try await client.execute(uri: "/set/5?wait=2&timeout=300s", method: .post) }
-      try await eventually("it waits") { routes.watchers.count == 1 }
+      try await eventually("it waits") { routes.watchers.count + routes.waitingWrites.count == 1 }
       write.cancel()
-      try await eventually("its place is free", within: .seconds(20)) { routes.watchers.count == 0 }
+      try await eventually("its place is free", within: .seconds(20)) {
+        routes.watchers.count + routes.waitingWrites.count == 0
+      }
     }
   }
 

@@ -101,9 +101,9 @@ import Unum
   }
 
   @Test func `a writer that has closed its sending side keeps waiting, but is the first to make way`() throws {
-    let watchers = WatcherRegistry(limit: 2, share: 2)
+    let watchers = WatcherRegistry(of: .writes, limit: 2, share: 2)
     let clients = [Client(address: nil), Client(address: nil)]
-    let slots = try clients.map { try watchers.enter($0, hasWritten: true) }
+    let slots = try clients.map { try watchers.enter($0) }
     let ended = NIOLockedValueBox([Int]())
     for (index, slot) in slots.enumerated() {
       slot.cancellation.whenCancelled { ended.withLockedValue { $0.append(index) } }
@@ -117,7 +117,7 @@ import Unum
   }
 
   @Test func `an IPv6 network counts as one machine, whose oldest watcher makes way for another's`() throws {
-    let watchers = WatcherRegistry(limit: 3, share: 1)
+    let watchers = WatcherRegistry(of: .watchers, limit: 3, share: 1)
     let greedy = try (1...3).map { try watchers.enter(Client(address: Address(high: 1, low: $0, port: 1))) }
     let dismissed = NIOLockedValueBox([Int]())
     for (index, slot) in greedy.enumerated() {

@@ -85,7 +85,7 @@ private final class Fixture {
     let fixture = Fixture()
     try fixture.get("/watch")
     #expect(fixture.output(after: 3001).hasSuffix("2\r\n:\n\r\n"))
-    fixture.routes.watchers.cancelReaders()
+    fixture.routes.watchers.cancelAll()
     fixture.publish(1)
     let end = fixture.output()
     #expect(end.contains("id: 1.5") && end.hasSuffix("\r\n0\r\n\r\n"))

@@ -1,17 +1,20 @@
-// The clients that wait: for a change, with a long poll or a stream, or for the copies of their write.
+// A bounded room for clients that wait.
 //
-// Watchers have a limit of their own, so that they cannot crowd out ordinary requests. A cancelled wait is answered at
-// once: a poll gets its answer, a stream ends, and a write gets the receipt so far.
+// The routes have one for watchers, one for writes that wait for copies or for `seen=`, and one for reads that wait for
+// `seen=`. So no kind crowds out another, or ordinary requests. A cancelled wait is answered at once: a poll gets its
+// answer, a stream ends, and a write gets the receipt so far.
 
 import NIOConcurrencyHelpers
 import Unum
 import UnumText
 
 final class WatcherRegistry: Sendable {
+  /// Who waits. A watcher's wait ends when it closes its sending side, but a request's does not.
+  enum Kind: String { case watchers, reads, writes }
+
   private struct Entry {
     let client: Client
     let machine: Address
-    let hasWritten: Bool
     let cancellation: RequestCancellation
   }
 
@@ -22,7 +25,7 @@ final class WatcherRegistry: Sendable {
     var machines: [Address: Int] = [:]
     /// The machines that have more than their share, so that a refusal need not search all machines.
     var overShare: Set<Address> = []
-    /// The slots of writers that have closed their sending side. They may still read, or they may be gone.
+    /// The slots of requests that have closed their sending side. They may still read, or they may be gone.
     var halfClosed: Set<Int> = []
     /// The watchers that cannot apply the value, in words, by slot.
     var failing: [Int: String] = [:]
@@ -73,9 +76,11 @@ final class WatcherRegistry: Sendable {
   }
 
   let limit: Int
+  private let kind: Kind
   private let state: NIOLockedValueBox<State>
 
-  init(limit: Int, share: Int) {
+  init(of kind: Kind, limit: Int, share: Int) {
+    self.kind = kind
     self.limit = limit
     state = NIOLockedValueBox(State(share: share))
   }
@@ -92,11 +97,9 @@ final class WatcherRegistry: Sendable {
 
   /// Takes a slot, if need be from another machine, or throws `overloaded`.
   /// - Parameter name: the untrusted name under which the client reports that it cannot apply the value.
-  func enter(_ client: Client, hasWritten: Bool = false, failingAs name: String? = nil) throws(RouteError) -> Slot {
+  func enter(_ client: Client, failingAs name: String? = nil) throws(RouteError) -> Slot {
     let failing = name.map { "\(UntrustedText.quoted($0)) at \(client.address?.host ?? "an unknown address")" }
-    let entry = Entry(
-      client: client, machine: Client.machine(at: client.address), hasWritten: hasWritten,
-      cancellation: RequestCancellation())
+    let entry = Entry(client: client, machine: Client.machine(at: client.address), cancellation: RequestCancellation())
     let (number, displaced) = state.withLockedValue { state -> (Int?, Entry?) in
       let displaced = state.entries.count >= limit ? state.makeRoom(for: entry.machine) : nil
       guard state.entries.count < limit else { return (nil, nil) }
@@ -109,12 +112,11 @@ final class WatcherRegistry: Sendable {
     }
     guard let number else {
       throw .notNow(
-        "overloaded",
-        "As many clients wait for changes at this node as may (\(limit)); ask another node, or do not wait.")
+        "overloaded", "As many \(kind.rawValue) wait at this node as may (\(limit)); ask another node, or do not wait.")
     }
     displaced?.cancellation.cancel()
-    (hasWritten ? client.writeCancellation : client.watchCancellation).whenCancelled(entry.cancellation.cancel)
-    if hasWritten {
+    (kind == .watchers ? client.watchCancellation : client.writeCancellation).whenCancelled(entry.cancellation.cancel)
+    if kind != .watchers {
       client.watchCancellation.whenCancelled { [state] in
         state.withLockedValue { if $0.entries[number] != nil { $0.halfClosed.insert(number) } }
       }
@@ -124,10 +126,7 @@ final class WatcherRegistry: Sendable {
     }
   }
 
-  /// Cancels the waits for a change, so that those clients authenticate again. Waits for copies stay authorized.
-  func cancelReaders() {
-    for entry in state.withLockedValue({ Array($0.entries.values) }) where !entry.hasWritten {
-      entry.cancellation.cancel()
-    }
+  func cancelAll() {
+    for entry in state.withLockedValue({ Array($0.entries.values) }) { entry.cancellation.cancel() }
   }
 }

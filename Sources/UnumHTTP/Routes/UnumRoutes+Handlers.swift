@@ -194,7 +194,7 @@ extension UnumRoutes {
 
   /// Takes a watcher's slot, and authorizes again: a token revoked before we had the slot would go unnoticed.
   private func slot(for request: RouteRequest) throws(RouteError) -> WatcherRegistry.Slot {
-    let slot = try watchers.enter(request.client, hasWritten: request.isWrite, failingAs: request["failing"])
+    let slot = try watchers.enter(request.client, failingAs: request["failing"])
     try authorize(request)
     return slot
   }
@@ -364,7 +364,7 @@ extension UnumRoutes {
     let write = try request.write(hasVoters: node.hasVoters)
     // The node checks this too, but by then `seen=` would be merged.
     guard write.copies != .majority || node.knowsMajority else { throw RouteError(.noSize) }
-    let slot = write.copies == nil ? nil : try slot(for: request)
+    let slot = write.copies == nil ? nil : try waitingWrites.enter(request.client)
     guard request["seen"] != nil else { return submit(write, for: request, waitingIn: slot) }
     return try catchUp(for: request) { [self] _ in submit(write, for: request, waitingIn: slot) }
   }

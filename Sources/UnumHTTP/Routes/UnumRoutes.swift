@@ -24,11 +24,13 @@ public final class UnumRoutes: Sendable {
     public var allowedOrigins: [String] = []
     /// Whether other machines, and requests that a proxy forwards, may ask for traces.
     public var showsTraces = false
-    /// How many clients may wait at once, for a change or copies. Each takes 10 KB, or up to 90 with a huge request.
+    /// How many clients may wait for a change at once. Each takes 10 KB, or up to 90 with a huge request.
     public var watchers = 1024
     /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all. A proxy
     /// counts as one machine.
     public var connectionsPerClient: Int?
+    /// The connections besides watchers. Waiting writes may have half of them, and waiting reads an eighth.
+    var connections = HTTPLimits.usualConnections
     /// More series for `/metrics`.
     package var extraMetrics: @Sendable () -> [Metric] = { [] }
 
@@ -48,6 +50,8 @@ public final class UnumRoutes: Sendable {
   let configuration: Configuration
   let counts = RequestCounts()
   let watchers: WatcherRegistry
+  let waitingReads: WatcherRegistry
+  let waitingWrites: WatcherRegistry
   let events: EventEncoder
   let prepared = PreparedResponses()
   private let browsers: BrowserRules
@@ -61,8 +65,12 @@ public final class UnumRoutes: Sendable {
     self.node = node
     self.configuration = configuration
     events = EventEncoder(node: node)
-    watchers = WatcherRegistry(
-      limit: configuration.watchers, share: configuration.connectionsPerClient ?? configuration.watchers / 16)
+    func room(for kind: WatcherRegistry.Kind, limit: Int) -> WatcherRegistry {
+      WatcherRegistry(of: kind, limit: limit, share: configuration.connectionsPerClient ?? limit / 16)
+    }
+    watchers = room(for: .watchers, limit: configuration.watchers)
+    waitingReads = room(for: .reads, limit: configuration.connections / 8)
+    waitingWrites = room(for: .writes, limit: max(configuration.connections / 2, 1))
     browsers = BrowserRules(
       names: [node.configuration.name ?? "", Machine.hostName] + configuration.allowedHosts,
       origins: configuration.allowedOrigins)
@@ -85,7 +93,7 @@ public final class UnumRoutes: Sendable {
       return rules
     }
     guard new != old else { return }
-    watchers.cancelReaders()
+    watchers.cancelAll()
     let opened = new.rights().subtracting(old.rights())
     guard !opened.isEmpty else { return }
     let action = opened.contains(.write) ? "write" : "read"

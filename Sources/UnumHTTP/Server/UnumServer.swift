@@ -89,6 +89,7 @@ public final class UnumServer: Service {
       share: configuration.routes.connectionsPerClient)
     var access = configuration.routes
     access.watchers = limits.watchers
+    access.connections = limits.connections
     access.connectionsPerClient = limits.share
     access.extraMetrics = { [certificate] in
       configuration.routes.extraMetrics() + [certificate.withLockedValue { $0?.expiryGauge }].compactMap(\.self)

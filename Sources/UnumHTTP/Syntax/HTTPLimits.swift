@@ -43,13 +43,15 @@ package struct HTTPLimits: Sendable {
   /// Connections per second that machines with more than their share may open while there is no room. With more, a
   /// flood delays all other clients; with fewer, a proxy that leaves its connections open cannot serve its clients.
   static let replacementsPerSecond = 1000
-
   /// Open connections, excluding watchers. A cluster of a hundred nodes and its monitors opens a few hundred. With
   /// more, one careless client could take the memory that the machine's other work needs.
+  static let usualConnections = 1024
+
+  /// ``usualConnections``, or fewer if file descriptors are scarce.
   let connections: Int
   /// Extra connections that let health probes through when no greedy machine has a connection to evict.
   let spare: Int
-  /// Connections that wait for a change or for copies.
+  /// Connections that wait for a change.
   let watchers: Int
   /// Connections that one machine may keep when there is no room. A sixteenth is more than a browser, a monitor or a
   /// peer opens, and leaves room for sixteen machines that open as many as they can.
@@ -60,7 +62,7 @@ package struct HTTPLimits: Sendable {
   init(openFiles: Int, watchers wanted: Int, share: Int?) {
     // Sockets, event loops, the log, DNS lookups and notifies take about 30. If possible, another 32 stay free.
     let files = max(openFiles - 32, 2)
-    let ordinary = min(1024, max(files - 64 - 32, files / 2))
+    let ordinary = min(Self.usualConnections, max(files - 64 - 32, files / 2))
     spare = min(64, files - ordinary)
     // If files are scarce, watchers take a quarter of the ordinary connections.
     let own = files - ordinary - spare - 32

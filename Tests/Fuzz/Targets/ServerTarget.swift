@@ -67,7 +67,7 @@ enum ServerTarget {
     case .stop: table.closeAll()
     case .newValue:
       table.routes.node.published.change(.value) { $0.stamp = Stamp(generation: $0.stamp.generation + 1, value: 5) }
-    case .cancelWatchers: table.routes.watchers.cancelReaders()
+    case .cancelWatchers: table.routes.watchers.cancelAll()
     }
     // Reads take no time, or their number would decide whether a poll ends.
     if case .read = step { return channel.embeddedEventLoop.run() }

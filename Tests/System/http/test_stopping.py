@@ -47,7 +47,8 @@ def test_a_write_gets_its_copies_during_the_stop(start):
     until(lambda: node.ask("POST /set/1?wait=2").status == 200)
     other.process.pause()
     write, stream = node.connect().send("POST /set/2?wait=2&timeout=60s"), node.connect().send("GET /watch")
-    node.await_watchers(2)
+    node.await_watchers(1)
+    until(lambda: node.value() == "2")
     node.process.terminate()
     # The end of the stream shows that the stop has begun.
     assert stream.answer().status == 200

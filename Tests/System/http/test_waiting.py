@@ -247,20 +247,31 @@ def test_a_watcher_that_leaves_or_closes_its_sending_side_is_not_waited_for(star
 
 
 def test_a_writer_that_closes_its_sending_side_gets_its_copies_unless_another_needs_its_slot(start):
-    node = start("--watchers", "2").writable()
-    first = node.connect().send(WAITS[2], JSON).finish()
-    node.await_watchers(1)
-    second = node.connect().send(WAITS[2]).finish()
-    node.await_watchers(2)
-    assert next(node.watch())["id"] == "3.7" and first.answer().problem == (504, "too_few_copies")
+    # So few files leave room for 15 writes.
+    node = start("--watchers", "1", files=96).writable()
+    writers = []
+    for generation in range(2, 18):
+        writers.append(node.connect().send(WAITS[2], JSON).finish())
+        until(lambda: node.stamp() == f"{generation}.7")
+    assert writers[0].answer().problem == (504, "too_few_copies")
     start("--join", node.address)
-    assert second.answer().status == 200
+    assert writers[-2].answer().status == 200
+
+
+def test_neither_watchers_nor_waiting_reads_keep_a_write_from_waiting(start):
+    node = start("--watchers", "1", files=96).writable()
+    node.watch()
+    assert node.ask("GET /watch", JSON).problem == (503, "overloaded")
+    readers = [node.connect().send(f"GET /get?seen={2**52}.5", JSON) for _ in range(20)]
+    assert node.ask("POST /set/1?force&wait=all").status == 200
+    assert {reader.answer().problem for reader in readers} == {(503, "behind")}
 
 
 def test_a_node_that_stops_ends_streams_and_answers_those_who_wait(start):
     node = start().writable()
     stream, poll, write = (node.connect().send(line, JSON) for line in WAITS)
-    node.await_watchers(3)
+    node.await_watchers(2)
+    until(lambda: node.stamp() == "2.7")
     node.process.terminate()
     assert stream.answer().status == 200 and poll.answer().status == 204
     assert write.answer().problem == (504, "too_few_copies")
