@@ -126,7 +126,7 @@ private actor StandIn: ValueStore {
   func `the watch of a store that is not ready begins with the cluster's value`(kind: Kind, held: Stamp) async throws {
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     try await withStore(.node, on: loops) { _, seed in
-      try await seed.merge(held)
+      try await seed.notify(held)
       let end = DispatchSemaphore(value: 0)
       loops.next().execute { end.wait() }
       defer { end.signal() }
@@ -168,7 +168,7 @@ private actor StandIn: ValueStore {
       var write = Write(.set(5), isForced: true)
       let forced = try await store.write(write)
       #expect(forced.shortfalls.isEmpty)
-      try await node.merge(Stamp(generation: forced.stamp.generation * 2, value: 6))
+      try await node.notify(Stamp(generation: forced.stamp.generation * 2, value: 6))
       let plain = try await store.write(write)
       #expect(plain.shortfalls == [.notForced])
       write.copies = .count(2)
@@ -233,17 +233,6 @@ private actor StandIn: ValueStore {
     }
   }
 
-  @Test func `a task that is cancelled already merges nothing`() async throws {
-    try await withStore(.node) { _, node in
-      await Task {
-        unsafe withUnsafeCurrentTask { unsafe $0?.cancel() }
-        #expect(await code { try await node.merge(Stamp(generation: 5, value: 5)) } == .cancelled)
-      }.value
-      let first = try await node.set(6)
-      #expect(first.stamp == Stamp(generation: 1, value: 6))
-    }
-  }
-
   @Test(arguments: Kind.allCases)
   func `cancellation ends a linearizable read`(kind: Kind) async throws {
     try await withStuckStore(kind) { store, node in
@@ -292,5 +281,14 @@ private actor StandIn: ValueStore {
     await #expect(throws: failure) { for try await _ in stamps {} }
     let cancelled = StampSequence(AsyncThrowingStream<Stamp, any Error> { throw CancellationError() })
     await #expect(throws: Never.self) { for try await _ in cancelled {} }
+  }
+}
+
+extension UnumNode {
+  /// Does what `/notify` does.
+  func notify(_ stamp: Stamp, from notifier: String = "client") async throws {
+    _ = try await withCheckedThrowingContinuation { waiting in
+      merge(stamp, .unknown, from: notifier, via: nil) { waiting.resume(with: $0) }
+    }
   }
 }

@@ -117,7 +117,8 @@ private struct TestServer {
     let one = try await start(of: [])
     #expect(try await one.ask("POST /notify/1/9?for=2592000000ms&then=-3").status == 200)
     #expect(try await one.ask("GET /get").has(200, "1", tag: "9.1.2592000000.-3"))
-    #expect(try await one.ask("GET /get?seen=12.2.3600000.0").has(200, "2", tag: "12.2.3600000.0"))
+    #expect(try await one.ask("GET /get?seen=9.1.2592000000.-3").status == 200)
+    #expect(try await one.ask("GET /get?seen=9.1.2592000000.-2").status == 503)
     try await one.stop()
   }
 

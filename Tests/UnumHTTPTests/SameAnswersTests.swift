@@ -34,7 +34,7 @@ import UnumText
     (400, "POST /add/1", [writer], ""), (400, "POST /set/1", [writer, #"If-Match: "3.50""#], ""),
     (304, "GET /get", [#"If-None-Match: "1.5""#, #"If-None-Match: "3.50""#], ""),
     (204, "GET /get?after=3.50&wait=1ms", [], ""), (200, "GET /get?after=1.5&wait=1s", [], ""),
-    (503, "GET /get?seen=9.7", [], ""), (200, "GET /get?seen=9.7", [writer], ""), (400, "GET /get?seen=x", [], ""),
+    (503, "GET /get?seen=9.7", [], ""), (503, "POST /set/1?seen=9.7", [writer], ""), (400, "GET /get?seen=x", [], ""),
     (400, "GET /get?sen=1.5", [], ""), (400, "GET /get?seen=1.5&seen=1.5", [], ""),
     (409, "GET /get?cluster=an+other", [json], ""), (200, "GET /get?cluster=%75num", [], ""),
     (200, "POST /notify/50/20?notifier=a%20b", [writer], ""), (400, "POST /notify/1", [writer], ""),

@@ -61,7 +61,7 @@ import UnumCore
     let log = Log()
     let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
     for generation in 1...20 as ClosedRange<UInt64> {
-      try await one.node.merge(Stamp(generation: generation, value: 1))
+      try await one.node.notify(Stamp(generation: generation, value: 1))
     }
     #expect(try await one.node.set(7).stamp == Stamp(generation: 21, value: 7))
     #expect(log.contains("NewVal: 7 Gen: 21 Notifier: self"))

@@ -61,7 +61,7 @@ import UnumCore
     let log = Log()
     let one = try await TestNode.start(log: log) { $0.reportInterval = stops ? .zero : .milliseconds(100) }
     for generation: UInt64 in 1...1000 {
-      try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "peer")
+      try await one.node.notify(Stamp(generation: generation, value: 5), from: "peer")
     }
     if stops { try await one.stop() }
     try await eventually("each value is logged or counted") {

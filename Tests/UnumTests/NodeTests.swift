@@ -40,7 +40,7 @@ import UnumCore
     #expect(await slow.next()?.value == 100)
     #expect(await other.next()?.value == 100)
     // This wakes the readers, and is no news.
-    try await one.node.merge(one.node.current, .unknown, from: "x")
+    try await one.node.notify(one.node.current, from: "x")
     try await one.stop()
     #expect(await slow.next() == nil)
   }
@@ -71,14 +71,14 @@ import UnumCore
       for _ in 0..<4 {
         tasks.addTask {
           for generation in 1...5_000 as ClosedRange<UInt64> {
-            try await one.node.merge(Stamp(generation: generation, value: 1))
+            try await one.node.notify(Stamp(generation: generation, value: 1))
             try #require(one.node.current.generation >= generation)
           }
         }
       }
       try await tasks.waitForAll()
     }
-    let error = await #expect(throws: StoreError.self) { try await one.node.merge(Stamp(generation: .max, value: 1)) }
+    let error = await #expect(throws: StoreError.self) { try await one.node.notify(Stamp(generation: .max, value: 1)) }
     #expect(error?.code == .aboveCeiling)
     try await one.stop()
   }
@@ -101,7 +101,7 @@ import UnumCore
     let one = try await TestNode.start()
     let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .seconds(3600)) }
     try await eventually("it is written") { one.node.current.value == 5 }
-    try await one.node.merge(Stamp(generation: 1, value: 9))
+    try await one.node.notify(Stamp(generation: 1, value: 9))
     let replacedError = await #expect(throws: StoreError.self) { try await replaced.value }
     #expect(replacedError?.code == .overwritten)
     try await one.stop()

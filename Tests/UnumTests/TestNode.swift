@@ -75,3 +75,12 @@ struct TestNode {
     return (one, two)
   }
 }
+
+extension UnumNode {
+  /// Does what `/notify` does.
+  func notify(_ stamp: Stamp, from notifier: String = "client") async throws {
+    _ = try await withCheckedThrowingContinuation { waiting in
+      merge(stamp, .unknown, from: notifier, via: nil) { waiting.resume(with: $0) }
+    }
+  }
+}

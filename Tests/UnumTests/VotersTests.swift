@@ -71,7 +71,7 @@ import UnumCore
     await #expect(throws: StoreError.conditionFailed(current: first)) { try await a.node.set(6, ifCurrent: .initial) }
     await #expect(throws: StoreError.overflow(current: first)) { try await a.node.add(.max, ifCurrent: first) }
     await #expect(throws: StoreError.notAgreed(current: first)) {
-      try await a.node.merge(Stamp(generation: 9, value: 9))
+      try await a.node.notify(Stamp(generation: 9, value: 9))
     }
     #expect(try await a.node.set(7, waitFor: .majority, timeout: .seconds(60)).receipt?.onDisk == 1)
     try await stop(a)

@@ -82,7 +82,7 @@ extension StoreError {
     .overloaded, "Too many writes already wait for this node's disk, or for the cluster's value; try again in a second."
   )
 
-  package static let noSize = StoreError(
+  static let noSize = StoreError(
     .noSize,
     "Nothing was written: a majority needs the cluster's size. Give the nodes one, or wait for a number of copies, or "
       + "for all."

@@ -26,32 +26,12 @@ extension UnumNode: ValueStore {
 
   /// Returns the stamps of ``updates`` as a sequence that never throws.
   public func watch() -> StampSequence { StampSequence(updates) }
-
-  /// Merges a stamp that a client has seen on another node, so that ``current`` is never older than that, and the next
-  /// write comes after it. With voters, a node that is behind asks them instead.
-  /// - Throws: `aboveCeiling` for a generation that no node can have made, or `notReady`. With voters, what
-  ///   ``readLinearizable(timeout:)`` throws, or `notAgreed` for a stamp that is ahead of theirs. Cancellation has the
-  ///   same effect as on a write.
-  public func merge(_ stamp: Stamp) async throws(StoreError) {
-    guard stamp > current else { return }
-    // The stamp's lineage is unknown until a datagram from its writer arrives.
-    guard hasVoters else { return try await merge(stamp, .unknown, from: "client") }
-    let agreed = try await readLinearizable()
-    if stamp > agreed { throw .notAgreed(current: agreed) }
-  }
-
-  func merge(_ stamp: Stamp, _ lineage: Lineage, from notifier: String) async throws(StoreError) {
-    _ = try await result(ifCancelled: .abandoned) { merge(stamp, lineage, from: notifier, via: nil, completion: $1) }
-  }
 }
 
 // MARK: With callbacks
 
 extension UnumNode {
   package var hasVoters: Bool { !configuration.voters.isEmpty }
-
-  /// Whether the node knows how many members are a majority.
-  package var knowsMajority: Bool { configuration.size != nil || hasVoters }
 
   /// Makes a write, without waiting for its copies.
   package func submit(_ write: Write, by writer: History.Source, completion: @escaping WriteCompletion) {
@@ -69,7 +49,9 @@ extension UnumNode {
     _ write: Write, by writer: History.Source, until cancellation: RequestCancellation,
     completion: @escaping WriteCompletion
   ) {
-    guard write.copies != .majority || knowsMajority else { return completion(.failure(.noSize)) }
+    guard write.copies != .majority || configuration.size != nil || hasVoters else {
+      return completion(.failure(.noSize))
+    }
     let began = Instant.sinceBoot
     submit(write, by: writer) { [self] written in
       guard case .success(let new) = written, let goal = write.copies, let timeout = write.timeLimit, let agent else {
@@ -93,7 +75,7 @@ extension UnumNode {
     propose(ConsensusOperation(.read), by: nil, within: timeout, completion: completion)
   }
 
-  /// Merges a stamp from a notify or a client.
+  /// Merges the stamp of a notify.
   package func merge(
     _ stamp: Stamp, _ lineage: Lineage, from notifier: String, via client: History.Client?,
     completion: @escaping WriteCompletion

@@ -40,6 +40,11 @@ struct RouteError: Error, Sendable {
     return problem
   }
 
+  static let behind = notNow(
+    "behind",
+    "Nothing was done: this node is behind the stamp that you have seen. Try again, or ask another node. If all stay "
+      + "behind, the cluster has lost that write, so leave out seen=.")
+
   /// The error for an unknown path. It does not repeat the target, which might contain a token.
   static let noSuchPath = RouteError(
     .notFound, "not_found",

@@ -5,6 +5,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
 import Unum
+import UnumCore
 import UnumText
 
 extension UnumRoutes {
@@ -146,14 +147,15 @@ extension UnumRoutes {
     }
   }
 
-  /// Makes this node at least as current as the request demands (`seen=` or `linearizable`). With voters, clients
-  /// cannot supply a stamp, so a node that is behind does a linearizable read, after which it holds the result. Writes
-  /// need no such read, because consensus orders them after every stamp that was seen.
+  /// Continues once this node is as current as the request demands (`seen=` or `linearizable`). With voters, a node that
+  /// is behind does a linearizable read, after which it holds the result. Writes need no such read, because consensus
+  /// orders them after every stamp that was seen.
   /// - Parameter next: gets the stamp of the linearizable read, if there was one.
   private func catchUp(
     for request: RouteRequest, then next: @escaping @Sendable (_ agreed: Stamp?) throws(RouteError) -> ResponseOrWait
   ) throws(RouteError) -> ResponseOrWait {
-    let newer = try request.stamp("seen").flatMap { $0 > node.current ? $0 : nil }
+    // Generation 0 is another node's initial value, which this one will never hold.
+    let newer = try request.stamp("seen").flatMap { $0.generation > 0 && $0 > node.current ? $0 : nil }
     let timeout = try request.timeout(hasVoters: node.hasVoters)
     if try request.isLinearizable() || node.hasVoters && newer != nil && !request.isWrite {
       return ask { [node] in
@@ -162,33 +164,16 @@ extension UnumRoutes {
         try next(result.mapError(RouteError.init).get().stamp)
       }
     }
-    // A crawler that follows a link with HEAD must change nothing. Generation 0 is another node's initial value, which
-    // this one will never hold.
-    guard let newer, !node.hasVoters, !request.isHead, newer.generation > 0 else { return try next(nil) }
-    return try merge(seen: newer, for: request) { () throws(RouteError) in try next(nil) }
-  }
-
-  /// Merges the client's last stamp, so that its reads are monotonic and its write comes after what it has seen.
-  private func merge(
-    seen: Stamp, for request: RouteRequest, then next: @escaping @Sendable () throws(RouteError) -> ResponseOrWait
-  ) throws(RouteError)
-    -> ResponseOrWait
-  {
-    let lacks = "This node does not hold generation \(seen.generation) yet"
-    guard allows(.write, in: request) || allows(.notify, in: request) else {
-      throw .notNow(
-        "behind", "\(lacks), and only a client with a token for writing may supply it: try again, or ask another node.")
-    }
-    // The stamp's lineage is unknown until a datagram from its writer arrives.
-    return ask { [self] in
-      node.merge(seen, .unknown, from: "client", via: writer(of: request), completion: $0)
-    } then: { result throws(RouteError) in
-      guard case .failure(let error) = result else { return try next() }
-      guard let ceiling = error.ceiling else { throw RouteError(error) }
-      // If members hold the stamp, this node will have it in a moment.
-      throw .notNow(
-        "above_ceiling",
-        "\(lacks), and nobody outside the cluster may supply one above \(ceiling): try again, or leave out seen=.")
+    guard let newer, !node.hasVoters else { return try next(nil) }
+    guard let slot = try? (request.isWrite ? waitingWrites : waitingReads).enter(request.client) else { throw .behind }
+    return .task { [node] () async throws(RouteError) in
+      let changes = node.changes(of: .value)
+      slot.cancellation.whenCancelled(changes.wakeup.finish)
+      let isMet = await changes.wait(atMost: WaitTime.forSeen) { node.current >= newer }
+      slot.leave()
+      // After a stall the client may have given up, and its write must not begin now.
+      guard isMet, .sinceBoot - request.began < WaitTime.forSeen * 2 else { throw .behind }
+      return try next(nil)
     }
   }
 
@@ -362,18 +347,14 @@ extension UnumRoutes {
 extension UnumRoutes {
   private func write(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     let write = try request.write(hasVoters: node.hasVoters)
-    // The node checks this too, but by then `seen=` would be merged.
-    guard write.copies != .majority || node.knowsMajority else { throw RouteError(.noSize) }
-    let slot = write.copies == nil ? nil : try waitingWrites.enter(request.client)
-    guard request["seen"] != nil else { return submit(write, for: request, waitingIn: slot) }
-    return try catchUp(for: request) { [self] _ in submit(write, for: request, waitingIn: slot) }
+    guard request["seen"] != nil else { return try submit(write, for: request) }
+    return try catchUp(for: request) { [self] _ throws(RouteError) in try submit(write, for: request) }
   }
 
-  /// Submits a write. With a slot it waits for copies, and its JSON response has the receipt, even in an error.
-  private func submit(_ write: Write, for request: RouteRequest, waitingIn slot: WatcherRegistry.Slot?)
-    -> ResponseOrWait
-  {
-    ask { [self] completion in
+  /// Submits a write. If it waits for copies, its JSON response has the receipt, even in an error.
+  private func submit(_ write: Write, for request: RouteRequest) throws(RouteError) -> ResponseOrWait {
+    let slot = write.copies == nil ? nil : try waitingWrites.enter(request.client)
+    return ask { [self] completion in
       let writer = History.Source.client(writer(of: request))
       guard let slot else { return node.submit(write, by: writer, completion: completion) }
       node.submit(write, by: writer, until: slot.cancellation, completion: completion)

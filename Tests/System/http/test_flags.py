@@ -190,7 +190,7 @@ def test_only_a_named_site_may_see_answers_and_only_those_of_reads(start):
             assert grant(line, other) is None, (line, other)
     for line in "GET /members", "GET /history", "GET /metrics", "GET /", "OPTIONS /set/5", "POST /set/5":
         assert grant(line, SITE) is None, line
-    for line in "POST /set/5", "POST /notify/5/9", "GET /get?seen=9.5", "GET /watch?seen=9.5":
+    for line in "POST /set/5", "POST /notify/5/9", "GET /watch?failing=x":
         assert node.ask(line, f"Origin: {SITE}").status == 403, line
     assert node.stamp() == "0.42"
 

@@ -1,6 +1,7 @@
 """The OpenAPI document against the node's answers, and clients that other people wrote."""
 
 import importlib
+import itertools
 import re
 
 import httpx
@@ -99,6 +100,19 @@ def test_the_documents_patterns_allow_what_the_node_takes(node, document, line, 
     for text in texts:
         assert node.ask(f"{line.format(value=5)}{name}=" + text.replace("+", "%2B").replace('"', "%22")).status != 400, text
         assert re.search(resolved(document, parameter["schema"])["pattern"], text), text
+
+
+def test_no_reading_route_changes_the_stamp_whatever_its_parameters(start, document):
+    node = start().writable()
+    names = {parameter["name"] for _, _, parameters, _ in operations(document) for parameter in parameters if parameter["in"] == "query"}
+    assert {"seen", "after", "force", "failing"} <= names
+    for method, path, _, _ in operations(document):
+        if path.startswith(("/set", "/add", "/notify")):
+            continue
+        for name, text in itertools.product(names, ["9.666", ""]):
+            node.connect().send(f"{method} {filled(path)}?{name}={text}", 'If-None-Match: "9.666"', "Last-Event-ID: 9.666").head()
+            node.disconnect()
+        assert node.stamp() == "1.42", path
 
 
 def test_httpx_sse_follows_a_stream_through_a_silence_longer_than_its_timeout(start):

@@ -61,7 +61,7 @@ ERRORS = {
         *(f"GET /{path}?x=1" for path in ["", "watch", "members", "livez", "readyz", "metrics", "trace", "openapi.json"])],
     (400, "no_size"): ["POST /set/5?wait=majority"],
     (400, "above_ceiling"): [f"POST /notify/5/{2**64 - 1}"],
-    (503, "above_ceiling"): [f"GET /get?seen={2**63}.5", f"POST /set/5?seen={2**63}.5"],
+    (503, "behind"): [f"GET /get?seen={2**63}.5", f"POST /set/5?seen={2**63}.5"],
     (404, "not_found"): [f"GET /{path}" for path in ["nothing", "other", "summary", "openapi", "get/5", "members/x"]],
     (405, "method_not_allowed"): ["POST /get", "QUERY /get", "DELETE /set/5", "GET /set"],
     (409, "other_cluster"): [f"{line}?cluster=other" for line in ["GET /get", "POST /set/5", "POST /notify/5/99999", "GET /livez"]],

@@ -32,17 +32,33 @@ def in_query(spelling, stamp):
 
 
 @pytest.mark.parametrize("spelling", SPELLINGS)
-def test_a_client_that_has_seen_more_than_the_node_brings_it_along(node, spelling):
-    seen = ahead(node, -9)
-    assert node.ask(f"GET /get?seen={in_query(spelling, seen)}").fields.get("etag") == f'"{seen}"'
-    assert node.ask(f"GET /get?seen={in_query(spelling, '0.1')}").stamp == seen
-    seen = ahead(node)
-    assert node.ask(f"POST /set/1?seen={in_query(spelling, seen)}").stamp == f"{int(seen.split('.')[0]) + 1}.1"
+def test_a_node_that_is_behind_what_a_client_has_seen_does_nothing(node, spelling):
+    before, seen = node.stamp(), ahead(node, -9)
+    query = f"?seen={in_query(spelling, seen)}"
+    for line in "GET /get", "GET /watch", "POST /set/1":
+        assert node.ask(line + query, JSON).problem == (503, "behind")
+    assert node.stamp() == before
+    notify(node, seen)
+    assert node.ask("GET /get" + query).stamp == next(node.watch(query))["id"] == seen
+    assert node.ask("POST /set/1" + query).stamp == f"{int(seen.split('.')[0]) + 1}.1"
 
 
-def test_a_stream_begins_with_what_its_client_has_seen(node):
-    seen = ahead(node)
-    assert next(node.watch(f"?seen={seen}"))["id"] == seen
+def test_any_initial_value_counts_as_seen(start):
+    assert start().ask("GET /get?seen=0.99").stamp == "0.42"
+
+
+@pytest.mark.parametrize("line, value", [("GET /get", "9"), ("POST /set/1", "1")])
+def test_a_request_waits_for_the_stamp_that_its_client_has_seen(node, line, value):
+    def is_served():
+        seen = ahead(node)
+        # The first answer shows that the node has read the second request.
+        connection = node.connect().write(request("GET /livez") + request(f"{line}?seen={seen}")).finish()
+        connection.answer()
+        notify(node, seen)
+        return connection.answer().text == value
+
+    # On a busy machine, the notify may take longer than the node waits.
+    until(is_served)
 
 
 @pytest.mark.parametrize("spelling", [*SPELLINGS[1:], '"0.1", "{}"'])

@@ -71,17 +71,7 @@ def test_refusals_have_their_reasons(guarded):
     assert guarded.ask("POST /set/5", JSON).problem == (401, "token_needed")
     assert guarded.ask("POST /set/5", JSON, READER).problem == (403, "forbidden")
     assert guarded.ask("POST /set/5?cluster=other", JSON).problem == (409, "other_cluster")
-    assert guarded.ask("GET /get?seen=999999.9", JSON, READER).problem == (503, "behind")
     assert guarded.ask("GET /get", JSON, READER, "Sec-Fetch-Site: none", host="evil.example").problem == (421, "other_host")
-
-
-@pytest.mark.parametrize("path", ["/get?", "/get?after=0.1&", "/watch?"])
-def test_only_a_client_that_may_write_can_bring_a_stamp(guarded, path):
-    before = guarded.stamp(READER)
-    seen = f"{int(before.split('.')[0]) + 5}.9"
-    for token, status, stamp in (READER, 503, before), (WRITER, 200, seen), (READER, 200, seen):
-        assert guarded.connect().send(f"GET {path}seen={seen}", token).head().status == status
-        assert guarded.stamp(READER) == stamp
 
 
 def test_each_request_on_a_connection_is_judged_by_its_own_token(guarded):
@@ -230,14 +220,6 @@ def test_a_browser_is_judged_by_the_host_of_an_absolute_target(node):
 def test_a_monitor_that_passes_for_a_browser_may_probe_under_any_name(node):
     assert statuses(node, ["GET /livez", "GET /readyz"], FIREFOX, host="evil.example") == {200}
     assert "--allowed-host" in node.ask("GET /get", FIREFOX, host="evil.example").text
-
-
-def test_neither_head_nor_a_page_of_another_site_brings_a_stamp(node):
-    before = node.stamp()
-    node.ask("HEAD /get?seen=99999999.9")
-    for path in "/get", "/watch":
-        node.connect().send(f"GET {path}?seen=99999999.9", "Sec-Fetch-Site: cross-site").head()
-    assert node.stamp() == before
 
 
 def test_a_node_that_cannot_read_its_options_does_not_start_without_them(network):

@@ -65,7 +65,7 @@ def test_the_history_names_the_client_and_its_token_whichever_way_a_write_takes(
     node.ask("POST /set/4?wait=1", ADMIN, machine=4)
     assert node.ask("POST /set/666").status == 401
     node.ask("POST /notify/5/5?notifier=x%0Ay%1B", ALICE, machine=5)
-    node.ask("GET /get?seen=6.6", ADMIN, machine=6)
+    node.ask("POST /notify/6/6?notifier=client", ADMIN, machine=6)
     assert history(node, "origin", "from", "token") == [
         ("0.42", "initial", None, None), ("1.42", "client", "127.0.0.1", None), ("2.2", "client", "127.0.0.2", "alice@ops"),
         ("3.3", "client", "127.0.0.3", "alice@ops"), ("4.4", "client", "127.0.0.4", "root"), ("5.5", "notifier", "x\ny\x1b", "alice@ops"),

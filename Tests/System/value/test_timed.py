@@ -85,6 +85,7 @@ def test_a_write_goes_back_to_the_value_before_on_all_nodes_also_on_one_that_was
 def test_readers_see_the_time_left_and_what_follows(nodes):
     stamp = command(nodes[0], "set 1 --for 30d --then -7 --etag")
     assert stamp.endswith(".1.2592000000.-7")
+    until(lambda: nodes[1].stamp() == stamp)
     answer = nodes[1].ask(f"GET /get?seen={stamp}", JSON)
     assert (answer.stamp, answer.fields["unum-then"]) == (stamp, "-7")
     assert 2591900 < float(answer.fields["unum-time-left"]) <= 2592000

@@ -50,7 +50,7 @@ public struct HistoryEntry: Codable, Sendable {
   public let origin: Origin
   /// The client's IP address, or the notifier's name.
   public private(set) var from: String?
-  /// The IP address of the client that brought a notify, or a stamp that it had seen.
+  /// The IP address of the client that brought a notify.
   public private(set) var via: String?
   /// The name of the client's token.
   public private(set) var token: String?
