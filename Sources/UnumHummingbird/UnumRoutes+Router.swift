@@ -8,7 +8,7 @@ import Unum
 public import UnumHTTP
 
 extension UnumRoutes {
-  /// Adds the routes to a router, or to a group with a prefix.
+  /// Adds the routes to a router, or to a group with a prefix. The node logs a warning if anybody may write there.
   ///
   /// Your server must limit connections and the size of a request's head. If your context is a
   /// `RemoteAddressRequestContext`, the routes can tell machines apart: they share the watchers' slots fairly, and show
@@ -18,6 +18,7 @@ extension UnumRoutes {
   ///   - routes: the routes to add; leave out those whose paths you use yourself. Members look for `notify` at the root
   ///     of the port that the node's configuration names.
   public func add(to router: some RouterMethods, only routes: Set<UnumRoute> = Set(UnumRoute.allCases)) {
+    warnIfOpen(routes)
     // Register more methods than we allow, because the router answers any other with 404, and we answer with 405.
     let methods = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "QUERY"].compactMap(
       HTTPRequest.Method.init(rawValue:))

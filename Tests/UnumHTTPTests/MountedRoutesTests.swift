@@ -130,4 +130,13 @@ extension HTTPField.Name {
     try await status(keys, open, [:], is: 200)
     try await status(try ClusterKeys(text: key, mode: .prefer), UnumRoutes.Configuration(), [:], is: 200)
   }
+
+  @Test(arguments: [[.get, .watch], [.get, .set, .notify]] as [Set<Route>], [false, true])
+  func `routes that let anybody write get a warning`(routes: Set<Route>, hasTokens: Bool) throws {
+    let log = Log()
+    let tokens = hasTokens ? try AccessTokens(text: "write \(token)") : nil
+    UnumRoutes(node: UnumNode(logger: log.logger), configuration: .init(tokens: tokens)).add(to: Router(), only: routes)
+    let warning = "warning Anyone who can reach /notify or /set can replace the value"
+    #expect(log.all.map { $0.hasPrefix(warning) } == (routes.contains(.set) && !hasTokens ? [true] : []))
+  }
 }

@@ -103,6 +103,18 @@ public final class UnumRoutes: Sendable {
     )
   }
 
+  /// Warns if some of these routes, which an application serves, let anybody change the value.
+  package func warnIfOpen(_ routes: Set<UnumRoute>) {
+    let open = routes.map(\.specification).filter { $0.effect != .reads && allows($0.rights) }.map(\.path)
+    if !open.isEmpty { warn(ofOpen: open.sorted().joined(separator: " or ")) }
+  }
+
+  func warn(ofOpen place: String) {
+    let warning = "Anyone who can reach \(place) can replace the value: require a token"
+    node.logger.warning(
+      "\(node.configuration.message(warning, about: [.tokens]))", metadata: ["event": "unauthenticated"])
+  }
+
   /// What is wrong with the node without being an alarm; nil if nothing is. It scans all members.
   package var warning: String? { node.status().flatMap(warning) }
 }

@@ -228,9 +228,6 @@ public final class UnumServer: Service {
     node.logger.info(
       "HTTPS \(secureAddress), with a certificate that \(validity)",
       metadata: ["event": "https_started", "address": "\(secureAddress)"])
-    guard isOpen, !secureAddress.isLoopback else { return }
-    let warning = "Anyone who can reach HTTPS at \(secureAddress) can replace the value: require a token"
-    node.logger.warning(
-      "\(node.configuration.message(warning, about: [.tokens]))", metadata: ["event": "unauthenticated"])
+    if isOpen, !secureAddress.isLoopback { routes.warn(ofOpen: "HTTPS at \(secureAddress)") }
   }
 }
