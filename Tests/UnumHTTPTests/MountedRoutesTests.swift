@@ -58,6 +58,8 @@ extension HTTPField.Name {
     try await run { client, node in
       let flags = try await client.execute(uri: "/unum/ofrep/v1/evaluate/flags", method: .post)
       #expect(String(buffer: flags.body).contains(#""requestUri":"/unum/watch?flags""#))
+      let description = try await client.execute(uri: "/unum/openapi.json", method: .get)
+      #expect(String(buffer: description.body).contains(#""servers": [{ "url": "/unum","#))
       try await node.set(7)
       _ = try await client.execute(uri: "/unum/set/8", method: .post)
       let history = String(buffer: try await client.execute(uri: "/unum/history", method: .get).body)

@@ -38,6 +38,11 @@ final class RouteRequest: Sendable {
   var isWrite: Bool { specification.effect == .writes }
   private var parameters: [(name: String, value: String)] { target.parameters }
 
+  /// The path under which an application has mounted the routes; empty at the root.
+  var prefix: String {
+    target.segments.dropLast(specification.segments.count + arguments.count).map { "/" + $0 }.joined()
+  }
+
   subscript(name: String) -> String? { parameters.first { $0.name == name }?.value }
 
   /// Whether the client wants the page: every browser accepts `text/html` when it opens an address.

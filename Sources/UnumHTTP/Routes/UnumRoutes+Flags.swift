@@ -69,10 +69,7 @@ extension UnumRoutes {
 
   /// The path at which a browser learns of changes; nil if that needs a token, which an EventSource cannot send.
   private func streamPath(for request: RouteRequest) -> String? {
-    guard allows(Route.watch.specification.rights) else { return nil }
-    // An application may have mounted the routes under a prefix.
-    return request.target.segments.dropLast(request.specification.segments.count).map { "/" + $0 }.joined()
-      + "/watch?flags"
+    allows(Route.watch.specification.rights) ? request.prefix + "/watch?flags" : nil
   }
 
   private func response(_ answer: some Encodable, _ status: HTTPResponse.Status) -> RouteResponse {

@@ -33,7 +33,7 @@ extension UnumRoutes {
     case .summary where request.wantsPage:
       report { [self] in PageText.page(overview($0), node.recentLines) }
     case .summary where request.format == .text: .ready(summary(of: node.current))
-    case .summary, .openapi: .ready(RouteResponse(PageText.openapi, type: "application/json"))
+    case .summary, .openapi: .ready(openAPI(under: request.prefix))
     }
   }
 
@@ -44,6 +44,12 @@ extension UnumRoutes {
       guard let status = node.status() else { throw .notNow("not_ready", "This node has not started.") }
       return .ready(make(status))
     }
+  }
+
+  private func openAPI(under prefix: String) -> RouteResponse {
+    var text = PageText.openapi
+    if !prefix.isEmpty { text.replace(#""url": "/""#, with: #""url": \#(JSON.text(prefix))"#, maxReplacements: 1) }
+    return RouteResponse(text, type: "application/json")
   }
 
   private func summary(of stamp: Stamp) -> RouteResponse {
