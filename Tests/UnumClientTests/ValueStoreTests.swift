@@ -131,7 +131,7 @@ private actor StandIn: ValueStore {
       loops.next().execute { end.wait() }
       defer { end.signal() }
       try await withStore(kind, name: "newcomer", joining: seed, isReady: false) { store, node in
-        async let first = store.watch().first { _ in true }.map { ($0, node.lacksValue) }
+        async let first = store.watch().first { _ in true }.map { ($0, node.current == nil) }
         // This takes seconds, so the watch has begun before the seed answers.
         await #expect(throws: StoreError.self) { try await node.read() }
         end.signal()

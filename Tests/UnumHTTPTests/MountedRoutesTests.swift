@@ -32,7 +32,7 @@ extension HTTPField.Name {
     (settings.keys, settings.traceMemory, settings.tuning.firstStampTimeout) = (keys, 1 << 20, .milliseconds(100))
     let node = UnumNode(configuration: settings, logger: Log().logger)
     let router = Router()
-    router.get("/hello") { _, _ in "hello \(node.current.value)" }
+    router.get("/hello") { _, _ in "hello \(node.current!.value)" }
     UnumRoutes(node: node, configuration: configuration).add(to: router.group("/unum"), only: only)
     try await Application(router: router, services: [node], logger: Log().logger).test(.router) { client in
       try await node.waitUntilReady()
@@ -96,7 +96,7 @@ extension HTTPField.Name {
   {
     try await run(keys: keys, rules) { client, node in
       let answer = try await client.execute(uri: "/unum/notify/-5/7?notifier=n1", method: .post, headers: fields)
-      #expect(answer.status.code == expected && (node.current.value == -5) == (expected == 200), "\(fields)")
+      #expect(answer.status.code == expected && (node.current!.value == -5) == (expected == 200), "\(fields)")
     }
   }
 

@@ -40,7 +40,7 @@ import UnumCore
     #expect(await slow.next()?.value == 100)
     #expect(await other.next()?.value == 100)
     // This wakes the readers, and is no news.
-    try await one.node.notify(one.node.current, from: "x")
+    try await one.node.notify(one.node.heldStamp, from: "x")
     try await one.stop()
     #expect(await slow.next() == nil)
   }
@@ -61,7 +61,7 @@ import UnumCore
       return try await tasks.reduce(into: []) { $0.append($1) }
     }
     #expect(generations.sorted() == Array(1...400))
-    #expect(one.node.current.generation == 400)
+    #expect(one.node.current!.generation == 400)
     try await one.stop()
   }
 
@@ -72,7 +72,7 @@ import UnumCore
         tasks.addTask {
           for generation in 1...5_000 as ClosedRange<UInt64> {
             try await one.node.notify(Stamp(generation: generation, value: 1))
-            try #require(one.node.current.generation >= generation)
+            try #require(one.node.current!.generation >= generation)
           }
         }
       }
@@ -100,7 +100,7 @@ import UnumCore
   @Test func `a concurrent write ends the wait for copies`() async throws {
     let one = try await TestNode.start()
     let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .seconds(3600)) }
-    try await eventually("it is written") { one.node.current.value == 5 }
+    try await eventually("it is written") { one.node.current!.value == 5 }
     try await one.node.notify(Stamp(generation: 1, value: 9))
     let replacedError = await #expect(throws: StoreError.self) { try await replaced.value }
     #expect(replacedError?.code == .overwritten)
@@ -358,9 +358,9 @@ import UnumCore
       one.node.metrics.contains { $0.name == "unum_datagram_rebinds_total" && $0.samples[0].value == 1 }
     }
     try await one.node.set(9)
-    try await eventually("it is heard again") { two.node.current.value == 9 }
+    try await eventually("it is heard again") { two.node.current!.value == 9 }
     try await two.node.set(10)
-    try await eventually("and hears") { one.node.current.value == 10 }
+    try await eventually("and hears") { one.node.current!.value == 10 }
     try await two.stop()
     try await one.stop()
   }

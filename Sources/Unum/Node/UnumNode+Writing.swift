@@ -9,7 +9,7 @@ extension UnumNode: ValueStore {
     if readiness == .starting { await waitBriefly { readiness != .starting } }
     guard !Task.isCancelled else { throw .cancelled }
     guard serving != nil else { throw .notRead(detailedReadiness) }
-    return current
+    return heldStamp
   }
 
   /// Asks the voters for the stamp. While nobody writes, that takes one round trip between them, and no disk.
@@ -128,7 +128,7 @@ extension UnumNode {
   package func waitBrieflyForStart() async { if agent == nil { await waitBriefly { agent != nil } } }
 
   /// Waits as a write does, if the node is starting and does not know the value yet.
-  package func waitBrieflyForValue() async { await waitBriefly { readiness != .starting || !lacksValue } }
+  package func waitBrieflyForValue() async { await waitBriefly { readiness != .starting || current != nil } }
 
   /// Waits for a condition, at most as long as a write waits for the cluster's value, plus 1 s for sockets and disk.
   private func waitBriefly(until condition: () -> Bool) async {

@@ -129,31 +129,34 @@ public final class UnumNode: Service {
 extension UnumNode {
   /// The value, and the generation in which it was written. Reading it takes a few nanoseconds, and allocates nothing.
   ///
-  /// Until the node is ready, this is what its disk held, or ``NodeConfiguration/initialValue``.
-  public var current: Stamp { published.stamp }
+  /// It is nil while the node has only its initial value and the cluster may hold another: until it has read its disk
+  /// and, with seeds or a size above 1, until it has heard the cluster's value or finished waiting for it. Before the
+  /// node is ready, it may be the older value from its disk.
+  public var current: Stamp? {
+    let stamp = heldStamp
+    if stamp.generation > configuration.initialGeneration { return stamp }
+    // Read again, because the node may have learnt the cluster's value since the first reading.
+    return lacksValue(holding: stamp) ? nil : heldStamp
+  }
 
   /// The time left on ``current`` if it is a timed write, by this node's count; nil if it is not, and before the node's
   /// start. It stays at zero while voters have yet to agree on the end.
   public var timeLeft: Duration? {
-    current.timer == nil ? nil : agent?.timeLeft
+    heldStamp.timer == nil ? nil : agent?.timeLeft
   }
 
   /// The current stamp, and then the newest after each change. A slow reader skips those in between. There is no first
-  /// stamp while the node ``lacksValue``.
+  /// stamp while ``current`` is nil.
   ///
   /// The sequence ends with the node, or as soon as the reading service is told to stop. A service group stops its
   /// services from last to first, so list those that read this after the node.
-  public var updates: Updates<Stamp> { Updates(of: [.value, .readiness], in: published) { [self] _ in knownStamp } }
+  public var updates: Updates<Stamp> { Updates(of: [.value, .readiness], in: published) { [self] _ in current } }
 
   /// Whether the node's value can be trusted now.
   public var readiness: Readiness { Readiness(published.readiness) }
 
   /// The reason for ``readiness``, for people: "it has met 1 of the 2 nodes that are a majority".
   public var readinessReason: String { published.readiness.inWords }
-
-  /// Whether ``current`` is only the initial value, while the cluster may hold another. This is true in a node with
-  /// seeds, or a size above 1, until it has received the cluster's value or finished waiting for it.
-  public var lacksValue: Bool { lacksValue(holding: current) }
 
   /// The current readiness, and then the newest after each change. The sequence ends as ``updates`` does.
   public var readinessUpdates: Updates<Readiness> { Updates(of: .readiness, in: published) { Readiness($0.readiness) } }
@@ -237,20 +240,16 @@ extension UnumNode {
   /// Whether the node serves clients, or did when its stop began. It goes on gossiping while it drains.
   package var knowsValue: Bool { published.knowsValue }
 
-  /// ``current``; nil while the node ``lacksValue``.
-  package var knownStamp: Stamp? {
-    let stamp = current
-    if stamp.generation > configuration.initialGeneration { return stamp }
-    // Read again, because the node may have learnt the cluster's value since the first reading.
-    return lacksValue(holding: stamp) ? nil : current
-  }
+  /// The node's stamp, also while that is only its initial value.
+  package var heldStamp: Stamp { published.stamp }
 
-  /// Whether a stamp read from ``current`` is only the initial value (``lacksValue``). Takes no lock after a write.
+  /// Whether ``current`` is nil, given a reading of ``heldStamp``. Takes no lock after a write.
   package func lacksValue(holding stamp: Stamp) -> Bool {
-    guard stamp.generation <= configuration.initialGeneration,
-      !configuration.seeds.isEmpty || configuration.size ?? 1 > 1,
-      !knowsValue
-    else { return false }
+    guard stamp.generation <= configuration.initialGeneration else { return false }
+    guard !configuration.seeds.isEmpty || configuration.size ?? 1 > 1 else {
+      return configuration.dataDirectory != nil && !hasBegun
+    }
+    guard !knowsValue else { return false }
     // The core may have a new stamp that is not published yet.
     return agent?.hasSettled(on: stamp) != true
   }

@@ -64,11 +64,11 @@ extension SystemdNotifier {
 
   /// The message with the text that `systemctl status` shows, which is empty for a node that is leaving.
   private static func status(of server: UnumServer) -> String {
-    let (node, stamp) = (server.node, server.node.current)
+    let node = server.node
     guard node.readiness != .leaving else { return "STATUS=" }
     let members = node.members
     let count = ValueCount(of: members, size: node.configuration.size)
-    let value = node.lacksValue ? "No value yet" : "Value \(stamp.value), generation \(stamp.generation)"
+    let value = node.current.map { "Value \($0.value), generation \($0.generation)" } ?? "No value yet"
     let dead = count.dead.isEmpty ? "" : "; dead: \(StatusText.folded(count.dead))"
     let head = "\(value); \(members.count(where: \.isActive)) of \(count.all) members active\(dead)"
     let sentences = [head, server.routes.warning].compactMap(\.self) + node.alarms.map(\.headline)

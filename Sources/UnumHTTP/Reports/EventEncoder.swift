@@ -98,7 +98,7 @@ final class EventEncoder: Sendable {
       text += event("state", ["state": state])
     }
     // Another node may have shown the client a newer stamp.
-    if let stamp = node.knownStamp, position.seen.map({ stamp.isNews(after: $0) }) ?? true {
+    if let stamp = node.current, position.seen.map({ stamp.isNews(after: $0) }) ?? true {
       position.seen = stamp
       text += "id: \(stamp.text)\n" + event("value", JSON.WithTimeLeft(stamp, node.timeLeft(of: stamp)))
     }
@@ -144,7 +144,7 @@ final class EventEncoder: Sendable {
     case .changed(var member):
       // Omit the role, because no event follows when it changes.
       member.role = nil
-      if node.lacksValue { member.stamp = nil }
+      if node.current == nil { member.stamp = nil }
       return event("member", member)
     case .forgotten(let address): return event("member", ["address": address.description, "status": "forgotten"])
     }

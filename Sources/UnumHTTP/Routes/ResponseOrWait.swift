@@ -32,7 +32,7 @@ final class LongPoll: Sendable {
     self.slot = slot
   }
 
-  func hasNews(at node: UnumNode) -> Bool { node.current > known }
+  func hasNews(at node: UnumNode) -> Bool { node.heldStamp > known }
 
   /// Waits in the caller's task, for an application's server.
   func wait(at node: UnumNode) async {

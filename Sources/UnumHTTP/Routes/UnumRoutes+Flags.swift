@@ -38,7 +38,7 @@ extension UnumRoutes {
           "This node is not ready: \(node.detailedReadiness.inWords).", about: node.detailedReadiness.settings)
       )
     }
-    let stamp = node.current
+    let stamp = node.heldStamp
     let metadata = FeatureFlagMetadata(state: node.servingState, generation: stamp.generation)
     let evaluation = (flag ?? .rollout).evaluate(stamp.value, for: request.body).with(metadata)
     guard let flag else { return allFlags(request, of: stamp, metadata, rollout: evaluation) }

@@ -52,9 +52,8 @@ extension UnumRoutes {
     return RouteResponse(text, type: "application/json")
   }
 
-  private func summary(of stamp: Stamp) -> RouteResponse {
-    PageText.summary(
-      node.lacksValue(holding: stamp) ? nil : stamp, timeLeft: node.timeLeft(of: stamp), hasVoters: node.hasVoters)
+  private func summary(of stamp: Stamp?) -> RouteResponse {
+    PageText.summary(stamp, timeLeft: stamp.flatMap(node.timeLeft(of:)), hasVoters: node.hasVoters)
   }
 
   /// - Parameter knewValue: false if the node did not know the value when the snapshot got its stamp.
@@ -67,7 +66,7 @@ extension UnumRoutes {
   /// Answers `/status`. It takes no watcher's slot, because operators need it most when a node is full.
   private func status(_ request: RouteRequest) async throws(RouteError) -> RouteResponse {
     await node.waitBrieflyForStart()
-    let knewValue = !node.lacksValue
+    let knewValue = node.current != nil
     guard let snapshot = await pollMembers(until: request.client.writeCancellation) else {
       throw .notNow("not_ready", "This node has not started, or is stopping. Ask another node.")
     }
@@ -161,7 +160,7 @@ extension UnumRoutes {
     for request: RouteRequest, then next: @escaping @Sendable (_ agreed: Stamp?) throws(RouteError) -> ResponseOrWait
   ) throws(RouteError) -> ResponseOrWait {
     // Generation 0 is another node's initial value, which this one will never hold.
-    let newer = try request.stamp("seen").flatMap { $0.generation > 0 && $0 > node.current ? $0 : nil }
+    let newer = try request.stamp("seen").flatMap { $0.generation > 0 && $0 > node.heldStamp ? $0 : nil }
     let timeout = try request.timeout(hasVoters: node.hasVoters)
     if try request.isLinearizable() || node.hasVoters && newer != nil && !request.isWrite {
       return ask { [node] in
@@ -175,7 +174,7 @@ extension UnumRoutes {
     return .task { [node] () async throws(RouteError) in
       let changes = node.changes(of: .value)
       slot.cancellation.whenCancelled(changes.wakeup.finish)
-      let isMet = await changes.wait(atMost: WaitTime.forSeen) { node.current >= newer }
+      let isMet = await changes.wait(atMost: WaitTime.forSeen) { node.heldStamp >= newer }
       slot.leave()
       // After a stall the client may have given up, and its write must not begin now.
       guard isMet, .sinceBoot - request.began < WaitTime.forSeen * 2 else { throw .behind }
@@ -197,7 +196,7 @@ extension UnumRoutes {
   /// Answers `/get`: at once, or when the value changes.
   private func get(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     // Most reads need none of the steps below, whose closures would double their allocations.
-    if request.target.parameters.isEmpty, let stamp = node.knownStamp { return try read(stamp, for: request) }
+    if request.target.parameters.isEmpty, let stamp = node.current { return try read(stamp, for: request) }
     let after = try request.stamp("after")
     let wait = try request.time("wait", in: WaitTime.withoutVoters)
     guard after != nil || wait == nil else {
@@ -218,10 +217,10 @@ extension UnumRoutes {
   )
     throws(RouteError) -> ResponseOrWait
   {
-    if let stamp = agreed ?? node.knownStamp { return try next(stamp) }
+    if let stamp = agreed ?? node.current { return try next(stamp) }
     return .task { [node] () async throws(RouteError) in
       await node.waitBrieflyForValue()
-      if let stamp = node.knownStamp { return try next(stamp) }
+      if let stamp = node.current { return try next(stamp) }
       throw .notNow(
         "not_ready", "This node does not know the value yet: \(node.detailedReadiness.inWords). Ask another node.")
     }
@@ -273,7 +272,7 @@ extension UnumRoutes {
   private func poll(_ request: RouteRequest, after known: Stamp, for time: Duration) throws(RouteError)
     -> ResponseOrWait
   {
-    guard time > .zero, !request.isHead, !node.current.isNews(after: known) else {
+    guard time > .zero, !request.isHead, !node.heldStamp.isNews(after: known) else {
       return .ready(news(after: known, for: request))
     }
     return .poll(LongPoll(request, after: known, for: time, in: try slot(for: request)))
@@ -285,7 +284,7 @@ extension UnumRoutes {
   }
 
   private func news(after known: Stamp, for request: RouteRequest) -> RouteResponse {
-    let stamp = node.current
+    let stamp = node.heldStamp
     if stamp.isNews(after: known) { return value(stamp, request.format) }
     // Caches treat a 304 to an unconditional request as an error.
     return unchanged(after: known, request.fields["if-none-match"] == nil ? .noContent : .notModified)

@@ -140,7 +140,7 @@ public final class UnumServer: Service {
   /// - Throws: a loop's error if it has been shut down.
   public func checkLiveness() async throws {
     try await node.checkLiveness()
-    try await loop.submit { [node] in _ = node.current }.get()
+    try await loop.submit { [node] in _ = node.heldStamp }.get()
   }
 
   private func serve(at addresses: [ConfigurationKey: Address]) async throws {

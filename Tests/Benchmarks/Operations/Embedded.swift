@@ -67,7 +67,7 @@ enum Embedded {
     try await Task.sleep(for: .milliseconds(500))
     let start = ContinuousClock.now
     let stamp = try await nodes[Int(value) % nodes.count].set(value).stamp
-    while !nodes.allSatisfy({ $0.current >= stamp }) { try await Task.sleep(for: .milliseconds(1)) }
+    while !nodes.allSatisfy({ $0.heldStamp >= stamp }) { try await Task.sleep(for: .milliseconds(1)) }
     return .now - start
   }
 
@@ -80,7 +80,7 @@ enum Embedded {
   private static func nanosecondsForARead(of node: UnumNode) -> Double {
     let reads = 10_000_000
     var sum: UInt64 = 0
-    let time = ContinuousClock().measure { for _ in 0..<reads { sum &+= node.current.generation } }
+    let time = ContinuousClock().measure { for _ in 0..<reads { sum &+= node.current?.generation ?? 0 } }
     precondition(sum > 0)
     return time / reads / .nanoseconds(1)
   }

@@ -12,7 +12,7 @@ let services = ServiceGroup(services: [node], gracefulShutdownSignals: [.sigint,
 async let running: Void = services.run()
 
 try await node.waitUntilReady()
-logger.info("The value is \(node.current.value)")
+if let stamp = node.current { logger.info("The value is \(stamp.value)") }
 let written = try await node.set(5, waitFor: .all)
 logger.info("\(written.receipt?.copies ?? 1) of \(node.members.count) members hold 5")
 for await stamp in node.updates { logger.info("Now it is \(stamp.value)") }
