@@ -179,6 +179,20 @@ private actor StandIn: ValueStore {
     }
   }
 
+  @Test(arguments: Kind.allCases, 0...2)
+  func `each way to set can force, and a stamp says which bits are on`(kind: Kind, way: Int) async throws {
+    try await withStore(kind) { store, _ in
+      let written =
+        switch way {
+        case 0: try await store.set(.min + 42, force: true)
+        case 1: try await store.set(.min + 42, for: .seconds(3600), force: true)
+        default: try await store.setBit(63, to: true, force: true)
+        }
+      #expect(written.stamp.generation > 1_000_000_000_000)
+      #expect((-1...64).filter { written.stamp.isOn(bit: $0) } == [1, 3, 5, 63])
+    }
+  }
+
   @Test(arguments: Kind.allCases)
   func `with voters a store adds, compares and reads linearizably`(kind: Kind) async throws {
     try await withStore(kind, hasVoters: true) { store, _ in

@@ -37,11 +37,14 @@ extension ValueStore {
   public func readLinearizable() async throws(StoreError) -> Stamp { try await readLinearizable(timeout: nil) }
 
   /// Replaces the value. See ``Write`` for the parameters, and ``write(_:)`` for what is promised.
+  ///
+  /// `force` is ``Write/isForced``. The result's ``WriteResult/shortfalls`` say if the node could not force the write.
   @discardableResult
   public func set(
-    _ value: Int64, ifCurrent condition: Stamp? = nil, waitFor copies: CopyGoal? = nil, timeout: Duration? = nil
+    _ value: Int64, ifCurrent condition: Stamp? = nil, waitFor copies: CopyGoal? = nil, timeout: Duration? = nil,
+    force: Bool = false
   ) async throws(StoreError) -> WriteResult {
-    try await write(Write(.set(value), ifCurrent: condition, waitFor: copies, timeout: timeout))
+    try await write(Write(.set(value), ifCurrent: condition, waitFor: copies, timeout: timeout, isForced: force))
   }
 
   /// Replaces the value for a time, from one second to thirty days. The timer never expires early, and any later write
@@ -49,19 +52,20 @@ extension ValueStore {
   @discardableResult
   public func set(
     _ value: Int64, for duration: Duration, then: Int64? = nil, ifCurrent condition: Stamp? = nil,
-    waitFor copies: CopyGoal? = nil, timeout: Duration? = nil
+    waitFor copies: CopyGoal? = nil, timeout: Duration? = nil, force: Bool = false
   ) async throws(StoreError) -> WriteResult {
     let change = Write.Change.setTimed(value, for: duration, then: then)
-    return try await write(Write(change, ifCurrent: condition, waitFor: copies, timeout: timeout))
+    return try await write(Write(change, ifCurrent: condition, waitFor: copies, timeout: timeout, isForced: force))
   }
 
   /// Turns one bit on or off. See ``Write/Change/setBit(_:to:)``, and ``Write`` for the other parameters.
   @discardableResult
   public func setBit(
     _ bit: Int, to isOn: Bool, ifCurrent condition: Stamp? = nil, waitFor copies: CopyGoal? = nil,
-    timeout: Duration? = nil
+    timeout: Duration? = nil, force: Bool = false
   ) async throws(StoreError) -> WriteResult {
-    try await write(Write(.setBit(bit, to: isOn), ifCurrent: condition, waitFor: copies, timeout: timeout))
+    try await write(
+      Write(.setBit(bit, to: isOn), ifCurrent: condition, waitFor: copies, timeout: timeout, isForced: force))
   }
 
   /// Adds to the value, which needs voters. See ``Write`` for the parameters, and ``write(_:)`` for what is promised.

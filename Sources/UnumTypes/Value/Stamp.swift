@@ -43,6 +43,9 @@ public struct Stamp: Comparable, Hashable, Sendable {
     return right.timer.map { other in left.timer.map { $0 < other } ?? true } ?? false
   }
 
+  /// Whether this bit of the value is on. Bits count from 0 (the lowest) to 63; any other number is off.
+  public func isOn(bit: Int) -> Bool { UInt64(bitPattern: value) >> bit & 1 == 1 }
+
   /// Whether both are timed writes with the same value and timer, as the renewals of a lock are.
   package func repeats(_ other: Stamp) -> Bool { timer != nil && timer == other.timer && value == other.value }
 }
