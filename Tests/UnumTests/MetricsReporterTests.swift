@@ -84,14 +84,17 @@ private final class Backend: MetricsFactory {
 
   @Test(.timeLimit(.minutes(20))) func theServiceReportsOnceMoreWhenItEnds() async throws {
     let one = try await TestNode.start()
-    let reporter = MetricsReporter(node: one.node, factory: backend, interval: .seconds(3600))
+    let reporter = MetricsReporter(
+      node: one.node, factory: backend, dimensions: [("use", "shop")], interval: .seconds(3600))
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { await reporter.run() }
-      try await eventually("it has reported") { backend["unum_value"] == 42 }
+      try await eventually("it has reported") { backend["unum_value shop"] == 42 }
       try await one.node.set(5)
       tasks.cancelAll()
     }
-    #expect(backend["unum_value"] == 5)
+    #expect(backend["unum_value shop"] == 5)
+    #expect(backend["unum_sets_total shop"] == 1)
+    #expect(backend["unum_ready shop"] == 0)
     try await one.stop()
   }
 }

@@ -11,37 +11,47 @@ public import ServiceLifecycle
 public struct MetricsReporter: Service {
   private let read: @Sendable () -> [Metric]
   private let factory: any MetricsFactory
+  private let dimensions: [(String, String)]
   private let interval: Duration
 
   /// Makes a reporter, without any I/O.
   /// - Parameters:
   ///   - node: whose metrics to report.
   ///   - factory: the backend, such as `MetricsSystem.factory` after its bootstrap.
+  ///   - dimensions: labels for every series, which keep the nodes of one process apart.
   ///   - interval: the time between two reports. Each takes time in proportion to the members.
-  public init(node: UnumNode, factory: any MetricsFactory, interval: Duration = .seconds(5)) {
+  public init(
+    node: UnumNode, factory: any MetricsFactory, dimensions: [(String, String)] = [], interval: Duration = .seconds(5)
+  ) {
     read = { node.metrics }
     self.factory = factory
+    self.dimensions = dimensions
     self.interval = interval
   }
 
-  /// Reports until a graceful shutdown or the task's cancellation, and then one last time.
+  /// Reports until a graceful shutdown or the task's cancellation, and then one last time, as not ready.
   public func run() async {
-    var series = ReportedSeries(factory: factory)
+    var series = ReportedSeries(factory: factory, dimensions: dimensions)
     repeat {
       series.update(read())
     } while (try? await cancelWhenGracefulShutdown { [interval] in try await Task.sleep(for: interval) }) != nil
-    series.update(read())
+    // The node stops after the reporter, so it may still be ready.
+    series.update(read().map { $0.name == "unum_ready" ? .gauge($0.name, $0.help, 0) : $0 })
   }
 }
 
 /// The series that a backend has been given.
 struct ReportedSeries {
   private let factory: any MetricsFactory
+  private let dimensions: [(String, String)]
   /// The gauges and counters, keyed by name, labels and label values.
   private var gauges: [[String]: Gauge] = [:]
   private var counters: [[String]: (counter: FloatingPointCounter, total: Double)] = [:]
 
-  init(factory: any MetricsFactory) { self.factory = factory }
+  init(factory: any MetricsFactory, dimensions: [(String, String)] = []) {
+    self.factory = factory
+    self.dimensions = dimensions
+  }
 
   mutating func update(_ metrics: [Metric]) {
     var gone = Set(gauges.keys)
@@ -57,14 +67,16 @@ struct ReportedSeries {
   }
 
   private mutating func record(_ sample: Metric.Sample, as key: [String]) {
-    let gauge = gauges[key] ?? Gauge(label: sample.name, dimensions: sample.labels, factory: factory)
+    let gauge = gauges[key] ?? Gauge(label: sample.name, dimensions: sample.labels + dimensions, factory: factory)
     gauge.record(sample.value)
     gauges[key] = gauge
   }
 
   private mutating func count(_ sample: Metric.Sample, as key: [String]) {
     let (counter, total) =
-      counters[key] ?? (FloatingPointCounter(label: sample.name, dimensions: sample.labels, factory: factory), 0)
+      counters[key] ?? (
+        FloatingPointCounter(label: sample.name, dimensions: sample.labels + dimensions, factory: factory), 0
+      )
     // A total that has fallen has started again from zero, as when a node moves to another address.
     counter.increment(by: sample.value < total ? sample.value : sample.value - total)
     counters[key] = (counter, sample.value)
