@@ -217,3 +217,13 @@ def test_members_counts_the_dead_and_a_long_table_lists_the_gone_only_on_request
     assert "\nNot shown: 1 dead, 19 left. " in table and "\nother0" not in table and "dead: other0" in table
     assert re.search(r"\nvoter .* (proposer|voter)\n", table)
     assert unum(["members", "--all", node.url]).stdout.count("\nother") == 20
+
+
+def test_a_member_without_http_for_other_machines_is_only_a_warning(network):
+    one, two = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
+    node = one.start()
+    two.start("--join", node.address, "--http", "127.0.0.1:8080", name="embedded")
+    until(lambda: node.statuses().get("embedded") == "alive")
+    done = unum("history", before=one.enter)
+    assert done.returncode == 0
+    assert done.stderr == "unum: warning: the list lacks what embedded knows, because it serves no HTTP to other machines\n"

@@ -11,8 +11,8 @@ struct HistoryCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "history", abstract: "Print who wrote what, and what was overwritten.",
     discussion: """
-      It asks all active members, and exits with 1 if one does not answer. If the node that you name has TLS, it asks \
-      the others over TLS, on the same port. If the nodes require tokens, it needs the admin scope.
+      It asks all active members, and exits with 1 if one with HTTP does not answer. If the node that you name has TLS, \
+      it asks the others over TLS, on the same port. If the nodes require tokens, it needs the admin scope.
 
       \(ClientOptions.statuses)
       """)
@@ -42,23 +42,28 @@ struct HistoryCommand: AsyncParsableCommand {
         answers = await ask(ways.compactMap { $0.clients.dropFirst(turn).first }, adding: answers)
       }
       ways.removeAll { answers.histories[$0.member.address.description] != nil }
-      for (member, clients) in ways {
-        reportMissing(member, errors: clients.compactMap { answers.errors[$0.addresses[0]] })
-      }
+      let failed = ways.filter { reportMissing($0, errors: $1.compactMap { answers.errors[$0.addresses[0]] }) }
       warnAboutInactive(among: listed, answers)
       let entries = HistoryEntry.merged(answers.histories.values.flatMap(\.entries))
       try Terminal.answer(json ? JSON.text(["entries": entries]) : String(HistoryEntry.table(entries).dropLast()))
-      if !ways.isEmpty { throw ExitCode.failure }
+      if !failed.isEmpty { throw ExitCode.failure }
     }
   }
 
   /// Says why an active member's history is missing. There are no errors if we knew no safe way to ask it.
-  private func reportMissing(_ member: Member, errors: [any Error]) {
+  /// - Returns: whether that is a failure. It is none for a member without HTTP, such as a node in an application.
+  private func reportMissing(_ member: Member, errors: [any Error]) -> Bool {
     let name = UntrustedText.name(member.name)
     let heading = "the list lacks what \(name) knows"
-    guard !errors.isEmpty else { return Terminal.printError("\(heading): add its address to the command") }
+    if member.httpPort == 0, errors.allSatisfy({ ($0 as? StoreError)?.failures.first?.cause == .nobodyListens }) {
+      Terminal.printError("warning: \(heading), because it serves no HTTP to other machines")
+      return false
+    }
     for error in errors { Terminal.printError("\(heading): \(error)") }
-    Terminal.printError("if \(name) has another address, add that to the command")
+    Terminal.printError(
+      errors.isEmpty
+        ? "\(heading): add its address to the command" : "if \(name) has another address, add that to the command")
+    return true
   }
 
   /// Names the members that we could not ask. One that runs again under its name has usually kept its history.
