@@ -53,7 +53,7 @@ public final class ClusterClient: ValueStore {
   }
 
   /// The nodes' addresses, in the form that errors use. A call tries them in this order, beginning with the node that
-  /// last answered as ready.
+  /// last answered as ready. A node that has timed out goes last.
   public var addresses: [String] { resolver.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
   package var cleartextAddresses: [String] { resolver.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
@@ -282,6 +282,7 @@ public final class ClusterClient: ValueStore {
     if let head { learnClusterAndState(from: head, of: node) }
     if let failure = outcome ?? nil {
       learnCluster(named: failure.refusal?.head.cluster, of: node)
+      if case .silence = failure.cause { selector.recordTimeout(of: node) }
       // Only a node refuses with `Unum-State`, and one of another cluster says 409.
       guard node.withholdsToken, hasToken, failure.refusal?.status == 401 else { throw failure }
       var member = node

@@ -24,6 +24,8 @@ final class NodeSelector: Sendable {
   /// Whether the client has warned of a cut-off node since a connected node last answered.
   private let hasWarned = NIOLockedValueBox(false)
   private let preferred = NIOLockedValueBox<Preferred?>(nil)
+  /// The nodes that have not answered since they timed out, the latest last.
+  private let silent = NIOLockedValueBox<[String]>([])
 
   init(among resolver: EndpointResolver, logger: Logger?) {
     self.resolver = resolver
@@ -105,6 +107,7 @@ final class NodeSelector: Sendable {
 
   /// Prefers a node that reports being connected, until it reports otherwise.
   func updatePreferredNode(from state: Readiness, of node: Endpoint) {
+    silent.withLockedValue { $0.removeAll { $0 == node.name } }
     if state == .ready { hasWarned.withLockedValue { $0 = false } }
     preferred.withLockedValue { preferred in
       if state == .ready {
@@ -113,6 +116,13 @@ final class NodeSelector: Sendable {
         preferred = nil
       }
     }
+  }
+
+  /// Asks this node last from now on, until it answers.
+  func recordTimeout(of node: Endpoint) {
+    updatePreferredNode(from: .unready, of: node)
+    let names = resolver.nodes.map(\.name)
+    silent.withLockedValue { $0 = $0.filter(names.contains) + [node.name] }
   }
 
   /// Warns that a call has used a cut-off node. It warns once for each outage, because callers may poll at any rate.
@@ -134,7 +144,9 @@ final class NodeSelector: Sendable {
   func inTurn(_ nodes: [Endpoint]) -> [Endpoint] {
     let name = preferred.withLockedValue { $0?.name }
     let first = nodes.firstIndex { $0.name == name } ?? 0
-    return Array(nodes[first...] + nodes[..<first])
+    let silent = silent.withLockedValue { $0 }
+    let place = { (node: Endpoint) in silent.firstIndex(of: node.name) ?? -1 }
+    return (nodes[first...] + nodes[..<first]).sorted { place($0) < place($1) }
   }
 
   /// The next node that a call has not asked yet; nil if there is none, or if the task is cancelled. An unresolved name

@@ -1,0 +1,18 @@
+import TestHelpers
+import Testing
+
+@testable import UnumClient
+
+@Suite(.timeLimit(.minutes(20))) struct NodeOrderTests {
+  @Test func `a node that has timed out goes last, until it answers`() async throws {
+    let hung = try await FakeNode { _ in .hold("") }
+    let client = try client(hung.address, FakeNode.nobody, timeout: .milliseconds(300))
+    let nodes = client.resolver.nodes
+    client.selector.updatePreferredNode(from: .ready, of: nodes[0])
+    await #expect(throws: NodeError.self) { try await client.ask(nodes[0], ClientRequest("get")) }
+    #expect(client.selector.inTurn(nodes).map(\.name) == [FakeNode.nobody, hung.address])
+    client.selector.updatePreferredNode(from: .alone, of: nodes[0])
+    #expect(client.selector.inTurn(nodes).map(\.name) == [hung.address, FakeNode.nobody])
+    withExtendedLifetime(hung) {}
+  }
+}
