@@ -276,4 +276,11 @@ import UnumClient
     try await client(alone.address, broken.address).set(5)
     #expect([alone, broken].map(\.writes) == [1, 1])
   }
+
+  @Test func `routes without readyz take a write, and are told apart by their state`() async throws {
+    let alone = try await FakeNode { $0.contains("/readyz") ? .notANode(404) : .value(9, state: "alone") }
+    let good = try await FakeNode { $0.contains("/readyz") ? .notANode(404) : .value(5) }
+    try await client(alone.address, good.address).set(5)
+    #expect([alone, good].map(\.writes) == [0, 1])
+  }
 }

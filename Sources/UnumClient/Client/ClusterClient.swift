@@ -314,7 +314,17 @@ public final class ClusterClient: ValueStore {
   /// Asks for a node's state. The HTTP status does not matter: a draining node says 503, and serves as before.
   func probe(_ node: Endpoint) async throws(NodeError) -> Readiness {
     do {
-      return try await ask(node, ClientRequest("readyz")).head.state
+      return try await state(of: node, at: "readyz")
+    } catch {
+      // An application may have mounted only some of the routes.
+      guard error.cause == .notANode(status: 404) else { throw error }
+      return try await state(of: node, at: "get")
+    }
+  }
+
+  private func state(of node: Endpoint, at path: String) async throws(NodeError) -> Readiness {
+    do {
+      return try await ask(node, ClientRequest(path)).head.state
     } catch {
       guard let state = error.state else { throw error }
       return state
@@ -324,7 +334,7 @@ public final class ClusterClient: ValueStore {
   /// Probes in the background, and calls back if a node that is connected to its cluster answers. The connection is
   /// closed, so that a load balancer chooses anew each time.
   func probe(_ node: Endpoint, ifReady: @escaping @Sendable () -> Void) {
-    var request = ClientRequest("readyz")
+    var request = ClientRequest("get")
     request.closesConnection = true
     _ = start(node, request, within: timeout) { part in
       if case .head(let head) = part, head.state == .ready { ifReady() }
