@@ -76,4 +76,14 @@ import UnumClient
     #expect(try await client.readLinearizable().value == 5 && client.session?.stamp.value == 5)
     #expect((first.requests + second.requests).map { $0.contains("linearizable=") } == [true, true])
   }
+
+  @Test(arguments: [("no_majority", StoreError.Code.noMajority), ("overloaded", .unavailable)])
+  func `the error has the code that all answers share`(reason: String, code: StoreError.Code) async throws {
+    let first = try await FakeNode(.problem(503, "no_majority"))
+    let second = try await FakeNode(.problem(503, reason))
+    let client = try client(first.address, FakeNode.nobody, second.address)
+    let error = await #expect(throws: StoreError.self) { try await client.add(1) }
+    #expect(error?.code == code)
+    #expect([first, second].map(\.writes) == [1, 1])
+  }
 }

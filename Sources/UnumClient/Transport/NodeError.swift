@@ -46,9 +46,12 @@ extension StoreError {
   }
 
   /// The error after every address has failed: a refusal if all belong to another cluster, since no retry would help.
+  /// If all nodes that answered give the same passing reason, such as `noMajority`, the error has that code.
   init(afterAll failures: [NodeError]) {
     let foreign = failures.allSatisfy(\.isInOtherCluster) ? failures.first : nil
     self = foreign.map { .refused($0) } ?? .unavailable(failures)
+    let codes = Set(failures.compactMap(\.refusal?.code))
+    if let common = codes.first, codes.count == 1, common.isRetryable { code = common }
   }
 }
 

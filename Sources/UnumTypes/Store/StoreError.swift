@@ -42,7 +42,7 @@ public struct StoreError: Error, CustomStringConvertible {
     case timeout
     /// The voters that answer hold an older stamp than one that was already served, as after a restore from a backup.
     case belowKnown = "below_known"
-    /// None of the client's addresses could serve the request.
+    /// None of the client's addresses could serve the request, and the nodes give no common reason.
     case unavailable
 
     /// The value was written and is still being replicated, but too few members confirmed it in time.

@@ -79,7 +79,7 @@ struct HealthCommand: AsyncParsableCommand {
       await sayAlarms(of: client, until: deadline)
       return true
     } catch {
-      guard error.code == .unavailable else { throw error }
+      guard error.code.isRetryable else { throw error }
       // The node's own message already begins with "not ready".
       for failure in error.failures { HealthCommand.say(failure.refusal?.detail ?? "not ready: \(failure)") }
       if error.failures.contains(where: \.isFromNode) { await sayAlarms(of: client, until: deadline) }

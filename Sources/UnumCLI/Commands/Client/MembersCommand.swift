@@ -43,7 +43,7 @@ struct MembersCommand: AsyncParsableCommand {
           guard let change = event.member else { continue }
           guard try Terminal.answer(options.json ? event.data : Self.line(change)) else { return }
         }
-      } catch let error as StoreError where wasAnswered && error.code == .unavailable {
+      } catch let error as StoreError where wasAnswered && error.code.isRetryable {
         // Retry, because the nodes will come back. A node has answered before, so the address is not a typo.
       } catch let error as StoreError where wasAnswered && error.refusal?.status == 401 {
         // The nodes may get new tokens before we do.

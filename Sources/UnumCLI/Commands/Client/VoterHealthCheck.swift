@@ -28,7 +28,7 @@ struct VoterHealthCheck {
       return nil
     } catch let failure as NotVotingError {
       return failure.reason
-    } catch let error as StoreError where error.code == .unavailable {
+    } catch let error as StoreError where error.code.isRetryable {
       return error.failures.map(\.description).joined(separator: "; ")
     }
   }
