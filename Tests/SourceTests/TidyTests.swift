@@ -149,7 +149,7 @@ import Testing
     let libraries: [Substring] = ["Glibc", "Darwin", "CMalloc"]
     let places = [
       "Sources/Unum/Primitives/System/", "Sources/UnumSystem/", "Sources/UnumCLI/Process/",
-      "Sources/UnumCLI/Primitives/", "/SessionFile.swift",
+      "Sources/UnumCLI/Primitives/",
       "UnumSimulationCLI/Output/Output.swift",
     ]
     let importers = Self.sources.filter { $0.code.compactMap(Self.imported).contains { libraries.contains($0) } }

@@ -1,6 +1,4 @@
 // Options and error handling shared by the client commands, which wrap `UnumClient` for the shell.
-//
-// There is no default session file, or a new cluster at the same address would inherit the old cluster's value.
 
 import ArgumentParser
 import Logging
@@ -12,48 +10,19 @@ import UnumText
 /// The options of `get`, `set`, `add`, `watch` and `members`.
 struct ClientOptions: ParsableArguments {
   @Flag(help: "Print JSON.") var json = false
-  @Option(
-    help: ArgumentHelp(
-      "Remember the last value in this file; later commands never show an older one.", valueName: "file"),
-    completion: .file())
-  private var session: String?
   @OptionGroup var trust: TrustOptions
 
   static let statuses = """
     An address is host, host:port, :port, or an http or https URL. A node connected to its cluster is preferred. Default: \
     UNUM_ADDR, else the node of --cluster that /etc/default describes, with its secrets, else 127.0.0.1:8080. \
-    UNUM_SECRETS_DIR stands in for --secrets-dir, UNUM_TOKEN_FILE for --token-file, UNUM_CA_FILE for --ca-file, and \
-    UNUM_SESSION for --session where there is one.
+    UNUM_SECRETS_DIR stands in for --secrets-dir, UNUM_TOKEN_FILE for --token-file, and UNUM_CA_FILE for --ca-file.
 
     The exit status is 0 on success, 1 if a node refuses or is not ready, 2 if no node answers, and 64 if the command \
     itself is wrong.
     """
 
-  var sessionFile: SessionFile? {
-    (session ?? CurrentProcess.variable("UNUM_SESSION")).flatMap { $0.isEmpty ? nil : SessionFile(path: $0) }
-  }
-
-  /// Runs a command with a client that continues the session. If the session file is unusable, no node is asked.
-  /// - Parameter toleratesFileErrors: whether to begin a new session instead.
-  func withClient(
-    _ addresses: [String], toleratesFileErrors: Bool = false, _ command: (ClusterClient) async throws -> Void
-  ) async throws {
-    var session: ClusterSession?
-    do { session = try sessionFile?.merge(nil) } catch let error as OutputError {
-      guard toleratesFileErrors else { throw error }
-    }
-    if let file = sessionFile, let session, session.cluster != trust.cluster ?? session.cluster {
-      Terminal.printError("\(file.belongs(to: session.cluster))")
-      throw ExitCode(1)
-    }
-    try await ClusterClient.run(addresses, trust: trust, session: session, json: json) { client in
-      do {
-        try await command(client)
-      } catch let error as StoreError where error.code == .refused && error.refusal?.reason == "other_cluster" && !json
-      {
-        throw sessionFile.flatMap { file in session.map { file.belongs(to: $0.cluster) } } ?? error
-      }
-    }
+  func withClient(_ addresses: [String], _ command: (ClusterClient) async throws -> Void) async throws {
+    try await ClusterClient.run(addresses, trust: trust, json: json, command)
   }
 
   func check(etag: Bool) throws(ConfigurationError) {
@@ -74,7 +43,7 @@ extension ClusterClient {
 
   /// Runs a command with a client for these addresses, and turns its errors into a line and an exit status.
   static func run(
-    _ given: [String], trust: TrustOptions, session: ClusterSession? = nil, json: Bool = false,
+    _ given: [String], trust: TrustOptions, json: Bool = false,
     _ command: (ClusterClient) async throws -> Void
   ) async throws {
     let listed = named(given)
@@ -86,9 +55,7 @@ extension ClusterClient {
     }
     var hasToken = false
     do {
-      var configuration = Configuration(addresses: addresses, cluster: trust.cluster)
-      configuration.session = session
-      let client = try ClusterClient(configuration)
+      let client = try ClusterClient(Configuration(addresses: addresses, cluster: trust.cluster))
       let files = try trust.load(into: client, defaultsOf: node)
       hasToken = client.hasToken
       try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -109,9 +76,6 @@ extension ClusterClient {
     } catch let error as OpenFileLimit.TooLowError {
       Terminal.printError("no node answered (\(addresses.joined(separator: ", ")): \(error)); raise the limit")
       throw ExitCode(2)
-    } catch let error as SessionFile.MismatchError {
-      Terminal.printError(error.description)
-      throw ExitCode(1)
     }
   }
 

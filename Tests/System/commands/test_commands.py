@@ -21,17 +21,12 @@ from unum_harness.waiting import PATIENCE, until
 NOBODY = "127.0.0.1:1"
 
 
-def test_a_session_never_goes_back_and_belongs_to_one_cluster(start, tmp_path):
-    one, two, other = start(), start(), start("--cluster", "another")
-    assert unum(f"set -5 {one.url} --session seen", tmp_path).stdout == "-5\n"
-    assert unum(f"get {two.url}").stdout == "42\n"
-    assert unum(f"get {two.url}", tmp_path, UNUM_SESSION="seen").stdout == "-5\n"
-    lonely = unum(f"set 6 {one.url} --wait 2 --timeout 1ms --session seen", tmp_path)
-    assert lonely.returncode == 5 and lonely.stderr.startswith("unum: The value is written here, as generation 2")
-    assert unum(f"get {two.url} --session seen --json", tmp_path).stdout == '{"generation":2,"text":"6","value":6}\n'
-    for command in "get", "set 7", "watch":
-        assert "one file for each cluster" in complaint(unum(f"{command} {other.url} --session seen", tmp_path), 1)
-    assert other.stamp() == "0.42"
+def test_a_write_with_too_few_copies_has_its_own_status_and_a_needless_timeout_does_no_harm(start):
+    node = start()
+    lonely = unum(f"set -5 {node.url} --wait 2 --timeout 1ms")
+    assert lonely.returncode == 5 and lonely.stderr.startswith("unum: The value is written here, as generation 1")
+    assert unum(f"get {node.url} --json").stdout == '{"generation":1,"text":"-5","value":-5}\n'
+    assert unum(f"set 1 --force --timeout 5s {node.url}").stdout == "1\n"
 
 
 def test_the_next_node_is_asked_when_one_does_not_answer(node):
@@ -97,14 +92,14 @@ def test_a_watcher_of_members_shows_one_that_is_forgotten(spawn):
         until(lambda: "10.0.0.2:7946 forgotten\n" in members.output())
 
 
-def test_watchers_show_changes_and_end_when_nobody_reads(start, spawn, tmp_path):
+def test_watchers_show_changes_and_end_when_nobody_reads(start, spawn):
     node = start(name="one two").writable()
-    watch, members = spawn(f"watch {node.url} --json --session {tmp_path}/seen"), spawn(f"members {node.url} --watch")
+    watch, members = spawn(f"watch {node.url} --json"), spawn(f"members {node.url} --watch")
     piped = spawn(f"watch {node.url}", shell('"$@" | head -1'))
     until(lambda: members.output() == f'"one two" {node.address} alive\n')
     until(lambda: watch.output().endswith('"value":42}\n') and piped.output().startswith("42\n"))
     node.ask("POST /set/5")
-    until(lambda: watch.output().endswith('"value":5}\n') and '"value":5}' in (tmp_path / "seen").read_text())
+    until(lambda: watch.output().endswith('"value":5}\n'))
     until(lambda: node.write_often(2) or piped.poll() is not None)
 
 

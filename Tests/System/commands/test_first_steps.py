@@ -71,16 +71,17 @@ def test_a_log_line_in_json_has_its_event_and_fields(start):
     assert line.items() >= {"event": "started", "member": "one", "address": node.address}.items()
 
 
-def test_directories_are_made_as_needed(start, tmp_path):
+def test_directories_are_made_as_needed(start, spawn, tmp_path):
     node = start("--data", tmp_path / "a/b/data").writable()
     assert (tmp_path / "a/b/data").stat().st_mode & 0o777 == 0o700
-    assert unum(f"get {node.url} --session c/d/seen", tmp_path).returncode == 0 and (tmp_path / "c/d/seen").exists()
+    spawn(f"watch {node.url} --file {tmp_path}/c/d/value")
+    until((tmp_path / "c/d/value").exists)
 
 
 @pytest.mark.parametrize("line, words", [
     ("--data file/a/b", "file is not a directory"), ("--data file", "file is not a directory"),
     ("--data shut/a/b", "may not enter shut"), ("--data fixed/a/b", "may not write in fixed"),
-    ("--token-file fixed/a/b", "there is no directory fixed/a"), ("get --session fixed/seen", "may not write in fixed"),
+    ("--token-file fixed/a/b", "there is no directory fixed/a"),
     ("get https://127.0.0.1:1 --ca-file file/ca", "file is not a directory")])
 def test_an_error_names_the_part_of_the_path_that_is_wrong(tmp_path, line, words):
     (tmp_path / "file").touch()

@@ -15,7 +15,6 @@ import pytest
 from unum_harness import alarms
 from unum_harness.processes import Process, children_of, is_running, parent_of
 from unum_harness.project import PROGRAM
-from unum_harness.tools.strace import strace
 from unum_harness.waiting import PATIENCE, meanwhile, until
 
 # Says what it got, and then ends with the status that the test writes into the pipe `gate`.
@@ -63,13 +62,18 @@ def watch(node, tmp_path):
         one.wait(PATIENCE)
 
 
+def write_and_give_time(node, value):
+    """Writes a value that a watch may have to ignore. A watch that wrongly acts on it does so during the long poll."""
+    stamp = node.ask(f"POST /set/{value}").stamp
+    assert node.ask(f"GET /get?after={stamp}&wait=300ms").status == 204
+
+
 def test_the_command_runs_at_the_start_and_for_each_other_value_after_the_file_has_it(node, watch, tmp_path):
     script = 'echo "$UNUM_GENERATION.$UNUM_VALUE [$UNUM_PREVIOUS] $(cat value) $INHERITED"'
-    one = watch("--file", "value", "--session", "seen", script=script)
+    one = watch("--file", "value", script=script)
     assert one.line() == f"{node.stamp()} [] 1 yes"
     with open(tmp_path / "value") as first:
-        again = node.ask("POST /set/1").stamp
-        until(lambda: f'"generation":{again.split(".")[0]},' in (tmp_path / "seen").read_text())
+        write_and_give_time(node, 1)
         assert os.path.samestat(os.fstat(first.fileno()), (tmp_path / "value").stat())
     changed = node.ask("POST /set/-2").stamp
     assert one.line() == f"{changed} [1] -2 yes"
@@ -79,12 +83,10 @@ def test_the_command_runs_at_the_start_and_for_each_other_value_after_the_file_h
 @pytest.mark.parametrize("script", [None, 'echo "$UNUM_VALUE [$UNUM_PREVIOUS] $(cat value)"'], ids=["output", "file and command"])
 @pytest.mark.parametrize("bit, on", [(3, 8), (63, -2**63)])
 def test_a_watch_of_one_bit_sees_0_or_1_and_only_when_that_bit_changes(node, watch, tmp_path, script, bit, on):
-    one = watch("--bit", str(bit), "--session", "seen", *["--file", "value"] * bool(script), script=script)
+    one = watch("--bit", str(bit), *["--file", "value"] * bool(script), script=script)
     assert one.line() == ("0 [] 0" if script else "0")
     for value, line in (2, None), (on + 2, "1 [0] 1"), (on + 1, None), (1, "0 [1] 0"):
-        node.ask(f"POST /set/{value}")
-        # The session has the whole value, so the watch cannot have skipped this write.
-        until(lambda: f'"text":"{value}"' in (tmp_path / "seen").read_text())
+        write_and_give_time(node, value)
         if line:
             assert one.line() == (line if script else line[0])
 
@@ -326,11 +328,6 @@ def test_a_file_that_cannot_be_written_is_tried_again_and_the_command_runs_befor
     assert {one.line(), one.line()} == {"unum: --file folder/value: can be written again, and holds 2", "2 2"}
 
 
-def test_the_command_runs_although_the_session_file_cannot_be_made(watch):
-    one = watch("--session", "gate/seen", script="echo ran")
-    assert one.line().endswith("gate is not a directory; trying again") and one.line() == "ran"
-
-
 @pytest.fixture
 def small_disk(tmp_path):
     """A file system that is easy to fill."""
@@ -352,28 +349,23 @@ def test_on_a_full_disk_the_file_is_written_in_place(node, watch, small_disk):
 
 
 @pytest.mark.parametrize("script", [None, "echo ran"], ids=["file", "command"])
-def test_a_watch_that_starts_on_a_full_disk_goes_on_and_writes_its_files_once_there_is_room(watch, small_disk, script):
+def test_a_watch_that_starts_on_a_full_disk_goes_on_and_writes_its_file_once_there_is_room(watch, small_disk, script):
     for number in range(7):
         (small_disk / f"log{number}").touch()
-    one = watch("--file", "disk/value", "--session", "disk/seen", script=script)
-    for output in "session file disk/seen", "--file disk/value":
-        assert one.line() == f"unum: {output}: cannot be written: No space left on device; make room on its disk; trying again"
+    one = watch("--file", "disk/value", script=script)
+    assert one.line() == "unum: --file disk/value: cannot be written: No space left on device; make room on its disk; trying again"
     assert not script or one.line() == "ran"
     for log in small_disk.glob("log*"):
         log.unlink()
-    until(lambda: sorted(file.name for file in small_disk.iterdir() if file.name[0] != "." and file.read_text()) == ["seen", "value"])
+    until(lambda: sorted(file.name for file in small_disk.iterdir() if file.name[0] != "." and file.read_text()) == ["value"])
 
 
-def test_systemd_hears_of_a_watch_on_a_full_disk_only_once_its_file_is_written(node, watch, small_disk):
+def test_systemd_hears_of_a_watch_on_a_full_disk_only_once_its_file_is_written(watch, small_disk):
     (small_disk / "log").write_bytes(bytes(65536))
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"\0unum-test-{os.getpid()}")
-        one = watch("--file", "disk/value", "--session", "seen", before=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
+        one = watch("--file", "disk/value", before=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
         assert "No space left on device" in one.line()
-        # The session has the second value only after the watch has done all about the first.
-        seen = (one.directory / "seen").read_text()
-        node.ask("POST /set/2")
-        until(lambda: (one.directory / "seen").read_text() != seen)
         manager.settimeout(PATIENCE)
         assert manager.recv(999).startswith(b"STATUS=--file disk/value: cannot be written")
         assert not select.select([manager], [], [], 0)[0]
@@ -390,15 +382,6 @@ def test_a_watch_without_a_command_outlives_its_directory(node, watch, tmp_path)
     assert one.line().endswith("; trying again")
     (tmp_path / "gone").rename(tmp_path / "first")
     assert "can be written again" in one.line()
-
-
-def test_a_reset_reaches_a_session_file_that_could_not_be_written_at_first(watch, tmp_path):
-    (seen := tmp_path / "seen").write_text('{"cluster": "unum", "stamp": {"generation": 99, "value": 5}}')
-    first_write_fails = [*strace("pwrite64", "error=ENOSPC:when=1"), "-D", "-P", seen]
-    one = watch("--file", "value", "--session", seen, "--follow-reset", before=first_write_fails)
-    until(lambda: "No space left on device" in one.line())
-    until(lambda: "can be written again" in one.line())
-    assert "99" not in seen.read_text()
 
 
 def access(file):

@@ -1,6 +1,5 @@
 """Clients that carry a stamp, poll, watch or wait for copies, and what they see when a node stalls or stops."""
 
-import json
 import select
 import socket
 import subprocess
@@ -9,7 +8,6 @@ import time
 import pytest
 
 from unum_harness.client import JSON, request
-from unum_harness.commands import outcome, unum
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import PATIENCE, until
 
@@ -197,17 +195,6 @@ def test_a_watcher_hears_when_its_node_is_cut_off_and_when_it_is_back(start):
 
 def first_line(watcher):
     return select.select([watcher.stdout], [], [], 3 * PATIENCE)[0] and watcher.stdout.readline()
-
-
-def test_a_watcher_that_follows_a_reset_takes_its_session_back_too(loopback, start, tmp_path):
-    node, session = start().writable(), tmp_path / "session"
-    session.write_text(json.dumps({"cluster": "unum", "stamp": {"generation": 99, "value": 5}}))
-    watcher = loopback.spawn([PROGRAM, "watch", node.url, "--session", session, "--follow-reset"], stdout=subprocess.PIPE)
-    assert first_line(watcher) == b"42\n"
-    watcher.kill()
-    watcher.wait()
-    # With the old session, this read would bring the old value into the new cluster.
-    assert outcome(unum(["get", node.url, "--session", session]))[:2] == (0, "42")
 
 
 def test_a_watcher_follows_a_stream_beyond_the_four_mebibytes_that_an_answer_may_have(loopback):

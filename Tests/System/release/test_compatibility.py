@@ -71,18 +71,18 @@ VARIABLES = """ADVERTISE_ADDR ALLOWED_HOSTS ALLOWED_ORIGINS ALONE BIND_ADDR CLUS
     CONNECTIONS_PER_CLIENT DATA_DIR DRAIN_SECONDS ENCRYPT HTTPS_ADDR HTTP_ADDR INITIAL_VALUE KEY_FILE LOG_FORMAT
     LOG_LEVEL NODE_NAME NOTIFY_ADDR OPEN_NOTIFY REPORT_INTERVAL SECRETS_DIR TLS_CERT_FILE TLS_KEY_FILE TOKEN_FILE
     TRACE_FROM TRACE_MEMORY UNUM_ADDR UNUM_CA_FILE UNUM_FENCING_TOKEN UNUM_GENERATION UNUM_PREVIOUS UNUM_SECRETS_DIR
-    UNUM_SESSION UNUM_TOKEN_FILE UNUM_VALUE VOTERS WATCHERS""".split()
+    UNUM_TOKEN_FILE UNUM_VALUE VOTERS WATCHERS""".split()
 OPTIONS = {
     "serve": """advertise join bind http name cluster size voters initial notify data alone secrets-dir allowed-host allowed-origin
         token-file open-notify key-file encrypt https tls-cert-file tls-key-file connections-per-client watchers drain
         log-level log-format report-interval trace-from trace-memory""",
     "local": "nodes voters http-port log-level log-format",
-    "get": "linearizable timeout etag hex binary bits json session secrets-dir token-file ca-file",
-    "set": "for then force bit if wait timeout etag json session secrets-dir token-file ca-file",
-    "add": "if wait timeout etag json session secrets-dir token-file ca-file",
-    "watch": "follow-reset bit json session secrets-dir token-file ca-file file timeout exec",
+    "get": "linearizable timeout etag hex binary bits json secrets-dir token-file ca-file",
+    "set": "for then force bit if wait timeout etag json secrets-dir token-file ca-file",
+    "add": "if wait timeout etag json secrets-dir token-file ca-file",
+    "watch": "bit json secrets-dir token-file ca-file file timeout exec",
     "lock": "for no-wait timeout secrets-dir token-file ca-file",
-    "members": "all watch json session secrets-dir token-file ca-file",
+    "members": "all watch json secrets-dir token-file ca-file",
     "history": "json secrets-dir token-file ca-file",
     "top": "secrets-dir token-file ca-file",
     "trace": "last about json secrets-dir token-file ca-file",

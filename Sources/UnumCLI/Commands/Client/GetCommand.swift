@@ -33,7 +33,6 @@ struct GetCommand: AsyncParsableCommand {
       let reading =
         try await linearizable ? client.readLinearizableWithTimeLeft(timeout: time) : client.readWithTimeLeft()
       let stamp = reading.stamp
-      try options.sessionFile?.merge(client.session)
       try Terminal.answer(etag ? stamp.text : notation?.text(of: stamp.value) ?? options.line(stamp, reading))
     }
   }

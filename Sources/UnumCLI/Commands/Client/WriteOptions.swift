@@ -39,16 +39,9 @@ struct WriteOptions: ParsableArguments {
     let addresses = Array(words.dropFirst())
     try options.trust.requireOneCluster(given: addresses)
     try await options.withClient(addresses) { client in
-      let result: WriteResult
-      do {
-        result = try await client.write(write)
-      } catch {
-        // Update the session anyway: a write that too few members confirm is still written.
-        try finish(write, with: client, printing: nil)
-        throw error
-      }
+      let result = try await client.write(write)
       warn(about: result, of: write)
-      try finish(write, with: client, printing: etag ? result.stamp.text : options.line(result.stamp, result))
+      try finish(write, printing: etag ? result.stamp.text : options.line(result.stamp, result))
       if !result.shortfalls.isEmpty { throw ExitCode.notAsAsked }
     }
   }
@@ -83,23 +76,14 @@ struct WriteOptions: ParsableArguments {
     }
   }
 
-  private func finish(_ write: Write, with client: ClusterClient, printing line: String?) throws {
+  private func finish(_ write: Write, printing line: String) throws {
     do {
-      try keepSession(of: client)
-      if let line { try Terminal.answer(line) }
-    } catch  where write.needsVoters {
+      try Terminal.answer(line)
+    } catch {
+      guard write.needsVoters else { throw error }
       // Scripts retry an add or a conditional write after status 1, so one that was applied must never exit with 1.
       Terminal.printError("\(error)")
       throw ExitCode(3)
-    }
-  }
-
-  private func keepSession(of client: ClusterClient) throws {
-    do {
-      try options.sessionFile?.merge(client.session)
-    } catch {
-      Terminal.printError("the value may be written, but the session does not know it")
-      throw error
     }
   }
 }

@@ -45,8 +45,7 @@ struct WatchCommand: AsyncParsableCommand {
 
   func run() async throws {
     let bit = try bit.map(BitNotation.number)
-    let acts = file != nil || ExternalCommand.after(Self.beginsCommand) != nil
-    try await options.withClient(addresses, toleratesFileErrors: acts) { client in
+    try await options.withClient(addresses) { client in
       let supervisor = Supervisor(on: client.loop)
       let command = try command(under: supervisor)
       let file = try file.map { try ValueFile($0, isOnlyOutput: command == nil) }
@@ -98,7 +97,6 @@ struct WatchCommand: AsyncParsableCommand {
     on client: ClusterClient, bit: Int?, keeping file: ValueFile?, running command: ExecRunner?,
     under supervisor: Supervisor
   ) async throws {
-    let session = options.sessionFile.map(SessionKeeper.init)
     let health = WatchHealth(file: file, command: command)
     let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
     let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit] + hangUp)
@@ -107,7 +105,7 @@ struct WatchCommand: AsyncParsableCommand {
         for await signal in signals { return supervisor.stop(with: signal) }
       }
       tasks.addTask {
-        try await follow(client, bit: bit, session: session, health: health) { stamp in
+        try await follow(client, bit: bit, health: health) { stamp in
           // The file comes first, so that the command may read it.
           let isWritten = try file?.write(stamp.value) == true
           if let command { command.take(stamp) } else if isWritten { await Self.reportReady() }
@@ -118,7 +116,6 @@ struct WatchCommand: AsyncParsableCommand {
         while true {
           try await Task.sleep(for: Self.upkeepInterval)
           ProcessSpawner.shared.reapOrphans()
-          if session?.isBehind == true { try session?.keep(client.session) }
           guard try file?.repair() == true else { continue }
           if let command { command.repeatRun() } else { await Self.reportReady() }
         }
@@ -138,10 +135,10 @@ struct WatchCommand: AsyncParsableCommand {
     await SystemdNotifier.current?.send("READY=1", makeLogger(LogSettings()))
   }
 
-  /// Passes on each stamp, until `take` returns false. Without a `session` keeper, an error of that file is final.
+  /// Passes on each stamp, until `take` returns false.
   /// With a `bit`, only the changes of that bit are passed on, as stamps whose value is 0 or 1.
   private func follow(
-    _ client: ClusterClient, bit: Int?, session: SessionKeeper? = nil, health: WatchHealth? = nil,
+    _ client: ClusterClient, bit: Int?, health: WatchHealth? = nil,
     _ take: (Stamp) async throws -> Bool
   ) async throws {
     var previous: Int64?
@@ -150,11 +147,6 @@ struct WatchCommand: AsyncParsableCommand {
     for try await event in watch {
       switch event {
       case .value(let stamp), .reset(let stamp):
-        if let session {
-          try session.keep(client.session, isReset: event == .reset(stamp))
-        } else {
-          try options.sessionFile?.merge(client.session, isReset: event == .reset(stamp))
-        }
         let shown = bit.map { Stamp(generation: stamp.generation, value: (stamp.value >> $0) & 1) } ?? stamp
         guard bit == nil || shown.value != previous else { continue }
         previous = shown.value
