@@ -64,7 +64,7 @@ import UnumClient
     for write in writes(of: client) {
       let error = await #expect(throws: StoreError.self) { try await write() }
       #expect(error?.code.rawValue == reason && error?.code.wasWritten == false)
-      #expect(error?.current == Stamp(generation: 9, value: 7) && client.session?.stamp == error?.current)
+      #expect(error?.current == Stamp(generation: 9, value: 7) && client.lastSeen == error?.current)
     }
     #expect(second.requests.isEmpty)
   }
@@ -73,7 +73,7 @@ import UnumClient
     let first = try await FakeNode(.problem(503, "no_majority"))
     let second = try await FakeNode(.value(5))
     let client = try client(first.address, second.address)
-    #expect(try await client.readLinearizable().value == 5 && client.session?.stamp.value == 5)
+    #expect(try await client.readLinearizable().value == 5 && client.lastSeen?.value == 5)
     #expect((first.requests + second.requests).map { $0.contains("linearizable=") } == [true, true])
   }
 

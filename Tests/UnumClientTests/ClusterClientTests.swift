@@ -78,7 +78,7 @@ import UnumClient
     let good = try await FakeNode(.value(5))
     let log = Log()
     let reader = try client(alone.address, good.address, log: log)
-    #expect(try await reader.read().value == 5 && reader.session?.stamp.value == 5)
+    #expect(try await reader.read().value == 5 && reader.lastSeen?.value == 5)
     #expect(try await client(alone.address, good.address, log: log).set(5).stamp.value == 5)
     #expect(try await client(alone.address, good.address, log: log).metrics().contains("5"))
     #expect(alone.writes == 0)
@@ -189,13 +189,13 @@ import UnumClient
   }
 
   @Test(arguments: [(504, "too_few_copies"), (409, "overwritten")])
-  func `an unconfirmed write has its receipt, and is part of the session`(status: Int, reason: String) async throws {
+  func `an unconfirmed write has its receipt, and counts as seen`(status: Int, reason: String) async throws {
     let receipt = #","generation":3,"value":5,"copies":1,"wanted":2,"of":2,"on_disk":0,"waited_ms":1,"behind":[]"#
     let node = try await FakeNode(.problem(status, reason, more: receipt, fields: "ETag: W/\"3.5\"\r\n"))
     let client = try client(node.address)
     let error = await #expect(throws: StoreError.self) { try await client.set(5, waitFor: .count(2)) }
     #expect(error?.code.rawValue == reason && error?.code.wasWritten == true)
-    #expect(error?.receipt?.copies == 1 && client.session?.stamp == Stamp(generation: 3, value: 5))
+    #expect(error?.receipt?.copies == 1 && client.lastSeen == Stamp(generation: 3, value: 5))
     #expect(node.requests.first?.hasPrefix("POST /set/5?timeout=2000ms&wait=2 ") == true)
   }
 
@@ -205,11 +205,11 @@ import UnumClient
     #expect(node.requests.last?.hasPrefix("POST /add/1 ") == true, "\(node.requests)")
   }
 
-  @Test func `a request has the prefix, the token, and the session with its cluster`() async throws {
+  @Test func `a request has the prefix, the token, and the cluster and the stamp seen`() async throws {
     let node = try await FakeNode(.value(5))
     let client = try client("http://\(node.address)/unum/", token: "secret")
     _ = try await client.read()
-    #expect(client.session == ClusterSession(stamp: Stamp(generation: 1, value: 5), cluster: FakeNode.cluster))
+    #expect(client.cluster == FakeNode.cluster)
     try await client.set(-6)
     #expect(node.requests.last?.hasPrefix("POST /unum/set/-6?cluster=a%20%26%2B&seen=1.5 ") == true, "\(node.requests)")
     #expect(node.requests.allSatisfy { $0.contains("Authorization: Bearer secret\r\n") })
@@ -266,7 +266,7 @@ import UnumClient
     }
     let client = try client(FakeNode.nobody, node.address)
     for try await stamp in client.watch() where stamp.value == 3 { break }
-    #expect(client.session?.stamp.value == 3 && !node.requests.contains { $0.contains("seen=") })
+    #expect(client.lastSeen?.value == 3 && !node.requests.contains { $0.contains("seen=") })
     for await _ in node.closings.prefix(3) {}
   }
 

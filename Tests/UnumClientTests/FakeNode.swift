@@ -5,7 +5,8 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import TestHelpers
-import UnumClient
+
+@testable import UnumClient
 
 final class FakeNode: Sendable {
   enum Reply {
@@ -113,4 +114,8 @@ func client(_ addresses: String..., token: String? = nil, timeout: Duration = .s
   // This configuration would follow redirects.
   configuration.http = .singletonConfiguration
   return try ClusterClient(configuration: configuration, eventLoopGroup: FakeNode.loop, logger: log.logger)
+}
+
+extension ClusterClient {
+  var lastSeen: Stamp? { seen.withLockedValue { $0.stamp } }
 }

@@ -24,7 +24,7 @@ import UnumClient
     #expect(error?.code == .invalid && node.requests.isEmpty)
   }
 
-  @Test func `a read has the time left, and the timer goes into the session and the condition`() async throws {
+  @Test func `a read has the time left, and the timer goes into seen and the condition`() async throws {
     let node = try await FakeNode(.node(200, Self.json))
     let client = try client(node.address)
     let reading = Reading(stamp: Self.stamp, timeLeft: .milliseconds(1500))

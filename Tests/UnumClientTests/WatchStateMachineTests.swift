@@ -10,9 +10,9 @@ import Testing
     var view: WatchStateMachine
     var now = ContinuousClock.now
 
-    init(floor: Stamp? = nil, followsReset: Bool = false) throws {
+    init(floor: Stamp? = nil, retriesAtStart: Bool = false) throws {
       nodes = [try Endpoint("a"), try Endpoint("b")]
-      view = WatchStateMachine(cluster: floor.map { _ in "one" }, floor: floor, followsReset: followsReset, at: now)
+      view = WatchStateMachine(cluster: floor.map { _ in "one" }, last: floor, retriesAtStart: retriesAtStart, at: now)
       _ = view.update(nodes, at: now)
     }
 
@@ -45,7 +45,7 @@ import Testing
 
   private func stamp(_ generation: UInt64) -> Stamp { Stamp(generation: generation, value: 5) }
 
-  @Test func `until somebody writes, the first address decides, whatever others or the session have`() throws {
+  @Test func `until somebody writes, the first address decides, whatever others or the client have`() throws {
     var watcher = try Watcher(floor: Stamp(generation: 0, value: 42))
     try watcher.open(1, 0)
     try watcher.send(1, "value", #"{"generation":0,"value":42}"#)
@@ -111,13 +111,39 @@ import Testing
     #expect(try isDue && watcher.events() == [])
   }
 
-  @Test(arguments: [false, true]) func `it goes back only if asked to, and warns first`(followsReset: Bool) throws {
-    var watcher = try Watcher(floor: stamp(7), followsReset: followsReset)
+  @Test(arguments: [0, 1] as [UInt64]) func `it goes back after five seconds, and warns first`(to: UInt64) throws {
+    var watcher = try Watcher(floor: stamp(7))
+    try watcher.open(0, to)
+    #expect(try watcher.events(for: 4) == [.warning(.behind(stamp(to)))])
+    #expect(try watcher.events(for: 1) == [.value(stamp(to)), .recovered])
+    try watcher.open(1, 2)
+    #expect(try watcher.events(for: 9) == [.value(stamp(2))])
+  }
+
+  @Test(arguments: [Readiness.alone, .unready])
+  func `it never goes back on the word of a node that is not connected`(state: Readiness) throws {
+    var watcher = try Watcher(floor: stamp(7))
+    try watcher.open(0, 1, state)
+    #expect(try watcher.events(for: 60) == [.warning(.cutOff)])
+  }
+
+  @Test(arguments: [Readiness.alone, .unready])
+  func `it does not go back while any node holds its stamp`(state: Readiness) throws {
+    var watcher = try Watcher(floor: stamp(7))
     try watcher.open(0, 1)
-    #expect(try watcher.events(for: 4) == [.warning(.behind(stamp(1)))])
-    #expect(try watcher.events(for: 60) == (followsReset ? [.reset(stamp(1))] : []))
-    try watcher.open(1, 7)
-    #expect(try watcher.events(for: 9) == [.value(stamp(7))])
+    try watcher.open(1, 7, state)
+    #expect(try watcher.events(for: 60) == [.warning(.behind(stamp(1)))])
+    _ = watcher.end(1, with: nil)
+    #expect(try watcher.events(for: 4) == [])
+    #expect(try watcher.events(for: 1) == [.value(stamp(1)), .recovered])
+  }
+
+  @Test func `the five seconds begin anew after a time without a connected node`() throws {
+    var watcher = try Watcher(floor: stamp(7))
+    for state in [Readiness.ready, .alone, .ready] {
+      try watcher.open(0, 1, state)
+      #expect(try !watcher.events(for: 4).contains(.value(stamp(1))))
+    }
   }
 
   @Test func `each episode of trouble has one warning, and a short one has none`() throws {
@@ -128,7 +154,7 @@ import Testing
       try watcher.send(0, "state", #"{"state":"alone"}"#)
       #expect(try watcher.events(for: seconds) == events)
       try watcher.send(0, "state", #"{"state":"ready"}"#)
-      #expect(try watcher.events() == [])
+      #expect(try watcher.events() == (events.isEmpty ? [] : [.recovered]))
     }
     for place in 0...1 { _ = watcher.end(place, with: nil) }
     #expect(try watcher.events(for: 9).map { "\($0)".contains("no node answers") } == [true])
@@ -156,7 +182,7 @@ import Testing
     #expect(try watcher.events(for: 9) == [.value(stamp(1)), .warning(.otherCluster(address: "b:8080"))])
   }
 
-  @Test func `later it gives up only if every node refuses the token`() throws {
+  @Test func `later it does not give up, even if every node refuses the token`() throws {
     var watcher = try Watcher()
     try watcher.open(0, 1)
     #expect(try watcher.events() == [.value(stamp(1))])
@@ -166,7 +192,7 @@ import Testing
     #expect(try watcher.events() == [], "the other node may come back, and take the token")
     _ = watcher.end(1, with: NodeError(try Endpoint("b"), .refused(refusal)))
     #expect(try watcher.events(for: 150).count == 1, "it warns, and waits for a new token")
-    #expect(throws: StoreError.self) { try watcher.events(for: 60) }
+    #expect(try watcher.events(for: 600) == [])
   }
 
   @Test func `a handshake gets twice the time after each timeout, until the node answers`() throws {
@@ -194,5 +220,14 @@ import Testing
     #expect(try watcher.events(for: 9) == [])
     _ = watcher.end(1, with: nil)
     #expect(throws: StoreError.self) { try watcher.events() }
+  }
+
+  @Test func `a watch that retries at its start warns at once`() throws {
+    var watcher = try Watcher(retriesAtStart: true)
+    for place in 0...1 { _ = watcher.end(place, with: nil) }
+    #expect(try watcher.events().map { "\($0)".contains("no node answers") } == [true])
+    #expect(try watcher.events(for: 60) == [])
+    try watcher.open(1, 3)
+    #expect(try watcher.events() == [.value(stamp(3)), .recovered])
   }
 }

@@ -1,9 +1,9 @@
 // A client of the HTTP interface, for applications that run no node of their own.
 //
 // The client adds three things to plain HTTP. It trusts only a complete answer from a node. It fails over to the next
-// address when that is safe. And it carries the greatest stamp that it has seen from node to node, so that its reads
-// are monotonic. Rejected: repeating a write whose answer was lost. The first may have arrived, and the second would
-// then undo whatever others wrote in between, or add twice.
+// address when that is safe. And it asks each node for at least the greatest stamp that it has seen, so that its reads
+// are monotonic for as long as the cluster has that stamp. Rejected: repeating a write whose answer was lost. The first
+// may have arrived, and the second would then undo whatever others wrote in between, or add twice.
 
 public import AsyncHTTPClient
 public import Logging
@@ -34,8 +34,6 @@ public final class ClusterClient: ValueStore {
     public var authorities: String?
     /// The cluster's name, so that nodes of other clusters refuse the client. If nil, the first answer decides.
     public var cluster: String?
-    /// The ``ClusterClient/session`` of an earlier client, so that this client never reads an older value.
-    public var session: ClusterSession?
     /// How long one node may take to answer, an hour at most, in addition to a call's own timeout. Connecting may take
     /// two fifths of this time, or 2 s if that is more. A node that has just started holds back writes for up to 4 s.
     /// A watch gives a TLS handshake 15 s, and twice as long after each timeout, up to two minutes.
@@ -57,8 +55,6 @@ public final class ClusterClient: ValueStore {
   public var addresses: [String] { resolver.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
   package var cleartextAddresses: [String] { resolver.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
-  /// The greatest stamp that this client has seen; nil before its first value. Reads and writes send it to the node.
-  public var session: ClusterSession? { seen.withLockedValue { $0 } }
 
   /// The name of the client's cluster: the one that it was given, or else the first that a node has reported.
   public var cluster: String? { names.withLockedValue { $0.ours } }
@@ -73,37 +69,37 @@ public final class ClusterClient: ValueStore {
   private let connections: ConnectionPool
   private let credentials: NIOLockedValueBox<(token: String?, authorities: [NIOSSLCertificate]?)>
   private let names: NIOLockedValueBox<(ours: String?, addressOfOther: String?)>
-  private let seen: NIOLockedValueBox<ClusterSession?>
+  let seen = NIOLockedValueBox(SeenStamp())
+  let logger: Logger
+
+  /// The pause before nodes that were behind are asked again. They wait themselves, unless they have no room.
+  private static let behindPause: Duration = .milliseconds(250)
 
   /// Makes a client, without any I/O.
   /// - Parameters:
   ///   - configuration: the client's settings.
   ///   - eventLoopGroup: runs the connections, and must outlive the client.
-  ///   - logger: gets a warning when calls begin to use a node that is cut off from the majority. A watch reports
-  ///     ``ValueWatch/Warning/cutOff`` instead.
+  ///   - logger: gets a warning while the value may be stale, and when the client goes back to an older one.
   /// - Throws: `invalid` if a setting cannot be used.
   public init(
     configuration: Configuration, eventLoopGroup: any EventLoopGroup = HTTPClient.defaultEventLoopGroup, logger: Logger
   ) throws(StoreError) {
     guard !configuration.addresses.isEmpty else { throw .invalid("a client needs at least one address") }
-    if let cluster = configuration.cluster, let session = configuration.session, session.cluster != cluster {
-      throw .invalid("the session is from the cluster '\(session.cluster)', not from '\(cluster)'")
-    }
     try Write.validate(timeout: configuration.timeout)
     let given = try configuration.addresses.map(Endpoint.init)
-    names = NIOLockedValueBox((configuration.cluster ?? configuration.session?.cluster, nil))
+    names = NIOLockedValueBox((configuration.cluster, nil))
     timeout = configuration.timeout
     loop = eventLoopGroup.any()
     connections = ConnectionPool(configuration.http, on: eventLoopGroup)
     resolver = EndpointResolver(given, connections: connections, on: loop)
     selector = NodeSelector(among: resolver, logger: logger)
     credentials = NIOLockedValueBox((nil, nil))
-    seen = NIOLockedValueBox(configuration.session)
+    self.logger = logger
     try replaceToken(with: configuration.token)
     try replaceAuthorities(with: configuration.authorities)
   }
 
-  /// A client of one node. It shares another's cluster, credentials and connections, but not its session or warnings.
+  /// A client of one node. It shares another's cluster, credentials and connections, but not its stamp or warnings.
   init(of node: Endpoint, like other: ClusterClient) {
     names = other.names
     timeout = other.timeout
@@ -112,7 +108,7 @@ public final class ClusterClient: ValueStore {
     resolver = EndpointResolver([node], connections: connections, on: loop)
     selector = NodeSelector(among: resolver, logger: nil)
     credentials = other.credentials
-    seen = NIOLockedValueBox(nil)
+    logger = other.logger
   }
 
   /// A client of a listed member, with the token, the TLS settings and the connections of another client.
@@ -168,19 +164,25 @@ public final class ClusterClient: ValueStore {
   private var connectTime: Duration { max(.seconds(2), timeout * 0.4) }
 
   /// Reads the value from a node that is ready, preferably one that is connected to its cluster.
-  /// - Throws: `unavailable`, `refused` or `cancelled`.
+  ///
+  /// If the cluster has lost a stamp that this client has seen, the next read or write takes about six seconds.
+  /// - Throws: `refused`, `cancelled`, or a code that `isRetryable`, such as `unavailable`.
   public func read() async throws(StoreError) -> Stamp { try await readWithTimeLeft().stamp }
 
   /// Reads the value as ``read()`` does, with the time that a timed write has left.
   public func readWithTimeLeft() async throws(StoreError) -> Reading {
-    let (reading, head): (Reading, NodeHeaders) = try await selector.best { node throws(NodeError) in
-      let answer = try await ask(node, ClientRequest("get", query: sessionQuery))
-      guard answer.head.state != .unready else { throw NodeError(node, .unready) }
-      return ((try answer.decoded(), answer.head), answer.head.state)
+    try await withSeenStamp { seen throws(StoreError) in
+      let (reading, head): (Reading, NodeHeaders) = try await selector.best { node throws(NodeError) in
+        var request = ClientRequest("get")
+        request.query["seen"] = seen?.text
+        let answer = try await ask(node, request)
+        guard answer.head.state != .unready else { throw NodeError(node, .unready) }
+        return ((try answer.decoded(), answer.head), answer.head.state)
+      }
+      // Keep only the chosen stamp, or connected nodes would be behind that of a cut-off one.
+      keep(reading.stamp, of: head.cluster, after: seen)
+      return reading
     }
-    // Keep only the chosen stamp, or the session would carry that of a cut-off node to the next node.
-    keep(head.session(at: reading.stamp))
-    return reading
   }
 
   /// Reads the value through the voters, so that it includes every write that was answered before this call.
@@ -197,10 +199,11 @@ public final class ClusterClient: ValueStore {
     try Write.validate(timeout: timeout)
     var request = ClientRequest("get", query: ["linearizable": ""])
     request.query["timeout"] = timeout?.asParameter
+    let seen = seen.withLockedValue { $0.condition }
     return try await selector.best { node throws(NodeError) in
       let answer = try await ask(node, request, within: self.timeout + (timeout ?? .zero))
       let reading: Reading = try answer.decoded()
-      keep(answer.head.session(at: reading.stamp))
+      keep(reading.stamp, of: answer.head.cluster, after: seen)
       // The stamp comes from the voters, so the state of the node that asked them does not matter.
       return (reading, .ready)
     }
@@ -212,8 +215,20 @@ public final class ClusterClient: ValueStore {
   /// rounded down to milliseconds, and starts again for each node.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
     try write.validate()
-    return try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
-      var request = ClientRequest(write.change, query: sessionQuery)
+    switch write.change {
+    // These need nothing from the old value, and their generation comes from the clock.
+    case .set where write.isForced, .setTimed(_, _, .some) where write.isForced: return try await send(write, seen: nil)
+    default:
+      return try await withSeenStamp(isForced: write.isForced) { seen throws(StoreError) in
+        try await send(write, seen: seen)
+      }
+    }
+  }
+
+  private func send(_ write: Write, seen: Stamp?) async throws(StoreError) -> WriteResult {
+    try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
+      var request = ClientRequest(write.change)
+      request.query["seen"] = seen?.text
       request.condition = write.condition
       request.query["wait"] = write.copies?.text
       request.query["timeout"] = write.timeLimit?.asParameter
@@ -224,17 +239,17 @@ public final class ClusterClient: ValueStore {
       let report = write.isForced ? try answer.decoded() as ShortfallReport : nil
       let result = WriteResult(
         stamp: try answer.decoded(), receipt: receipt, shortfalls: report?.known ?? [], warning: report?.warning)
-      keep(answer.head.session(at: result.stamp))
+      keep(result.stamp, of: answer.head.cluster, after: seen)
       return (result, answer.head.state)
     } verdict: { failure in
-      keep(failure.refusal?.tagged)
+      if let head = failure.refusal?.head, let tag = head.tag { keep(tag, of: head.cluster) }
       let verdict = StoreError(endingWrite: failure)
       if verdict?.code.wasWritten == true, failure.state == .alone { selector.warn(ofCutOff: failure.address) }
       return verdict
     }
   }
 
-  // MARK: The session
+  // MARK: What the client has seen
 
   /// Adopts the first cluster name that a node reports, and remembers a node that reports another.
   func learnCluster(named name: String?, of node: Endpoint) {
@@ -245,17 +260,38 @@ public final class ClusterClient: ValueStore {
     }
   }
 
-  private var sessionQuery: [String: String] {
-    session.map { ["seen": $0.stamp.text, "cluster": $0.cluster] } ?? [:]
+  /// Makes a request on the condition of the greatest stamp seen, and repeats it while connected nodes are behind.
+  /// - Parameter isForced: whether to drop the condition at once instead, also for nodes that are cut off.
+  private func withSeenStamp<Value>(
+    isForced: Bool = false, _ request: (Stamp?) async throws(StoreError) -> Value
+  ) async throws(StoreError) -> Value {
+    while let stamp = seen.withLockedValue({ $0.condition }) {
+      do {
+        return try await request(stamp)
+      } catch {
+        guard error.code.isRetryable else { throw error }
+        if isForced, error.failures.contains(where: \.isBehind) { break }
+        let isBehind = error.failures.contains { $0.isBehind && $0.state == .ready }
+        if seen.withLockedValue({ $0.record(isBehind: isBehind, at: .now) }) { forget(stamp) }
+        guard isBehind else { throw error }
+      }
+      try? await Task.sleep(for: Self.behindPause)
+    }
+    return try await request(nil)
   }
 
-  /// Adopts this session if its stamp is greater, or if the cluster has started over.
-  func keep(_ session: ClusterSession?, isReset: Bool = false) {
-    guard let session else { return }
-    names.withLockedValue { $0.ours = $0.ours ?? session.cluster }
-    seen.withLockedValue { held in
-      if held.map({ $0.cluster == session.cluster && (isReset || $0.stamp < session.stamp) }) ?? true { held = session }
-    }
+  /// Records a stamp of this cluster.
+  /// - Parameter earlier: what we had seen before. If the stamp is lower, the cluster has lost that.
+  func keep(_ stamp: Stamp, of name: String?, after earlier: Stamp? = nil) {
+    names.withLockedValue { $0.ours = $0.ours ?? name }
+    guard name == cluster else { return }
+    if let earlier, stamp < earlier { forget(earlier) }
+    seen.withLockedValue { $0.record(stamp) }
+  }
+
+  private func forget(_ stamp: Stamp) {
+    guard seen.withLockedValue({ $0.forget(stamp) }) else { return }
+    logger.warning("the cluster has lost \(stamp.inWords), or has started over; going back to the value that it holds")
   }
 
   // MARK: Requests
@@ -382,13 +418,13 @@ public final class ClusterClient: ValueStore {
 }
 
 extension ClientRequest {
-  fileprivate init(_ change: Write.Change, query: [String: String]) {
+  fileprivate init(_ change: Write.Change) {
     switch change {
-    case .set(let value): self.init("set/\(value)", query: query, isWrite: true)
-    case .add(let amount): self.init("add/\(amount)", query: query, isWrite: true)
-    case .setBit(let bit, let isOn): self.init("set/bit-\(bit)/\(isOn ? "on" : "off")", query: query, isWrite: true)
+    case .set(let value): self.init("set/\(value)", isWrite: true)
+    case .add(let amount): self.init("add/\(amount)", isWrite: true)
+    case .setBit(let bit, let isOn): self.init("set/bit-\(bit)/\(isOn ? "on" : "off")", isWrite: true)
     case .setTimed(let value, let duration, let then):
-      self.init("set/\(value)", query: query, isWrite: true)
+      self.init("set/\(value)", isWrite: true)
       // Round up, so that the timer never ends early.
       self.query["for"] = (duration + .nanoseconds(999_999)).asParameter
       self.query["then"] = then.map { "\($0)" }

@@ -4,16 +4,28 @@
 // node that hangs or is cut off costs no time at all. Rejected: following one node and moving on when it seems stale.
 // That needs a rule for each way of being stale, and each rule takes seconds.
 //
-// A watch never sends the session's stamp, so it never brings an old value into a cluster that has started over.
+// A watch also follows its cluster downwards. Rejected: keeping the greatest stamp for good. After a lost write, the
+// watch would show a value that no node holds, and ignore later writes with lower generations.
 
+import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import ServiceLifecycle
 
 extension ClusterClient {
-  /// The values of ``watchWithWarnings(followsReset:)``, without the warnings. It throws the same errors.
-  public func watch() -> StampSequence {
-    StampSequence(watchWithWarnings().compactMap { if case .value(let stamp) = $0 { stamp } else { nil } })
+  /// The values of ``watchWithWarnings()``, whose warnings go to the logger. It throws the same errors.
+  public func watch() -> StampSequence { values(of: watchWithWarnings()) }
+
+  func values(of watch: ValueWatch) -> StampSequence {
+    StampSequence(
+      watch.compactMap { [logger] event in
+        switch event {
+        case .value(let stamp): return stamp
+        case .warning(let warning): logger.warning("\(warning)")
+        case .recovered: logger.notice("\(ValueWatch.recovery)")
+        }
+        return nil
+      })
   }
 
   /// The present value, each newer one, and warnings while the value may be stale. A slow reader skips to the newest.
@@ -21,27 +33,23 @@ extension ClusterClient {
   /// Each loop over the watch opens one connection to each address, or two for a name with several nodes, and
   /// reconnects until the loop ends. The watch uses a cut-off node only while no connected node answers.
   ///
-  /// The watch throws `unavailable` or `refused` if no node accepts it at the start. It also throws `refused` if all
-  /// nodes require a token and the client has none, or if they refuse the client's token for three minutes; see
-  /// ``replaceToken(with:)``.
-  /// - Parameter followsReset: whether to go back to an older stamp when all ready nodes have been behind for five
-  ///   seconds. That happens when the cluster has lost its value and started over, but also when the client reaches
-  ///   only a restarted node in a partition.
-  public func watchWithWarnings(followsReset: Bool = false) -> ValueWatch {
-    ValueWatch(client: self, followsReset: followsReset)
-  }
+  /// It goes back to an older stamp once all connected nodes have been behind for five seconds, and no node that
+  /// answers holds the last one. That happens when a write is lost, or the cluster has started over.
+  ///
+  /// The watch throws `unavailable` or `refused` if no node accepts it at the start. After that it never gives up.
+  public func watchWithWarnings() -> ValueWatch { ValueWatch(client: self) }
 }
 
-/// The sequence of ``ClusterClient/watchWithWarnings(followsReset:)``. It ends at a graceful shutdown or cancellation.
+/// The sequence of ``ClusterClient/watchWithWarnings()``. It ends at a graceful shutdown or cancellation.
 public struct ValueWatch: AsyncSequence, Sendable {
   /// What a watch reports.
   @nonexhaustive public enum Event: Equatable, Sendable {
-    /// The first stamp, or a greater one than the last.
+    /// The first stamp, or a new one. It is older than the last only if the cluster has lost that.
     case value(Stamp)
-    /// An older stamp, which replaces the last one and the client's session. It occurs only with `followsReset`.
-    case reset(Stamp)
     /// A problem that has lasted two seconds. The watch reports it again only if it ends and then recurs.
     case warning(Warning)
+    /// The problems of all earlier warnings have ended.
+    case recovered
   }
 
   /// Why the last value may be stale, or an address is ignored.
@@ -50,7 +58,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
     case noAnswer([NodeError])
     /// No node serves the watch, and some refuse it, perhaps for its token. The array has an error for each address.
     case refused([NodeError])
-    /// All ready nodes are behind the stamp that the watch last reported. This is the greatest stamp that they hold.
+    /// All connected nodes are behind the stamp that the watch last reported. This is the greatest stamp that they hold.
     case behind(Stamp)
     /// Each node that answers is cut off from the majority, or is not ready.
     case cutOff
@@ -63,7 +71,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
       case .noAnswer(let failures): "no node answers (\(failures.inWords)); still trying"
       case .refused(let failures): "the nodes refuse this watch (\(failures.inWords)); still trying"
       case .behind(let stamp):
-        "every node that answers is behind, with \(stamp.inWords) at most; the cluster may have started over"
+        "every connected node is behind, with \(stamp.inWords) at most; the cluster may have started over"
       case .cutOff:
         "every node that answers is cut off from the majority or not ready, so the value may be stale or unknown"
       case .otherCluster(let address): "\(address) belongs to another cluster, and is ignored"
@@ -71,8 +79,12 @@ public struct ValueWatch: AsyncSequence, Sendable {
     }
   }
 
+  /// ``Event/recovered`` in words.
+  package static let recovery = "the watch follows the cluster again"
+
   let client: ClusterClient
-  let followsReset: Bool
+  /// Whether to warn and try again if no node accepts the watch at its start, and not to throw.
+  package var retriesAtStart = false
   /// Returns the reader's name while it cannot apply the value, and the nodes then raise an alarm. The name is a
   /// parameter of each stream, so the report ends with the stream, and reaches a node again after its restart.
   package var failureReport: @Sendable () -> String? = { nil }
@@ -129,8 +141,8 @@ private final class WatchConnections: Sendable {
     failureReport = watch.failureReport
     (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     let view = WatchStateMachine(
-      cluster: client.cluster, floor: client.session?.stamp, hasToken: client.hasToken,
-      followsReset: watch.followsReset, at: .now)
+      cluster: client.cluster, last: client.seen.withLockedValue { $0.condition }, retriesAtStart: watch.retriesAtStart,
+      at: .now)
     state = NIOLockedValueBox(State(view: view))
   }
 
@@ -163,11 +175,11 @@ private final class WatchConnections: Sendable {
   }
 
   func nextEvent() throws(StoreError) -> ValueWatch.Event? {
-    let (result, session) = state.withLockedValue { state in
-      (Result { () throws(StoreError) in try state.view.nextEvent(at: .now) }, state.view.session)
+    let (last, result, cluster) = state.withLockedValue { state in
+      (state.view.last, Result { () throws(StoreError) in try state.view.nextEvent(at: .now) }, state.view.cluster)
     }
     guard let event = try result.get() else { return nil }
-    client.keep(session, isReset: session.map { event == .reset($0.stamp) } ?? false)
+    if case .value(let stamp) = event { client.keep(stamp, of: cluster, after: last) }
     // Another event may be due already.
     wake.yield()
     return event

@@ -18,37 +18,30 @@ struct WatchStateMachine {
 
   /// How long a problem must last before a warning. Shorter ones are a restart, or a write that is still on its way.
   static let warningDelay: Duration = .seconds(2)
-  /// How long all nodes must be behind before a reset: enough for a restarted node to hear the value from any member.
-  static let resetDelay: Duration = .seconds(5)
-  /// How long all nodes may refuse the token. They may get a new one first; Kubernetes takes up to 2 min for a secret.
-  static let tokenGracePeriod: Duration = .seconds(180)
   /// How many nodes of one name to follow. With two, a hung node costs no time; more would only add load.
   private static let streamsPerName = 2
 
   private var sources: [Source] = []
-  private var cluster: String?
-  /// The last stamp that was reported, or else the session's.
-  private var last: Stamp?
+  private(set) var cluster: String?
+  /// The last stamp that was reported, or else the one that the client has seen.
+  private(set) var last: Stamp?
   private var hasReported = false
   private var wasAnswered = false
   /// The present kind of problem, and those of its causes that have been reported.
   private var problem: (warning: ValueWatch.Warning, since: ContinuousClock.Instant, said: Set<String>)?
-  private let followsReset: Bool
-  /// Whether the client has a token. Without one, it is no use to wait for a new one.
-  private let hasToken: Bool
-  private var refusedSince: ContinuousClock.Instant?
+  private var hasWarned = false
+  /// Since when connected nodes answer, and no node holds `last`.
+  private var lostSince: ContinuousClock.Instant?
+  private let retriesAtStart: Bool
   private var began: ContinuousClock.Instant
 
   /// Makes a machine that has no nodes until `update` names them.
-  init(cluster: String?, floor: Stamp?, hasToken: Bool = true, followsReset: Bool, at now: ContinuousClock.Instant) {
-    self.hasToken = hasToken
+  init(cluster: String?, last: Stamp?, retriesAtStart: Bool, at now: ContinuousClock.Instant) {
     self.cluster = cluster
-    self.followsReset = followsReset
-    last = floor
+    self.last = last
+    self.retriesAtStart = retriesAtStart
     began = now
   }
-
-  var session: ClusterSession? { cluster.flatMap { name in last.map { ClusterSession(stamp: $0, cluster: name) } } }
 
   /// Sets the current nodes, and returns the new ones. A node that is gone stays for as long as its stream is open.
   mutating func update(_ nodes: [Endpoint], at now: ContinuousClock.Instant) -> [Endpoint] {
@@ -140,28 +133,39 @@ struct WatchStateMachine {
   }
 
   mutating func nextEvent(at now: ContinuousClock.Instant) throws(StoreError) -> ValueWatch.Event? {
-    try throwIfUnrecoverable(at: now)
+    if hasFailedAtStart, !retriesAtStart {
+      let failures = sources.compactMap(\.failure)
+      throw failures.first { $0.refusal?.status ?? 500 < 500 }.map { .refused($0) } ?? .unavailable(failures)
+    }
     if cluster == nil {
       let first = sources.first { $0.head != nil || ($0.failure == nil && now - began < EndpointResolver.precedence) }
       cluster = first?.head?.cluster
     }
     let ours = sources.filter { $0.head != nil && $0.head?.cluster == cluster }
-    let stamps = stamps(of: ours, at: now)
-    let best = stamps.max()
-    if best?.generation == 0, last?.generation ?? 0 == 0 {
-      if let first = initialStamp(among: stamps, at: now) {
-        last = first
-        hasReported = true
-        return .value(first)
-      }
-      return report(warning(ours: ours, best: nil), at: now)
+    let isLost = areBehind(ours) && ours.contains { isGood($0) && $0.stamp != nil }
+    lostSince = isLost ? lostSince ?? now : nil
+    guard let stamp = newStamp(among: stamps(of: ours, at: now), at: now) else {
+      return report(warning(ours: ours), at: now)
     }
-    if let best, last.map({ hasReported ? best > $0 : best >= $0 }) ?? true {
-      last = best
-      hasReported = true
-      return .value(best)
+    last = stamp
+    hasReported = true
+    lostSince = nil
+    return .value(stamp)
+  }
+
+  /// Whether all of these nodes hold less than the last stamp, which is more than an initial value.
+  private func areBehind(_ sources: [Source]) -> Bool {
+    guard let last, last.generation > 0 else { return false }
+    return sources.compactMap(\.stamp).allSatisfy { $0 < last }
+  }
+
+  /// The stamp to report; nil if there is no news.
+  private func newStamp(among stamps: [Stamp], at now: ContinuousClock.Instant) -> Stamp? {
+    guard let best = stamps.max() else { return nil }
+    if let last, last.generation > 0, now - (lostSince ?? now) < SeenStamp.resetDelay {
+      return best > last || best == last && !hasReported ? best : nil
     }
-    return report(warning(ours: ours, best: best), at: now)
+    return best.generation > 0 ? best : initialStamp(among: stamps, at: now)
   }
 
   /// The stamp to report while nobody has written; nil if it is not new. Each node has its own initial value, and the
@@ -179,48 +183,39 @@ struct WatchStateMachine {
     return ours.filter { $0.head?.state == wanted }.compactMap(\.stamp)
   }
 
-  /// Throws if all nodes fail at the start, as with a mistyped address, or if they keep refusing the token later.
-  private mutating func throwIfUnrecoverable(at now: ContinuousClock.Instant) throws(StoreError) {
-    let failures = sources.compactMap(\.failure)
-    let haveAllFailed = !sources.isEmpty && failures.count == sources.count
-    let isRefused = haveAllFailed && failures.allSatisfy { [401, 403].contains($0.refusal?.status) }
-    refusedSince = isRefused ? refusedSince ?? now : nil
-    let isHopeless = refusedSince.map { !hasToken || now - $0 >= Self.tokenGracePeriod } ?? false
-    guard wasAnswered ? isHopeless : haveAllFailed else { return }
-    throw failures.first { $0.refusal?.status ?? 500 < 500 }.map { .refused($0) } ?? .unavailable(failures)
-  }
+  /// Whether all addresses have failed before any has answered, as with a mistyped one.
+  private var hasFailedAtStart: Bool { !wasAnswered && !sources.isEmpty && sources.allSatisfy { $0.failure != nil } }
 
   /// The most serious current problem.
-  private func warning(ours: [Source], best: Stamp?) -> ValueWatch.Warning? {
+  private func warning(ours: [Source]) -> ValueWatch.Warning? {
     let foreign = sources.first { source in
       source.head.map { $0.cluster != cluster } ?? (source.failure?.isInOtherCluster == true)
     }
     if ours.isEmpty {
-      guard wasAnswered else { return nil }
+      guard wasAnswered || hasFailedAtStart else { return nil }
       let failures = sources.compactMap {
         $0.head == nil ? $0.failure : NodeError($0.node, .broken("it is in another cluster"))
       }
       return failures.contains { $0.state != nil } ? .refused(failures) : .noAnswer(failures)
     }
-    if let best, let last, best < last { return .behind(best) }
-    if !ours.contains(where: { $0.head?.state == .ready }) { return .cutOff }
+    let connected = ours.filter(isGood)
+    if connected.isEmpty { return .cutOff }
+    if let best = connected.compactMap(\.stamp).max(), areBehind(connected) { return .behind(best) }
     return foreign.map { .otherCluster(address: $0.node.name) }
   }
 
   private mutating func report(_ warning: ValueWatch.Warning?, at now: ContinuousClock.Instant) -> ValueWatch.Event? {
-    guard let warning, let (earlier, since, said) = problem, warning.isSameKind(with: earlier) else {
-      problem = warning.map { ($0, now, []) }
-      return nil
+    guard let warning else {
+      problem = nil
+      return sources.contains { $0.stamp != nil } && exchange(&hasWarned, with: false) ? .recovered : nil
     }
-    if !said.isSuperset(of: warning.causes), now - since >= Self.warningDelay {
-      problem?.said.formUnion(warning.causes)
-      return .warning(warning)
-    }
-    guard followsReset, case .behind(let stamp) = warning, now - since >= Self.resetDelay else { return nil }
-    last = stamp
-    hasReported = true
-    problem = nil
-    return .reset(stamp)
+    if problem?.warning.isSameKind(with: warning) != true { problem = (warning, now, []) }
+    guard let (_, since, said) = problem, !said.isSuperset(of: warning.causes),
+      hasFailedAtStart || now - since >= Self.warningDelay
+    else { return nil }
+    problem?.said.formUnion(warning.causes)
+    hasWarned = true
+    return .warning(warning)
   }
 }
 

@@ -41,9 +41,8 @@ struct ClientRequest: Sendable {
 struct NodeHeaders: Equatable, Sendable {
   var state: Readiness
   var cluster: String?
+  /// The stamp in the ETag. In an error it is that of a write that the node took all the same, or the error's cause.
   var tag: Stamp?
-
-  func session(at stamp: Stamp) -> ClusterSession? { cluster.map { ClusterSession(stamp: stamp, cluster: $0) } }
 }
 
 extension NodeHeaders {

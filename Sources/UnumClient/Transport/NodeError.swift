@@ -24,7 +24,7 @@ extension StoreError {
     guard let refusal = failure.refusal else { return .unavailable([failure]) }
     let code = refusal.code
     let receipt = Receipt(json: refusal.body)
-    let current = code.wasWritten == false ? refusal.tagged?.stamp ?? Stamp(json: refusal.body) : nil
+    let current = code.wasWritten == false ? refusal.head.tag ?? Stamp(json: refusal.body) : nil
     return StoreError(code, refusal.detail, current: current, receipt: receipt, causes: [failure])
   }
 
@@ -74,8 +74,6 @@ public struct NodeRefusal: Equatable, Sendable {
   public let detail: String
   /// The answer as the node sent it.
   package let body: String
-  /// The stamp in the ETag: that of a write that the node took despite the error, or the one that caused the error.
-  var tagged: ClusterSession? { head.tag.flatMap(head.session) }
   let head: NodeHeaders
 
   var code: StoreError.Code { reason.flatMap(StoreError.Code.init(rawValue:)) ?? .refused }
@@ -172,6 +170,7 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   public var refusal: NodeRefusal? { if case .refused(let refusal) = cause { refusal } else { nil } }
   /// The state that a node of our cluster reported with its refusal.
   var state: Readiness? { isInOtherCluster ? nil : refusal?.head.state }
+  var isBehind: Bool { refusal?.reason == "behind" }
   var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
   /// Whether a node answered at this address, with an error or as not ready.
   package var isFromNode: Bool { refusal != nil || cause == .unready }

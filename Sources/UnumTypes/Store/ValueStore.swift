@@ -4,7 +4,9 @@
 ///
 /// Every store keeps this contract:
 ///
-/// - A read returns the stamp of each write that the same store has confirmed, or a greater one.
+/// - A read returns the stamp of each write that the same store has confirmed, or a greater one. If the cluster loses
+///   that write, as when it starts over without disks, reads and watches go back to its value within seconds.
+/// - A read or a watch never changes the value.
 /// - The code of a write's error says whether the value was written; see ``StoreError/Code/wasWritten``.
 /// - A read or a write in a task that is already cancelled does nothing, and throws `cancelled`.
 /// - A read that is waiting when its task is cancelled ends promptly, and throws `cancelled`.

@@ -77,7 +77,7 @@ def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, s
         cut_off(network, alone, others)
         until(lambda: "cut off" in watched())
         target[0] = ADDRESSES[1]
-        until(lambda: watched().endswith("\n6\n"))
+        until(lambda: watched().endswith("\n6\nunum: the watch follows the cluster again\n"))
         listener.shutdown(socket.SHUT_RDWR)
 
 

@@ -141,16 +141,16 @@ def test_on_a_nodes_machine_every_command_works_with_its_secrets_and_no_address(
     assert done.returncode == 1 and "lacks what h2 knows" in done.stderr
 
 
-def test_a_watch_says_that_it_is_refused_and_without_a_token_it_exits(start, spawn, tmp_path):
+def test_a_watch_says_that_it_is_refused_and_goes_on(start, spawn, tmp_path):
     node = start(tokens=f"write {'w' * 24}", wrapper=["setsid"])
     without = spawn(f"watch {node.url}")
     stale = spawn(f"watch {node.url} --token-file {write_secret(tmp_path / 'old', 'write ' + 'w' * 24)}")
     node.await_watchers(2)
     node.reload("tokens", f"read {'r' * 24}")
-    assert without.wait(PATIENCE) == 1 and "wants a token" in without.output()
+    until(lambda: "wants a token" in without.output())
     until(lambda: "the nodes refuse this watch" in stale.output())
     node.kill()
-    until(lambda: "no node answers" in stale.output())
+    until(lambda: all("no node answers" in watch.output() for watch in (stale, without)))
 
 
 def test_short_forms_of_addresses_and_times(node):

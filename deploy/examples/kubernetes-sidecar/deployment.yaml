@@ -24,7 +24,7 @@ spec:
         - name: unum
           image: unum:0.1.0
           restartPolicy: Always
-          args: [watch, "unum:80", --follow-reset, --file, /run/unum/value]
+          args: [watch, "unum:80", --file, /run/unum/value]
           volumeMounts:
             - {name: unum, mountPath: /run/unum}
           resources:

@@ -1,7 +1,7 @@
 // Waits until the lock is free, and takes it.
 //
-// A watch reports a release within milliseconds, but is only a hint: the nodes that it follows may be cut off, and it
-// ignores a cluster that has started over. So the waiter also polls the voters, whose answer is authoritative.
+// A watch reports a release within milliseconds, but is only a hint: the nodes that it follows may be cut off.
+// So the waiter also polls the voters, whose answer is authoritative.
 
 import NIOConcurrencyHelpers
 import UnumClient
@@ -117,17 +117,12 @@ final class LockWaiter: Sendable {
 
   /// Passes on the stamps that the nodes announce. Errors are ignored, because the polls report them.
   private func watch(_ take: (Stamp) -> Void) async throws {
-    while true {
-      let events = client.watchWithWarnings(followsReset: true).makeAsyncIterator()
-      while let event = try? await events.next() {
-        switch event {
-        case .value(let stamp), .reset(let stamp):
-          latestHint.withLockedValue { $0 = stamp }
-          take(stamp)
-        case .warning: break
-        }
-      }
-      try await Task.sleep(for: Self.pollInterval)
+    var watch = client.watchWithWarnings()
+    watch.retriesAtStart = true
+    for try await event in watch {
+      guard case .value(let stamp) = event else { continue }
+      latestHint.withLockedValue { $0 = stamp }
+      take(stamp)
     }
   }
 

@@ -9,7 +9,8 @@ struct WatchCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "watch", abstract: "Print the value and each new one, or act on them.",
     discussion: """
-      It follows all addresses at once, and warns on standard error while the value may be stale.
+      It follows all addresses at once, and warns on standard error while the value may be stale. If the cluster has \
+      lost a write, or has started over, the watch goes back to its value after five seconds.
 
       The command of --exec gets UNUM_VALUE, UNUM_GENERATION, and in UNUM_PREVIOUS the value of its last run that \
       succeeded. One runs at a time, always with the newest value, and a run that fails is tried again. With --exec or \
@@ -20,8 +21,6 @@ struct WatchCommand: AsyncParsableCommand {
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
-  @Flag(help: "Go back to an older value if all nodes stay behind, as when the cluster has started over.")
-  var followReset = false
   @Option(help: ArgumentHelp("Follow only this bit, from 0 to 63; the value is then 0 or 1.", valueName: "number"))
   var bit: String?
   @OptionGroup var options: ClientOptions
@@ -142,17 +141,16 @@ struct WatchCommand: AsyncParsableCommand {
     _ take: (Stamp) async throws -> Bool
   ) async throws {
     var previous: Int64?
-    var watch = client.watchWithWarnings(followsReset: followReset)
+    var watch = client.watchWithWarnings()
     watch.failureReport = { health?.failureReport }
     for try await event in watch {
       switch event {
-      case .value(let stamp), .reset(let stamp):
+      case .value(let stamp):
         let shown = bit.map { Stamp(generation: stamp.generation, value: (stamp.value >> $0) & 1) } ?? stamp
         guard bit == nil || shown.value != previous else { continue }
         previous = shown.value
         guard try await take(shown) else { return }
-      case .warning(.behind(let stamp)) where !followReset:
-        Terminal.printError("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
+      case .recovered: Terminal.printError(ValueWatch.recovery, level: .notice)
       case .warning(let warning): Terminal.printError(warning.description)
       }
     }

@@ -1,0 +1,66 @@
+// What a client does when nodes are behind the stamp that it has seen.
+
+import TestHelpers
+import Testing
+
+@testable import UnumClient
+
+@Suite(.timeLimit(.minutes(20))) struct SeenStampTests {
+  private let stamp = Stamp(generation: 7, value: 1)
+
+  /// A node that holds 1.5, and its client, which has seen more.
+  private func behind(state: String) async throws -> (FakeNode, ClusterClient) {
+    let node = try await FakeNode {
+      $0.contains("seen=") ? .node(503, #"{"detail":"","reason":"behind"}"#, state: state) : .value(5, state: state)
+    }
+    let client = try client(node.address)
+    client.keep(stamp, of: FakeNode.cluster)
+    return (node, client)
+  }
+
+  @Test func `nodes must be behind for five seconds without a break`() {
+    var seen = SeenStamp()
+    let start = ContinuousClock.now
+    let steps = [(0, true), (4, false), (5, true), (9, true), (10, true)]
+    let verdicts = steps.map { seen.record(isBehind: $1, at: start + .seconds($0)) }
+    #expect(verdicts == [false, false, false, false, true])
+    seen.record(stamp)
+    let isLost = seen.record(isBehind: true, at: start + .seconds(11))
+    #expect(!isLost)
+  }
+
+  @Test func `a lower stamp counts only once the present one is given up`() {
+    var seen = SeenStamp()
+    seen.record(stamp)
+    for (lost, expected) in [(Stamp(generation: 6, value: 1), stamp), (stamp, .initial)] {
+      _ = seen.forget(lost)
+      seen.record(.initial)
+      #expect(seen.stamp == expected)
+    }
+  }
+
+  @Test(arguments: ["alone", "unready"]) func `without a connected node a request fails`(state: String) async throws {
+    let (node, client) = try await behind(state: state)
+    await #expect(throws: StoreError.self) { try await client.read() }
+    await #expect(throws: StoreError.self) { try await client.set(5) }
+    #expect(node.requests.map { $0.contains("seen=7.1") } == [true, true])
+  }
+
+  @Test(arguments: [
+    (Write.Change.set(5), [false]), (.setTimed(5, for: .seconds(9), then: 0), [false]),
+    (.setTimed(5, for: .seconds(9), then: nil), [true, false]), (.setBit(0, to: true), [true, false]),
+  ])
+  func `a forced write gets through at once`(change: Write.Change, sendsSeen: [Bool]) async throws {
+    let (node, client) = try await behind(state: "alone")
+    _ = try await client.write(Write(change, isForced: true))
+    #expect(node.requests.map { $0.contains("seen=") } == sendsSeen)
+  }
+
+  @Test func `a lower stamp from the voters replaces the one that was seen`() async throws {
+    let node = try await FakeNode(.value(5))
+    let client = try client(node.address)
+    client.keep(stamp, of: FakeNode.cluster)
+    for _ in 1...2 { _ = try await client.read() }
+    #expect(node.requests.map { $0.contains("seen=1.5") } == [false, true])
+  }
+}
