@@ -47,6 +47,7 @@ private final class FakeVoters: ValueStore, LeaseStore {
     state.withLockedValue { $0.stamp = Stamp(generation: $0.stamp.generation + 1, value: value) }
   }
 
+  var current: Stamp? { stamp }
   func read() -> Stamp { stamp }
   func readLinearizable(timeout: Duration?) -> Stamp { stamp }
   func watch() -> StampSequence { StampSequence(AsyncStream { nil }) }

@@ -13,36 +13,6 @@ import UnumHTTP
 
 @testable import Unum
 
-/// The stand-in that `Embedding.md` shows.
-private actor StandIn: ValueStore {
-  private var stamp = Stamp.initial
-  private var watchers: [AsyncStream<Stamp>.Continuation] = []
-
-  func read() throws(StoreError) -> Stamp {
-    guard !Task.isCancelled else { throw StoreError(.cancelled, "Cancelled.") }
-    return stamp
-  }
-
-  func readLinearizable(timeout: Duration?) throws(StoreError) -> Stamp { try read() }
-
-  func write(_ write: Write) throws(StoreError) -> WriteResult {
-    guard !Task.isCancelled else { throw StoreError(.cancelled, "Cancelled.") }
-    guard case .set(let value) = write.change, !write.needsVoters else { throw StoreError(.noVoters, "No voters.") }
-    stamp = Stamp(generation: stamp.generation + 1, value: value)
-    for watcher in watchers { watcher.yield(stamp) }
-    return WriteResult(stamp: stamp)
-  }
-
-  nonisolated func watch() -> StampSequence {
-    StampSequence(AsyncStream { watcher in Task { await self.register(watcher) } })
-  }
-
-  private func register(_ watcher: AsyncStream<Stamp>.Continuation) {
-    watcher.yield(stamp)
-    watchers.append(watcher)
-  }
-}
-
 @Suite(.ownThreads, .timeLimit(.minutes(20))) final class ValueStoreTests: Sendable {
   enum Kind: CaseIterable { case node, client }
 
@@ -55,7 +25,7 @@ private actor StandIn: ValueStore {
   private func withStore(
     _ kind: Kind, name: String = "voter", hasVoters: Bool = false, joining seed: UnumNode? = nil,
     on loops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, isReady: Bool = true,
-    _ test: (any ValueStore, UnumNode) async throws -> Void
+    at address: String = "127.0.0.1:0", _ test: (any ValueStore, UnumNode) async throws -> Void
   ) async throws {
     var settings = UnumNode.Configuration(seeds: seed?.address.map { ["\($0)"] } ?? [], name: name, bind: "127.0.0.1:0")
     settings.voters = hasVoters ? ["voter"] : []
@@ -65,12 +35,15 @@ private actor StandIn: ValueStore {
     settings.size = isReady ? nil : 2
     settings.tuning.consensusTimeout = .seconds(60)
     let node = UnumNode(configuration: settings, eventLoopGroup: loops, logger: Log().logger)
-    let server = UnumServer(node: node, configuration: .init(address: "127.0.0.1:0"))
+    let server = UnumServer(node: node, configuration: .init(address: address))
     let running = Task { try await server.run() }
     defer { running.cancel() }
     if isReady { try await node.waitUntilReady() } else { try await node.waitUntilStarted() }
     if hasVoters { try await eventually("the voter answers") { (try? await node.readLinearizable()) != nil } }
-    try await test(kind == .node ? node : client("\(try #require(server.address))"), node)
+    let client = try client("\(try #require(server.address))")
+    let following = kind == .client ? Task { await client.run() } : nil
+    defer { following?.cancel() }
+    try await test(kind == .node ? node : client, node)
     running.cancel()
     try await running.value
   }
@@ -111,7 +84,9 @@ private actor StandIn: ValueStore {
   private func exercise(_ store: some ValueStore) async throws {
     #expect(try await store.read() == .initial)
     #expect(try await store.watch().first { _ in true } == .initial)
+    try await eventually("it knows the value") { store.current == .initial }
     let written = try await store.set(5)
+    #expect(store.current == written.stamp)
     #expect(written == WriteResult(stamp: Stamp(generation: 1, value: 5)))
     #expect(try await store.read() == written.stamp)
     var stamps = store.watch().makeAsyncIterator()
@@ -134,6 +109,7 @@ private actor StandIn: ValueStore {
         async let first = store.watch().first { _ in true }.map { ($0, node.current == nil) }
         // This takes seconds, so the watch has begun before the seed answers.
         await #expect(throws: StoreError.self) { try await node.read() }
+        #expect(store.current == nil)
         end.signal()
         let (stamp, wasUnknown) = try #require(try await first)
         #expect(stamp == held && !wasUnknown)
@@ -147,7 +123,49 @@ private actor StandIn: ValueStore {
     try await withStore(kind) { store, _ in try await exercise(store) }
   }
 
-  @Test func `a stand-in does the same without a network`() async throws { try await exercise(StandIn()) }
+  @Test func `a cluster of one serves the tests of an application, as the article says`() async throws {
+    let logger = Log().logger
+    let store = UnumNode(configuration: .init(size: 1, bind: "127.0.0.1:0"), logger: logger)
+    async let _ = store.run()
+    try await store.waitUntilReady()
+    try await exercise(store)
+  }
+
+  @Test func `a node does not know the value before it has read its disk`() {
+    var configuration = UnumNode.Configuration()
+    configuration.dataDirectory = directory
+    #expect(UnumNode(configuration: configuration, logger: Log().logger).current == nil)
+  }
+
+  /// What an application does first after its cluster has started over.
+  enum Use: CaseIterable { case read, write, watch, current }
+
+  @Test(arguments: Kind.allCases, Use.allCases)
+  func `a store follows a cluster that starts over, and brings no old value back`(kind: Kind, use: Use) async throws {
+    // No other test has this address, so its port stays free between the two runs.
+    let address = "127.95.\(Kind.allCases.firstIndex(of: kind)!).\(Use.allCases.firstIndex(of: use)! + 1):18095"
+    let client = try client(address)
+    try await withStore(.node, at: address) { _, node in
+      for _ in 1...5 { try await (kind == .node ? node as any ValueStore : client).set(1) }
+    }
+    await #expect(throws: StoreError.self, "no node runs") { try await client.read() }
+    try await withStore(.node, at: address) { _, node in
+      let store: any ValueStore = kind == .node ? node : client
+      var expected = try await node.set(0).stamp
+      switch use {
+      case .read: #expect(try await store.read() == expected)
+      case .write:
+        try await store.setBit(2, to: true)
+        expected = Stamp(generation: 2, value: 4)
+      case .watch: #expect(try await store.watch().first { _ in true } == expected)
+      case .current:
+        async let _ = client.run()
+        try await eventually("it has gone back") { store.current == expected }
+      }
+      #expect(try await store.read() == expected)
+      #expect(node.current == expected)
+    }
+  }
 
   @Test(arguments: Kind.allCases)
   func `an error says whether the value was written`(kind: Kind) async throws {

@@ -230,4 +230,15 @@ import Testing
     try watcher.open(1, 3)
     #expect(try watcher.events() == [.value(stamp(3)), .recovered])
   }
+
+  @Test func `a client that keeps writing is not taken for one whose write is lost`() throws {
+    var watcher = try Watcher()
+    for generation in 1...30 as ClosedRange<UInt64> {
+      try watcher.open(0, generation)
+      watcher.view.resume(from: stamp(generation + 1))
+      #expect(try !watcher.events(for: 1).contains { "\($0)".contains("behind") })
+    }
+    watcher.view.resume(from: stamp(31))
+    #expect(try watcher.events(for: 9) == [.warning(.behind(stamp(30))), .value(stamp(30)), .recovered])
+  }
 }

@@ -10,6 +10,7 @@ public import Logging
 import NIOConcurrencyHelpers
 public import NIOCore
 import NIOSSL
+public import ServiceLifecycle
 
 /// Reads, writes and watches the value of a cluster over HTTP.
 ///
@@ -19,9 +20,11 @@ import NIOSSL
 /// for try await stamp in client.watch() { print(stamp.value) }
 /// ```
 ///
-/// Each call uses a node that is connected to its cluster, and one that is cut off only if no other answers. Keep a
-/// client for as long as you need one: it holds connections open until it is released.
-public final class ClusterClient: ValueStore {
+/// Each call uses a node that is connected to its cluster, and one that is cut off only if no other answers.
+///
+/// Run the client as a service, and ``current`` has the value in memory. Single requests also work without that; the
+/// client then holds its connections open until it is released.
+public final class ClusterClient: ValueStore, Service {
   /// The settings of a client.
   public struct Configuration: Sendable {
     /// The nodes to ask: `host` (port 8080), `host:port`, `:port` (this machine), or an `http` or `https` URL with the
@@ -55,6 +58,9 @@ public final class ClusterClient: ValueStore {
   public var addresses: [String] { resolver.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
   package var cleartextAddresses: [String] { resolver.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
+  /// The cluster's value, from memory; nil until ``run()`` has begun and a node has told the value. It includes this
+  /// client's own writes, and keeps its last value through an outage.
+  public var current: Stamp? { hasRun.withLockedValue { $0 } ? seen.withLockedValue { $0.stamp } : nil }
 
   /// The name of the client's cluster: the one that it was given, or else the first that a node has reported.
   public var cluster: String? { names.withLockedValue { $0.ours } }
@@ -70,6 +76,7 @@ public final class ClusterClient: ValueStore {
   private let credentials: NIOLockedValueBox<(token: String?, authorities: [NIOSSLCertificate]?)>
   private let names: NIOLockedValueBox<(ours: String?, addressOfOther: String?)>
   let seen = NIOLockedValueBox(SeenStamp())
+  private let hasRun = NIOLockedValueBox(false)
   let logger: Logger
 
   /// The pause before nodes that were behind are asked again. They wait themselves, unless they have no room.
@@ -125,6 +132,16 @@ public final class ClusterClient: ValueStore {
       node.hostToResolve.map { node.pinned(to: ip, with: other.connections.pinning($0, to: ip)) }
     }
     self.init(of: pinned ?? node, like: other)
+  }
+
+  /// Keeps ``current`` fresh until a graceful shutdown or the task's cancellation, and then closes all connections.
+  ///
+  /// It outlasts outages and refused tokens, also at its start, and logs a warning about them. A service group stops
+  /// its services from last to first, so list the client before those that use it.
+  public func run() async {
+    hasRun.withLockedValue { $0 = true }
+    await followValue()
+    await connections.close()
   }
 
   /// A client for each node behind the addresses, to ask them one by one.

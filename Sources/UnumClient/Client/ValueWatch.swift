@@ -16,7 +16,13 @@ extension ClusterClient {
   /// The values of ``watchWithWarnings()``, whose warnings go to the logger. It throws the same errors.
   public func watch() -> StampSequence { values(of: watchWithWarnings()) }
 
-  func values(of watch: ValueWatch) -> StampSequence {
+  /// Keeps the client's stamp at the cluster's, until the service stops.
+  func followValue() async {
+    var stamps = values(of: ValueWatch(client: self, retriesAtStart: true, checksRequests: true)).makeAsyncIterator()
+    while (try? await stamps.next()) != nil {}
+  }
+
+  private func values(of watch: ValueWatch) -> StampSequence {
     StampSequence(
       watch.compactMap { [logger] event in
         switch event {
@@ -85,6 +91,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
   let client: ClusterClient
   /// Whether to warn and try again if no node accepts the watch at its start, and not to throw.
   package var retriesAtStart = false
+  /// Whether the watch also goes back from a stamp that only a request of the client has seen.
+  var checksRequests = false
   /// Returns the reader's name while it cannot apply the value, and the nodes then raise an alarm. The name is a
   /// parameter of each stream, so the report ends with the stream, and reaches a node again after its restart.
   package var failureReport: @Sendable () -> String? = { nil }
@@ -134,11 +142,13 @@ private final class WatchConnections: Sendable {
   private let wake: AsyncStream<Void>.Continuation
   private let client: ClusterClient
   private let failureReport: @Sendable () -> String?
+  private let checksRequests: Bool
   private let state: NIOLockedValueBox<State>
 
   init(of watch: ValueWatch) {
     client = watch.client
     failureReport = watch.failureReport
+    checksRequests = watch.checksRequests
     (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     let view = WatchStateMachine(
       cluster: client.cluster, last: client.seen.withLockedValue { $0.condition }, retriesAtStart: watch.retriesAtStart,
@@ -175,6 +185,9 @@ private final class WatchConnections: Sendable {
   }
 
   func nextEvent() throws(StoreError) -> ValueWatch.Event? {
+    if checksRequests, let seen = client.seen.withLockedValue({ $0.stamp }) {
+      state.withLockedValue { $0.view.resume(from: seen) }
+    }
     let (last, result, cluster) = state.withLockedValue { state in
       (state.view.last, Result { () throws(StoreError) in try state.view.nextEvent(at: .now) }, state.view.cluster)
     }

@@ -132,6 +132,17 @@ struct WatchStateMachine {
     return isDue
   }
 
+  /// Takes a stamp as the last one. While the nodes are behind, a greater one must wait its turn: a client that keeps
+  /// writing is always ahead of its streams.
+  mutating func resume(from stamp: Stamp) {
+    guard stamp != last else { return }
+    if case .behind = problem?.warning {
+      guard let last, stamp < last else { return }
+    }
+    last = stamp
+    lostSince = nil
+  }
+
   mutating func nextEvent(at now: ContinuousClock.Instant) throws(StoreError) -> ValueWatch.Event? {
     if hasFailedAtStart, !retriesAtStart {
       let failures = sources.compactMap(\.failure)

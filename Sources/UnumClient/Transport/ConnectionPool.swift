@@ -11,13 +11,25 @@ import NIOPosix
 import NIOSSL
 
 final class ConnectionPool: Sendable {
-  /// An HTTP client that closes its connections when it is released.
+  /// The HTTP clients that are not shut down yet, of a pool and of the pools that were pinned from it.
+  typealias OpenClients = NIOLockedValueBox<[ObjectIdentifier: HTTPClient]>
+
+  /// An HTTP client that closes its connections when it is released, unless the pool has closed them.
   final class Client: Sendable {
     let http: HTTPClient
+    private let open: OpenClients
 
-    init(_ http: HTTPClient) { self.http = http }
+    init(_ http: HTTPClient, among open: OpenClients) {
+      self.http = http
+      self.open = open
+      open.withLockedValue { $0[ObjectIdentifier(http)] = http }
+    }
 
-    deinit { http.shutdown(queue: .global()) { _ in } }
+    var isOpen: Bool { open.withLockedValue { $0[ObjectIdentifier(http)] != nil } }
+
+    deinit {
+      open.withLockedValue { $0.removeValue(forKey: ObjectIdentifier(http)) }?.shutdown(queue: .global()) { _ in }
+    }
   }
 
   private struct State {
@@ -28,6 +40,7 @@ final class ConnectionPool: Sendable {
 
   private let configuration: HTTPClient.Configuration
   private let group: any EventLoopGroup
+  private let open: OpenClients
   private let state = NIOLockedValueBox(State())
 
   /// All signature algorithms that a node can use. BoringSSL's default leaves out P-521 and Ed25519.
@@ -36,7 +49,7 @@ final class ConnectionPool: Sendable {
     .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
   ]
 
-  init(_ given: HTTPClient.Configuration, on group: any EventLoopGroup) {
+  init(_ given: HTTPClient.Configuration, on group: any EventLoopGroup, open: OpenClients = OpenClients([:])) {
     var configuration = given
     configuration.connectionPool.retryConnectionEstablishment = false
     // Each exchange has a deadline of its own.
@@ -46,6 +59,12 @@ final class ConnectionPool: Sendable {
     configuration.tlsConfiguration = tls
     self.configuration = configuration
     self.group = group
+    self.open = open
+  }
+
+  /// Closes all connections, which ends their requests. A later request opens new ones.
+  func close() async {
+    for http in open.withLockedValue({ exchange(&$0, with: [:]) }).values { try? await http.shutdown() }
   }
 
   /// The client for a request. Clients of other authorities close once their requests have ended.
@@ -54,13 +73,13 @@ final class ConnectionPool: Sendable {
   func client(trusting authorities: [NIOSSLCertificate]?, connectTime: Duration) -> Client {
     state.withLockedValue { state in
       if state.authorities != authorities { state = State(authorities: authorities) }
-      if let client = state.clients[connectTime] { return client }
+      if let client = state.clients[connectTime], client.isOpen { return client }
       var configuration = self.configuration
       if let authorities { configuration.tlsConfiguration?.trustRoots = .certificates(authorities) }
       // End a connection attempt with its request, or the next request would wait while the kernel repeats its SYN at
       // growing intervals. The margin lets the exchange's own deadline come first.
       configuration.timeout.connect = TimeAmount(connectTime) + .milliseconds(250)
-      let client = Client(HTTPClient(eventLoopGroup: group, configuration: configuration))
+      let client = Client(HTTPClient(eventLoopGroup: group, configuration: configuration), among: open)
       state.clients[connectTime] = client
       return client
     }
@@ -81,7 +100,7 @@ final class ConnectionPool: Sendable {
   func pinning(_ host: String, to ip: String) -> ConnectionPool {
     var configuration = configuration
     configuration.dnsOverride[host] = ip
-    return ConnectionPool(configuration, on: group)
+    return ConnectionPool(configuration, on: group, open: open)
   }
 
   /// Whether this machine's resolver decides where the host is, and not a proxy or the configuration.

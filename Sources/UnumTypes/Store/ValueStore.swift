@@ -1,4 +1,4 @@
-// What a node and a client have in common, so that an application can use either, or a fake in its tests.
+// What a node and a client have in common, so that an application can use either.
 
 /// Reads, writes and watches a cluster's value. `UnumNode` and `ClusterClient` conform.
 ///
@@ -14,6 +14,10 @@
 ///   `tooFewCopies` if the store knows that the value is written and only copies are missing.
 /// - A watch ends without an error when its task is cancelled.
 public protocol ValueStore: Sendable {
+  /// The last stamp that the store knows, from memory; nil until it knows the value. It stays fresh while the store's
+  /// service runs, and keeps its last value through an outage.
+  var current: Stamp? { get }
+
   /// Reads the copy of one node that is ready. It is eventually consistent: it may be behind a write elsewhere.
   func read() async throws(StoreError) -> Stamp
 
