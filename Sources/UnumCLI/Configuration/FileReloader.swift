@@ -50,6 +50,8 @@ struct FileReloader: Sendable {
     previous = .success(inUse)
   }
 
+  var paths: [String] { inUse.map(\.file.path) }
+
   /// Polls the files until the task is cancelled. Each element of `hangUps` triggers two quick readings.
   static func follow(_ all: [FileReloader], hangUps: AsyncStream<Void>? = nil, report: Report) async {
     guard !all.isEmpty else { return }

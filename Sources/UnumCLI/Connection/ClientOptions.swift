@@ -46,35 +46,15 @@ extension ClusterClient {
     _ given: [String], trust: TrustOptions, json: Bool = false,
     _ command: (ClusterClient) async throws -> Void
   ) async throws {
-    let listed = named(given)
-    // A node's secrets go only to that node's cluster, and never to an address that the user names.
-    let node = listed.isEmpty ? trust.localNode : nil
-    let addresses = listed.isEmpty ? [try node?.address().description ?? "127.0.0.1"] : listed
-    if listed.isEmpty, trust.cluster != nil, node == nil, let cause = LocalNode.unreadableFile {
-      Terminal.printError("warning: \(cause), so the default port is asked, without that node's token")
-    }
-    var hasToken = false
+    let setup = try ClientSetup(given, trust: trust)
+    if let warning = setup.warning { Terminal.printError(warning) }
     do {
-      let client = try ClusterClient(Configuration(addresses: addresses, cluster: trust.cluster))
-      let files = try trust.load(into: client, defaultsOf: node)
-      hasToken = client.hasToken
-      try await withThrowingTaskGroup(of: Void.self) { tasks in
-        tasks.addTask { await FileReloader.follow(files) { Terminal.printError($1) } }
-        defer { tasks.cancelAll() }
-        try await command(client)
-      }
-    } catch let error as StoreError where error.code == .invalid && error.refusal == nil {
-      throw ConfigurationError(
-        given: given.isEmpty ? "UNUM_ADDR" : "address", problem: error.description,
-        remedy: "give host, host:port or a URL")
+      try await setup.run(command)
     } catch let error as StoreError {
-      error.report(asJSON: json, trust: trust, hasToken: hasToken)
+      error.report(asJSON: json, trust: trust, hasToken: setup.client.hasToken)
       throw ExitCode(error.status)
     } catch let error as NodeError {
       Terminal.printError(error.description)
-      throw ExitCode(2)
-    } catch let error as OpenFileLimit.TooLowError {
-      Terminal.printError("no node answered (\(addresses.joined(separator: ", ")): \(error)); raise the limit")
       throw ExitCode(2)
     }
   }
@@ -119,26 +99,37 @@ extension StoreError {
   }
 
   private func advice(trust: TrustOptions, hasToken: Bool) -> String {
-    if refusal?.status == 401, !hasToken, let file = trust.localNode?.tokens, file.unlessDenied == nil {
+    if refusal?.status == 401 { return trust.adviceOnToken(hasToken: hasToken) }
+    return status == 2 ? "\(self); \(failures.remedy ?? "name others, or set UNUM_ADDR")" : description
+  }
+}
+
+extension TrustOptions {
+  /// What to say when a node wants a token, or another one.
+  func adviceOnToken(hasToken: Bool) -> String {
+    if !hasToken, let file = localNode?.tokens, file.unlessDenied == nil {
       return
         "the node wants a token, and \(file.path) is only for \(file.owners); use sudo and no address, or give --token-file"
     }
-    let names = trust.cluster == nil && !hasToken ? LocalNode.all.filter { $0.tokens != nil }.map(\.cluster) : []
-    if refusal?.status == 401, !names.isEmpty {
+    let names = cluster == nil && !hasToken ? LocalNode.all.filter { $0.tokens != nil }.map(\.cluster) : []
+    if !names.isEmpty {
       return
         "the node wants a token; give --token-file, or on its machine only --cluster \(names.joined(separator: " or "))"
     }
-    if refusal?.status == 401 {
-      return hasToken
-        ? "the node does not know this token; use one from the node's own file of tokens"
-        : "the node wants a token; name a file with one in --token-file or UNUM_TOKEN_FILE, or give --secrets-dir"
-    }
-    guard status == 2 else { return description }
+    return hasToken
+      ? "the node does not know this token; use one from the node's own file of tokens"
+      : "the node wants a token; name a file with one in --token-file or UNUM_TOKEN_FILE, or give --secrets-dir"
+  }
+}
+
+extension [NodeError] {
+  /// What to do about a name or a certificate; nil for other failures.
+  var remedy: String? {
     let remedies: KeyValuePairs = [
       "cannot look up": "check the name, and this machine's name servers",
       "not trusted": "name its authority's certificate with --ca-file",
       "for another name": "use a host from its subjectAltName, or give the node a certificate that has this one",
     ]
-    return "\(self); \(remedies.first { description.contains($0.key) }?.value ?? "name others, or set UNUM_ADDR")"
+    return remedies.first { cause, _ in contains { $0.description.contains(cause) } }?.value
   }
 }

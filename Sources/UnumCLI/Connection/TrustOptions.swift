@@ -55,9 +55,8 @@ struct TrustOptions: ParsableArguments {
   {
     let directory = try givenDirectory.map(SecretsDirectory.init)
     let trusted = directory?.trustedFile()
-    let tokens = try single(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens)
-    let authorities = try single(caFile, "--ca-file", or: "UNUM_CA_FILE")?.file(of: .certificates)
-    if let file = authorities ?? trusted { try Self.requireTLS(of: client, given: file.given) }
+    let (tokens, authorities) = try namedFiles(for: client)
+    if let trusted { try Self.requireTLS(of: client, given: trusted.given) }
     var followed: [FileReloader] = []
     if let file = tokens ?? directory?.file(.tokens) ?? node?.tokens?.unlessDenied {
       followed.append(try Self.load(file, with: client.useToken))
@@ -71,6 +70,17 @@ struct TrustOptions: ParsableArguments {
       try? client.useAuthorities(in: content)
     }
     return followed
+  }
+
+  /// The single files that options or variables name. It reads none, so an error is one of the options.
+  @discardableResult
+  func namedFiles(for client: ClusterClient) throws(ConfigurationError) -> (
+    tokens: SecretFile?, authorities: SecretFile?
+  ) {
+    let tokens = try single(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens)
+    let authorities = try single(caFile, "--ca-file", or: "UNUM_CA_FILE")?.file(of: .certificates)
+    if let authorities { try Self.requireTLS(of: client, given: authorities.given) }
+    return (tokens, authorities)
   }
 
   /// The flag or variable for one file. A typed `--secrets-dir` overrides the variable, which may be a leftover.

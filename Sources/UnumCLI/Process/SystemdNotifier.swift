@@ -76,7 +76,7 @@ extension SystemdNotifier {
   }
 
   /// The most bytes of a status. Systemd drops a message of more than 4,096, and with it a `READY=1`.
-  private static let statusLimit = 4000
+  static let statusLimit = 4000
 
   /// Sends the status whenever it has changed. Polls twice a second, so a flood of writes costs systemd nothing.
   private func reportStatus(of server: UnumServer, _ logger: Logger) async {

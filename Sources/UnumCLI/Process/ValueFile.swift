@@ -44,12 +44,9 @@ final class ValueFile: Sendable {
   let path: FilePath
   /// The temporary file. It is in the same directory, because a rename cannot cross file systems.
   private let temporary: FilePath
-  /// Whether this file is the watch's only output.
-  private let isOnlyOutput: Bool
   private let state = NIOLockedValueBox(State())
 
-  init(_ text: String, isOnlyOutput: Bool) throws(ConfigurationError) {
-    self.isOnlyOutput = isOnlyOutput
+  init(_ text: String) throws(ConfigurationError) {
     path = FilePath(text)
     // A rename would replace a link or a device, such as /dev/stdout, and not write to it.
     let type = (try? path.stat(followTargetSymlink: false))?.type ?? .regular
@@ -64,29 +61,27 @@ final class ValueFile: Sendable {
   var problem: String? { state.withLockedValue { $0.hasFailed ? $0.complaint : nil } }
 
   /// Writes the value, unless it is the one that was given last. Returns whether the file has it.
-  /// - Throws: only at the first call, if the file is the only output, and its path or its permissions are wrong.
-  func write(_ value: Int64) throws -> Bool {
-    try state.withLockedValue { state in
+  func write(_ value: Int64) -> Bool {
+    state.withLockedValue { state in
       guard value != state.value else { return !state.hasFailed }
       if !isWrong(for: state.value) { state.original = regularFile ?? state.original }
-      let isFirst = state.value == nil
       state.value = value
-      try put(value, &state, mayGiveUp: isFirst && isOnlyOutput)
+      put(value, &state)
       return !state.hasFailed
     }
   }
 
   /// Writes the last value again if that has failed, or if somebody has removed or changed the file.
   /// - Returns: whether this has ended a failure.
-  func repair() throws -> Bool {
-    try state.withLockedValue { state in
+  func repair() -> Bool {
+    state.withLockedValue { state in
       guard let value = state.value else { return false }
       let hadFailed = state.hasFailed
       if !hadFailed, let found = regularFile, !isWrong(for: value) {
         state.original = found
         return false
       }
-      try put(value, &state)
+      put(value, &state)
       guard !hadFailed, !state.hasFailed else { return !state.hasFailed }
       Terminal.printError("--file \(path): somebody removed or changed it; it holds \(value) again")
       return false
@@ -103,7 +98,7 @@ final class ValueFile: Sendable {
     return (try? file.closeAfter { try file.content(limit: Self.longest) }) != Array("\(value)\n".utf8)
   }
 
-  private func put(_ value: Int64, _ state: inout State, mayGiveUp: Bool = false) throws(OutputError) {
+  private func put(_ value: Int64, _ state: inout State) {
     // A file that we have made ourselves is the original from now on.
     defer { state.original = state.original ?? regularFile }
     let complaint: String?
@@ -118,8 +113,6 @@ final class ValueFile: Sendable {
       let mount = "it is a mount that this user may not write to; allow that, or mount its directory instead"
       let failure = OutputError(
         output: "--file \(path)", reason: error == .resourceBusy ? mount : path.explanation(of: error).description)
-      let isMistake = Self.obstacles[error] != nil || error == .notDirectory || error == .noSuchFileOrDirectory
-      if mayGiveUp, isMistake { throw failure }
       complaint = "\(failure); trying again"
       state.hasFailed = true
     }

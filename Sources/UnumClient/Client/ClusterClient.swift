@@ -306,6 +306,11 @@ public final class ClusterClient: ValueStore, Service {
     seen.withLockedValue { $0.record(stamp) }
   }
 
+  /// Continues from the cluster and the stamp of a client that this one replaces.
+  package func takeOver(from other: ClusterClient) {
+    if let stamp = other.seen.withLockedValue({ $0.stamp }) { keep(stamp, of: other.cluster) }
+  }
+
   private func forget(_ stamp: Stamp) {
     guard seen.withLockedValue({ $0.forget(stamp) }) else { return }
     logger.warning("the cluster has lost \(stamp.inWords), or has started over; going back to the value that it holds")

@@ -462,8 +462,9 @@ def test_a_waiter_names_each_new_obstacle(start, spawn, tmp_path):
 
 
 @pytest.mark.parametrize("command, separator", [("lock", "--"), ("watch", "--exec")])
-def test_a_missing_command_is_named_although_it_looks_like_a_token(voter, command, separator):
-    assert "RotateAllTLSCertificates" in unum([command, voter.url, separator, "RotateAllTLSCertificates"]).stderr
+def test_a_missing_command_is_named_although_it_looks_like_a_token(voter, spawn, command, separator):
+    output = spawn([command, voter.url, separator, "RotateAllTLSCertificates"]).output
+    until(lambda: "RotateAllTLSCertificates" in output())
 
 
 def test_addresses_in_two_clusters_need_the_name_of_one(voter, start):

@@ -447,14 +447,16 @@ def test_a_file_that_cannot_be_written_in_place_either_changes_its_owner_or_is_e
     (file := tmp_path / "value").touch(0o644)
     os.chown(file, 33, 33)
     mounted = watch("--file", "value", before=["unshare", "--mount", "sh", "-c", 'mount -o bind,ro value value && exec "$@"', "sh"])
-    assert "it is a mount that this user may not write to" in mounted.line() and mounted.wait(PATIENCE) == 1
+    assert "it is a mount that this user may not write to" in mounted.line()
+    mounted.terminate()
+    assert mounted.wait(PATIENCE) == 0
     assert "it now belongs to this user" in watch("--file", "value", before=ORDINARY).line()
     assert (file.read_text(), access(file)) == ("1\n", (0, 0, 0o644))
 
 
 @pytest.mark.parametrize("options, complaint", [
     (["--exec"], "--exec"), (["--exec", ""], "--exec: names no command"),
-    (["--exec", "echo hello"], "--exec echo hello: cannot be started"), (["--exec", "./gate"], "--exec ./gate: cannot be started"),
+    (["a b", "--file", "value"], "is not the address of a node"), (["--token-file", "", "--file", "value"], "names no file"),
     (["--timeout", "5s"], "--timeout 5s: there is no command"), (["--timeout", "0", "--exec", "true"], "--timeout 0: "),
     (["--json", "--file", "value"], "--json: "), (["--file", "gate"], "--file gate: is not a regular file"),
     (["--file", "."], "--file .: is not a regular file"), (["--file", "a", "--file", "b"], "--file: given more than once")])
@@ -464,10 +466,12 @@ def test_a_mistake_is_one_line(watch, options, complaint):
 
 
 @pytest.mark.parametrize("name, text, mode, complaint", [
-    ("./job", "#!/bin/sh", 0o644, "(it is not executable); allow that with chmod +x ./job"),
-    ("./job", "#!/bin/sh\r\n", 0o755, "(the interpreter that it names is missing)"),
-    ("job", "#!/bin/sh", 0o755, "(it is not in PATH); write ./job"), ("./other", "", 0o755, "(there is no such program)")])
-def test_a_script_that_cannot_start_is_told_why(watch, tmp_path, name, text, mode, complaint):
+    ("./job", "#!/bin/sh", 0o644, "(it is not executable; allow that with chmod +x ./job"),
+    ("./job", "#!/bin/sh\r\n", 0o755, "(the interpreter that it names is missing;"),
+    ("job", "#!/bin/sh", 0o755, "(it is not in PATH; write ./job"), ("./other", "", 0o755, "(there is no such program;")])
+def test_a_script_that_cannot_start_is_told_why_and_raises_the_alarm(node, watch, tmp_path, name, text, mode, complaint):
     (tmp_path / "job").touch(mode)
     (tmp_path / "job").write_text(text)
-    assert complaint in watch("--exec", name).line()
+    one = watch("--exec", name)
+    assert complaint in one.line()
+    until(lambda: f'process {one.pid}" at 127.0.0.1 cannot' in node.ask("GET /status").text)

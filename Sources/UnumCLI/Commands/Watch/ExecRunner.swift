@@ -52,9 +52,8 @@ final class ExecRunner: Sendable {
   }
 
   /// Runs the command as often as needed, until the task is cancelled.
-  /// - Throws: a `ConfigurationError` if the first run cannot even start, which is usually a typing error.
-  func run(afterSuccess: () async -> Void) async throws {
-    try await withThrowingDiscardingTaskGroup { timers in
+  func run(afterSuccess: () async -> Void) async {
+    await withDiscardingTaskGroup { timers in
       var previous: Int64?
       var failure: Failure?
       for await _ in wakeups.stream where !Task.isCancelled {
@@ -62,7 +61,7 @@ final class ExecRunner: Sendable {
         // A failed run may have done half of its work, so after it even the previous value needs a run.
         let isDue = failure.map { stamp.value != $0.value || .now >= $0.retry } ?? (stamp.value != previous)
         guard isRepeatDue.exchange(false) || isDue else { continue }
-        guard let problem = try await attempt(stamp, after: previous, isFirst: previous == nil && failure == nil) else {
+        guard let problem = await attempt(stamp, after: previous) else {
           Terminal.printError("\(command.name) succeeded, for the value \(stamp.value)", level: .info)
           lastProblem.withLockedValue { $0 = nil }
           await afterSuccess()
@@ -83,7 +82,7 @@ final class ExecRunner: Sendable {
   }
 
   /// Runs the command once, and returns what went wrong, if anything.
-  private func attempt(_ stamp: Stamp, after previous: Int64?, isFirst: Bool) async throws -> String? {
+  private func attempt(_ stamp: Stamp, after previous: Int64?) async -> String? {
     let variables = [
       "UNUM_VALUE": "\(stamp.value)", "UNUM_GENERATION": "\(stamp.generation)",
       "UNUM_PREVIOUS": previous.map { "\($0)" } ?? "",
@@ -97,8 +96,7 @@ final class ExecRunner: Sendable {
       }
     } catch {
       let (cause, remedy) = command.explanation(of: error)
-      guard isFirst else { return "cannot be started (\(cause))" }
-      throw ConfigurationError(given: "--exec \(command.name)", problem: "cannot be started (\(cause))", remedy: remedy)
+      return "cannot be started (\(cause); \(remedy))"
     }
   }
 }

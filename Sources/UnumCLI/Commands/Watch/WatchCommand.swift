@@ -1,7 +1,6 @@
 // `unum watch`: prints each new value, keeps it in a file, or passes it to a command, as soon as any node has it.
 
 import ArgumentParser
-import NIOConcurrencyHelpers
 import UnixSignals
 import UnumClient
 
@@ -14,7 +13,8 @@ struct WatchCommand: AsyncParsableCommand {
 
       The command of --exec gets UNUM_VALUE, UNUM_GENERATION, and in UNUM_PREVIOUS the value of its last run that \
       succeeded. One runs at a time, always with the newest value, and a run that fails is tried again. With --exec or \
-      --file, the value is not printed.
+      --file, the value is not printed, and only a wrong option or a signal ends the watch: without a node, a valid \
+      token, its program or its file, it says so, keeps the last value and tries again.
 
       \(ClientOptions.statuses)
       """)
@@ -44,17 +44,20 @@ struct WatchCommand: AsyncParsableCommand {
 
   func run() async throws {
     let bit = try bit.map(BitNotation.number)
-    try await options.withClient(addresses) { client in
-      let supervisor = Supervisor(on: client.loop)
-      let command = try command(under: supervisor)
-      let file = try file.map { try ValueFile($0, isOnlyOutput: command == nil) }
-      guard command != nil || file != nil else { return try await printValues(of: client, bit: bit) }
-      guard !options.json else {
-        throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
-      }
-      try await withTaskExecutorPreference(EventLoopExecutor(client.loop)) {
-        try await act(on: client, bit: bit, keeping: file, running: command, under: supervisor)
-      }
+    // This client only checks the options. What depends on files or nodes may be right a moment later.
+    let client = try ClientSetup.client(of: addresses, cluster: nil)
+    try options.trust.namedFiles(for: client)
+    let supervisor = Supervisor(on: client.loop)
+    let command = try command(under: supervisor)
+    let file = try file.map(ValueFile.init)
+    guard command != nil || file != nil else {
+      return try await options.withClient(addresses) { try await printValues(of: $0, bit: bit) }
+    }
+    guard !options.json else {
+      throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
+    }
+    try await withTaskExecutorPreference(EventLoopExecutor(client.loop)) {
+      try await act(bit: bit, keeping: file, running: command, under: supervisor)
     }
   }
 
@@ -78,12 +81,16 @@ struct WatchCommand: AsyncParsableCommand {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         tasks.addTask { for await _ in signals { return } }
       }
-      // Stop when the reader closes the pipe, as `head` does.
       tasks.addTask {
-        try await follow(client, bit: bit) { stamp in
-          let goesOn = try Terminal.answer(options.line(stamp, stamp))
-          await Self.reportReady()
-          return goesOn
+        var previous: Int64?
+        for try await event in client.watchWithWarnings() {
+          event.print(trust: options.trust, hasToken: client.hasToken)
+          guard case .value(let whole) = event else { continue }
+          let stamp = whole.narrowed(to: bit)
+          guard bit == nil || exchange(&previous, with: stamp.value) != stamp.value else { continue }
+          // Stop when the reader closes the pipe, as `head` does.
+          guard try Terminal.answer(options.line(stamp, stamp)) else { return }
+          await WatchHealth.reportSuccess()
         }
       }
       defer { tasks.cancelAll() }
@@ -93,10 +100,10 @@ struct WatchCommand: AsyncParsableCommand {
 
   /// Updates the file and runs the command until a signal arrives. Always traps signals: PID 1 ignores untrapped ones.
   private func act(
-    on client: ClusterClient, bit: Int?, keeping file: ValueFile?, running command: ExecRunner?,
-    under supervisor: Supervisor
+    bit: Int?, keeping file: ValueFile?, running command: ExecRunner?, under supervisor: Supervisor
   ) async throws {
-    let health = WatchHealth(file: file, command: command)
+    let watch = PersistentWatch(addresses, trust: options.trust)
+    let health = WatchHealth(watch: watch, file: file, command: command)
     let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
     let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit] + hangUp)
     try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -104,55 +111,32 @@ struct WatchCommand: AsyncParsableCommand {
         for await signal in signals { return supervisor.stop(with: signal) }
       }
       tasks.addTask {
-        try await follow(client, bit: bit, health: health) { stamp in
+        try await watch.run(failureReport: health.failureReport) { whole in
+          let stamp = whole.narrowed(to: bit)
           // The file comes first, so that the command may read it.
-          let isWritten = try file?.write(stamp.value) == true
-          if let command { command.take(stamp) } else if isWritten { await Self.reportReady() }
-          return true
+          let isWritten = file?.write(stamp.value) == true
+          if let command { command.take(stamp) } else if isWritten { await WatchHealth.reportSuccess() }
         }
       }
       tasks.addTask {
         while true {
           try await Task.sleep(for: Self.upkeepInterval)
           ProcessSpawner.shared.reapOrphans()
-          guard try file?.repair() == true else { continue }
-          if let command { command.repeatRun() } else { await Self.reportReady() }
+          guard file?.repair() == true else { continue }
+          if let command { command.repeatRun() } else { await WatchHealth.reportSuccess() }
         }
       }
       if let manager = SystemdNotifier.current { tasks.addTask { try await health.reportStatus(to: manager) } }
-      if let command { tasks.addTask { try await command.run(afterSuccess: Self.reportReady) } }
+      if let command { tasks.addTask { await command.run(afterSuccess: WatchHealth.reportSuccess) } }
       defer { tasks.cancelAll() }
       try await tasks.next()
     }
   }
+}
 
-  private static let hasReportedReady = NIOLockedValueBox(false)
-
-  /// Tells systemd, once, that the watch has acted on the value. Units that are ordered after it start then.
-  private static func reportReady() async {
-    guard !hasReportedReady.exchange(true) else { return }
-    await SystemdNotifier.current?.send("READY=1", makeLogger(LogSettings()))
-  }
-
-  /// Passes on each stamp, until `take` returns false.
-  /// With a `bit`, only the changes of that bit are passed on, as stamps whose value is 0 or 1.
-  private func follow(
-    _ client: ClusterClient, bit: Int?, health: WatchHealth? = nil,
-    _ take: (Stamp) async throws -> Bool
-  ) async throws {
-    var previous: Int64?
-    var watch = client.watchWithWarnings()
-    watch.failureReport = { health?.failureReport }
-    for try await event in watch {
-      switch event {
-      case .value(let stamp):
-        let shown = bit.map { Stamp(generation: stamp.generation, value: (stamp.value >> $0) & 1) } ?? stamp
-        guard bit == nil || shown.value != previous else { continue }
-        previous = shown.value
-        guard try await take(shown) else { return }
-      case .recovered: Terminal.printError(ValueWatch.recovery, level: .notice)
-      case .warning(let warning): Terminal.printError(warning.description)
-      }
-    }
+extension Stamp {
+  /// The stamp with only this bit as its value, 0 or 1; without a bit, the whole stamp.
+  fileprivate func narrowed(to bit: Int?) -> Stamp {
+    bit.map { Stamp(generation: generation, value: isOn(bit: $0) ? 1 : 0) } ?? self
   }
 }
