@@ -16,6 +16,14 @@ def test_the_first_page_shows_lines_of_the_example():
     assert shown and set(shown) <= set((ROOT / "deploy/examples/Sources/main.swift").read_text().splitlines())
 
 
+def test_the_recipes_of_the_article_are_lines_of_the_swift_tests():
+    recipes = (ROOT / "Sources/Unum/Unum.docc/Embedding.md").read_text().partition("## Guard requests")[2]
+    shown = "".join(re.findall(r"```swift\n(.*?)```", recipes, re.S)).splitlines()
+    files = "UnumHTTPTests/EmbeddingArticleTests.swift", "UnumClientTests/ValueStoreTests.swift"
+    tested = "".join((ROOT / "Tests" / file).read_text() for file in files)
+    assert shown and [line for line in shown if line.strip() not in tested] == []
+
+
 @pytest.mark.builds
 def test_the_example_and_the_program_see_each_others_writes(loopback, tmp_path):
     tool("swift")

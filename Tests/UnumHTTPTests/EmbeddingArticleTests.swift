@@ -1,0 +1,48 @@
+// The code of `Embedding.md`. A system test compares its lines with the article.
+
+import Foundation
+import Hummingbird
+import HummingbirdTesting
+import TestHelpers
+import Testing
+import Unum
+
+struct KillSwitch<Context: RequestContext>: RouterMiddleware {
+  let store: any ValueStore
+
+  @concurrent func handle(
+    _ request: Request, context: Context, next: @concurrent (Request, Context) async throws -> Response
+  ) async throws -> Response {
+    guard let stamp = store.current, stamp.value != 0 else { throw HTTPError(.serviceUnavailable) }
+    return try await next(request, context)
+  }
+}
+
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct EmbeddingArticleTests {
+  private let logger = Log().logger
+
+  @Test func `the middleware serves requests until the switch is thrown`() async throws {
+    let node = UnumNode(configuration: .init(size: 1, bind: "127.0.0.1:0"), logger: logger)
+    let router = Router()
+    router.add(middleware: KillSwitch(store: node))
+    router.get("/") { _, _ in "Open" }
+    var app = Application(router: router, services: [node], logger: logger)
+    app.beforeServerStarts { try await node.waitUntilReady() }
+    try await app.test(.router) { client in
+      let before = try await client.execute(uri: "/", method: .get)
+      try await node.set(0, force: true)
+      let after = try await client.execute(uri: "/", method: .get)
+      #expect([before.status, after.status] == [.ok, .serviceUnavailable])
+    }
+  }
+
+  @Test func `a node takes its keys from a file, and has no value before it has joined`() throws {
+    let keyFile = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID())").path
+    try (ClusterKeys.generate() + "\n").write(toFile: keyFile, atomically: false, encoding: .utf8)
+    defer { try? FileManager.default.removeItem(atPath: keyFile) }
+    var configuration = UnumNode.Configuration(seeds: ["unum-peers"], size: 5, cluster: "limits")
+    configuration.keys = try ClusterKeys(text: String(contentsOfFile: keyFile, encoding: .utf8))
+    try configuration.validate()
+    #expect(UnumNode(configuration: configuration, logger: logger).current == nil)
+  }
+}
