@@ -14,6 +14,8 @@ final class FakeNode: Sendable {
     case close(String)
     /// Sends this, and then nothing more.
     case hold(String)
+    /// Sends this, and then heartbeats.
+    case stream(String)
 
     static func node(_ status: Int = 200, _ body: String, state: String = "ready", fields: String = "") -> Reply {
       .close(head(status, state: state, "\(fields)Content-Length: \(body.utf8.count)\r\n") + body)
@@ -99,6 +101,11 @@ final class FakeNode: Sendable {
       let channel = context.channel
       switch reply(request) {
       case .hold(let text): channel.writeAndFlush(ByteBuffer(string: text), promise: nil)
+      case .stream(let text):
+        channel.writeAndFlush(ByteBuffer(string: text), promise: nil)
+        channel.eventLoop.scheduleRepeatedAsyncTask(initialDelay: .seconds(1), delay: .seconds(1)) { task in
+          channel.writeAndFlush(ByteBuffer(string: ":\n")).recover { _ in task.cancel() }
+        }
       case .close(let text):
         channel.writeAndFlush(ByteBuffer(string: text)).whenComplete { _ in channel.close(promise: nil) }
       }

@@ -6,7 +6,7 @@ import Testing
 import UnumClient
 
 @Suite(.timeLimit(.minutes(20))) struct ClientServiceTests {
-  private static let stream = FakeNode.Reply.hold(
+  private static let stream = FakeNode.Reply.stream(
     FakeNode.Reply.head() + "event: value\ndata: {\"generation\":1,\"value\":5}\n\n")
 
   @Test func `it outlasts a refused token at its start, and logs that`() async throws {

@@ -9,6 +9,7 @@ import Testing
     let nodes: [Endpoint]
     var view: WatchStateMachine
     var now = ContinuousClock.now
+    var hasHeartbeats = true
 
     init(floor: Stamp? = nil, retriesAtStart: Bool = false) throws {
       nodes = [try Endpoint("a"), try Endpoint("b")]
@@ -37,6 +38,7 @@ import Testing
       var events: [ValueWatch.Event] = []
       for second in 0...seconds {
         if second > 0 { now += .seconds(1) }
+        for node in nodes where hasHeartbeats { try view.take(.line(":"), from: node) }
         while let event = try view.nextEvent(at: now) { events.append(event) }
       }
       return events
@@ -136,6 +138,14 @@ import Testing
     _ = watcher.end(1, with: nil)
     #expect(try watcher.events(for: 4) == [])
     #expect(try watcher.events(for: 1) == [.value(stamp(1)), .recovered])
+  }
+
+  @Test func `it does not go back to the last word of a node that hangs`() throws {
+    var watcher = try Watcher(floor: stamp(7))
+    try watcher.open(0, 1)
+    #expect(try watcher.events(for: 1) == [])
+    watcher.hasHeartbeats = false
+    #expect(try watcher.events(for: 8) == [.warning(.behind(stamp(1)))])
   }
 
   @Test func `the five seconds begin anew after a time without a connected node`() throws {

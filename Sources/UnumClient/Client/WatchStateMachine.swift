@@ -14,6 +14,8 @@ struct WatchStateMachine {
     /// Whether we are ending the stream only to open it with other parameters.
     var isReopening = false
     var backoff = WatchBackoff()
+    /// Whether the node has sent a line, if only a heartbeat, well after the last stamp began to look lost.
+    var hasConfirmed = false
   }
 
   /// How long a problem must last before a warning. Shorter ones are a restart, or a write that is still on its way.
@@ -92,6 +94,7 @@ struct WatchStateMachine {
       sources[place] = Source(node: node, head: head, stamp: sources[place].head == head ? sources[place].stamp : nil)
       wasAnswered = true
     case .line(let line):
+      sources[place].hasConfirmed = true
       guard let event = sources[place].event.add(line) else { return }
       if let stamp = event.stamp { sources[place].stamp = stamp }
       guard let state = event.state else { return }
@@ -153,8 +156,11 @@ struct WatchStateMachine {
       cluster = first?.head?.cluster
     }
     let ours = sources.filter { $0.head != nil && $0.head?.cluster == cluster }
-    let isLost = areBehind(ours) && ours.contains { isGood($0) && $0.stamp != nil }
-    lostSince = isLost ? lostSince ?? now : nil
+    let seemsLost = areBehind(ours) && ours.contains { isGood($0) && $0.stamp != nil }
+    lostSince = seemsLost ? lostSince ?? now : nil
+    if now - (lostSince ?? now) < Self.warningDelay {
+      for place in sources.indices { sources[place].hasConfirmed = false }
+    }
     guard let stamp = newStamp(among: stamps(of: ours, at: now), at: now) else {
       return report(warning(ours: ours), at: now)
     }
@@ -173,7 +179,9 @@ struct WatchStateMachine {
   /// The stamp to report; nil if there is no news.
   private func newStamp(among stamps: [Stamp], at now: ContinuousClock.Instant) -> Stamp? {
     guard let best = stamps.max() else { return nil }
-    if let last, last.generation > 0, now - (lostSince ?? now) < SeenStamp.resetDelay {
+    // The stream of a hung node stays open for longer than we wait, and its stamp may be from before ours.
+    let isLost = now - (lostSince ?? now) >= SeenStamp.resetDelay && sources.contains { isGood($0) && $0.hasConfirmed }
+    if let last, last.generation > 0, !isLost {
       return best > last || best == last && !hasReported ? best : nil
     }
     return best.generation > 0 ? best : initialStamp(among: stamps, at: now)
@@ -207,7 +215,7 @@ struct WatchStateMachine {
       let failures = sources.compactMap {
         $0.head == nil ? $0.failure : NodeError($0.node, .broken("it is in another cluster"))
       }
-      return failures.contains { $0.state != nil } ? .refused(failures) : .noAnswer(failures)
+      return failures.contains { $0.refusal != nil } ? .refused(failures) : .noAnswer(failures)
     }
     let connected = ours.filter(isGood)
     if connected.isEmpty { return .cutOff }
