@@ -63,4 +63,13 @@ import Testing
     for _ in 1...2 { _ = try await client.read() }
     #expect(node.requests.map { $0.contains("seen=1.5") } == [false, true])
   }
+
+  @Test func `a read follows the connected nodes, although a cut-off node has the stamp`() async throws {
+    let (connected, _) = try await behind(state: "ready")
+    let alone = try await FakeNode { _ in .value(1, generation: 7, state: "alone") }
+    let client = try client(alone.address, connected.address)
+    client.keep(stamp, of: FakeNode.cluster)
+    #expect(try await client.read().value == 5)
+    #expect(connected.requests.count > 2 && !alone.requests.isEmpty)
+  }
 }

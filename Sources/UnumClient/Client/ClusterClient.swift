@@ -106,7 +106,7 @@ public final class ClusterClient: ValueStore, Service {
     try replaceAuthorities(with: configuration.authorities)
   }
 
-  /// A client of one node. It shares another's cluster, credentials and connections, but not its stamp or warnings.
+  /// A client of one node. It shares another's cluster, credentials and connections, but not its stamp.
   init(of node: Endpoint, like other: ClusterClient) {
     names = other.names
     timeout = other.timeout
@@ -288,11 +288,11 @@ public final class ClusterClient: ValueStore, Service {
       } catch {
         guard error.code.isRetryable else { throw error }
         if isForced, error.failures.contains(where: \.isBehind) { break }
-        let isBehind = error.failures.contains { $0.isBehind && $0.state == .ready }
-        if seen.withLockedValue({ $0.record(isBehind: isBehind, at: .now) }) { forget(stamp) }
+        let isBehind = error.failures.contains(where: \.isConnectedButBehind)
+        let isLost = seen.withLockedValue { $0.record(isBehind: isBehind, at: .now) }
         guard isBehind else { throw error }
+        if isLost { forget(stamp) } else { try? await Task.sleep(for: Self.behindPause) }
       }
-      try? await Task.sleep(for: Self.behindPause)
     }
     return try await request(nil)
   }

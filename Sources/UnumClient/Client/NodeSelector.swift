@@ -57,6 +57,8 @@ final class NodeSelector: Sendable {
       }
     }
     guard !Task.isCancelled else { throw .cancelled }
+    // If a connected node is behind, the caller asks again. Otherwise it would keep to a stamp that only a minority has.
+    guard !failures.contains(where: \.isConnectedButBehind) else { throw StoreError(afterAll: failures) }
     guard let fallback else { throw refused ?? StoreError(afterAll: failures) }
     if fallback.state == .alone, warnsOfCutOff { warn(ofCutOff: fallback.node.name) }
     return fallback.result

@@ -171,6 +171,7 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   /// The state that a node of our cluster reported with its refusal.
   var state: Readiness? { isInOtherCluster ? nil : refusal?.head.state }
   var isBehind: Bool { refusal?.reason == "behind" }
+  var isConnectedButBehind: Bool { isBehind && state == .ready }
   var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
   /// Whether a node answered at this address, with an error or as not ready.
   package var isFromNode: Bool { refusal != nil || cause == .unready }
