@@ -16,6 +16,7 @@ from unum_harness.chaos import keys
 from unum_harness.chaos.engines.base import UDP_PORT, Engine
 
 FIRST = (0, 42)
+BEHIND = json.dumps({"reason": "behind"})
 # How long a node that is asked to stop still takes writes.
 DRAINING = 0.05
 # How often a node checks whether there is something new for a watcher.
@@ -40,6 +41,12 @@ class Honest:
         for peer in self.peers():
             self.merge(peer.stamp)
             peer.merge(self.stamp)
+
+    def has_reached(self, seen):
+        return self.stamp >= seen
+
+    def refuse(self, value):
+        """What it does with a write for which it is behind."""
 
     def get(self):
         return self.stamp
@@ -252,6 +259,35 @@ class InventsEvents(Honest):
         return (seen[0] + 1, 7)
 
 
+class IgnoresSeen(Honest):
+    """It serves a client that has seen a later stamp."""
+
+    def has_reached(self, seen):
+        return True
+
+
+class MergesSeen(Honest):
+    """It adopts the stamp that a client has seen."""
+
+    def has_reached(self, seen):
+        self.merge(seen)
+        return True
+
+
+class AlwaysBehind(Honest):
+    """It says that it is behind a stamp that it holds."""
+
+    def has_reached(self, seen):
+        return False
+
+
+class WritesWhileBehind(Honest):
+    """It makes the write that it refuses."""
+
+    def refuse(self, value):
+        self.set(value)
+
+
 class IgnoresDisk(Honest):
     """It never looks at its disk."""
 
@@ -301,7 +337,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         node, path = self.server.node, self.path.split("?")[0]
         if not node.runs or node.paused:
             return
-        if path == "/get":
+        if self.is_behind():
+            self.answer(503, BEHIND)
+        elif path == "/get":
             try:
                 stamp = node.get()
             except ConnectionAbortedError:
@@ -316,6 +354,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.send_events(node, tuple(map(int, self.headers["Last-Event-ID"].split("."))))
         else:
             self.answer(getattr(node, "ready", 200) if path == "/readyz" else 200, "")
+
+    def is_behind(self):
+        seen = self.path.partition("seen=")[2]
+        return seen and not self.server.node.has_reached(tuple(map(int, seen.split("."))))
 
     def send_events(self, node, seen):
         """Goes on until the client closes the connection, which makes it readable."""
@@ -334,13 +376,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
             with node.engine.writing:
                 if not node.runs:
                     return
-                stamp = node.set(int(self.path.split("?")[0].removeprefix("/set/")))
+                value = int(self.path.split("?")[0].removeprefix("/set/"))
+                if self.is_behind():
+                    node.refuse(value)
+                    return self.answer(503, BEHIND)
+                stamp = node.set(value)
         except ConnectionAbortedError:
             return
         if stamp is None:
             self.answer(503, "not now")
         else:
-            self.answer(200, json.dumps({"generation": stamp[0], "value": stamp[1]}))
+            self.answer(200, json.dumps({"generation": stamp[0], "value": stamp[1]}), ETag=f'"{stamp[0]}.{stamp[1]}"')
 
     def answer(self, status, text, **headers):
         self.send_response(status)

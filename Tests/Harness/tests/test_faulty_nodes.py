@@ -14,6 +14,7 @@ import pytest
 from tests import fakes  # noqa: TID251
 from unum_harness.chaos import queries
 from unum_harness.chaos.bounds import Bounds
+from unum_harness.chaos.causal import UNWRITTEN, CausalClient
 from unum_harness.chaos.plan import Step
 from unum_harness.chaos.report import BROKEN, HELD, RUN_FAILED, verdict
 from unum_harness.chaos.run import Run
@@ -69,6 +70,17 @@ def test_without_disks_a_node_may_forget(chaos):
     assert verdict(chaos(fakes.IgnoresDisk, [Step(0.5, (0,), "kill"), Step(0.8, (0,), "start")])[0])[0] == HELD
 
 
+def test_a_client_whose_stamp_is_lost_forgets_it_and_goes_on_checking(chaos):
+    def with_lost_stamp(*arguments):
+        client = CausalClient(*arguments)
+        client.seen = UNWRITTEN
+        return client
+
+    assert verdict(chaos(patch={"run.CausalClient": with_lost_stamp})[0])[0] == HELD
+    status, line = verdict(chaos(patch={"run.CausalClient": with_lost_stamp, "causal.MOST_BEHIND": 10**6})[0])
+    assert status == RUN_FAILED and "only 0 answers to the client that passes its ETag" in line
+
+
 def lie(kind, violation, words="", **how):
     return pytest.param(kind, violation, words, {"bounds": SMALL} | how, id=kind.__name__)
 
@@ -77,7 +89,7 @@ def lie(kind, violation, words="", **how):
     lie(fakes.InventsValues, "invented"),
     lie(fakes.InventsMemberStamps, "invented"),
     lie(fakes.BodyContradictsHeader, "invented", r"\A(?!.*VIOLATION silent)"),
-    lie(fakes.SkipsGenerations, "invented"),
+    lie(fakes.SkipsGenerations, "invented", "VIOLATION lost: the only writer had"),
     lie(fakes.InventsTimers, "invented"),
     lie(fakes.InventsEvents, "invented"),
     lie(fakes.ConfirmsOldGenerations, "behind"),
@@ -89,7 +101,7 @@ def lie(kind, violation, words="", **how):
     lie(fakes.SkipsHandover, "lost", "VIOLATION lost: not within 0.2 s: n1 stopped, and the others hold its last"),
     # The same long before the end. Nobody else writes: a later write would hide the loss.
     lie(fakes.SkipsHandover, "lost", "VIOLATION lost: n[23] holds.* healed", steps=[Step(0.8, (0,), "stop"), Step(1.5, (0,), "start")],
-        seconds=2, bounds=replace(SMALL, writes=0), patch={"watch.WRITE_INTERVAL": 1000}),
+        seconds=2, bounds=replace(SMALL, writes=0, conditions=0), patch={"watch.WRITE_INTERVAL": 1000}),
     # No time after a change excuses a refusal.
     lie(fakes.RefusesWrites, "refused", bounds=USUAL),
     lie(fakes.DropsWrites, "refused"),
@@ -108,6 +120,10 @@ def lie(kind, violation, words="", **how):
         bounds=replace(SMALL, watched_each=0), patch={"watch.STAY": 1000}),
     # While it is cut off, the others have newer values.
     lie(fakes.SendsOldEvents, "backwards", steps=[Step(0.3, (0,), "disconnect"), Step(0.9, (0,), "connect")]),
+    lie(fakes.IgnoresSeen, "backwards", "VIOLATION behind: n1 confirmed a write as .* to a client that had seen"),
+    lie(fakes.MergesSeen, "invented", "VIOLATION invented: n1 did not say that it is behind"),
+    lie(fakes.AlwaysBehind, "refused", "says that it is behind.*VIOLATION late: .* each node serves a client"),
+    lie(fakes.WritesWhileBehind, "invented", "VIOLATION lost: .* the last write of a client that passes its ETag"),
 ])
 def test_a_lie_is_found(chaos, kind, violation, words, how):
     run, events = chaos(kind, **how)

@@ -49,6 +49,8 @@ class Bounds:
     # Events and hops of each watcher. It hops more than once a second and gets several events, but far fewer are enough:
     # with some planted bugs the stamp hardly rises, and the run must still count.
     watched_each: float = 0.05
+    # Answers to the client that passes its last ETag. It gets two or three a second, but few if a planted bug keeps nodes behind.
+    conditions: float = 0.05
 
     def copies(self, count):
         """The time until all lists show what all members hold, in a cluster of `count` nodes."""

@@ -77,6 +77,11 @@ class Written:
         with self.lock:
             self.generations.setdefault(value, None)
 
+    def refuse(self, value):
+        """A node said that it has not written this value, so no generation fits it."""
+        with self.lock:
+            self.generations[value] = -1
+
     def can_be(self, stamp):
         """Whether an honest cluster can have this stamp. The first time that a value is seen settles its generation."""
         # No client sets a timer.

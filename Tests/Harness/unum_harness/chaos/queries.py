@@ -28,6 +28,10 @@ class Refused(Unanswered):
     """There was an answer, but not to what was asked: another status, or something that makes no sense."""
 
 
+class Behind(Refused):
+    """The node has not reached the stamp that the client has seen, and has done nothing."""
+
+
 class Contradiction(Unanswered):
     """The answer says two things at once, so one of them is invented."""
 
@@ -127,6 +131,18 @@ def write(address, value):
     """Writes a value and returns the stamp that it was given."""
     parse = lambda answer: (int(answer.json["generation"]), int(answer.json["value"]))
     return _read(address, f"POST /set/{value}?format=json", parse, within=WRITE_TIMEOUT)
+
+
+def after(address, seen, value=None):
+    """The ETag of a read, or of a write of the value, by a client that has seen this stamp."""
+    line = f"{'GET /get' if value is None else f'POST /set/{value}'}?format=json&seen={seen[0]}.{seen[1]}"
+    answer = ask(address, line, within=WRITE_TIMEOUT)
+    said = f"{line} answered {summary(answer)}"
+    with _distrusting(said):
+        if answer.status == 200:
+            return tuple(tag(answer))
+        is_behind = answer.problem == (503, "behind")
+    raise (Behind if is_behind else Refused)(said)
 
 
 def trace(address):

@@ -19,8 +19,8 @@ KINDS = {
     "invented": "a node holds, lists or confirms a value that nobody wrote",
     "lost": "a node holds less than it must",
     "repeated": "two clients of the voters got the same number",
-    "behind": "a node confirmed a write in a generation that is not above what it held",
-    "backwards": "a node sent a watcher an older value than it had",
+    "behind": "a node confirmed a write in a generation that is not above what it held, or what the client had seen",
+    "backwards": "a node sent a watcher, or a client that passed its ETag, an older value than it had",
     "refused": "a node refused a write, or did not answer it",
     "silent": "a node does not answer reads",
     "unready": "/readyz or /livez say no, for longer than they may",
@@ -109,7 +109,8 @@ def _figures(run):
         f"all hold generation {run.final[0]} within {run.value_after:.1f} s, know each other "
         f"within {run.members_after:.1f} s, and know that all hold it within {run.copies_after:.1f} s; "
         f"{len(run.watch.hops)} watchers hopped {sum(run.watch.hops)} times, never saw the value go back, and had the last "
-        f"one within {run.watchers_after:.1f} s; {sum(judge.observations)} "
+        f"one within {run.watchers_after:.1f} s; a client that passed its ETag got {run.causal.met} answers, none of them older; "
+        f"{sum(judge.observations)} "
         f"checks of value, members, readyz and livez; longest time until noticed: a return {noticed['alive']}, an "
         f"ended process {noticed['ended']}, another loss {noticed['gone']}, a loss on a node alone {noticed['alone']}; "
         f"{judge.false_alarms} false alarms, and no node was "

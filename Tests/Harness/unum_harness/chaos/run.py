@@ -9,6 +9,7 @@ import time
 import traceback
 
 from unum_harness.chaos import plan, queries
+from unum_harness.chaos.causal import CausalClient
 from unum_harness.chaos.faults import Faults
 from unum_harness.chaos.judge import FIRST, Judge
 from unum_harness.chaos.keys import Keys
@@ -34,6 +35,8 @@ class Run:
         addresses = [engine.gossip_address(node) for node in range(engine.count)]
         self.judge = Judge(self.truth, bounds, addresses, self.report.violation)
         self.watch = Watch(engine, self.truth, self.judge, self.report, seed, pace)
+        self.causal = CausalClient(engine, self.truth, self.judge, self.report, seed)
+        self.watch.add_writer(self.causal.step)
         make = plan.make_with_blackouts if engine.keeps else plan.make
         self.steps = make(random.Random(f"{seed} faults"), engine.count, seconds, bounds) if steps is None else steps
         self.pace = pace
@@ -82,6 +85,8 @@ class Run:
             self._heal()
             self.watch.stop_writing()
             self._judge()
+            if self.final:
+                self._check_conditions()
             if self.report.kinds:
                 # A restarted node no longer knows what it did before.
                 self._keep_traces()
@@ -170,6 +175,16 @@ class Run:
             self.report.say(
                 f"{len(self.lost)} acknowledged writes ended with the processes that held them, up to {max(self.lost)}")
 
+    def _check_conditions(self):
+        """Comes after the judgement of the last value, because these writes would hide a loss."""
+        bound, nodes = self.bounds.spread, range(self.engine.count)
+        if not self.causal.writes_in_order(self.final, bound):
+            return self.report.violation("late", f"not within {bound:g} s: each node serves a client that passes its ETag")
+        last = self.causal.seen
+        self.causal.pass_unwritten_stamp(0)
+        self._await(f"all nodes hold {last}, the last write of a client that passes its ETag",
+                    lambda: set(self._stamps(nodes)) == {last}, bound, kind="lost")
+
     def _restart_all(self):
         """Restarts one node after the other, as an upgrade does, while a client writes to it.
 
@@ -255,6 +270,7 @@ class Run:
             ("observations of the node that was seen least", min(self.judge.observations), 1),
             ("events of the watcher that got fewest", min(self.watch.events), self.bounds.watched_each * self.seconds),
             ("hops of the watcher that hopped least", min(self.watch.hops), self.bounds.watched_each * self.seconds),
+            ("answers to the client that passes its ETag", self.causal.met, self.bounds.conditions * self.seconds),
         ):
             if seen < least:
                 self.report.failure(f"only {seen} {what}, and fewer than {least:g} prove nothing")

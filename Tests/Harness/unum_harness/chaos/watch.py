@@ -32,8 +32,15 @@ class Watch:
         self.seen, self.events, self.hops = [FIRST] * WATCHERS, [0] * WATCHERS, [0] * WATCHERS
         self.last_values = random.Random(f"{seed} last writes")
         self.readers = [report.thread(f"that reads n{node + 1}", self._read, node) for node in range(engine.count)]
-        self.writers = [report.thread(f"of writer {number}", self._write, number) for number in range(WRITERS)]
+        self.writers = [report.thread(f"of writer {number}", self._write, number, self.write) for number in range(WRITERS)]
         self.watchers = [report.thread(f"of watcher {number}", self._follow, number) for number in range(WATCHERS)]
+
+    def add_writer(self, write):
+        """One more writer, which calls `write(node, value)`. It starts, pauses and stops with the others."""
+        number = len(self.writers)
+        self.turns.append(threading.Lock())
+        self.confirmed.append(0)
+        self.writers.append(self.report.thread(f"of writer {number}", self._write, number, write))
 
     def start_reading(self):
         for thread in self.readers + self.watchers:
@@ -97,13 +104,13 @@ class Watch:
             living = [other for other, state in enumerate(self.truth.view()) if state.name == UP]
             node = rng.choice([other for other in living if other != node] or living or [node])
 
-    def _write(self, number):
+    def _write(self, number, write):
         """Writes values to random live nodes until told to stop."""
         rng = random.Random(f"{self.seed} writer {number}")
         while not self.writing_ends.wait(rng.uniform(0, 2 * WRITE_INTERVAL) / self.pace):
             node, value = rng.randrange(self.engine.count), _value(rng)
             with self.turns[number]:
-                if not self.are_writers_paused and self.truth.view()[node].name == UP and self.write(node, value):
+                if not self.are_writers_paused and self.truth.view()[node].name == UP and write(node, value):
                     self.confirmed[number] += 1
 
     def pause_writers(self):
