@@ -332,6 +332,39 @@ class RarelyReady(Honest):
         return 200 if time.monotonic() % 1 < 0.4 else 503
 
 
+class HonestWatch:
+    """Stands in for `unum watch`."""
+
+    status = None
+
+    def __init__(self, nodes):
+        self.nodes = nodes
+
+    def stamp(self):
+        return max(node.stamp for node in self.nodes)
+
+
+class FrozenWatch(HonestWatch):
+    def stamp(self):
+        return FIRST
+
+
+class RisingWatch(HonestWatch):
+    """It keeps a stamp that its cluster has lost."""
+
+    greatest = FIRST
+
+    def stamp(self):
+        self.greatest = max(self.greatest, super().stamp())
+        return self.greatest
+
+
+class EndedWatch(HonestWatch):
+    """It has the right value, but has exited."""
+
+    status = 0
+
+
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         node, path = self.server.node, self.path.split("?")[0]
@@ -406,11 +439,12 @@ class Server(http.server.ThreadingHTTPServer):
 class FakeEngine(Engine):
     """Runs honest nodes and one that may lie: the first."""
 
-    def __init__(self, kind, directory, count=3, keeps=False, encrypts=False):
+    def __init__(self, kind, directory, count=3, keeps=False, encrypts=False, watch_kind=HonestWatch):
         super().__init__(count, directory, keeps, encrypts)
         self.nodes = [(kind if number == 0 else Honest)(self, number) for number in range(count)]
         self.sides = [0] * count
         self.servers = []
+        self.watch_kind = watch_kind
         self.writing = threading.Lock()
         # For each node the keys in its file, and what it logs about those that it uses.
         self.files, self.taken = [[]] * count, [""] * count
@@ -476,6 +510,15 @@ class FakeEngine(Engine):
 
     def ended(self, node):
         return None if self.nodes[node].runs else 0
+
+    def start_watch(self, name, nodes):
+        self.watches[name] = self.watch_kind([self.nodes[node] for node in nodes])
+
+    def watch_ended(self, name):
+        return self.watches[name].status
+
+    def watch_output(self, name):
+        return f"{self.watches[name].stamp()[1]}\nunum: a warning\n"
 
     def give_keys(self, node, keys):
         self.files[node] = keys

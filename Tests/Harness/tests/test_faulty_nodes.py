@@ -26,7 +26,7 @@ pytestmark = pytest.mark.slow
 PACE = 10
 USUAL = Bounds()
 SMALL = replace(USUAL, **{name: getattr(USUAL, name) / PACE for name in (
-    "spread", "members", "members_alone_each", "copies_each", "answer", "ready", "last_write", "start")})
+    "spread", "members", "members_alone_each", "copies_each", "answer", "ready", "last_write", "start", "follow")})
 FAULTS = [
     Step(0.3, (1,), "kill"), Step(0.6, (1,), "start"), Step(0.7, (0, 1), "split"), Step(0.9, (0, 1), "heal"),
     Step(1.0, (2,), "pause"), Step(1.2, (2,), "resume"), Step(1.3, (1,), "stop"), Step(1.4, (1,), "start"),
@@ -129,6 +129,16 @@ def test_a_lie_is_found(chaos, kind, violation, words, how):
     run, events = chaos(kind, **how)
     assert (verdict(run)[0], verdict(run, violation)[0]) == (BROKEN, HELD)
     assert re.search(words, events, re.S)
+
+
+@pytest.mark.parametrize("kind, words", [
+    (fakes.FrozenWatch, "healed.*VIOLATION stale"),
+    (fakes.RisingWatch, "start over.*VIOLATION stale"),
+    (fakes.EndedWatch, "VIOLATION ended: watch-all ended by itself with status 0"),
+], ids=["frozen", "never goes back", "ended"])
+def test_a_faulty_watch_is_found(chaos, kind, words):
+    run, events = chaos(watch_kind=kind, bounds=replace(USUAL, follow=SMALL.follow))
+    assert verdict(run)[0] == BROKEN and re.search(words, events, re.S)
 
 
 def test_the_verdict_has_the_value_on_which_all_agreed_and_claims_nothing_that_the_run_could_not_see(chaos):

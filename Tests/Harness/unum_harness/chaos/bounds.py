@@ -34,6 +34,8 @@ class Bounds:
     # fails within it, the write may be lost with that one, and no node is required to hold it.
     last_write: float = 2.0
     start: float = 20.0
+    # The time until `unum watch` has its cluster's value. It may have to connect again, and waits 5 s before it goes back.
+    follow: float = 20.0
 
     # Once a node has given a right answer, at most this share of the later ones may be wrong: its lists of another node, its
     # /readyz, and reads that it leaves unanswered. Under loss and on a stalled machine an active member is a suspect now and

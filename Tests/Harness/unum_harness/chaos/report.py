@@ -29,6 +29,7 @@ KINDS = {
     "mistaken": "a node lists another as what it is not, never for long but too often",
     "phantom": "a node lists a member that does not exist",
     "late": "after healing, something took longer than it may",
+    "stale": "`unum watch` did not end with its cluster's value",
     "ended": "a process ended by itself, did not stop in order, or reported a crash",
     "alarm": "a node had an alarm although all faults had ended",
     "growing": "in a soak, a process uses more and more memory, descriptors or wake-ups",
@@ -110,7 +111,7 @@ def _figures(run):
         f"within {run.members_after:.1f} s, and know that all hold it within {run.copies_after:.1f} s; "
         f"{len(run.watch.hops)} watchers hopped {sum(run.watch.hops)} times, never saw the value go back, and had the last "
         f"one within {run.watchers_after:.1f} s; a client that passed its ETag got {run.causal.met} answers, none of them older; "
-        f"{sum(judge.observations)} "
+        f"each `unum watch` ended with the cluster's value; {sum(judge.observations)} "
         f"checks of value, members, readyz and livez; longest time until noticed: a return {noticed['alive']}, an "
         f"ended process {noticed['ended']}, another loss {noticed['gone']}, a loss on a node alone {noticed['alone']}; "
         f"{judge.false_alarms} false alarms, and no node was "

@@ -80,12 +80,14 @@ class Run:
         self.watch.start_reading()
         try:
             self._await("all nodes know each other", self._is_fully_joined, self.bounds.start)
+            self._start_watches()
             self.watch.start_writing()
             self._inject_faults()
             self._heal()
             self.watch.stop_writing()
             self._judge()
             if self.final:
+                self._await_watches()
                 self._check_conditions()
             if self.report.kinds:
                 # A restarted node no longer knows what it did before.
@@ -93,6 +95,11 @@ class Run:
             self._restart_all()
         finally:
             self.watch.stop()
+        if not self.report.kinds:
+            self._await_watches()
+            if not self.engine.keeps:
+                self._start_over()
+        self._check_watches()
 
     def _possible_steps(self):
         missing = self.engine.cannot()
@@ -202,6 +209,36 @@ class Run:
                 self._await(f"n{node + 1} is back and holds {stamp}",
                             lambda: min(self._stamps((node,))) >= stamp, self.bounds.ready, kind="lost")
 
+    def _start_over(self):
+        """A cluster without disks loses its value, so the watches must go back. After other faults, later writes spare them that."""
+        nodes = range(self.engine.count)
+        self.faults.apply("kill", nodes)
+        for node in nodes:
+            self.faults.apply("start", (node,))
+        self._await(f"all nodes were killed, and start over with {FIRST}", lambda: set(self._stamps(nodes)) == {FIRST}, self.bounds.start)
+        self._await_watches()
+
+    def _start_watches(self):
+        """One `unum watch` can choose among all nodes, and one depends on a single node, as a sidecar does."""
+        self.engine.start_watch("watch-all", range(self.engine.count))
+        self.engine.start_watch("watch-n1", (0,))
+        self._await("each `unum watch` has a value", lambda: None not in self._watched_values(), self.bounds.start)
+
+    def _watched_values(self):
+        """The last value that each watch printed; None if it has printed none."""
+        for name in self.engine.watches:
+            values = re.findall(r"^(-?\d+)\n", self.engine.watch_output(name), re.M)
+            yield int(values[-1]) if values else None
+
+    def _await_watches(self):
+        is_so = lambda: len({*self._watched_values(), *(stamp[1] for stamp in self._stamps(range(self.engine.count)))}) == 1
+        self._await("each `unum watch` has the value of all nodes", is_so, self.bounds.follow, kind="stale")
+
+    def _check_watches(self):
+        for name in self.engine.watches:
+            if (status := self.engine.watch_ended(name)) is not None:
+                self.report.violation("ended", f"{name} ended by itself with status {status}")
+
     def _await(self, what, condition, bound, since=None, kind="late"):
         """The time until the condition held. If that is longer than the bound, it is a violation, even though the condition
         held."""
@@ -276,9 +313,11 @@ class Run:
                 self.report.failure(f"only {seen} {what}, and fewer than {least:g} prove nothing")
 
     def keep_evidence(self):
-        """Leaves each node's log and trace in the directory."""
+        """Leaves each node's log and trace, and each watch's output, in the directory."""
         for node in range(len(self.engine.nodes)):
             self.engine.path(node, "log").write_text(self.engine.logs(node))
+        for name in self.engine.watches:
+            (self.directory / f"{name}.log").write_text(self.engine.watch_output(name))
         self._keep_traces()
 
     def _keep_traces(self):

@@ -202,12 +202,15 @@ class VotersRun(Run):
         self.clients.start()
         try:
             if self._recover():
+                self._start_watches()
                 self._inject_faults()
                 self._heal()
                 self._recover()
         finally:
             self.clients.stop()
         self._judge()
+        self._await_watches()
+        self._check_watches()
 
     def _inject_faults(self):
         """The plan's clock stands still during a step, so that a slow engine does not shorten the faults."""

@@ -47,6 +47,9 @@ class Engine:
         logs(node)              all that the node's processes printed
         data, key_directory     the directories of the value and of the keys, as the node sees them
         inside(node)            the prefix that runs a command in the node's network namespace
+        start_watch(name, nodes)    runs `unum watch` with these nodes' addresses and no option, on the client network
+        watch_ended(name)           as `ended`, for that watch
+        watch_output(name)          all that it printed
     """
 
     # The user who must be able to read a node's keys, if it is not ours.
@@ -63,6 +66,8 @@ class Engine:
         self.gossip = ipaddress.ip_network("10.77.0.0/24")
         # The nodes that `up` has made so far.
         self.nodes = []
+        # The process or container of each `unum watch`, by name.
+        self.watches = {}
         self.delays = {}
         self.broken = set()
         # The clock error, in seconds, of each node that starts from now on.

@@ -4,7 +4,7 @@ import ipaddress
 
 from unum_harness.chaos.engines.base import STOP_SECONDS, Engine
 from unum_harness.commands import CommandError, run
-from unum_harness.hosts.docker import Docker, docker, env_options, free_ports, output_of
+from unum_harness.hosts.docker import Container, Docker, docker, env_options, free_ports, output_of
 from unum_harness.tools import clock
 
 # Networks of other runs may be in the way, so we try this many subnets.
@@ -20,7 +20,7 @@ class DockerEngine(Engine):
     def __init__(self, count, image, directory, keeps=False, encrypts=False):
         super().__init__(count, directory, keeps, encrypts)
         self.image = image
-        self.host, self.gossip_network = Docker("unum-chaos"), None
+        self.host, self.gossip_network, self.client_network = Docker("unum-chaos"), None, None
 
     def name(self, node):
         return self.nodes[node].name
@@ -28,13 +28,13 @@ class DockerEngine(Engine):
     def up(self):
         docker("image", "inspect", self.image)
         self.gossip_network = self._make_gossip_network()
-        client_network = self.host.network("client")
+        self.client_network = self.host.network("client")
         for node, port in enumerate(free_ports(self.count)):
             # A volume without a name lasts as long as its container, whose process may end and start again.
             volumes = ["--volume", self.data(node)] if self.keeps else []
             # Mount the directory, not the file: the file gets replaced, and a container would keep the old one.
             volumes += ["--volume", f"{self.path(node, 'keys')}:/keys:ro"] if self.encrypts else []
-            options = "--network", client_network, *self._clock(node), *env_options(self.environment(node)), *volumes
+            options = "--network", self.client_network, *self._clock(node), *env_options(self.environment(node)), *volumes
             self.nodes.append(self.host.create(f"n{node + 1}", self.image, port, *options))
             self.connect(node)
         docker("start", *(self.name(node) for node in range(self.count)))
@@ -135,6 +135,19 @@ class DockerEngine(Engine):
 
     def logs(self, node):
         return self.nodes[node].log()
+
+    def start_watch(self, name, nodes):
+        """By the nodes' names, because a container that starts again may get another address on the client network."""
+        container = Container(f"{self.host.label}-{name}", port=None)
+        docker("run", "--detach", "--no-healthcheck", "--name", container.name, "--label", self.host.label,
+               "--network", self.client_network, self.image, "watch", *map(self.name, nodes))
+        self.watches[name] = container
+
+    def watch_ended(self, name):
+        return self.watches[name].exit_status()
+
+    def watch_output(self, name):
+        return output_of("logs", self.watches[name].name)
 
     def data(self, node):
         return "/data"

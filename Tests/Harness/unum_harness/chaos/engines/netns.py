@@ -89,6 +89,16 @@ class NetnsEngine(Engine):
     def logs(self, node):
         return self.nodes[node].log()
 
+    def start_watch(self, name, nodes):
+        addresses = [self.client_address(node)[0] for node in nodes]
+        self.watches[name] = self.client_host.spawn([self.binary, "watch", *addresses], log=self.directory / f"{name}.log")
+
+    def watch_ended(self, name):
+        return self.watches[name].poll()
+
+    def watch_output(self, name):
+        return self.watches[name].output()
+
     def data(self, node):
         return self.path(node, "data")
 
