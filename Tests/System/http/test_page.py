@@ -72,7 +72,7 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
     pages, addresses = local
     victim = start("--cluster", "local", "--size", "5", "--join", addresses[0], name="victim")
     first, last = browse(pages[0]), browse(pages[4])
-    until(lambda: "6 of 6 hold it" in last["copies"].text)
+    until(lambda: "6 of 6 hold it" in last["copies"].text and first["new"].is_displayed())
     # By keyboard alone: the first stop is the field.
     first.switch_to.active_element.send_keys(Keys.TAB)
     first.switch_to.active_element.send_keys("-12", Keys.ENTER)
@@ -121,6 +121,7 @@ def test_the_history_names_a_changed_bit_and_counts_repetitions(start, browse):
 def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_has_a_readable_history(start, browse, tmp_path):
     node = start("--cluster", "shop").writable()
     page = browse(node.url, setDeviceMetricsOverride=PHONE)
+    until(page["new"].is_displayed)
     for name, text in ("for", "1h30m"), ("then", "-2"), ("new", "1" + Keys.ENTER):
         page[name].send_keys(text)
     until(lambda: page.title == "shop: 1 · Unum" and page["new"].get_attribute("value") == "")
@@ -313,13 +314,49 @@ def test_the_page_says_when_its_node_is_gone_and_is_live_again_when_it_returns(n
         node.start()
 
 
+@pytest.mark.parametrize("cluster, typed", [("staging", "5"), ("production", "")], ids=["started over", "another cluster"])
+def test_the_page_carries_nothing_over_to_the_next_node_at_its_address(network, browse, cluster, typed):
+    host = network.join("10.0.0.1/24")
+    old = host.start("--cluster", "staging", name="old").writable()
+    old.ask("POST /set/7")
+    page = browse("http://127.0.0.1:8080")
+    until(lambda: page["origin"].text == "Generation 2, written here" and page["new"].is_displayed())
+    page["new"].send_keys("5")
+    old.kill()
+    new = host.start("--cluster", cluster, name="new").writable()
+    until(lambda: (page.all("h1")[0].text, page["origin"].text) == (f"{cluster} new", "Generation 1, written here"))
+    until(lambda: "NewVal: 7" not in page["tape"].text)
+    assert page["new"].get_attribute("value") == typed
+    page["new"].clear()
+    page["new"].send_keys("1", Keys.ENTER)
+    until(lambda: new.stamp() == "2.1")
+
+
+@pytest.mark.parametrize("cluster, status", [("a b+c", 503), ("production", 409)], ids=["started over", "another cluster"])
+def test_a_write_is_refused_by_a_node_that_lacks_what_the_page_shows(network, browse, cluster, status):
+    host = network.join("10.0.0.1/24")
+    old = host.start("--cluster", "a b+c").writable()
+    old.ask("POST /set/7")
+    page = browse("http://127.0.0.1:8080")
+    until(lambda: page["link"].text == "Live" and page["new"].is_displayed())
+    # Only writes get through, so the page cannot learn of the change.
+    page.execute_script("""
+      const send = fetch;
+      fetch = async (path, options) => options.method ? window.answer = await send(path, options) : Promise.reject();""")
+    old.kill()
+    new = host.start("--cluster", cluster).writable()
+    page["new"].send_keys("1", Keys.ENTER)
+    until(lambda: page["receipt"].get_attribute("class") == "bad")
+    assert (page.execute_script("return answer.status"), new.stamp()) == (status, "1.42")
+
+
 def test_the_page_asks_for_the_token_that_it_needs(start, browse):
     read, write = "0123456789abcdefghijkl", "zyxwvutsrqponmlkjihgfe"
     page = browse(start(tokens=f"read {read}\nwrite {write}\n").writable(f"Authorization: Bearer {write}").url)
     until(page["token"].is_displayed)
     assert (page["number"].text, page["rows"].text) == ("?", "")
     page["token"].send_keys(read, Keys.ENTER)
-    until(lambda: page["number"].text == "42" and page["link"].text == "Live")
+    until(lambda: page["number"].text == "42" and page["link"].text == "Live" and page["new"].is_displayed())
     page["new"].send_keys("7", Keys.ENTER)
     until(lambda: "needs a token with the scope write" in page["receipt"].text)
     page["token"].send_keys(write, Keys.ENTER)
@@ -388,7 +425,7 @@ def test_a_page_of_an_allowed_site_reads_and_does_not_write_even_with_a_token(st
     (tmp_path / "index.html").write_text(FRIEND.replace("NODE", node.url).replace("TOKEN", TOKEN))
     page = browse(site)
     until(lambda: page.title.startswith("read"))
-    assert (page.title, node.stamp()) == ("read 42 304 refetchEvaluation refused 403", "1.42")
+    assert (page.title, node.stamp()) == ("read 42 304 refetchEvaluation refused 503", "1.42")
 
 
 # What a description cannot say: some parameters only make sense with another one, `cluster` has one right value, and stamps and

@@ -12,8 +12,8 @@ const milliseconds = time => time == null ? "–" : `${time < 10 ? time.toFixed(
 /** A node sends a heartbeat at least every 4 s. After two missed ones it is hung or unreachable. */
 const longestSilence = 9000;
 
-/** The last answers of /members and /status, and the stamp that the page shows. */
-let view = null, report = null, shown = "";
+/** The last answers of /members and /status, and the cluster and the stamp that the page shows. */
+let view = null, report = null, cluster = null, shown = "";
 
 /** Asks the node. If it wants a token, the user enters one, which is kept until the tab is closed. */
 async function ask(path, options = {}) {
@@ -34,27 +34,30 @@ function useToken(event) {
   sessionStorage.setItem("token", byId("token").value.trim());
   byId("token").value = "";
   byId("access").hidden = true;
-  byId("receipt").textContent = "";
+  showReceipt("");
   refresh();
 }
 
-/** The greatest stamp that this page has seen. A write sends it as seen=, so it is ordered after what the user saw. */
-let seen = null;
-
 // The value
 
-/** The numbers of a stamp, in the order in which they are compared. */
-function stampParts(stamp) {
-  return [stamp.generation, stamp.text, ...stamp.timer ? [stamp.timer.for_ms, stamp.timer.then_text] : []].map(BigInt);
+/** The address may come to lead to another cluster, as with a new tunnel. Nothing shown or typed for one carries over. */
+function showCluster(name) {
+  if (cluster !== null && cluster !== name) {
+    expireStatus();
+    view = report = basis = null;
+    lines = [];
+    samples.length = 0;
+    shownHistory = "";
+    for (const id of ["alarms", "ring", "copies", "rows", "tape", "entries"]) byId(id).replaceChildren();
+    showNoValue();
+    byId("write").reset();
+    showReceipt(`This address now leads to the cluster ${name}, and no longer to ${cluster}.`, "bad");
+  }
+  byId("cluster").textContent = cluster = name;
 }
 
-function stampText(stamp) { return stampParts(stamp).join("."); }
-
-function isNewer(stamp, other) {
-  if (!other) return true;
-  const ours = stampParts(stamp), theirs = stampParts(other);
-  const first = ours.findIndex((part, index) => part !== theirs[index]);
-  return first >= 0 && (first >= theirs.length || ours[first] > theirs[first]);
+function stampText({ generation, text, timer }) {
+  return [generation, text, ...timer ? [timer.for_ms, timer.then_text] : []].join(".");
 }
 
 /** A time rounded up to seconds, as in "1h 29m 5s". */
@@ -77,7 +80,6 @@ function showCountdown(stamp, since = performance.now()) {
 
 function showValue(stamp) {
   showCountdown(stamp);
-  if (isNewer(stamp, seen)) seen = stamp;
   if (shown === stampText(stamp)) return;
   shown = stampText(stamp);
   showConfirmed();
@@ -111,43 +113,44 @@ function showWriter() {
 /** The stamp shown when the user began to type. The page keeps updating, but the If-Match condition must not. */
 let basis = null;
 
+function showReceipt(text, kind = "") {
+  byId("receipt").textContent = text;
+  byId("receipt").className = kind;
+}
+
+/** Writes on what the page shows: a node of another cluster refuses, and so does one that stays behind the shown stamp. */
 async function write(event) {
   event.preventDefault();
-  const field = byId("new"), receipt = byId("receipt"), button = event.submitter?.id;
-  const timing = ["for", "then"].filter(name => byId(name).value).map(name => `&${name}=${encodeURIComponent(byId(name).value)}`);
+  const button = event.submitter?.id;
   const running = byId("countdown").textContent;
   if (running && button !== "add" && !confirm(`${running}\nThis write cancels that timer. Write anyway?`)) return;
-  receipt.className = "";
-  receipt.textContent = "Writing …";
+  const query = new URLSearchParams({ wait: "all", timeout: "2s", cluster, ...shown && { seen: shown } });
+  for (const name of ["for", "then"]) if (byId(name).value) query.set(name, byId(name).value);
+  const path = `/${button === "add" ? "add" : "set"}/${encodeURIComponent(byId("new").value.trim())}?${query}`
+    + (byId("force").checked && button !== "add" ? "&force" : "");
+  showReceipt("Writing …");
   try {
-    const known = seen ? `&seen=${encodeURIComponent(stampText(seen))}` : "";
-    const path = `/${button === "add" ? "add" : "set"}/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s${known}`
-      + timing.join("") + (byId("force").checked && button !== "add" ? "&force" : "");
     const answer = await ask(path, { method: "POST", headers: button === "swap" && { "If-Match": `"${basis}"` } });
     const result = await answer.json();
     // The user has been told the current value, and may decide again.
     if (answer.ok || answer.status === 412) basis = answer.ok ? null : answer.headers.get("ETag").slice(1, -1);
-    receipt.className = answer.ok && !result.warning ? "" : "bad";
-    receipt.textContent = answer.ok ? result.warning ?? copiesText(result) : result.detail;
+    showReceipt(answer.ok ? result.warning ?? copiesText(result) : result.detail, answer.ok && !result.warning ? "" : "bad");
     // With a dead member every write has too few copies, and a filled form would invite a second one.
     if (answer.ok || result.reason === "too_few_copies") byId("write").reset();
   } catch {
-    receipt.className = "bad";
-    receipt.textContent = "The node did not answer, so nobody knows whether it took the value. "
-      + (button === "swap" ? "It is safe to press the same button again." : "If you write again, both may take effect.");
+    showReceipt("The node did not answer, so the outcome is unknown. "
+      + (button === "swap" ? "It is safe to press the same button again." : "If you write again, both may take effect."), "bad");
   }
   refresh();
 }
 
 async function readLinearizable() {
-  const receipt = byId("receipt");
   try {
-    const answer = await ask("/get?linearizable"), result = await answer.json();
-    receipt.className = answer.ok ? "" : "bad";
-    receipt.textContent = answer.ok ? `The voters hold ${result.text}, in generation ${result.generation}.` : result.detail;
+    const answer = await ask(`/get?linearizable&cluster=${encodeURIComponent(cluster)}`), result = await answer.json();
+    if (answer.ok) showReceipt(`The voters hold ${result.text}, in generation ${result.generation}.`);
+    else showReceipt(result.detail, "bad");
   } catch {
-    receipt.className = "bad";
-    receipt.textContent = "The node did not answer.";
+    showReceipt("The node did not answer.", "bad");
   }
 }
 
@@ -263,8 +266,10 @@ function showVoters(consensus) {
 
 function show(answer) {
   showVoters(answer.consensus);
-  byId("cluster").textContent = answer.cluster;
+  showCluster(answer.cluster);
+  byId("name").textContent = answer.members.find(member => member.self)?.name ?? "";
   if (answer.stamp) showValue(answer.stamp); else showNoValue();
+  byId("write").hidden = false;
   showTitle();
   view = answer;
   showWriter();
@@ -320,6 +325,7 @@ function trouble({ warning, healthy, count, summary, alarms }) {
 }
 
 function showStatus(answer) {
+  showCluster(answer.cluster);
   report = answer;
   isFresh = isConnected;
   const { stamp, summary } = answer, problem = trouble(answer);
@@ -390,7 +396,6 @@ function refresh() {
 let lines = [];
 
 function showLine(line) {
-  if (lines.some(other => other.time === line.time && other.message === line.message)) return;
   lines = [...lines, line].slice(-100);
   const time = document.createElement("time");
   time.dateTime = line.time;
@@ -513,11 +518,15 @@ async function watch() {
     const answer = await ask("/watch?members&log&state", { signal: stream.signal });
     isLocked = answer.status === 401 || answer.status === 403;
     if (answer.ok) {
+      const source = decodeURIComponent(answer.headers.get("Unum-Cluster"));
+      showCluster(source);
+      // Each stream begins with the log of its node, which may have restarted.
+      lines = [];
       connected(true);
       refresh();
       const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
       let text = "";
-      for (let part = await reader.read(); !part.done; part = await reader.read()) {
+      for (let part = await reader.read(); !part.done && source === cluster; part = await reader.read()) {
         expectMore();
         const events = (text + part.value).split("\n\n");
         text = events.pop();
@@ -525,6 +534,7 @@ async function watch() {
       }
     }
   } catch { /* The page says that it is out of date. */ }
+  stream.abort();
   clearTimeout(deadline);
   isConnected = false;
   expireStatus();
@@ -540,11 +550,12 @@ function take(event) {
   if (name === "log") showLine(JSON.parse(data));
 }
 
-for (const id of ["write", "picture", "figures", "past"]) byId(id).hidden = false;
+for (const id of ["picture", "figures", "past"]) byId(id).hidden = false;
 byId("write").addEventListener("submit", write);
 byId("new").addEventListener("input", () => { basis = byId("new").value ? basis ?? shown : null; });
 byId("read").addEventListener("click", readLinearizable);
 byId("access").addEventListener("submit", useToken);
 byId("history").addEventListener("toggle", refreshHistory);
 document.addEventListener("visibilitychange", () => { expireStatus(); refresh(); });
+refresh();
 watch();
