@@ -218,18 +218,35 @@ def test_the_page_asks_for_one_status_at_a_time_and_shows_no_copy_that_it_has_no
     until(lambda: page.colours() == ["grey"] * 2)
 
 
-def test_a_hidden_page_follows_the_value_and_asks_for_no_status(start, browse):
+def test_hidden_tabs_hold_no_connection_and_catch_up_when_they_are_shown(start, browse):
     node = start().writable()
     page = browse(node.url)
-    until(lambda: page.colours() == ["green"])
+    first = page.current_window_handle
+    for _ in range(5):
+        page.switch_to.new_window("tab")
+        page.get(node.url)
+        until(lambda: page["link"].text == "Live" and page["new"].is_displayed())
+    page["new"].send_keys("7", Keys.ENTER)
+    until(lambda: node.value() == "7")
+    page.switch_to.window(first)
+    until(lambda: page.title == "unum: 7 · Unum" and page["link"].text == "Live")
     page.minimize_window()
-    until(lambda: page.execute_script("return document.hidden"))
-    page.execute_script(HOLD_STATUS)
-    node.ask("POST /set/1?for=1s&then=2")
-    until(lambda: page.title == "unum: 2 · Unum")
+    until(lambda: page.title == "unum · Unum")
+    page.execute_script(HOLD_STATUS + "refresh()")
     assert page.execute_script("return held.length") == 0
-    page.maximize_window()
-    until(lambda: page.execute_script("return held.length"))
+
+
+def test_a_write_that_gets_no_connection_is_given_up_and_never_sent(start, browse):
+    node = start().writable()
+    page = browse(node.url)
+    until(lambda: page["link"].text == "Live" and page["new"].is_displayed())
+    # With the page's own stream, these take all six connections.
+    page.execute_script("window.streams = await Promise.all([1, 2, 3, 4, 5].map(n => fetch(`/watch?after=0.${n}`)))")
+    page["new"].send_keys("1", Keys.ENTER)
+    until(lambda: "the outcome is unknown" in page["receipt"].text)
+    # One free connection serves the queue in order.
+    page.execute_script("await streams[0].body.cancel(); await fetch('/get')")
+    assert node.stamp() == "1.42"
 
 
 def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp_path):

@@ -19,7 +19,8 @@ let view = null, report = null, cluster = null, shown = "";
 async function ask(path, options = {}) {
   const token = sessionStorage.getItem("token");
   const headers = { Accept: "application/json", ...options.headers, ...token && { Authorization: `Bearer ${token}` } };
-  const answer = await fetch(base + path, { ...options, headers });
+  // Without a deadline, a browser that has no free connection would queue a write and send it at any later time.
+  const answer = await fetch(base + path, { signal: AbortSignal.timeout(longestSilence), ...options, headers });
   if (answer.status === 401 || answer.status === 403 && token) byId("access").hidden = false;
   // A token that needs TLS must not cross the network again with each retry.
   if (answer.status === 403 && token && (await answer.clone().json().catch(() => ({}))).reason === "tls_needed") {
@@ -89,7 +90,10 @@ function showValue(stamp) {
   showWriter();
 }
 
-function showTitle() { document.title = `${byId("cluster").textContent}: ${byId("number").textContent} · Unum`; }
+/** A hidden tab does not follow the value, so its title has none. */
+function showTitle() {
+  document.title = `${byId("cluster").textContent}${document.hidden ? "" : `: ${byId("number").textContent}`} · Unum`;
+}
 
 /** The node has started anew, and waits for the cluster's value. */
 function showNoValue() {
@@ -438,7 +442,7 @@ function historyRow(entry) {
 /** Asks only while the list is open, because it may need a token that the rest of the page does not. */
 async function refreshHistory() {
   clearTimeout(historyTimer);
-  if (!byId("history").open) return;
+  if (!byId("history").open || document.hidden) return;
   try {
     const answer = await ask("/history"), text = await answer.text();
     const needsToken = answer.status === 401 || answer.status === 403;
@@ -448,7 +452,7 @@ async function refreshHistory() {
     shownHistory = text;
   } catch { /* watch() reports a lost connection. */ }
   clearTimeout(historyTimer);
-  historyTimer = setTimeout(refreshHistory, document.hidden ? 5000 : 1000);
+  historyTimer = setTimeout(refreshHistory, 1000);
 }
 
 // This node's statistics
@@ -459,7 +463,7 @@ const samples = [];
 async function measure() {
   if (document.hidden || samples.length && performance.now() - samples.at(-1).time < 5000) return;
   try {
-    const answer = await ask("/metrics", { signal: AbortSignal.timeout(longestSilence) });
+    const answer = await ask("/metrics");
     const text = answer.ok ? await answer.text() : "";
     const sum = pattern => [...text.matchAll(pattern)].reduce((total, found) => total + Number(found[1]), 0);
     if (text) samples.push({
@@ -507,7 +511,10 @@ function connected(isNow) {
 
 /** Follows the node's events, and comes back a second after they end. An EventSource cannot send a token. */
 async function watch() {
+  // A browser has six connections to a host for all its tabs, so a hidden tab holds none.
+  while (document.hidden) await new Promise(resolve => document.addEventListener("visibilitychange", resolve, { once: true }));
   const stream = new AbortController();
+  document.addEventListener("visibilitychange", () => stream.abort(), { signal: stream.signal });
   let isLocked = false, deadline = 0;
   function expectMore() {
     clearTimeout(deadline);
@@ -540,7 +547,7 @@ async function watch() {
   expireStatus();
   if (isLocked) showLink("Waiting for a token");
   else connected(false);
-  setTimeout(watch, 1000);
+  setTimeout(watch, document.hidden ? 0 : 1000);
 }
 
 function take(event) {
@@ -556,6 +563,7 @@ byId("new").addEventListener("input", () => { basis = byId("new").value ? basis 
 byId("read").addEventListener("click", readLinearizable);
 byId("access").addEventListener("submit", useToken);
 byId("history").addEventListener("toggle", refreshHistory);
-document.addEventListener("visibilitychange", () => { expireStatus(); refresh(); });
+document.addEventListener("visibilitychange", () => { showTitle(); refresh(); refreshHistory(); });
+showTitle();
 refresh();
 watch();
