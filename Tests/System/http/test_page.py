@@ -372,10 +372,14 @@ def test_the_page_asks_for_the_token_that_it_needs(start, browse):
     page = browse(start(tokens=f"read {read}\nwrite {write}\n").writable(f"Authorization: Bearer {write}").url)
     until(page["token"].is_displayed)
     assert (page["number"].text, page["rows"].text) == ("?", "")
+    page.switch_to.active_element.send_keys(Keys.TAB)
+    page.switch_to.active_element.send_keys(read.upper(), Keys.ENTER)
+    until(lambda: "does not know the token" in page["access"].text)
     page["token"].send_keys(read, Keys.ENTER)
     until(lambda: page["number"].text == "42" and page["link"].text == "Live" and page["new"].is_displayed())
     page["new"].send_keys("7", Keys.ENTER)
     until(lambda: "needs a token with the scope write" in page["receipt"].text)
+    assert page.each("input, #write button:not([hidden])", "it.id || it.textContent") == ["token", "new", "force", "for", "then", "Write"]
     page["token"].send_keys(write, Keys.ENTER)
     page["new"].clear()
     page["new"].send_keys("8", Keys.ENTER)
@@ -399,7 +403,7 @@ def test_the_page_forgets_a_token_that_needs_tls_and_says_so(network, browse, tm
     page = browse("http://10.0.0.1:8080")
     until(page["token"].is_displayed)
     page["token"].send_keys(TOKEN, Keys.ENTER)
-    until(lambda: "https://" in page["token"].get_attribute("placeholder"))
+    until(lambda: "https://" in page["access"].text)
     assert page["token"].is_displayed() and page.execute_script("return sessionStorage.length") == 0
 
 

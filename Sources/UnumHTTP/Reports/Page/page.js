@@ -21,13 +21,17 @@ async function ask(path, options = {}) {
   const headers = { Accept: "application/json", ...options.headers, ...token && { Authorization: `Bearer ${token}` } };
   // Without a deadline, a browser that has no free connection would queue a write and send it at any later time.
   const answer = await fetch(base + path, { signal: AbortSignal.timeout(longestSilence), ...options, headers });
-  if (answer.status === 401 || answer.status === 403 && token) byId("access").hidden = false;
-  // A token that needs TLS must not cross the network again with each retry.
-  if (answer.status === 403 && token && (await answer.clone().json().catch(() => ({}))).reason === "tls_needed") {
-    sessionStorage.removeItem("token");
-    byId("token").placeholder = "Only over https://";
-  }
+  if (answer.status === 401 || answer.status === 403 && token) askForToken(token, await answer.clone().json().catch(() => ({})));
   return answer;
+}
+
+function askForToken(refused, { reason, detail }) {
+  // The user may have entered another one since the request.
+  if (refused !== sessionStorage.getItem("token")) return;
+  byId("access").hidden = false;
+  if (refused) byId("refusal").textContent = `The token was refused. ${detail ?? ""}`;
+  // A token that is unknown here, or needs TLS, must not cross the network again with each retry.
+  if (reason === "token_needed" || reason === "tls_needed") sessionStorage.removeItem("token");
 }
 
 function useToken(event) {
@@ -35,6 +39,7 @@ function useToken(event) {
   sessionStorage.setItem("token", byId("token").value.trim());
   byId("token").value = "";
   byId("access").hidden = true;
+  byId("refusal").textContent = "";
   showReceipt("");
   refresh();
 }
