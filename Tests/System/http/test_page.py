@@ -15,7 +15,7 @@ from selenium.webdriver.common.keys import Keys
 from unum_harness.certificates import tls_options
 from unum_harness.commands import run, tool
 from unum_harness.project import PROGRAM
-from unum_harness.tools.browser import Browser
+from unum_harness.tools.browser import Browser, colour_name
 from unum_harness.waiting import meanwhile, until
 
 TOKEN = "0123456789abcdefghijkl"
@@ -189,6 +189,9 @@ def test_another_members_alarm_is_at_the_top_of_a_phone_until_it_ends(start, bro
     other.reload("keys", new)
     see(page, "Live", tmp_path / "mended.png")
     assert not page["alarms"].is_displayed()
+    page.get(other.url)
+    ended = "it.textContent.endsWith('has ended') ? getComputedStyle(it).color : ''"
+    assert colour_name(until(lambda: "".join(page.each("#tape li", ended)))) != "red"
 
 
 # Holds back each request for /status in `held`, until the test lets it pass or fail.
