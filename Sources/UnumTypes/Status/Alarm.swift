@@ -2,35 +2,35 @@
 
 /// A standing fault of one node that an operator must mend. It ends by itself when its cause is gone.
 public struct Alarm: Codable, Equatable, Sendable {
-  /// The alarms of this release. The raw value is the alarm's name in the log, in JSON and in metrics.
-  @nonexhaustive public enum Kind: String, CaseIterable, Sendable {
+  /// The alarms of this release.
+  @nonexhaustive public enum Kind: CaseIterable, Sendable {
     /// The node's disk has reported an error, or hangs.
-    case diskFailed = "disk_failed"
+    case diskFailed
     /// The voters cannot agree on this node's writes.
-    case noQuorum = "no_quorum"
+    case noQuorum
     /// The node is a voter whose disk has no seat.
-    case noSeat = "no_seat"
+    case noSeat
     /// Members cannot reach the node at its advertised address.
-    case addressUnreachable = "address_unreachable"
+    case addressUnreachable
     /// The node's machine refuses to send its datagrams.
-    case sendRefused = "send_refused"
+    case sendRefused
     /// The node's active members are no majority; see ``Readiness/alone``.
-    case cutOff = "cut_off"
+    case cutOff
     /// A seed has another cluster's name, another key, or another version of the protocol.
-    case seedIncompatible = "seed_incompatible"
+    case seedIncompatible
     /// A forced write would only be a plain one, because the stamp is ahead of the clock, or the clock is unset.
-    case cannotForce = "cannot_force"
+    case cannotForce
     /// A client that watches the node reports that it cannot apply the value.
-    case watchFailing = "watch_failing"
+    case watchFailing
     /// The node has refused a new file of secrets, and goes on with the old content.
-    case secretsRefused = "secrets_refused"
+    case secretsRefused
     /// The node's certificate is near its end, or outside its dates.
-    case certificateExpiring = "certificate_expiring"
+    case certificateExpiring
     /// The node accepts more than one key, or plain datagrams beside a key.
-    case keyChangeUnfinished = "key_change_unfinished"
+    case keyChangeUnfinished
   }
 
-  /// The raw value of ``kind``, or a number as in `alarm_17` if only the alarm's own node knows that kind.
+  /// The name of ``kind``, or a number as in `alarm_17` if only the alarm's own node knows that kind.
   public var name: String
   /// The facts, as a clause without a full stop. Only the alarm's own node has them.
   public var detail: String?
@@ -38,11 +38,11 @@ public struct Alarm: Codable, Equatable, Sendable {
   public var remedy: String
 
   /// The kind of the alarm; nil for one that only a later release knows.
-  public var kind: Kind? { Kind(rawValue: name) }
+  public var kind: Kind? { Kind.allCases.first { $0.name == name } }
 
   /// Makes an alarm of this node. `remedy` replaces the kind's own, where the facts allow better advice.
   package init(_ kind: Kind, _ detail: String, remedy: String? = nil) {
-    name = kind.rawValue
+    name = kind.name
     self.detail = detail
     self.remedy = remedy ?? kind.remedy
   }
@@ -50,7 +50,8 @@ public struct Alarm: Codable, Equatable, Sendable {
   /// Makes an alarm of another member.
   package init(name: String) {
     self.name = name
-    remedy = Kind(rawValue: name)?.remedy ?? "Ask that member, which runs a later release, for its status"
+    remedy =
+      Kind.allCases.first { $0.name == name }?.remedy ?? "Ask that member, which runs a later release, for its status"
   }
 
   /// The page that remedies name for a recovery, whose steps are too many for a line, and unsafe if some are left out.
@@ -65,29 +66,76 @@ extension Alarm.Kind {
   package static let afterRecovery =
     "After a recovery, stop the old cluster's nodes, as \(Alarm.runbooks) says. Otherwise"
 
-  /// What to do, for somebody who knows only the alarm's name.
-  package var remedy: String {
+  /// The level in the log. From `error` on, the node may refuse writes.
+  package enum Level { case warning, error, critical }
+
+  /// The delay of a fault that a normal start or stop shows too, for up to four seconds.
+  private static let usualDelay: Duration = .seconds(5)
+
+  /// The alarm's name in the log, in JSON and in metrics.
+  public var name: String { specification.name }
+
+  package var remedy: String { specification.remedy }
+
+  /// The name, how long the fault must last, the level, and what to do for somebody who knows only the name.
+  package var specification: (name: String, delay: Duration, level: Level, remedy: String) {
     switch self {
     case .diskFailed:
-      "Repair the disk. After an error, restart the node too; a disk that only hangs is used again when it answers"
+      (
+        "disk_failed", .zero, .critical,
+        "Repair the disk. After an error, restart the node too; a disk that only hangs is used again when it answers"
+      )
     case .noQuorum:
-      "Start the voters that are away, let UDP pass to those that are cut off, or repair their disks. If a majority "
-        + "is gone for good, follow \(Alarm.runbooks)"
-    case .noSeat: "Start a majority of the other voters, and stop any second node with this voter's name"
-    case .addressUnreachable: "Let UDP through to the advertised address, or advertise one that leads to the node"
-    case .sendRefused: "Check the machine's firewall and routes, and the address that the node binds"
-    case .cutOff: "Start the missing nodes, and check the seeds and UDP. If they are gone for good, state the new size"
+      (
+        "no_quorum", Self.usualDelay, .error,
+        "Start the voters that are away, let UDP pass to those that are cut off, or repair their disks. If a majority "
+          + "is gone for good, follow \(Alarm.runbooks)"
+      )
+    case .noSeat:
+      (
+        "no_seat", Self.usualDelay, .warning,
+        "Start a majority of the other voters, and stop any second node with this voter's name"
+      )
+    case .addressUnreachable:
+      (
+        "address_unreachable", .zero, .error,
+        "Let UDP through to the advertised address, or advertise one that leads to the node"
+      )
+    case .sendRefused:
+      (
+        "send_refused", Self.usualDelay, .warning,
+        "Check the machine's firewall and routes, and the address that the node binds"
+      )
+    case .cutOff:
+      (
+        "cut_off", Self.usualDelay, .warning,
+        "Start the missing nodes, and check the seeds and UDP. If they are gone for good, state the new size"
+      )
     case .seedIncompatible:
-      "\(Self.afterRecovery) give both nodes the same cluster name, voters and keys, or remove that seed"
+      (
+        "seed_incompatible", .zero, .error,
+        "\(Self.afterRecovery) give both nodes the same cluster name, voters and keys, or remove that seed"
+      )
     case .cannotForce:
-      "Correct the clocks of all nodes. Writes stay plain until the time that the node's own status names. If that is "
-        + "too far off, follow \(Alarm.runbooks)"
+      (
+        "cannot_force", .zero, .warning,
+        "Correct the clocks of all nodes. Writes stay plain until the time that the node's own status names. If that is "
+          + "too far off, follow \(Alarm.runbooks)"
+      )
     case .watchFailing:
-      "Mend the command or the file of that watch. Its node's own status names it, and its log says why"
-    case .secretsRefused: "Mend the file; the node's log says what is wrong with it"
-    case .certificateExpiring: "Renew the certificate's files, which the node takes without a restart"
+      (
+        "watch_failing", .zero, .warning,
+        "Mend the command or the file of that watch. Its node's own status names it, and its log says why"
+      )
+    case .secretsRefused:
+      ("secrets_refused", .zero, .warning, "Mend the file; the node's log says what is wrong with it")
+    case .certificateExpiring:
+      ("certificate_expiring", .zero, .warning, "Renew the certificate's files, which the node takes without a restart")
     case .keyChangeUnfinished:
-      "When all members use the new key, leave only that key in each key file, and require encryption"
+      (
+        "key_change_unfinished", .zero, .warning,
+        "When all members use the new key, leave only that key in each key file, and require encryption"
+      )
     }
   }
 }

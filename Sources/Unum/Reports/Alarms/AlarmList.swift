@@ -28,33 +28,28 @@ struct AlarmList {
     var entry = entries[kind] ?? Entry()
     defer { entries[kind] = fault == nil && entry.quietUntil <= now ? nil : entry }
     entry.since = fault == nil ? nil : entry.since ?? now
-    entry.raised = entry.since.flatMap { $0 + kind.delay <= now ? fault : nil }
+    entry.raised = entry.since.flatMap { $0 + kind.specification.delay <= now ? fault : nil }
     guard entry.raised != entry.logged, entry.raised == nil || entry.quietUntil <= now else { return nil }
     entry.logged = entry.raised
     guard let alarm = entry.raised else {
       // Log the end as a warning too, so that it appears in a log that shows only warnings.
-      return LogLine(.warning, "Alarm \(kind.rawValue) has ended").event("alarm_ended", ["alarm": kind.rawValue])
+      return LogLine(.warning, "Alarm \(kind.name) has ended").event("alarm_ended", ["alarm": kind.name])
     }
     entry.quietUntil = now + AlarmList.logSpacing
-    return LogLine(kind.level, "\(alarm.headline). \(alarm.remedy)").event("alarm_raised", ["alarm": kind.rawValue])
+    return LogLine(Logger.Level(kind.specification.level), "\(alarm.headline). \(alarm.remedy)").event(
+      "alarm_raised", ["alarm": kind.name])
   }
 
   /// The least time between two lines that raise one kind, if it flaps or its facts change: that of the member log.
   private static let logSpacing: Duration = .seconds(5)
 }
 
-extension Alarm.Kind {
-  /// How long a fault must last. A normal start or stop shows some faults too, for up to four seconds.
-  fileprivate var delay: Duration {
-    [.cutOff, .noQuorum, .noSeat, .sendRefused].contains(self) ? .seconds(5) : .zero
-  }
-
-  /// The level in the log: an error where the node may refuse writes.
-  fileprivate var level: Logger.Level {
-    switch self {
-    case .diskFailed: .critical
-    case .noQuorum, .addressUnreachable, .seedIncompatible: .error
-    default: .warning
+extension Logger.Level {
+  fileprivate init(_ level: Alarm.Kind.Level) {
+    switch level {
+    case .warning: self = .warning
+    case .error: self = .error
+    case .critical: self = .critical
     }
   }
 }

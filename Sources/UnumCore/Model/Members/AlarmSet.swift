@@ -13,7 +13,7 @@ package struct AlarmSet: OptionSet, Sendable {
   package var names: [String] {
     let kinds = Alarm.Kind.allCases
     return (0..<UInt32.bitWidth).filter { rawValue >> $0 & 1 == 1 }.map {
-      $0 < kinds.count ? kinds[$0].rawValue : "alarm_\($0)"
+      $0 < kinds.count ? kinds[$0].name : "alarm_\($0)"
     }
   }
 }
