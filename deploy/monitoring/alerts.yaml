@@ -46,14 +46,16 @@ groups:
       - alert: UnumMembersDiffer
         # A node that lists fewer members than Prometheus can scrape of its cluster is in a partition.
         # Comparing the nodes' lists with each other would miss a partition into two halves, whose lists are equally
-        # long.
+        # long. In a rollout some node is always one short, so each node has its own alert. New targets do not count,
+        # because Prometheus still shows the pods that they replace.
         expr: >-
-          min by (cluster, job, namespace, unum_cluster) (sum without (status) (unum_members{status=~"alive|suspect"})
-          * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info)
-          < count by (cluster, job, namespace, unum_cluster) (unum_cluster_info)
-        for: 1m
+          sum without (status) (unum_members{status=~"alive|suspect"})
+          * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info
+          < on (cluster, job, namespace, unum_cluster) group_left ()
+          count by (cluster, job, namespace, unum_cluster) (unum_cluster_info and unum_cluster_info offset 5m)
+        for: 5m
         annotations:
-          summary: "Some nodes of {{ $labels.unum_cluster }} do not see each other"
+          summary: "{{ $labels.instance }} sees only {{ $value }} of the running nodes of {{ $labels.unum_cluster }}"
           description: "Compare their /members: some cannot reach others, or have other keys."
       - alert: UnumSizeTooSmall
         expr: sum without (status) (unum_members{status=~"alive|suspect"}) > unum_cluster_size

@@ -86,9 +86,9 @@ tests:
   # Two nodes lose each other. Other clusters are fine: in the same job, and with the same name elsewhere.
   - interval: 1m
     input_series:
-      - {series: 'unum_members{job="unum",instance="a",status="alive"}', values: '1x4 2x10'}
+      - {series: 'unum_members{job="unum",instance="a",status="alive"}', values: '1x11 2x2'}
       - {series: 'unum_cluster_info{job="unum",instance="a",unum_cluster="shop"}', values: '1x14'}
-      - {series: 'unum_members{job="unum",instance="b",status="alive"}', values: '1x4 2x10'}
+      - {series: 'unum_members{job="unum",instance="b",status="alive"}', values: '1x11 2x2'}
       - {series: 'unum_cluster_info{job="unum",instance="b",unum_cluster="shop"}', values: '1x14'}
       - {series: 'unum_members{job="unum",instance="c",status="alive"}', values: '1x14'}
       - {series: 'unum_cluster_info{job="unum",instance="c",unum_cluster="lock"}', values: '1x14'}
@@ -98,16 +98,20 @@ tests:
       - {series: 'unum_cluster_info{job="unum",namespace="test",instance="a",unum_cluster="shop"}', values: '1x14'}
       - {series: 'unum_members{job="unum",cluster="west",instance="a",status="alive"}', values: '1x14'}
       - {series: 'unum_cluster_info{job="unum",cluster="west",instance="a",unum_cluster="shop"}', values: '1x14'}
-      - {series: 'unum_members{job="unum",instance="b",status="dead"}', values: '1x4 0x10'}
+      - {series: 'unum_members{job="unum",instance="b",status="dead"}', values: '1x11 0x2'}
     alert_rule_test:
-      - eval_time: 3m
+      - eval_time: 10m
         alertname: UnumMembersDiffer
         exp_alerts:
-          - exp_labels: {job: unum, unum_cluster: shop}
+          - exp_labels: {job: unum, instance: a, unum_cluster: shop}
             exp_annotations:
-              summary: "Some nodes of shop do not see each other"
+              summary: "a sees only 1 of the running nodes of shop"
               description: "Compare their /members: some cannot reach others, or have other keys."
-      - {eval_time: 8m, alertname: UnumMembersDiffer, exp_alerts: []}
+          - exp_labels: {job: unum, instance: b, unum_cluster: shop}
+            exp_annotations:
+              summary: "b sees only 1 of the running nodes of shop"
+              description: "Compare their /members: some cannot reach others, or have other keys."
+      - {eval_time: 12m, alertname: UnumMembersDiffer, exp_alerts: []}
   - interval: 1m
     input_series:
       - {series: 'unum_members_convergence{instance="a",copy="behind"}', values: '1x4 0x10'}

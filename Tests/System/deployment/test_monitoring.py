@@ -37,10 +37,26 @@ def test_a_nodes_metrics_follow_the_rules_of_prometheus(start):
 
 def check_queries(directory, series, tests):
     """`series` maps each series to its values, one a minute. `tests` maps each query to its samples after an hour."""
-    (directory / "test.yaml").write_text(yaml.dump({"tests": [{
+    (directory / "test.yaml").write_text(yaml.dump({"rule_files": [str(MONITORING / "alerts.yaml")], "tests": [{
         "interval": "1m", "input_series": [{"series": name, "values": values} for name, values in series.items()],
         "promql_expr_test": [{"expr": query, "eval_time": "1h", "exp_samples": samples} for query, samples in tests.items()]}]}))
     run([tool("promtool"), "test", "rules", directory / "test.yaml"])
+
+
+@pytest.mark.parametrize("are_targets_replaced", [False, True], ids=["hosts", "pods"])
+def test_a_long_rollout_fires_no_alert(tmp_path, are_targets_replaced):
+    """One of twenty nodes restarts each minute, and a third of the scrapes find it missing. An old pod's series end two minutes late."""
+    series = {}
+    for node in range(20):
+        restart = 10 + node
+        members = [19 if 10 <= minute < 30 and (minute + node) % 3 == 0 else 20 for minute in range(61)]
+        for first, end in [(0, restart + 2), (restart, 61)] if are_targets_replaced else [(0, 61)]:
+            target = f'instance="{node}-{first}"'
+            metrics = {f'unum_members{{{target},status="alive"}}': members, f"unum_cluster_size{{{target}}}": [20] * 61,
+                       f'unum_cluster_info{{{target},unum_cluster="shop"}}': [1] * 61}
+            series |= {name: " ".join(["_"] * first + [*map(str, values[first:end]), "stale"]) for name, values in metrics.items()}
+    check_queries(tmp_path, series, {
+        "group by (alertstate) (count_over_time(ALERTS[1h]))": [{"labels": '{alertstate="pending"}', "value": 1}]})
 
 
 def test_every_graph_shows_only_the_cluster_that_is_chosen(start, tmp_path):
@@ -66,7 +82,7 @@ def test_the_documents_query_counts_lost_writes(tmp_path, generations, samples):
 def faster(text):
     """Divides each time by twenty. That leaves all in proportion, and a scrape still has a quarter of a second."""
     seconds = {"s": 1, "m": 60, "h": 3600}
-    return re.sub(r"(for: |interval: |\[)(\d+)([smh])\b", lambda it: f"{it[1]}{int(it[2]) * seconds[it[3]] * 50}ms", text)
+    return re.sub(r"(for: |interval: |offset |\[)(\d+)([smh])\b", lambda it: f"{it[1]}{int(it[2]) * seconds[it[3]] * 50}ms", text)
 
 
 def name_of(alert):
