@@ -80,7 +80,7 @@ import UnumClient
     let reader = try client(alone.address, good.address, log: log)
     #expect(try await reader.read().value == 5 && reader.lastSeen?.value == 5)
     #expect(try await client(alone.address, good.address, log: log).set(5).stamp.value == 5)
-    #expect(try await client(alone.address, good.address, log: log).metrics().contains("5"))
+    #expect(try await client(alone.address, good.address, log: log).members(as: .text).contains("5"))
     #expect(alone.writes == 0)
     #expect(log.all == [])
 

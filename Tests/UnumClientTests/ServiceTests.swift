@@ -39,9 +39,9 @@ import UnumClient
     #expect(client.current == nil, "nothing would keep it fresh")
     let group = ServiceGroup(services: [client], logger: Log().logger)
     async let running: Void = group.run()
-    async let hanging = try? client.metrics()
+    async let hanging = try? client.members()
     try await eventually("both requests are open") {
-      ["/watch", "/metrics"].allSatisfy { node.requests.joined().contains($0) }
+      ["/watch", "/members"].allSatisfy { node.requests.joined().contains($0) }
     }
     await group.triggerGracefulShutdown()
     try await running

@@ -6,7 +6,7 @@ import Testing
 import UnumClient
 
 @Suite(.timeLimit(.minutes(20))) struct ClientShutdownTests {
-  enum Source: CaseIterable { case watch, events, trace }
+  enum Source: CaseIterable { case watch, trace }
 
   private struct Reader: Service {
     let client: ClusterClient
@@ -16,7 +16,6 @@ import UnumClient
     func run() async throws {
       switch source {
       case .watch: for try await _ in client.watch() { elements.continuation.yield() }
-      case .events: for try await _ in try await client.eventsOfBestNode().events { elements.continuation.yield() }
       case .trace: for try await _ in try await client.trace() { elements.continuation.yield() }
       }
       #expect(!Task.isCancelled, "the group had to cancel it")

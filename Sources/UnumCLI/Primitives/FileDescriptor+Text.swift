@@ -10,8 +10,6 @@ import SystemPackage
 #endif
 
 extension FileDescriptor {
-  var isTerminal: Bool { isatty(rawValue) == 1 }
-
   /// Whether this descriptor has the device and inode in `name`, which has the format of `JOURNAL_STREAM`. That
   /// variable alone proves nothing: a program that inherits it may write elsewhere.
   func isStream(_ name: String) -> Bool {

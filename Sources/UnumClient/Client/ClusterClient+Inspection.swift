@@ -1,8 +1,7 @@
-// Status, members, history, metrics, traces and events of a node, for operators and their tools.
+// Status, members, history and traces of a node, for operators and their tools.
 //
 // A node that is not ready answers these calls too, if no other does: they are how one finds out why.
 
-import NIOConcurrencyHelpers
 import NIOCore
 import ServiceLifecycle
 
@@ -64,9 +63,6 @@ extension ClusterClient {
   /// there are tokens, and throws as ``members()`` does.
   package func history(as format: Format) async throws(StoreError) -> String { try await page("history", as: format) }
 
-  /// The metrics of the best node, in Prometheus' text format. It throws as ``members()`` does.
-  package func metrics() async throws(StoreError) -> String { try await page("metrics", as: .text) }
-
   /// The best ready node's reason for being ready, in one line.
   /// - Throws: `unavailable` if none is ready, with each node's reason.
   package func readiness() async throws(StoreError) -> String { try await page("readyz", as: .text) }
@@ -104,86 +100,15 @@ extension ClusterClient {
     } verdict: { failure in
       failure.refusal?.isFinal == true ? .refused(failure) : nil
     }
-    return Self.untilShutdown {
-      for try await case .line(let line) in parts { return line }
-      return nil
-    }
-  }
-
-  /// The best node's events (the value, each member, and their changes), until its stream ends or a better node
-  /// appears.
-  ///
-  /// This is one node's view, ready or not. To follow the cluster's value, use ``watch()``.
-  /// - Parameters:
-  ///   - includesLog: whether to add the lines of the node's log.
-  ///   - warnsOfCutOff: whether to log a warning if the node is cut off from the majority.
-  /// - Returns: the events, and a client of that node alone.
-  /// - Throws: as ``members()`` does. The sequence throws a ``NodeError`` if the node falls silent.
-  package func eventsOfBestNode(
-    includesLog: Bool = false, warnsOfCutOff: Bool = true
-  ) async throws(StoreError) -> (node: ClusterClient, events: AsyncThrowingStream<NodeEvent, any Error>) {
-    let request = ClientRequest.events(["members", "state"] + (includesLog ? ["log"] : []))
-    let (node, state, parts) = try await selector.best(warnsOfCutOff: warnsOfCutOff) { node throws(NodeError) in
-      let (head, parts) = try await open(node, request, within: ClientRequest.longestSilence)
-      return ((node, head.state, parts), head.state)
-    }
-    let status = NIOLockedValueBox(StreamStatus(state: state))
-    let events: AsyncThrowingStream<NodeEvent, any Error> = Self.untilShutdown {
-      var event = NodeEvent()
-      for try await case .line(let line) in parts {
-        guard !self.hasBetterNode(status) else { break }
-        guard let complete = event.add(line) else { continue }
-        guard let state = complete.state else { return complete }
-        guard status.withLockedValue({ $0.change(to: state) }) else { continue }
-        self.selector.updatePreferredNode(from: state, of: node)
-        if state == .alone, warnsOfCutOff { self.selector.warn(ofCutOff: node.name) }
-      }
-      return nil
-    }
-    return (ClusterClient(of: node, like: self), events)
-  }
-
-  /// The state of a stream's node, and whether a better node has been found.
-  private struct StreamStatus {
-    var state: Readiness
-    var lastProbe: ContinuousClock.Instant?
-    var hasBetter = false
-
-    /// Sets the state, and returns whether it has changed.
-    mutating func change(to new: Readiness) -> Bool {
-      guard new != state else { return false }
-      self = StreamStatus(state: new)
-      return true
-    }
-  }
-
-  /// Whether a probe has found a better node than that of a stream. It begins the next probes if they are due.
-  private func hasBetterNode(_ status: NIOLockedValueBox<StreamStatus>) -> Bool {
-    let isDue = status.withLockedValue { status in
-      guard status.state != .ready, status.lastProbe.map({ .now - $0 >= ClientRequest.probeInterval }) ?? true
-      else {
-        return false
-      }
-      status.lastProbe = .now
-      return true
-    }
-    if isDue {
-      resolver.refresh(afterTrouble: true)
-      for node in resolver.nodes where node.lookup == nil {
-        probe(node) { status.withLockedValue { $0.hasBetter = true } }
-      }
-    }
-    return status.withLockedValue { $0.hasBetter && $0.state != .ready }
-  }
-
-  /// A sequence that ends at a graceful shutdown, as it does when its task is cancelled.
-  private static func untilShutdown<Element: Sendable>(
-    _ next: @escaping @Sendable @concurrent () async throws -> Element?
-  ) -> AsyncThrowingStream<Element, any Error> {
-    AsyncThrowingStream {
+    return AsyncThrowingStream<String, any Error> {
       try await cancelWhenGracefulShutdown {
-        // Cancelling the task cancels the request, whose failure may arrive before the end of the stream.
-        do { return try await next() } catch  where Task.isCancelled { return nil }
+        do {
+          for try await case .line(let line) in parts { return line }
+        } catch {
+          // Cancelling the task cancels the request, whose failure may arrive before the end of the stream.
+          if !Task.isCancelled { throw error }
+        }
+        return nil
       }
     }
   }
@@ -196,11 +121,4 @@ extension ClientRequest {
   static let longestSilence: Duration = .seconds(9)
   /// How often a stream from a cut-off or unready node looks for a better node. Nodes notice a fault no sooner.
   static let probeInterval: Duration = .seconds(2)
-
-  static func events(_ kinds: [String]) -> ClientRequest {
-    var request = ClientRequest("watch", query: Dictionary(uniqueKeysWithValues: kinds.map { ($0, "") }))
-    request.accept = "text/event-stream, application/json"
-    request.isStream = true
-    return request
-  }
 }

@@ -35,7 +35,6 @@ final class NodeSelector: Sendable {
   /// Sends a repeatable request to each node in turn, and returns the best node's result. It stops if a node says that
   /// the request is wrong.
   func best<Result>(
-    warnsOfCutOff: Bool = true,
     _ attempt: (Endpoint) async throws(NodeError) -> (Result, Readiness)
   ) async throws(StoreError) -> Result {
     var failures: [NodeError] = []
@@ -60,7 +59,7 @@ final class NodeSelector: Sendable {
     // If a connected node is behind, the caller asks again. Otherwise it would keep to a stamp that only a minority has.
     guard !failures.contains(where: \.isConnectedButBehind) else { throw StoreError(afterAll: failures) }
     guard let fallback else { throw refused ?? StoreError(afterAll: failures) }
-    if fallback.state == .alone, warnsOfCutOff { warn(ofCutOff: fallback.node.name) }
+    if fallback.state == .alone { warn(ofCutOff: fallback.node.name) }
     return fallback.result
   }
 

@@ -93,6 +93,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
   package var retriesAtStart = false
   /// Whether the watch also goes back from a stamp that only a request of the client has seen.
   var checksRequests = false
+  /// The name under which nodes may expect this watch.
+  package var name: String?
   /// Returns the reader's name while it cannot apply the value, and the nodes then raise an alarm. The name is a
   /// parameter of each stream, so the report ends with the stream, and reaches a node again after its restart.
   package var failureReport: @Sendable () -> String? = { nil }
@@ -141,12 +143,14 @@ private final class WatchConnections: Sendable {
   let wakeups: AsyncStream<Void>
   private let wake: AsyncStream<Void>.Continuation
   private let client: ClusterClient
+  private let name: String?
   private let failureReport: @Sendable () -> String?
   private let checksRequests: Bool
   private let state: NIOLockedValueBox<State>
 
   init(of watch: ValueWatch) {
     client = watch.client
+    name = watch.name
     failureReport = watch.failureReport
     checksRequests = watch.checksRequests
     (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -251,8 +255,11 @@ private final class WatchConnections: Sendable {
   }
 
   private func openStream(to node: Endpoint, handshakeTime: Duration?) {
-    var request = ClientRequest.events(["state"])
+    var request = ClientRequest("watch", query: ["state": ""])
+    request.accept = "text/event-stream, application/json"
+    request.isStream = true
     request.handshakeTime = handshakeTime
+    request.query["name"] = name
     let report = failureReport()
     request.query["failing"] = report
     let cancel = client.start(node, request, within: ClientRequest.longestSilence) { part in

@@ -3,19 +3,13 @@
 import contextlib
 import http.server
 import json
-import os
-import pty
 import re
-import select
-import signal
 import socket
-import termios
 import threading
 
 import pytest
 
 from unum_harness.commands import complaint, run, shell, unum, write_secret
-from unum_harness.project import PROGRAM
 from unum_harness.waiting import PATIENCE, until
 
 NOBODY = "127.0.0.1:1"
@@ -32,7 +26,7 @@ def test_a_write_with_too_few_copies_has_its_own_status_and_a_needless_timeout_d
 def test_the_next_node_is_asked_when_one_does_not_answer(node):
     assert unum(f"get {NOBODY} {node.url}/").returncode == unum("get", UNUM_ADDR=f"{NOBODY},{node.url}").returncode == 0
     assert "no node answered" in complaint(unum(f"get {NOBODY}"), 2)
-    assert unum(f"watch {NOBODY}").returncode == unum(f"top {NOBODY}").returncode == 2
+    assert unum(f"watch {NOBODY}").returncode == 2
 
 
 def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(start, spawn):
@@ -85,18 +79,10 @@ def test_a_node_of_another_cluster_does_not_hide_that_ours_is_down():
         assert f"nobody listens at {NOBODY}" in complaint(unum(f"get {address} {NOBODY}"), 1)
 
 
-def test_a_watcher_of_members_shows_one_that_is_forgotten(spawn):
-    event = 'event: member\ndata: {"address":"10.0.0.2:7946","status":"forgotten"}\n\n'
-    with fake_node(200, event, "text/event-stream") as address:
-        members = spawn(f"members {address} --watch")
-        until(lambda: "10.0.0.2:7946 forgotten\n" in members.output())
-
-
 def test_watchers_show_changes_and_end_when_nobody_reads(start, spawn):
-    node = start(name="one two").writable()
-    watch, members = spawn(f"watch {node.url} --json"), spawn(f"members {node.url} --watch")
+    node = start().writable()
+    watch = spawn(f"watch {node.url} --json")
     piped = spawn(f"watch {node.url}", shell('"$@" | head -1'))
-    until(lambda: members.output() == f'"one two" {node.address} alive\n')
     until(lambda: watch.output().endswith('"value":42}\n') and piped.output().startswith("42\n"))
     node.ask("POST /set/5")
     until(lambda: watch.output().endswith('"value":5}\n'))
@@ -183,33 +169,3 @@ def test_a_write_that_cannot_be_agreed_says_what_is_missing(start, options, miss
     for line in "add 1", "set 1 --if 0.42 --timeout 1s", "get --linearizable":
         assert missing in complaint(unum(f"{line} {node.url}"), 1)
     assert node.stamp() == "0.42"
-
-
-def test_without_a_terminal_top_prints_the_members_once(node):
-    done = unum(f"top {node.url}")
-    assert done.returncode == 0 and "Node1" in done.stdout and "\x1b" not in done.stdout
-
-
-@pytest.mark.parametrize("end", [b"q", b"\3", signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-def test_top_fits_a_small_terminal_and_leaves_it_as_it_was(start, end):
-    first = start()
-    second = start("--join", first.address)
-    until(lambda: len(second.statuses()) == 2 and first.ask("POST /set/-5").status == 200)
-    ours, its = pty.openpty()
-    termios.tcsetwinsize(its, (24, 80))
-    before, seen = termios.tcgetattr(its), bytearray()
-    top = second.host.spawn([PROGRAM, "top", second.url], stdin=its, stdout=its, stderr=its, start_new_session=True)
-
-    def picture():
-        while select.select([ours], [], [], 0)[0]:
-            seen.extend(os.read(ours, 65536))
-        return re.sub(r"\x1b\[[KJ]|\r", "", seen.split(b"\x1b[H")[-1].decode()) if seen.endswith(b"\x1b[J") else ""
-
-    wanted = ", live; q quits", "Value -5, generation 1, brought by n1", "2 of 2 hold it", " ms  current", "this node", "Local health"
-    lines = until(lambda: (text := picture()) and all(part in text for part in (*wanted, " NewVal: -5 Gen: 1")) and text.splitlines())
-    assert len(lines) < 24 and max(map(len, lines)) <= 80
-    os.write(ours, end) if isinstance(end, bytes) else top.send_signal(end)
-    assert top.wait(PATIENCE) == 0 and termios.tcgetattr(its) == before
-    picture()
-    for restored, changed in (b"1049l", b"1049h"), (b"25h", b"25l"), (b"7h", b"7l"):
-        assert seen.rfind(b"\x1b[?" + restored) > seen.rfind(b"\x1b[?" + changed)

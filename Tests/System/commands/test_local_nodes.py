@@ -43,7 +43,7 @@ def test_the_name_is_all_that_any_command_needs(clusters, spawn):
     assert [ask(clusters, f"get --cluster {name}").stdout for name in ("shop", "rollout")] == ["0\n", "10\n"]
     watch = spawn("watch --cluster rollout", clusters.enter)
     until(lambda: watch.output() == "10\n")
-    for line in "add 1", "set 0", "lock -- true", "members", "history", "top", "trace", "status", "health", "health --voter h1":
+    for line in "add 1", "set 0", "lock -- true", "members", "history", "trace", "status", "health", "health --voter h1":
         command, _, rest = line.partition(" ")
         done = ask(clusters, f"{command} --cluster rollout {rest}")
         assert done.returncode == 0, done

@@ -36,9 +36,8 @@ def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, 
 
     watched = spawn("watch peers", client.enter).output
     moved = spawn("watch moving", client.enter).output
-    members = spawn(["members", "--watch", *ADDRESSES], client.enter).output
-    until(lambda: watched() and moved() and members())
-    until(lambda: sum(node.metrics()["unum_http_watchers"] for node in [alone, *others]) == 2 + 1 + 1)
+    until(lambda: watched() and moved())
+    until(lambda: sum(node.metrics()["unum_http_watchers"] for node in [alone, *others]) == 2 + 1)
     cut_off(network, alone, others)
 
     # Names come in random order, so one try would prove little.
@@ -47,7 +46,7 @@ def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, 
     assert alone.value() == "5" and "Value 6" in ask("members", *ADDRESSES)[0]
     for command in ["get"], ["members"], ["set", "5"]:
         assert "10.0.0.1:8080 is cut off" in ask(*command, "10.0.0.1", "10.0.0.9")[1]
-    until(lambda: watched().endswith("6\n") and "cut off" in moved() and "h1 10.0.0.1:7946 dead" in members())
+    until(lambda: watched().endswith("6\n") and "cut off" in moved())
     assert "cut off" not in watched()
     client.names({"moving": ADDRESSES})
     until(lambda: moved().endswith("\n6\n"))
@@ -82,14 +81,15 @@ def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, s
 
 
 def test_a_command_that_keeps_running_follows_a_name_to_other_addresses(network, spawn):
-    old, _ = (network.host(f"{address}/24").start() for address in ADDRESSES[:2])
+    old, new = (network.host(f"{address}/24").start() for address in ADDRESSES[:2])
     client = network.host("10.0.0.9/24")
     client.names({"moving": ["10.0.0.1"]})
-    members = spawn("members --watch moving", client.enter).output
-    until(lambda: "h1 10.0.0.1:7946" in members())
+    watched = spawn("watch moving", client.enter).output
+    until(watched)
+    new.write(7)
     client.names({"moving": ["10.0.0.2"]})
     old.kill()
-    until(lambda: "h2 10.0.0.2:7946" in members())
+    until(lambda: "\n7\n" in watched())
 
 
 def test_a_read_goes_on_to_the_next_node_if_one_takes_the_request_and_stays_silent(node):
@@ -114,7 +114,7 @@ def test_a_dead_name_server_makes_a_command_slow_unless_it_has_an_address_and_is
     assert get("10.0.0.1", "one") == get("one", "10.0.0.1") == "42\n"
 
 
-@pytest.mark.parametrize("command", ["get", "set 5", "add 1", "watch", "members", "history", "top", "trace", "status", "health --voter a"])
+@pytest.mark.parametrize("command", ["get", "set 5", "add 1", "watch", "members", "history", "trace", "status", "health --voter a"])
 def test_each_command_keeps_to_the_cluster_that_it_is_given(node, command):
     before, done = node.stamp(), unum(f"{command} --cluster other {node.url}")
     assert done.returncode == 1 and "does not belong to the cluster" in done.stderr and node.stamp() == before

@@ -143,7 +143,7 @@ SHELLS = {
           string join -- ' ' (complete --do-complete $line | string replace --regex '\t.*' '')
         end"""}
 COMPLETIONS = {
-    "unum me": "members", "unum members --wa": "--watch", "unum set 5 --wai": "--wait", "unum get --lin": "--linearizable",
+    "unum me": "members", "unum members --al": "--all", "unum set 5 --wai": "--wait", "unum get --lin": "--linearizable",
     "unum add 1 --i": "--if", "unum local --vo": "--voters", "unum --jo": "--join", "unum --name a --dr": "--drain",
     "unum serve --jo": "--join", "unum --log-level w": "warning", "unum local --log-format j": "json", "unum --trace-from a": "any",
     "unum set 5 --wait m": "majority", "unum --data /pro": "/proc", "unum get --ca-file /proc/upt": "/proc/uptime"}

@@ -197,19 +197,19 @@ def test_a_node_and_its_watchers_follow_their_mounted_files_without_a_signal(net
     node = host.start("--https", "0.0.0.0", "--tls-cert-file", ours / "chain", "--tls-key-file", ours / "key",
                       "--token-file", ours / "tokens", "--key-file", ours / "keys")
     trust = ["--token-file", theirs / "tokens", "--ca-file", theirs / "root", "https://localhost:8443"]
-    watched, members = spawn(["watch", *trust]).output, spawn(["members", "--watch", *trust]).output
-    until(lambda: "42\n" in watched() and " alive" in members())
+    watched = spawn(["watch", *trust]).output
+    until(lambda: "42\n" in watched())
 
     # The node's files change first, so its clients are refused for a while.
     mount(ours, chain=GOOD.chain, key=RENEWED.key_text(), tokens=new)
-    until(lambda: "still trying" in watched() and "trying again" in members())
+    until(lambda: "still trying" in watched())
     renewed = Certificate("localhost", issuer=(root := Certificate()), days=(-1, 30))
     assert node.log().count("Keeping the old certificate") == node.log().count("Keeping the old keys") == 1
     mount(ours, chain=renewed.chain, key=renewed.key_text(), tokens=new, keys="\n".join(keys))
     until(lambda: "Reloaded the certificate" in node.log() and node.log().count("Keys: ") == 2)
     mount(theirs, root=root.chain, tokens=new)
     assert outcome(unum(["set", "7", *trust])) == (0, "7", "")
-    until(lambda: "\n7\n" in watched() and members().count(" alive") == 2)
+    until(lambda: "\n7\n" in watched())
     assert node.log().count("Keeping the old") == 2 and node.log().count("Reloaded the tokens") == 1
     assert abs(node.metrics(BEARER)["unum_certificate_expiry_timestamp_seconds"] - time.time() - 30 * 86_400) < 600
 

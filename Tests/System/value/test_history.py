@@ -140,7 +140,7 @@ def test_the_command_names_a_dead_member_until_it_runs_again(start):
 
 def test_commands_that_lack_a_token_say_how_a_command_gets_one(start, tmp_path):
     node = start(tokens=f"read {'r' * 24}\n{TOKENS}")
-    for command in "members", "top", "trace", "history":
+    for command in "members", "trace", "history":
         done = unum([command, node.url])
         assert done.returncode == 1 and "UNUM_TOKEN_FILE" in done.stderr and "curl" not in done.stderr, command
     done = unum(["history", node.url], UNUM_TOKEN_FILE=str(write_secret(tmp_path / "token", f"read {'r' * 24}")))

@@ -129,7 +129,7 @@ def test_on_a_nodes_machine_every_command_works_with_its_secrets_and_no_address(
         return unum(line, before=node.host.enter, UNUM_SECRETS_DIR=str(tmp_path / "secrets"))
 
     assert ask(nodes[1], "set 0").stdout == "0\n"
-    for line in "get", "add 0", "lock -- true", "members", "top", "trace", "health", "health --voter h2":
+    for line in "get", "add 0", "lock -- true", "members", "trace", "health", "health --voter h2":
         assert ask(nodes[0], line).returncode == 0, line
     until(lambda: ask(nodes[0], "status").returncode == 0)
     nodes[0].host.names({"h1": ["10.0.0.1"]})
