@@ -137,6 +137,16 @@ import UnumHTTP
     #expect(UnumNode(configuration: configuration, logger: Log().logger).current == nil)
   }
 
+  @Test func `a node and its client give the same status`() async throws {
+    try await withStore(.client) { store, node in
+      try await store.set(5)
+      let ours = try await node.status()
+      #expect(ours.isHealthy)
+      #expect(ours.node.origin == "written here")
+      #expect(try await (store as? ClusterClient)?.status() == ours)
+    }
+  }
+
   /// What an application does first after its cluster has started over.
   enum Use: CaseIterable { case read, write, watch, current }
 

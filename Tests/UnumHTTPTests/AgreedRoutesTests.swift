@@ -93,7 +93,7 @@ private struct TestServer {
       #expect(answer.body.contains("\"left_ms\":\(left.1)\(left.2),"))
     }
     try await eventually("a later read has less time left") { try await one.ask("GET /get", json).body != read.body }
-    #expect(try await one.ask("GET /members", json).body.contains(/"stamp":\{"generation":4,"left_ms":3\d{6},/))
+    #expect(try await one.ask("GET /members", json).body.contains(/"left_ms":3\d{6},.*"stamp":\{"generation":4,/))
     #expect(try await one.ask("GET /members").body.contains(/Timer: .*s left, then -1\./))
     #expect(try await one.ask("GET /metrics").has(200, "\nunum_timer_then -1\n"))
     let plain = try await one.ask("POST /set/6", json)
@@ -140,14 +140,14 @@ private struct TestServer {
     #expect(try await one.ask("GET /get?linearizable&timeout=1s").has(400, "See the setting voters."))
     #expect(try await one.ask("GET /get?linearizable=false").has(200, "42", tag: "0.42"))
     for path in ["/metrics", "/members", "/members?format=json", "/"] {
-      #expect(try await !one.ask("GET \(path)").body.contains(/agree|voter|role|\/add/.ignoresCase()), "\(path)")
+      #expect(try await !one.ask("GET \(path)").body.contains(/agree|voters[ _]|role|\/add/.ignoresCase()), "\(path)")
     }
     try await one.stop()
   }
 
   @Test func `a 503 names the missing voters`() async throws {
     let one = try await start(of: ["a", "b", "c"], timeout: .milliseconds(200))
-    try await eventually("it knows") { try await one.ask("GET /members", json).body.contains(#""problem":"n"#) }
+    try await eventually("it knows") { try await one.ask("GET /members", json).body.contains("have not all met") }
     for line in ["POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=1.1"] {
       let answer = try await one.ask(line)
       #expect(
@@ -181,7 +181,7 @@ private struct TestServer {
     _ = try await voter.ask("POST /add/1", #"If-Match: "9.9""#)
     let members = try await voter.ask("GET /members", json).body
     #expect(members.contains(/"name":"a","role":"proposer"/) && members.contains(/"name":"d","role":"follower"/))
-    #expect(members.contains(/"consensus":\{"ballot":\d+,"duplicated":\[\],"problem":null,"proposer":"a","round":/))
+    #expect(members.contains(#""problems":[],"proposer":"a""#))
     for one in [voter, other] {
       try await eventually("it knows who votes and proposes") {
         try await one.ask("GET /members").has(200, "\nThe voters are a; all can vote; a proposes.\n")

@@ -20,7 +20,7 @@ import UnumText
     sample.members[1].lastHeard = nil
     sample.members[1].version = nil
     sample.overwrittenWrites = 1
-    let text = JSON.text(JSON.Members(NodeOverview(sample.status(), cluster: "demo")))
+    let text = JSON.text(JSON.Status(status: sample.report()))
     #expect(text.contains(#""stamp":{"generation":3,"text":"-9223372036854775808","value":-9223372036854775808}"#))
     let json = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
     let members = try #require(json["members"] as? [[String: Any]])
@@ -34,11 +34,11 @@ import UnumText
     #expect(members[0]["version"] as? String == "0.1.0" && members[1]["version"] is NSNull)
     #expect(members[0]["http_port"] as? Int == 8080 && members[1]["http_port"] is NSNull)
     #expect(members[1]["generation"] is NSNull && members[1]["rtt_ms"] is NSNull)
-    #expect((json["convergence"] as? [String: Int]) == ["current": 1, "behind": 0, "unheard": 0])
-    #expect(json["overwritten_writes"] as? Int == 1)
+    #expect(json["healthy"] == nil)
+    #expect((json["node"] as? [String: Int])?["overwritten_writes"] == 1)
   }
 
-  private func text(of sample: Sample) -> String { MembersText.text(NodeOverview(sample.status(), cluster: "demo")) }
+  private func text(of sample: Sample) -> String { MembersText.text(sample.report()) }
 
   @Test func `the table of members is aligned and ends with what is known of their copies`() {
     var sample = Sample()
@@ -83,7 +83,7 @@ import UnumText
     let folded = text(of: sample(statuses))
     #expect(column(folded) == active)
     #expect(folded.contains("\nNot shown: 2 dead, 1 left. "))
-    let all = MembersText.text(NodeOverview(sample(statuses).status(), cluster: "demo"), showsAll: true)
+    let all = MembersText.text(sample(statuses).report(), showsAll: true)
     #expect(column(all) == active + ["dead", "left", "dead"])
     #expect(!all.contains("Not shown"))
     #expect(column(text(of: sample(statuses.dropLast()))) == ["alive"] + statuses.dropLast().map(\.rawValue))

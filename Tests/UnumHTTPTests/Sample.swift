@@ -17,6 +17,15 @@ struct Sample {
       localHealth: 2, counters: Counters())
   }
 
+  func report() -> ClusterStatus {
+    var report = ClusterStatus(
+      cluster: "demo", size: nil, stamp: stamp, timeLeft: nil, members: members, own: [], voters: [], proposer: nil)
+    report.node.sets = 7
+    report.node.overwrittenWrites = overwrittenWrites
+    report.node.unknownWrites = unknownWrites
+    return report
+  }
+
   static func member(_ name: String, _ last: UInt32, status: MemberStatus = .alive, isSelf: Bool = false) -> Member {
     Member(
       name: name, address: Address(ipv4: 0x0A00_0000 + last, port: 7946), httpPort: 8080, status: status,

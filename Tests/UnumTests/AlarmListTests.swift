@@ -19,11 +19,12 @@ import UnumCore
     lines += list.update([fault], at: at(60_000))
     for time: Int64 in [60_001, 60_002] { lines += list.update([], at: at(time)) }
     #expect(lines.map(\.message) == ["Alarm disk_failed: no room. Make room", "Alarm disk_failed has ended"])
-    #expect(lines.map(\.level) == [.critical, .warning] && list.raised.isEmpty)
+    #expect(lines.map(\.level) == [.critical, .notice] && list.raised.isEmpty)
+    #expect(lines.last?.loggerLevel == .warning)
     #expect(lines.map { $0.metadata["event"]?.description } == ["alarm_raised", "alarm_ended"])
   }
 
-  @Test(arguments: [Alarm.Kind.cutOff, .noQuorum, .noSeat, .sendRefused])
+  @Test(arguments: [Alarm.Kind.cutOff, .noQuorum, .noSeat, .sendRefused, .duplicateVoter])
   func `a fault that a normal start shows must last five seconds without a gap`(kind: Alarm.Kind) {
     var list = AlarmList()
     let fault = Alarm(kind, "facts")
@@ -68,13 +69,13 @@ import UnumCore
     for alarms in [[Alarm(.watchFailing, "facts")], []] {
       fault.withLockedValue { $0 = alarms.first }
       try await eventually("the member shows \(alarms)") {
-        let member = await one.node.pollMembers()?.members.first { !$0.isSelf }
+        let member = await one.node.agent?.pollMembers()?.members.first { !$0.isSelf }
         return member?.convergence == .current && member?.alarms == alarms.map(\.name)
       }
       #expect(two.node.alarms == alarms)
     }
     try await two.stop()
     try await one.stop()
-    #expect(await one.node.pollMembers() == nil)
+    #expect(await one.node.agent?.pollMembers() == nil)
   }
 }

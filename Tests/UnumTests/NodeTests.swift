@@ -284,7 +284,7 @@ import UnumCore
     try await Loopback.send([UInt8](repeating: 0, count: Wire.maximumSize + 1), to: one.address)
     try await Loopback.send([UInt8](repeating: 0, count: 5000), to: one.address)
     try await eventually("each is refused") {
-      let counters = try #require(one.node.status()).counters
+      let counters = try #require(one.node.snapshot).counters
       return counters.dropped(.oversized) == 2 && DropReason.allCases.map(counters.dropped).reduce(0, +) == 4
     }
     // Each line counts what came since the one before it.

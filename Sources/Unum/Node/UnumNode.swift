@@ -163,7 +163,7 @@ extension UnumNode {
 
   /// The members that this node knows, itself included, in the order of their addresses; none before its start. Dead
   /// and departed members stay listed for an hour.
-  public var members: [Member] { status()?.members ?? [] }
+  public var members: [Member] { snapshot?.members ?? [] }
 
   /// An event for each current member, and then one for each change. A slow reader skips what is over by the time it
   /// reads, such as a short suspicion. The sequence ends as ``updates`` does.
@@ -177,7 +177,7 @@ extension UnumNode {
 
 extension UnumNode {
   /// A snapshot of the node's state; nil before its start. It takes time in proportion to the members.
-  public func status() -> StatusSnapshot? { openAgent?.status() }
+  var snapshot: StatusSnapshot? { openAgent?.status() }
 
   /// The node's own standing faults, at most about a second old. They change nothing about ``readiness``.
   public var alarms: [Alarm] { published.alarms }
@@ -187,7 +187,7 @@ extension UnumNode {
 
   /// The node's series of `/metrics`; none before its start. It takes time in proportion to the members.
   /// ``MetricsReporter`` hands them to swift-metrics.
-  public var metrics: [Metric] { status().map(metrics(with:)) ?? [] }
+  public var metrics: [Metric] { snapshot.map(metrics(with:)) ?? [] }
 }
 
 // MARK: Waiting
@@ -244,7 +244,7 @@ extension UnumNode {
   package var heldStamp: Stamp { published.stamp }
 
   /// Whether ``current`` is nil, given a reading of ``heldStamp``. Takes no lock after a write.
-  package func lacksValue(holding stamp: Stamp) -> Bool {
+  private func lacksValue(holding stamp: Stamp) -> Bool {
     guard stamp.generation <= configuration.initialGeneration else { return false }
     guard !configuration.seeds.isEmpty || configuration.size ?? 1 > 1 else {
       return configuration.dataDirectory != nil && !hasBegun
@@ -260,9 +260,6 @@ extension UnumNode {
   /// Adds a source of ``alarms``. The node keeps it, so it should not keep the node.
   package func addAlarmSource(_ source: @escaping AlarmSource) { alarmSources.withLockedValue { $0.append(source) } }
 
-  /// The status after a round of asking the other members; nil unless the node runs, and if the task is cancelled.
-  package func pollMembers() async -> StatusSnapshot? { await agent?.pollMembers() }
-
   /// The keys for members' notifies; nil for a node without keys.
   package var notifyKeys: NotifyKeys? {
     if let agent = openAgent { return agent.notifyKeys }
@@ -274,7 +271,7 @@ extension UnumNode {
 
   package var memberChanges: UInt64 { published.memberChanges }
 
-  package func metrics(with status: StatusSnapshot) -> [Metric] {
+  private func metrics(with status: StatusSnapshot) -> [Metric] {
     // Prometheus would rename a label `cluster` wherever the targets have one, as they often do on Kubernetes.
     let name = Metric.gauge(
       "unum_cluster_info", "Always 1; the label names the node's cluster.", 1,

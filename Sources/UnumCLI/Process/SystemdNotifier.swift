@@ -64,14 +64,12 @@ extension SystemdNotifier {
 
   /// The message with the text that `systemctl status` shows, which is empty for a node that is leaving.
   private static func status(of server: UnumServer) -> String {
-    let node = server.node
-    guard node.readiness != .leaving else { return "STATUS=" }
-    let members = node.members
-    let count = ValueCount(of: members, size: node.configuration.size)
-    let value = node.current.map { "Value \($0.value), generation \($0.generation)" } ?? "No value yet"
+    guard server.node.readiness != .leaving, let status = server.node.localStatus else { return "STATUS=" }
+    let count = status.count ?? ValueCount(of: status.members, size: status.size)
+    let value = status.stamp.map { "Value \($0.value), generation \($0.generation)" } ?? "No value yet"
     let dead = count.dead.isEmpty ? "" : "; dead: \(StatusText.folded(count.dead))"
-    let head = "\(value); \(members.count(where: \.isActive)) of \(count.all) members active\(dead)"
-    let sentences = [head, server.routes.warning].compactMap(\.self) + node.alarms.map(\.headline)
+    let head = "\(value); \(status.members.count(where: \.isActive)) of \(count.all) members active\(dead)"
+    let sentences = [head] + status.problems + status.alarms.map(\.headline) + status.notes
     return "STATUS=" + UntrustedText.prefix(StatusText.printable(sentences.joined(separator: ". ")), bytes: statusLimit)
   }
 

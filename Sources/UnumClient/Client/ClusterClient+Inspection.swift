@@ -32,21 +32,14 @@ extension ClusterClient {
     }
   }
 
-  /// The best node's own alarms, for which it asks nobody. It throws as ``members()`` does.
-  package func alarms(within time: Duration) async throws(StoreError) -> [Alarm] {
-    struct Answer: Decodable { let alarms: [Alarm] }
-    return try await selector.best { node throws(NodeError) in
-      let response = try await ask(node, ClientRequest("members"), within: time)
-      let answer: Answer = try response.decoded()
-      return (answer.alarms, response.head.state)
-    }
-  }
-
   /// Fetches the member list of one node, preferably one that is connected to its cluster.
   /// - Throws: `unavailable`, `refused` or `cancelled`.
-  public func members() async throws(StoreError) -> MemberList {
+  public func members() async throws(StoreError) -> [Member] { try await localStatus().members }
+
+  /// What the best node knows without asking anybody, and so without a verdict. It throws as ``members()`` does.
+  package func localStatus(within time: Duration? = nil) async throws(StoreError) -> ClusterStatus {
     try await selector.best { node throws(NodeError) in
-      let answer = try await ask(node, ClientRequest("members"))
+      let answer = try await ask(node, ClientRequest("members"), within: time)
       return (try answer.decoded(), answer.head.state)
     }
   }

@@ -5,53 +5,9 @@ import UnumCore
 import UnumText
 
 extension JSON {
-  /// Writes `null` for what is unknown, where `Codable` would leave out the key.
-  @propertyWrapper struct OrNull<Value: Encodable>: Encodable {
-    var wrappedValue: Value?
-    func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
-  }
-
-  struct Members: Encodable {
-    let cluster: String
-    let size: Int?
-    let httpsPort: UInt16?
-    let members: [Member]
-    let stamp: WithTimeLeft<Stamp>?
-    let convergence: [String: Int]
-    let sets: UInt64
-    let overwrittenWrites: UInt64
-    let unknownWrites: UInt64
-    let localHealth: Int
-    let consensus: Consensus?
-    let warning: String?
-    let count: ValueCount?
-    let alarms: [Alarm]
-
-    init(_ overview: NodeOverview, httpsPort: UInt16? = nil) {
-      let status = overview.status
-      self.httpsPort = httpsPort
-      cluster = overview.cluster
-      size = overview.size
-      warning = overview.warning
-      count = overview.count
-      alarms = overview.alarms
-      members = status.members
-      consensus = status.consensus.map(Consensus.init)
-      stamp = overview.stamp.map { WithTimeLeft($0, status.timeLeft) }
-      convergence = [
-        "current": status.convergence.current, "behind": status.convergence.behind,
-        "unheard": status.convergence.unheard,
-      ]
-      sets = status.sets
-      overwrittenWrites = status.overwrittenWrites
-      unknownWrites = status.unknownWrites
-      localHealth = status.localHealth
-    }
-  }
-
-  /// The fields of a status, with `summary` beside them.
+  /// The fields of a status, with its sentences about the count and the voters, which the page shows.
   struct Status: Encodable {
-    private enum CodingKeys: CodingKey { case summary }
+    private enum CodingKeys: CodingKey { case summary, votersSummary }
 
     let status: ClusterStatus
 
@@ -59,26 +15,7 @@ extension JSON {
       try status.encode(to: encoder)
       var fields = encoder.container(keyedBy: CodingKeys.self)
       try fields.encode(StatusText.summary(status.count), forKey: .summary)
-    }
-  }
-
-  struct Consensus: Encodable {
-    let voters: [VoterStatus]
-    let duplicated: [String]
-    @OrNull var proposer: String?
-    @OrNull var problem: String?
-    let ballot: UInt64
-    let round: UInt64
-    let summary: String
-
-    init(_ status: ConsensusStatus) {
-      voters = status.voters
-      duplicated = status.duplicated
-      ballot = status.ballot
-      round = status.round
-      summary = status.summary
-      proposer = status.proposer
-      problem = status.problem?.code.rawValue
+      try fields.encodeIfPresent(StatusText.voters(status), forKey: .votersSummary)
     }
   }
 

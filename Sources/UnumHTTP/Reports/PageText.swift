@@ -10,17 +10,17 @@ import UnumText
 
 enum PageText {
   /// The page, with the last lines of the log, which are given oldest first.
-  static func page(_ overview: NodeOverview, _ lines: [LogLine]) -> RouteResponse {
-    let status = overview.status
+  static func page(_ status: ClusterStatus, _ lines: [LogLine]) -> RouteResponse {
     let own = status.members.first(where: \.isSelf)
     return page([
-      "cluster": escaped(UntrustedText.visible(overview.cluster)),
+      "cluster": escaped(UntrustedText.visible(status.cluster)),
       "name": escaped(own.map { UntrustedText.visible($0.name) } ?? ""),
-      "warning": escaped(overview.warning ?? ""), "value": overview.stamp.map { String($0.value) } ?? "?",
-      "generation": overview.stamp.map { String($0.generation) } ?? "?",
-      "countdown": MembersText.timer(status.stamp, status.timeLeft),
-      "copies": escaped(MembersText.convergence(overview)), "voters": escaped(MembersText.voters(status)),
-      "alarms": overview.alarms.map(alarmItem).joined(),
+      "problems": escaped(StatusText.lines(status.problems)), "value": status.stamp.map { String($0.value) } ?? "?",
+      "generation": status.stamp.map { String($0.generation) } ?? "?",
+      "countdown": StatusText.lines([StatusText.timer(status.stamp, status.timeLeft)]),
+      "copies": escaped(StatusText.lines([StatusText.value(status)] + status.notes)),
+      "voters": escaped(StatusText.lines([StatusText.voters(status)])),
+      "alarms": status.alarms.map(alarmItem).joined(),
       "members": status.members.sorted { rank($0) < rank($1) }.map(row).joined(),
       "lines": lines.reversed().map(item).joined(),
     ])
@@ -54,7 +54,7 @@ enum PageText {
     return RouteResponse(
       """
       This is a node of Unum, a database that holds one integer\(value).
-      \(stamp.map { MembersText.timer($0, timeLeft) } ?? "")
+      \(StatusText.lines([StatusText.timer(stamp, timeLeft)]))
       \(lines.joined(separator: "\n"))
 
       In a browser, this address shows the cluster. Add ?format=json to get JSON.
@@ -90,8 +90,8 @@ enum PageText {
     let name = UntrustedText.visible(member.name) + (member.role.map { " (\($0.rawValue))" } ?? "")
     return "<tr>" + cell(name) + cell("\(member.address)", "more") + cell(status, status)
       + cell(member.version ?? "unknown", "more")
-      + cell(member.presentStamp.map { String($0.value) })
-      + cell(member.presentStamp.map { String($0.generation) }, "more")
+      + cell(member.stamp.map { String($0.value) })
+      + cell(member.stamp.map { String($0.generation) }, "more")
       + cell(member.roundTrip.map { "\($0.inMilliseconds) ms" }, "more")
       + cell(member.isSelf ? "this node" : member.convergence?.rawValue)
   }

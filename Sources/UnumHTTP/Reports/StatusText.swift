@@ -9,15 +9,24 @@ package enum StatusText {
   /// How many names a list shows before it is folded: about as many host names as fit in a line.
   private static let shownNames = 5
 
-  /// The whole report, without a last newline. Trouble comes first, and a healthy cluster takes five lines at most.
+  /// The whole report, without a last newline. Trouble comes first.
   package static func text(_ status: ClusterStatus) -> String {
     let verdict = "Cluster \(UntrustedText.name(status.cluster)) is \(status.isHealthy ? "healthy" : "NOT healthy")"
-    var lines = [verdict + (status.warning.map { ". \($0)" } ?? "")]
-    for alarm in status.alarms { lines += [headline(of: alarm, in: status), "  \(alarm.remedy)"] }
-    let facts = [
-      value(status.stamp, status.count), timer(status.stamp, status.timeLeft), voters(status), keys(status.members),
-    ]
-    return (lines + facts.compactMap(\.self)).map { printable($0) + "." }.joined(separator: "\n")
+    let head: [String?] = [verdict] + status.problems + alarms(status)
+    return String(lines(head + facts(status) + [keys(status.members)]).dropLast())
+  }
+
+  /// Each sentence with its full stop, on a line of its own.
+  static func lines(_ sentences: [String?]) -> String {
+    sentences.compactMap(\.self).map { printable($0) + ".\n" }.joined()
+  }
+
+  static func alarms(_ status: ClusterStatus) -> [String] {
+    status.alarms.flatMap { [headline(of: $0, in: status), "  \($0.remedy)"] }
+  }
+
+  static func facts(_ status: ClusterStatus) -> [String?] {
+    [value(status), timer(status.stamp, status.timeLeft), voters(status)] + status.notes.map { "Note: \($0)" }
   }
 
   /// The status as JSON, with the count's sentence as `summary`.
@@ -29,7 +38,7 @@ package enum StatusText {
   }
 
   /// An alarm's name, its members, and the facts if the asked node has it.
-  package static func headline(of alarm: Alarm, in status: ClusterStatus) -> String {
+  private static func headline(of alarm: Alarm, in status: ClusterStatus) -> String {
     let members = status.members(with: alarm)
     let head = "Alarm \(alarm.name) on \(folded(members.map(\.name)))"
     guard let detail = alarm.detail, let own = members.first(where: \.isSelf) else { return head }
@@ -37,7 +46,7 @@ package enum StatusText {
   }
 
   /// The count's sentence, as in `4 of 7 hold it; behind: n2; dead: n5; 1 missing from the size`.
-  package static func summary(_ count: ValueCount?) -> String {
+  static func summary(_ count: ValueCount?) -> String {
     guard let count else { return "This node does not know the value yet" }
     var clauses = ["\(count.holding) of \(count.all) hold it"]
     for (label, names) in [("behind", count.behind), ("unheard", count.unheard), ("dead", count.dead)]
@@ -48,8 +57,8 @@ package enum StatusText {
     return clauses.joined(separator: "; ")
   }
 
-  static func value(_ stamp: Stamp?, _ count: ValueCount?) -> String {
-    (stamp.map { "Value \($0.value), generation \($0.generation): " } ?? "") + summary(count)
+  static func value(_ status: ClusterStatus) -> String {
+    (status.stamp.map { "Value \($0.value), generation \($0.generation): " } ?? "") + summary(status.count)
   }
 
   /// The time that is left, and the value that follows; nil without a timer.
@@ -58,13 +67,15 @@ package enum StatusText {
     return "Timer: \(timeLeft.asTimeLeft) left, then \(timer.then)"
   }
 
-  /// Each voter with its state; nil without voters.
-  package static func voters(_ status: ClusterStatus) -> String? {
-    let states = status.voters.map { voter in
-      let isProposer = voter.name == status.proposer && voter.state == .voting
-      return "\(UntrustedText.name(voter.name)) (\(isProposer ? "proposes" : voter.state.inWords))"
-    }
-    return states.isEmpty ? nil : "Voters: \(states.joined(separator: ", "))"
+  /// Who can vote, why the others cannot, and who proposes; nil without voters.
+  static func voters(_ status: ClusterStatus) -> String? {
+    guard !status.voters.isEmpty else { return nil }
+    let voting = status.voters.filter { $0.state == .voting }.map(\.name)
+    let able = voting.count == status.voters.count ? "all" : voting.isEmpty ? "none" : UntrustedText.list(voting)
+    var clauses = ["The voters are \(UntrustedText.list(status.voters.map(\.name)))", "\(able) can vote"]
+    clauses += status.voters.compactMap(\.obstacle)
+    if let proposer = status.proposer { clauses.append("\(UntrustedText.name(proposer)) proposes") }
+    return clauses.joined(separator: "; ")
   }
 
   /// Who encrypts with which key; nil if nobody encrypts. The dead count, because they may come back with an old key.
@@ -91,9 +102,4 @@ package enum StatusText {
 
 extension VoterState {
   package var inWords: String { rawValue.replacing("_", with: " ") }
-}
-
-extension Member {
-  /// The stamp to show as the member's present one; nil if the member is unheard or gone, and may hold another by now.
-  package var presentStamp: Stamp? { isSelf || isActive && convergence != .unheard ? stamp : nil }
 }

@@ -40,6 +40,7 @@ struct RouteError: Error, Sendable {
     return problem
   }
 
+  static let notStarted = notNow("not_ready", "This node has not started.")
   static let behind = notNow(
     "behind",
     "Nothing was done: this node is behind the stamp that you have seen. Try again, or ask another node. If all stay "

@@ -27,21 +27,21 @@ extension UnumRoutes {
     case .status: .task { [self] () async throws(RouteError) in .ready(try await status(request)) }
     case .members:
       report { [self, showsAll = try request.isOn("all")] in
-        memberList(overview($0), request.format, showsAll: showsAll)
+        response(with: $0, request.format) { MembersText.text($0, showsAll: showsAll) }
       }
-    case .metrics: report { [self] in metrics($0) }
+    case .metrics: .task { [self] () async throws(RouteError) in .ready(try await metrics()) }
     case .summary where request.wantsPage:
-      report { [self] in PageText.page(overview($0), node.recentLines) }
+      report { [self] in PageText.page($0, node.recentLines) }
     case .summary where request.format == .text: .ready(summary(of: node.current))
     case .summary, .openapi: .ready(openAPI(under: request.prefix))
     }
   }
 
   /// Makes a response from the node's status. That is slow in a large cluster, so it runs in a task, off the loop.
-  private func report(_ make: @escaping @Sendable (StatusSnapshot) -> RouteResponse) -> ResponseOrWait {
+  private func report(_ make: @escaping @Sendable (ClusterStatus) -> RouteResponse) -> ResponseOrWait {
     .task { [node] () async throws(RouteError) in
       await node.waitBrieflyForStart()
-      guard let status = node.status() else { throw .notNow("not_ready", "This node has not started.") }
+      guard let status = node.localStatus else { throw .notStarted }
       return .ready(make(status))
     }
   }
@@ -56,64 +56,41 @@ extension UnumRoutes {
     PageText.summary(stamp, timeLeft: stamp.flatMap(node.timeLeft(of:)), hasVoters: node.hasVoters)
   }
 
-  /// - Parameter knewValue: false if the node did not know the value when the snapshot got its stamp.
-  private func overview(_ status: StatusSnapshot, knewValue: Bool = true) -> NodeOverview {
-    NodeOverview(
-      status.sortedByName, cluster: node.configuration.cluster, size: node.configuration.size, warning: warning(status),
-      alarms: node.alarms, knowsValue: knewValue && !node.lacksValue(holding: status.stamp))
-  }
-
   /// Answers `/status`. It takes no watcher's slot, because operators need it most when a node is full.
   private func status(_ request: RouteRequest) async throws(RouteError) -> RouteResponse {
-    await node.waitBrieflyForStart()
-    let knewValue = node.current != nil
-    guard let snapshot = await pollMembers(until: request.client.writeCancellation) else {
+    guard let status = await pollMembers(until: request.client.writeCancellation) else {
       throw .notNow("not_ready", "This node has not started, or is stopping. Ask another node.")
     }
-    let status = overview(snapshot, knewValue: knewValue).clusterStatus
-    var response = RouteResponse(
-      request.format, text: StatusText.text(status) + "\n", json: JSON.Status(status: status))
-    response.fields.add(clusterField)
-    return response
+    return response(with: status, request.format) { StatusText.text($0) + "\n" }
   }
 
   /// Waits for a round of asking the members, which in a large cluster takes longer than a stop may; nil if cancelled.
-  private func pollMembers(until cancellation: RequestCancellation) async -> StatusSnapshot? {
-    let (results, sink) = AsyncStream.makeStream(of: StatusSnapshot?.self)
+  private func pollMembers(until cancellation: RequestCancellation) async -> ClusterStatus? {
+    let (results, sink) = AsyncStream.makeStream(of: ClusterStatus?.self)
     cancellation.whenCancelled { sink.finish() }
     return await withTaskGroup(of: Void.self) { [node] tasks in
-      tasks.addTask { sink.yield(await node.pollMembers()) }
+      tasks.addTask { sink.yield(try? await node.status()) }
       defer { tasks.cancelAll() }
       for await result in results { return result }
       return nil
     }
   }
 
-  private func memberList(_ overview: NodeOverview, _ format: ResponseFormat, showsAll: Bool) -> RouteResponse {
-    var response = RouteResponse(
-      format, text: MembersText.text(overview, showsAll: showsAll),
-      json: JSON.Members(overview, httpsPort: securePort.withLockedValue { $0 }))
+  private func response(with status: ClusterStatus, _ format: ResponseFormat, text: (ClusterStatus) -> String)
+    -> RouteResponse
+  {
+    var status = status
+    status.node.httpsPort = securePort.withLockedValue { $0 }
+    var response = RouteResponse(format, text: text(status), json: JSON.Status(status: status))
     response.fields.add(clusterField)
     return response
   }
 
-  private func metrics(_ status: StatusSnapshot) -> RouteResponse {
+  private func metrics() async throws(RouteError) -> RouteResponse {
+    await node.waitBrieflyForStart()
+    guard node.hasBegun else { throw .notStarted }
     let others = configuration.extraMetrics() + counts.metrics(watchers: watchers.count, of: watchers.limit)
-    return RouteResponse(MetricsText.render(node.metrics(with: status) + others), type: MetricsText.mediaType)
-  }
-
-  func warning(_ status: StatusSnapshot) -> String? {
-    // Draining does not make the value less reliable, so use the state from before the drain.
-    let readiness =
-      node.detailedReadiness == .leaving ? node.serving.map { .ready($0) } ?? .leaving : node.detailedReadiness
-    let size = node.configuration.size
-    let own = [
-      readiness.isReady
-        ? MembersText.doubt(status, size: size, alarms: node.alarms)
-        : node.configuration.message("Not ready: \(readiness.inWords)", about: readiness.settings),
-      MembersText.sizeWarning(status, size: size).map { node.configuration.message($0, about: [.size]) },
-    ].compactMap(\.self)
-    return own.isEmpty ? nil : own.joined(separator: ". ")
+    return RouteResponse(MetricsText.render(node.metrics + others), type: MetricsText.mediaType)
   }
 
   private func history(_ format: ResponseFormat) async -> RouteResponse {
@@ -184,7 +161,7 @@ extension UnumRoutes {
 
   /// Takes a watcher's slot, and authorizes again: a token revoked before we had the slot would go unnoticed.
   private func slot(for request: RouteRequest) throws(RouteError) -> WatcherRegistry.Slot {
-    let slot = try watchers.enter(request.client, failingAs: request["failing"])
+    let slot = try watchers.enter(request.client, named: request["name"], failingAs: request["failing"])
     try authorize(request)
     return slot
   }

@@ -31,6 +31,8 @@ public final class UnumRoutes: Sendable {
     public var connectionsPerClient: Int?
     /// The connections besides watchers. Waiting writes may have half of them, and waiting reads an eighth.
     var connections = HTTPLimits.usualConnections
+    /// The names of the watches that must have a stream. The node has an alarm while one has none.
+    package var expectedWatches: [String] = []
     /// More series for `/metrics`.
     package var extraMetrics: @Sendable () -> [Metric] = { [] }
 
@@ -65,10 +67,11 @@ public final class UnumRoutes: Sendable {
     self.node = node
     self.configuration = configuration
     events = EventEncoder(node: node)
-    func room(for kind: WatcherRegistry.Kind, limit: Int) -> WatcherRegistry {
-      WatcherRegistry(of: kind, limit: limit, share: configuration.connectionsPerClient ?? limit / 16)
+    func room(for kind: WatcherRegistry.Kind, limit: Int, expecting names: [String] = []) -> WatcherRegistry {
+      WatcherRegistry(
+        of: kind, limit: limit, share: configuration.connectionsPerClient ?? limit / 16, expecting: Set(names))
     }
-    watchers = room(for: .watchers, limit: configuration.watchers)
+    watchers = room(for: .watchers, limit: configuration.watchers, expecting: configuration.expectedWatches)
     waitingReads = room(for: .reads, limit: configuration.connections / 8)
     waitingWrites = room(for: .writes, limit: max(configuration.connections / 2, 1))
     browsers = BrowserRules(
@@ -76,7 +79,8 @@ public final class UnumRoutes: Sendable {
       origins: configuration.allowedOrigins)
     access = NIOLockedValueBox(AccessRules(tokens: configuration.tokens, opensNotify: configuration.opensNotify))
     clusterField = ["Unum-Cluster": node.configuration.cluster.queryEncoded]
-    node.addAlarmSource { [weak watchers] in watchers?.alarm }
+    node.addAlarmSource { [weak watchers] in watchers?.failingAlarm }
+    node.addAlarmSource { [weak watchers] in watchers?.missingAlarm }
     for host in configuration.allowedHosts where !Configuration.isValid(host: host) {
       node.logger.warning("allowedHosts: \(host) matches no request; give a host name without a port")
     }
@@ -114,9 +118,6 @@ public final class UnumRoutes: Sendable {
     node.logger.warning(
       "\(node.configuration.message(warning, about: [.tokens]))", metadata: ["event": "unauthenticated"])
   }
-
-  /// What is wrong with the node without being an alarm; nil if nothing is. It scans all members.
-  package var warning: String? { node.status().flatMap(warning) }
 }
 
 // MARK: From a request to its response

@@ -1,17 +1,38 @@
-// The answer of `/status`: whether the value is everywhere, and whether a write would work now.
+// The one report on a cluster, for nodes, clients, `/status`, `/members` and the page. Nothing else makes a verdict.
 
-/// A cluster as one node has found it by asking all active members.
+/// A cluster as one node sees it: whether the value is everywhere, and whether a write would work now.
 public struct ClusterStatus: Codable, Equatable, Sendable {
   private enum CodingKeys: String, CodingKey {
-    case cluster, stamp, count, voters, proposer, alarms, warning, members
-    case isHealthy = "healthy"
+    case cluster, size, stamp, count, voters, proposer, alarms, problems, notes, members, node
+    case verdict = "healthy"
     case millisecondsLeft = "left_ms"
+  }
+
+  /// What only the asked node knows about itself. It plays no part in the verdict.
+  package struct NodeDetails: Codable, Equatable, Sendable {
+    private enum CodingKeys: String, CodingKey {
+      case origin, sets
+      case httpsPort = "https_port"
+      case overwrittenWrites = "overwritten_writes"
+      case unknownWrites = "unknown_writes"
+      case localHealth = "local_health"
+    }
+
+    /// How the stamp came to the node, as in `brought by n2`. It names no client, because any reader may see it.
+    package var origin: String?
+    package var httpsPort: UInt16?
+    /// How many writes the node has accepted, how many of those were overwritten, and how many more may have been.
+    package var sets: UInt64 = 0
+    package var overwrittenWrites: UInt64 = 0
+    package var unknownWrites: UInt64 = 0
+    /// Lifeguard's local health score; 0 is healthy.
+    package var localHealth = 0
   }
 
   /// The cluster's name.
   public let cluster: String
-  /// Whether the asked node can write, all hold the value, every voter can vote, and no member has an alarm.
-  public let isHealthy: Bool
+  /// The cluster's stated size; nil if it has none.
+  public let size: Int?
   /// The stamp that the node held when it was asked; nil if it did not know the value.
   public let stamp: Stamp?
   /// Who holds that stamp or a later one; nil without a stamp.
@@ -22,41 +43,68 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   public let proposer: String?
   /// Each alarm that any member has, once. Its `detail` is there if the asked node has the alarm, and is about that node.
   public let alarms: [Alarm]
-  /// What else the asked node has to say, such as why it is not ready.
-  public let warning: String?
-  /// All members that the node lists, each with the names of its alarms.
+  /// Why the cluster is not healthy, where no alarm says so, as when the asked node is still starting. Each is a
+  /// sentence without its last full stop.
+  public private(set) var problems: [String] = []
+  /// Facts that need not be faults, in the same form: more members than the size, and clocks that are days ahead.
+  public package(set) var notes: [String] = []
+  /// All members that the node lists, each with the names of its alarms. One that is unheard or gone has no stamp.
   public let members: [Member]
+  package var node = NodeDetails()
+  /// Whether the cluster is healthy; nil if the members were not asked, as in `/members`.
+  package private(set) var verdict: Bool?
   private let millisecondsLeft: UInt32?
 
+  /// Whether all hold the value, every voter can vote, and there are no ``alarms`` and no ``problems``.
+  public var isHealthy: Bool { verdict == true }
   /// The time left on the stamp's timer; nil without a timer, and if a later write has come meanwhile.
   public var timeLeft: Duration? { millisecondsLeft.map { .milliseconds($0) } }
 
-  /// - Parameters:
-  ///   - own: the alarms of the asked node. Those of the others are in `members`.
-  ///   - isReady: whether the asked node is connected and can write. A fault may be too young to be an alarm.
+  /// Makes a report without a verdict. `own` are the alarms of the asked node; those of the others are in `members`.
   package init(
     cluster: String, size: Int?, stamp: Stamp?, timeLeft: Duration?, members: [Member], own: [Alarm],
-    voters: [VoterStatus], proposer: String?, warning: String?, isReady: Bool = true
+    voters: [VoterStatus], proposer: String?
   ) {
-    var members = members
-    for index in members.indices where members[index].isSelf { members[index].alarms = own.map(\.name) }
+    self.members = members.map { listed in
+      var member = listed
+      if member.isSelf { member.alarms = own.map(\.name) }
+      let isHeard = member.isSelf || member.isActive && member.convergence != .unheard
+      if stamp == nil || !isHeard { member.stamp = nil }
+      return member
+    }
     var alarms = own
     for name in members.flatMap(\.alarms) where !alarms.contains(where: { $0.name == name }) {
       alarms.append(Alarm(name: name))
     }
-    let count = ValueCount(of: members, size: size)
     self.cluster = cluster
+    self.size = size
     self.stamp = stamp
-    self.count = stamp == nil ? nil : count
+    self.count = stamp == nil ? nil : ValueCount(of: members, size: size)
     self.voters = voters
     self.proposer = proposer
     self.alarms = alarms
-    self.warning = warning
-    self.members = members
     millisecondsLeft = timeLeft?.wholeMilliseconds
-    isHealthy =
-      isReady && stamp != nil && count.holding == count.all && alarms.isEmpty
-      && voters.allSatisfy { $0.state == .voting }
+  }
+
+  /// Makes the verdict, given that the members have just been asked. `sizeSetting` is the name of that setting.
+  package mutating func judge(sizeSetting: String) {
+    if size == nil, count?.dead.isEmpty == false {
+      problems.append(
+        "Without a size, nobody can tell a dead member from one that is cut off and serves another value. State the "
+          + "size on all nodes; see \(sizeSetting)")
+    }
+    if count?.unheard.isEmpty == false {
+      problems.append(
+        "An unheard member has not answered this node. If it stays so, only other members reach it: let UDP pass "
+          + "between the two, in both directions")
+    }
+    let holdAll = count.map { $0.holding == $0.all } ?? false
+    verdict = holdAll && alarms.isEmpty && problems.isEmpty && voters.allSatisfy { $0.state == .voting }
+  }
+
+  package mutating func add(problem: String) {
+    problems.append(problem)
+    if verdict != nil { verdict = false }
   }
 
   /// The members that have this alarm.

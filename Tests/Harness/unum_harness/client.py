@@ -243,7 +243,11 @@ class Client:
         return answer.json["members"] if answer.status == 200 else []
 
     def consensus(self):
-        return self.ask("GET /members", JSON).json["consensus"]
+        """The voters, the proposer, and whether this node says that its writes fail."""
+        status = self.ask("GET /members", JSON).json
+        troubles = status["problems"] + [alarm["name"] for alarm in status["alarms"]]
+        fails = any(trouble.startswith(("Writes fail", "no_quorum", "no_seat")) for trouble in troubles)
+        return {"voters": status["voters"], "proposer": status.get("proposer"), "problem": fails}
 
     def unable_voters(self):
         """The states of the voters that cannot vote, as this node sees them."""

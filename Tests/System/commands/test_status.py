@@ -34,7 +34,7 @@ def test_the_command_and_the_route_say_the_same_and_the_status_follows_the_count
 
 def test_a_node_that_is_not_ready_says_why_and_shows_no_value(start):
     done = unum(["status", start("--size", "3").url])
-    assert done.returncode == 1 and "NOT healthy. Not ready: " in done.stdout and "Value" not in done.stdout
+    assert done.returncode == 1 and "NOT healthy.\nNot ready: " in done.stdout and "Value" not in done.stdout
 
 
 def test_a_node_that_hangs_costs_only_a_probe(start):
@@ -86,3 +86,19 @@ def test_a_node_that_has_lost_all_others_is_unhealthy_before_its_alarm(start):
     until(lambda: len(node.alive()) == 1)
     text = node.ask("GET /status").text
     assert "NOT healthy" in text and "the value may be out of date" in text
+
+
+def test_without_a_size_neither_side_of_a_partition_is_healthy(network):
+    nodes = list(network.cluster(4))
+    until(lambda: all(len(node.alive()) == 4 for node in nodes))
+    network.partition(nodes[:2], nodes[2:])
+    for node in nodes[0], nodes[2]:
+        until(lambda: list(node.statuses().values()).count("dead") == 2)
+        text = node.ask("GET /status").text
+        assert "NOT healthy" in text and "State the size on all nodes; see --size" in text
+        assert "healthy" not in node.ask("GET /members").text
+
+
+def test_more_members_than_the_size_are_only_a_note(three):
+    text = until(lambda: "is healthy.\n" in (text := three[0].ask("GET /status").text) and text)
+    assert "\nNote: 3 members are active, which is more than the size." in text

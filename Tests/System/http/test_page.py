@@ -98,12 +98,13 @@ def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start
     page = browse(node.url)
     until(lambda: page["origin"].text == "Generation 2, written here")
     # From now on no answer of the node corrects the count.
-    page.execute_script("show = () => {}")
+    page.execute_script("window.realShow = show; show = () => {}")
     first = page["countdown"].text
     until(lambda: page["countdown"].text != first)
     assert re.fullmatch(r"Timer: 1h 5\dm \d+s left, then -7\.", page["countdown"].text)
     assert node.ask("POST /set/2?for=1s").status == 200
     until(lambda: (page["number"].text, page["countdown"].text) == ("-7", ""))
+    page.execute_script("show = realShow")
     until(lambda: page["origin"].text == "Generation 5, the end of a timed write")
     page.all("#history summary")[0].click()
     until(lambda: "1 (for 2h, then -7)" in page["entries"].text and "the end of a timed write" in page["entries"].text)
@@ -163,7 +164,7 @@ def test_the_page_is_live_only_while_all_hold_the_value_and_lists_the_dead_first
     see(page, "Live", tmp_path / "healthy.png")
     others[0].kill()
     until(lambda: page.colours() == ["green", "red", "green", "green"])
-    see(page, "Not healthy: 3 of 4 hold it; dead: Node9" if size else "Live", tmp_path / "dead.png")
+    see(page, "Not healthy: " + ("3 of 4 hold it; dead: Node9" if size else "Without a size"), tmp_path / "dead.png")
     assert rows(page)[0] == ["Node9", "dead", "–", "–"]
     others[1].kill()
     if not size:
@@ -269,7 +270,7 @@ def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp
 
 def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(loopback, start, browse, tmp_path):
     page = browse(start("--size", "3", "--join", "127.0.0.1:9").url)
-    see(page, "Not ready", tmp_path / "unready.png")
+    see(page, "Not healthy: Not ready", tmp_path / "unready.png")
     until(lambda: page["copies"].text == "This node does not know the value yet." and page.title == "unum: ? · Unum")
     first, *others = loopback.voters("abc")
     page.get(first.writable().url)

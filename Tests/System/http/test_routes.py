@@ -139,11 +139,11 @@ def test_probes_and_members_have_their_published_keys(node):
     assert node.ask("GET /readyz", JSON).json.keys() == {"ready", "reason"}
     stamp = node.ask(f"POST /set/{LARGEST}", JSON).json
     found = node.ask("GET /members", JSON).json
-    assert found.keys() == set("cluster members stamp count alarms convergence sets overwritten_writes unknown_writes local_health".split())
+    assert found.keys() == set("cluster members stamp count alarms summary voters problems notes node".split())
     [member] = found["members"]
     assert member.keys() == set("""name address http_port status version incarnation generation value text last_heard_ms rtt_ms
         convergence self""".split())
-    assert found["stamp"] == stamp and found["convergence"] == {"current": 0, "behind": 0, "unheard": 0}
+    assert found["stamp"] == stamp and "healthy" not in found
     assert member == member | stamp | {"name": "Node1", "address": node.address, "self": True, "rtt_ms": None}
 
 

@@ -40,11 +40,11 @@ def test_an_outgrown_size_and_a_refused_file_show_in_the_members_the_page_the_me
         manager.settimeout(PATIENCE)
         node = start("--size", "1", tokens=f"write {'w' * 24}", wrapper=["setsid"], NOTIFY_SOCKET=f"@{tmp_path.name}-{id(manager)}")
         start("--join", node.address)
-        until(lambda: b"too small" in manager.recv(999))
+        until(lambda: b"more than the size" in manager.recv(999))
         node.reload("tokens", "")
-        warnings = "The size is too small: 2 members", "cannot use the new tokens"
+        warnings = "2 members are active, which is more than the size", "cannot use the new tokens"
         until(lambda: all(map(manager.recv(999).decode().__contains__, warnings)))
-    for text in unum(f"members {node.url}").stdout, node.ask("GET /", "Accept: text/html").text.partition("<main>")[0]:
+    for text in unum(f"members {node.url}").stdout, node.ask("GET /", "Accept: text/html").text.partition("<table>")[0]:
         assert all(warning in text for warning in warnings)
     assert (node.metrics()["unum_cluster_size"], node.metrics()['unum_alarm{alarm="secrets_refused"}']) == (1, 1)
     node.reload("tokens", f"write {'x' * 24}")

@@ -89,7 +89,8 @@ def test_readers_see_the_time_left_and_what_follows(nodes):
     answer = nodes[1].ask(f"GET /get?seen={stamp}", JSON)
     assert (answer.stamp, answer.fields["unum-then"]) == (stamp, "-7")
     assert 2591900 < float(answer.fields["unum-time-left"]) <= 2592000
-    for shown in answer.json, json.loads(command(nodes[1], "get --json")), json.loads(command(nodes[1], "members --json"))["stamp"]:
+    members = json.loads(command(nodes[1], "members --json"))
+    for shown in answer.json, json.loads(command(nodes[1], "get --json")), members | members["stamp"]:
         assert shown["timer"] == {"for_ms": 2592000000, "then": -7, "then_text": "-7"} and 2591900000 < shown["left_ms"] <= 2592000000
     until(lambda: get(nodes[1])["left_ms"] < answer.json["left_ms"])
 

@@ -135,7 +135,7 @@ def test_a_local_cluster_with_voters_needs_no_set_up_and_leaves_nothing(network,
 def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat_while_the_first_runs(cluster):
     twin = cluster.start("twin", name="c")
     line = until(lambda: re.search(r".*the same voter's name, c;.*", cluster["a"].log()))[0]
-    assert twin.address in line and cluster["c"].address in line and cluster["a"].consensus()["duplicated"] == ["c"]
+    assert twin.address in line and cluster["c"].address in line
     assert twin.add().status == 503
     assert [cluster[name].add().json["value"] for name in "abc"] == [43, 44, 45]
     assert cluster["a"].log().count("the same voter's name") == 1
@@ -267,5 +267,5 @@ def test_datagrams_from_a_non_member_change_nothing_even_in_a_voters_name(shared
             # Only this one has a flaw. Once it is counted, the node has read the others, and understood them.
             outsider.send(forged(shared, voter["address"], 1, bodies[0][:-1]))
             assert until(lambda: count("malformed") - malformed) == 1
-        assert node.read().stamp == node.stamp() == before and node.consensus()["ballot"] < FAR
+        assert node.read().stamp == node.stamp() == before and node.metrics()["unum_consensus_ballot"] < FAR
     assert shared["d"].add(0).status == 200

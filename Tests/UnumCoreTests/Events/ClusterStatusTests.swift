@@ -20,9 +20,12 @@ import Testing
     _ others: Member..., size: Int? = nil, stamp: Stamp? = .initial, own: [Alarm] = [], voter: VoterState = .voting,
     isReady: Bool = true
   ) -> ClusterStatus {
-    ClusterStatus(
+    var status = ClusterStatus(
       cluster: "unum", size: size, stamp: stamp, timeLeft: .seconds(2), members: [Self.own] + others, own: own,
-      voters: [VoterStatus(name: "n0", state: voter)], proposer: nil, warning: nil, isReady: isReady)
+      voters: [VoterStatus(name: "n0", state: voter)], proposer: nil)
+    if !isReady { status.add(problem: "Not ready") }
+    status.judge(sizeSetting: "--size")
+    return status
   }
 
   @Test(arguments: [(nil, 4, 0), (3, 4, 0), (5, 5, 0), (7, 7, 2)] as [(Int?, Int, Int)])
@@ -47,6 +50,7 @@ import Testing
     #expect(!status(member(1, .alive, .unheard), size: 1).isHealthy)
     #expect(!status(member(1, .alive, .current, alarms: ["alarm_17"])).isHealthy)
     #expect(!status(own: [Alarm(.cutOff, "facts")]).isHealthy)
+    #expect(!status(member(1, .alive, .current), member(2, .dead)).isHealthy, "without a size")
     #expect(!status(voter: .noSeat).isHealthy)
     #expect(!status(isReady: false).isHealthy)
     #expect(!status(stamp: nil).isHealthy && status(stamp: nil).count == nil)

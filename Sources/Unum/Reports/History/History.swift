@@ -9,6 +9,7 @@
 
 import NIOCore
 import UnumCore
+import UnumText
 
 package struct History: Sendable {
   /// Who sent a request over HTTP: the address and the name of the token, as far as they are known.
@@ -82,6 +83,7 @@ package struct History: Sendable {
   /// The lost writes. Those of a run are combined, so that this ring reaches back about as far as `values`.
   private var losses = CircularBuffer<Loss>()
   private var newest = Stamp.least
+  private var newestSource = Source.initial
   /// The last generation that changed the value, or may have because we did not see the one before it.
   private var lastChange: UInt64 = 0
   private(set) var revision = Revision()
@@ -102,6 +104,8 @@ package struct History: Sendable {
   @discardableResult
   mutating func add(_ stamp: Stamp, from source: Source, isForced: Bool = false, at time: UInt64) -> Bool {
     let isSame = stamp.hasSameContent(as: newest)
+    // With voters, a write that was made here may first arrive as another node's news.
+    if stamp > newest || stamp == newest && !source.isNotifier { newestSource = source }
     if stamp > newest {
       // A forced write skips generations by design.
       if !isSame || !isForced && stamp.generation > newest.lastGeneration &+ 1 { lastChange = stamp.generation }
@@ -115,6 +119,17 @@ package struct History: Sendable {
     append(value)
     revision.changes += 1
     return stamp.timer != nil && isSame && source.isNotifier
+  }
+
+  /// How this stamp came to the node, without naming a client; nil unless it is the newest, and came after the start.
+  func origin(of stamp: Stamp) -> String? {
+    guard stamp == newest else { return nil }
+    return switch newestSource {
+    case .client, .application: "written here"
+    case .notifier(let name, _): "brought by \(UntrustedText.name(name))"
+    case .timer: "the end of a timed write"
+    case .disk, .initial, .clock: nil
+    }
   }
 
   /// Counts the value in its source's entry of the current run, and returns whether it did. If the run is full, it

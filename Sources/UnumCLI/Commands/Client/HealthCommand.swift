@@ -93,7 +93,7 @@ struct HealthCommand: AsyncParsableCommand {
     if !client.hasToken, ClusterClient.named([]).isEmpty {
       _ = try? trust.load(into: client, defaultsOf: hasHTTPAddress ? nil : trust.localNode)
     }
-    for alarm in (try? await client.alarms(within: deadline - .now)) ?? [] {
+    for alarm in (try? await client.localStatus(within: deadline - .now).alarms) ?? [] {
       Terminal.say(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))
     }
   }

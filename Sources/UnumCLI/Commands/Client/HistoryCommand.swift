@@ -27,7 +27,7 @@ struct HistoryCommand: AsyncParsableCommand {
 
   func run() async throws {
     try await ClusterClient.run(addresses, trust: trust, json: json) { client in
-      let listed = try await client.members().members
+      let listed = try await client.members()
       let members = listed.filter(\.isActive)
       let named = await client.clientsOfEachNode()
       var answers = await ask(named)

@@ -36,16 +36,18 @@ struct VoterHealthCheck {
   /// Returns a client of the voter itself: one of the given nodes, or else the active member with the voter's name.
   private func find() async throws -> ClusterClient {
     for one in await client.clientsOfEachNode() {
-      if let list = try? await one.members(), isOwn(list) { return one }
+      if let status = try? await one.localStatus(), isOwn(status) { return one }
     }
-    let list = try await client.members()
-    _ = try state(in: list)
-    guard let member = list.members.first(where: { $0.isActive && $0.name == name }) else {
+    let status = try await client.localStatus()
+    _ = try state(in: status)
+    guard let member = status.members.first(where: { $0.isActive && $0.name == name }) else {
       throw NotVotingError(reason: "\(shownName) is away")
     }
     // A token that was meant for loopback must not travel without TLS.
-    let ways = client.hasToken && list.httpsPort == nil ? [] : member.clients(like: client, securePort: list.httpsPort)
-    for way in ways.dropLast() where (try? await way.members()) != nil { return way }
+    let ways =
+      client.hasToken && status.node.httpsPort == nil
+      ? [] : member.clients(like: client, securePort: status.node.httpsPort)
+    for way in ways.dropLast() where (try? await way.localStatus()) != nil { return way }
     guard let last = ways.last else {
       throw NotVotingError(reason: "unknown, because \(shownName) itself must be asked; add its address to the command")
     }
@@ -61,25 +63,25 @@ struct VoterHealthCheck {
   }
 
   private func requireVoting(at voter: ClusterClient) async throws {
-    let list = try await voter.members()
-    guard isOwn(list) else {
+    let status = try await voter.localStatus()
+    guard isOwn(status) else {
       throw NotVotingError(reason: "another node than \(shownName) answers at \(voter.addresses.joined())")
     }
-    let state = try state(in: list)
+    let state = try state(in: status)
     guard state == .voting else {
       throw NotVotingError(reason: "\(shownName) reports its own state as \(state.inWords)")
     }
   }
 
-  private func isOwn(_ list: MemberList) -> Bool { list.members.contains { $0.isSelf && $0.name == name } }
+  private func isOwn(_ status: ClusterStatus) -> Bool { status.members.contains { $0.isSelf && $0.name == name } }
 
-  private func state(in list: MemberList) throws -> VoterState {
-    guard let consensus = list.consensus else { throw NotVotingError(reason: "the cluster has no voters (VOTERS)") }
-    guard let voter = consensus.voters.first(where: { $0.name == name }) else {
+  private func state(in status: ClusterStatus) throws -> VoterState {
+    guard !status.voters.isEmpty else { throw NotVotingError(reason: "the cluster has no voters (VOTERS)") }
+    guard let voter = status.voters.first(where: { $0.name == name }) else {
       throw NotVotingError(
-        reason: "\(shownName) is not among the voters, which are \(UntrustedText.list(consensus.voters.map(\.name)))")
+        reason: "\(shownName) is not among the voters, which are \(UntrustedText.list(status.voters.map(\.name)))")
     }
-    guard !consensus.duplicated.contains(name) else {
+    guard status.members.count(where: { $0.isActive && $0.name == name }) < 2 else {
       throw NotVotingError(reason: "several live members are named \(shownName); stop all but one")
     }
     return voter.state

@@ -1,15 +1,15 @@
 // The status of the voters, for queries and for the log.
 
 /// The voters, as this voter has measured them, or as a voter has told this node.
-public struct ConsensusStatus: Equatable, Sendable {
+package struct ConsensusStatus: Equatable, Sendable {
   /// The voters and their states, sorted by name.
-  public var voters: [VoterStatus]
+  package var voters: [VoterStatus]
   /// The voters' names that more than one active member has.
-  public var duplicated: [String]
+  package var duplicated: [String]
   /// The proposer's name; nil without a quorum, and after a proposer has stopped until the next write.
-  public var proposer: String?
+  package var proposer: String?
   /// Why this node's operations would fail now; nil if it sees no reason.
-  public var problem: ConsensusProblem?
+  package var problem: ConsensusProblem?
   /// The counter of the highest ballot that this voter has seen: it rises when the proposer changes.
   package var ballot: UInt64
   /// The last round that this voter knows to be decided.

@@ -2,18 +2,18 @@
 // checks. They are copies, made in `Node+Queries.swift`, so other modules do not depend on the member list's layout.
 
 /// A node's state, copied out at one moment.
-public struct StatusSnapshot: Equatable, Sendable {
+package struct StatusSnapshot: Equatable, Sendable {
   /// The value and its generation.
-  public var stamp: Stamp
+  package var stamp: Stamp
   /// The time left on the stamp's timer; nil without a timer, and zero while the voters have yet to agree on its end.
-  public var timeLeft: Duration?
+  package var timeLeft: Duration?
   /// Whether the node is in contact with others; nil until it is ready.
   package var readiness: Connectivity?
   /// What members say is wrong with our advertised address; nil when they say nothing.
   package var addressProblem: AdvertisedAddressProblem?
   package var isLeaving: Bool
   /// All listed members in address order, this node included.
-  public var members: [Member]
+  package var members: [Member]
   package var convergence: ConvergenceCount
   /// How many writes this node has accepted.
   package var sets: UInt64
@@ -31,7 +31,7 @@ public struct StatusSnapshot: Equatable, Sendable {
   package var localHealth: Int
   package var counters: Counters
   /// The status of the voters; nil if the cluster has none.
-  public var consensus: ConsensusStatus?
+  package var consensus: ConsensusStatus?
 }
 
 /// A node's record of one address, reduced to what merging compares.

@@ -28,7 +28,7 @@ extension ConsensusOperation.Change {
 }
 
 /// Why the voters did not decide. The raw value is the byte on the wire.
-@nonexhaustive public enum ConsensusProblem: UInt8, CaseIterable, Sendable {
+package enum ConsensusProblem: UInt8, CaseIterable, Sendable {
   /// Fewer than a quorum of the voters have recently answered with a working disk.
   case noMajority = 1
   /// The voters have not bootstrapped yet, which needs all of them at once.

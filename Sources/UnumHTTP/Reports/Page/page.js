@@ -51,7 +51,6 @@ function showCluster(name) {
   if (cluster !== null && cluster !== name) {
     expireStatus();
     view = report = basis = null;
-    lines = [];
     samples.length = 0;
     shownHistory = "";
     for (const id of ["alarms", "ring", "copies", "rows", "tape", "entries"]) byId(id).replaceChildren();
@@ -108,15 +107,10 @@ function showNoValue() {
   byId("number").textContent = "?";
 }
 
-/** The log says who brought each value. */
+/** The stream is quicker than /members, which may still speak of an earlier stamp. */
 function showWriter() {
-  let writer = "";
-  for (const line of lines) {
-    const found = /^NewVal: (-?\d+) Gen: (\d+) Notifier: (.*?)(?: \((?:for|the end|and) [^()"]*\))*$/.exec(line.message);
-    if (!found || !`${shown}.`.startsWith(`${found[2]}.${found[1]}.`)) continue;
-    writer = found[3] === "self" ? ", written here" : found[3] === "timer" ? `, ${origins.timer()}` : `, brought by ${found[3]}`;
-  }
-  byId("origin").textContent = `Generation ${shown.split(".")[0] || "?"}${writer}`;
+  const origin = view?.stamp && stampText(view.stamp) === shown && view.node.origin;
+  byId("origin").textContent = `Generation ${shown.split(".")[0] || "?"}${origin ? `, ${origin}` : ""}`;
 }
 
 /** The stamp shown when the user began to type. The page keeps updating, but the If-Match condition must not. */
@@ -265,19 +259,18 @@ function showMembers() {
 }
 
 /** A node may come back without voters, at the same address. */
-function showVoters(consensus) {
-  for (const id of ["swap", "add", "read"]) byId(id).hidden = !consensus;
-  document.querySelector("label[for=new]").textContent = consensus ? "Number" : "New value";
-  byId("voters").textContent = consensus?.summary ?? "";
-  const isBad = consensus?.problem || consensus?.duplicated.length || consensus?.voters.some(voter => voter.state !== "voting");
-  byId("voters").className = isBad ? "bad" : "";
+function showVoters({ voters, voters_summary: summary }) {
+  for (const id of ["swap", "add", "read"]) byId(id).hidden = !summary;
+  document.querySelector("label[for=new]").textContent = summary ? "Number" : "New value";
+  byId("voters").textContent = summary ? `${summary}.` : "";
+  byId("voters").className = voters.some(voter => voter.state !== "voting") ? "bad" : "";
 }
 
 function show(answer) {
-  showVoters(answer.consensus);
+  showVoters(answer);
   showCluster(answer.cluster);
   byId("name").textContent = answer.members.find(member => member.self)?.name ?? "";
-  if (answer.stamp) showValue(answer.stamp); else showNoValue();
+  if (answer.stamp) showValue({ ...answer.stamp, left_ms: answer.left_ms }); else showNoValue();
   byId("write").hidden = false;
   showTitle();
   view = answer;
@@ -286,10 +279,10 @@ function show(answer) {
   const trips = roundTrips();
   byId("trips").textContent = trips.length
     ? `${milliseconds(trips[trips.length >> 1])}, ${milliseconds(trips[trips.length - 1])}` : "–";
-  byId("health").textContent = answer.local_health;
-  const least = answer.overwritten_writes;
-  const range = numbers.format(least) + (answer.unknown_writes ? ` to ${numbers.format(least + answer.unknown_writes)}` : "");
-  byId("writes").textContent = `${numbers.format(answer.sets)}; ${range}`;
+  byId("health").textContent = answer.node.local_health;
+  const { sets, overwritten_writes: least, unknown_writes: unknown } = answer.node;
+  const range = numbers.format(least) + (unknown ? ` to ${numbers.format(least + unknown)}` : "");
+  byId("writes").textContent = `${numbers.format(sets)}; ${range}`;
 }
 
 // The status
@@ -327,10 +320,10 @@ function showAlarms() {
 }
 
 /** What the page says in place of "Live"; null if all is well. */
-function trouble({ warning, healthy, count, summary, alarms }) {
-  if (warning || healthy) return warning ?? null;
-  if (!count || count.holding < count.all) return `Not healthy: ${summary}`;
-  return `Not healthy: ${alarms.length ? "see the alarms" : "a voter cannot vote"}`;
+function trouble({ healthy, problems, count, summary, alarms }) {
+  if (healthy) return null;
+  const causes = [...count && count.holding < count.all ? [summary] : [], ...problems];
+  return `Not healthy: ${causes.join(". ") || (alarms.length ? "see the alarms" : "a voter cannot vote")}`;
 }
 
 function showStatus(answer) {
@@ -339,7 +332,7 @@ function showStatus(answer) {
   isFresh = isConnected;
   const { stamp, summary } = answer, problem = trouble(answer);
   const count = (stamp ? `Value ${stamp.text}, generation ${stamp.generation}: ` : "") + `${summary}.`;
-  byId("copies").textContent = count;
+  byId("copies").textContent = [count, ...answer.notes.map(note => `Note: ${note}.`)].join(" ");
   byId("ring").setAttribute("aria-label", count);
   if (isConnected) showLink(problem ?? "Live", problem ? "warning" : "live");
   showAlarms();
@@ -402,10 +395,7 @@ function refresh() {
 
 // The log
 
-let lines = [];
-
 function showLine(line) {
-  lines = [...lines, line].slice(-100);
   const time = document.createElement("time");
   time.dateTime = line.time;
   time.textContent = new Date(line.time).toLocaleTimeString();
@@ -413,10 +403,8 @@ function showLine(line) {
   element.className = line.level;
   element.append(time, line.message);
   const tape = byId("tape");
-  if (lines.length === 1) tape.replaceChildren();
   tape.prepend(element);
   while (tape.children.length > 100) tape.lastChild.remove();
-  if (line.message.startsWith("NewVal")) showWriter();
 }
 
 // The history
@@ -533,7 +521,7 @@ async function watch() {
       const source = decodeURIComponent(answer.headers.get("Unum-Cluster"));
       showCluster(source);
       // Each stream begins with the log of its node, which may have restarted.
-      lines = [];
+      byId("tape").replaceChildren();
       connected(true);
       refresh();
       const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();

@@ -1,0 +1,92 @@
+// Makes a `ClusterStatus` from the protocol's snapshot, the node's alarms and its configuration.
+
+public import UnumCore
+
+extension UnumNode {
+  /// Asks all members whether they hold the value, and which alarms they have, as `/status` does.
+  ///
+  /// That takes about two seconds if a member is silent, and up to a minute among 10,000.
+  /// - Throws: `notReady` unless the node runs, or `cancelled`.
+  public func status() async throws(StoreError) -> ClusterStatus {
+    await waitBrieflyForStart()
+    let knewValue = current != nil
+    guard let snapshot = await agent?.pollMembers() else {
+      throw Task.isCancelled ? .cancelled : .notRead(detailedReadiness)
+    }
+    var status = status(from: snapshot, knowsValue: knewValue)
+    status.judge(sizeSetting: configuration.nameOfSetting(.size))
+    return status
+  }
+
+  /// What the node knows without asking anybody, and so without a verdict; nil before its start.
+  package var localStatus: ClusterStatus? {
+    let knewValue = current != nil
+    return snapshot.map { status(from: $0, knowsValue: knewValue) }
+  }
+
+  private func status(from snapshot: StatusSnapshot, knowsValue: Bool) -> ClusterStatus {
+    var status = ClusterStatus(
+      cluster: configuration.cluster, size: configuration.size, stamp: knowsValue ? snapshot.stamp : nil,
+      timeLeft: snapshot.timeLeft, members: Self.sortedByName(snapshot.members), own: alarms,
+      voters: snapshot.consensus?.voters ?? [], proposer: snapshot.consensus?.proposer)
+    for problem in problems(in: snapshot, besides: status.alarms) { status.add(problem: problem) }
+    status.notes = notes(in: snapshot)
+    status.node.origin = agent?.currentHistory.origin(of: snapshot.stamp)
+    status.node.sets = snapshot.sets
+    status.node.overwrittenWrites = snapshot.overwrittenWrites
+    status.node.unknownWrites = snapshot.unknownWrites
+    status.node.localHealth = snapshot.localHealth
+    return status
+  }
+
+  /// Why the node is not ready, and its faults that are still too young to be alarms.
+  private func problems(in snapshot: StatusSnapshot, besides alarms: [Alarm]) -> [String] {
+    let raised = alarms.filter { $0.detail != nil }.map(\.kind)
+    var problems: [String] = []
+    // A node that drains is as good as before.
+    if case let readiness = detailedReadiness, !readiness.isReady, readiness != .leaving || serving == nil {
+      problems.append(configuration.message("Not ready: \(readiness.inWords)", about: readiness.settings))
+    }
+    if let problem = snapshot.consensus?.problem, !raised.contains(.noQuorum), !raised.contains(.noSeat) {
+      problems.append("Writes fail: \(problem.inWords)")
+    }
+    if snapshot.readiness == .alone, !raised.contains(.cutOff) {
+      problems.append("Cut off: too few members are active, so the value may be out of date")
+    }
+    return problems
+  }
+
+  private func notes(in snapshot: StatusSnapshot) -> [String] {
+    var notes: [String] = []
+    if case let active = snapshot.members.count(where: \.isActive), active > configuration.size ?? .max {
+      let note =
+        "\(active) members are active, which is more than the size. If that lasts, raise it on all nodes, or both sides "
+        + "of a partition may confirm a majority"
+      notes.append(configuration.message(note, about: [.size]))
+    }
+    if snapshot.clocksAhead > 0 {
+      notes.append("A member's clock is or was days ahead of this node's; the log names the member")
+    }
+    return notes
+  }
+
+  /// The members in natural order: `node2` before `Node10`. Equal names stay ordered by address.
+  private static func sortedByName(_ members: [Member]) -> [Member] {
+    members.map { (key: sortKey($0.name), member: $0) }.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(
+      \.member)
+  }
+
+  /// The lowercased name, with each number prefixed by its length, so that longer numbers sort later.
+  private static func sortKey(_ name: String) -> [UInt8] {
+    let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
+    var rest = Array(name.lowercased().utf8)[...]
+    var key: [UInt8] = []
+    while let first = rest.first {
+      let number = rest.prefix(while: digits.contains)
+      let significant = number.drop { $0 == digits.lowerBound }
+      key += number.isEmpty ? [first] : [digits.lowerBound, UInt8(clamping: significant.count)] + Array(significant)
+      rest = rest.dropFirst(max(number.count, 1))
+    }
+    return key
+  }
+}
