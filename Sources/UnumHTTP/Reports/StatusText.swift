@@ -49,8 +49,10 @@ package enum StatusText {
   static func summary(_ count: ValueCount?) -> String {
     guard let count else { return "This node does not know the value yet" }
     var clauses = ["\(count.holding) of \(count.all) hold it"]
-    for (label, names) in [("behind", count.behind), ("unheard", count.unheard), ("dead", count.dead)]
-    where !names.isEmpty {
+    let absent =
+      count.gone.count > count.dead.count
+      ? (count.dead.isEmpty ? "left" : "left or dead, the latest first", count.gone) : ("dead", count.dead)
+    for (label, names) in [("behind", count.behind), ("unheard", count.unheard), absent] where !names.isEmpty {
       clauses.append("\(label): \(folded(names))")
     }
     if count.missing > 0 { clauses.append("\(count.missing) missing from the size") }

@@ -10,8 +10,11 @@ public struct ValueCount: Codable, Equatable, Sendable {
   public var behind: [String]
   /// The names of the active members that have not said what they hold.
   public var unheard: [String]
-  /// The names of the dead members, without those that left or were replaced.
+  /// The names of the dead members, without those that left or were replaced; the latest first.
   public var dead: [String]
+  /// While fewer members are active than the size: the names of those that are dead or have left, the latest first.
+  /// One that left and is active again under its name is not among them.
+  public var gone: [String]
   /// How many nodes of the stated size are neither active nor listed as dead.
   public var missing: Int
 
@@ -22,7 +25,11 @@ public struct ValueCount: Codable, Equatable, Sendable {
     behind = active.filter { $0.convergence == .behind }.map(\.name)
     unheard = active.filter { $0.convergence == .unheard }.map(\.name)
     holding = active.count - behind.count - unheard.count
-    dead = members.filter { $0.status == .dead }.map(\.name)
+    let activeNames = Set(active.map(\.name))
+    let absent = members.filter { $0.status == .dead || $0.status == .left && !activeNames.contains($0.name) }
+      .sorted { $0.timeGone ?? .zero < $1.timeGone ?? .zero }
+    dead = absent.filter { $0.status == .dead }.map(\.name)
+    gone = active.count < all ? absent.map(\.name) : []
     missing = max(all - active.count - dead.count, 0)
   }
 }

@@ -102,3 +102,13 @@ def test_without_a_size_neither_side_of_a_partition_is_healthy(network):
 def test_more_members_than_the_size_are_only_a_note(three):
     text = until(lambda: "is healthy.\n" in (text := three[0].ask("GET /status").text) and text)
     assert "\nNote: 3 members are active, which is more than the size." in text
+
+
+def test_while_members_are_missing_it_names_those_that_left_too_and_the_latest_first(three, start):
+    node = three[0]
+    three[1].kill()
+    until(lambda: node.statuses()["n2"] == "dead")
+    three[2].stop()
+    until(lambda: node.ask("GET /status", JSON).json["summary"] == "1 of 2 hold it; left or dead, the latest first: n3, n2")
+    start("--size", "2", "--join", node.address)
+    until(lambda: node.ask("GET /status", JSON).json["summary"] == "2 of 2 hold it; dead: n2")
