@@ -18,17 +18,44 @@ extension ClusterClient {
 
   /// Lets one node ask all members whether they hold the value, and which alarms they have.
   ///
-  /// That takes about two seconds if a member is silent, and up to a minute among 10,000.
-  /// - Throws: `unavailable`, `refused` or `cancelled`.
+  /// That takes about two seconds if a member is silent, and up to a minute among 10,000. The status is also unhealthy
+  /// if another of the client's nodes says that it is cut off or not ready, because the members may not know that node.
+  /// - Throws: as ``read()`` does.
   public func status() async throws(StoreError) -> ClusterStatus {
-    try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
+    let (asked, answer): (String, ClusterStatus) = try await selector.bestAfterProbing(with: probe) {
+      node throws(NodeError) in
       // The selector does not probe a single node. Do it here, so that a hung node fails before the long timeout.
       if resolver.nodes.count == 1 { _ = try await probe(node) }
-      let request = ClientRequest("status")
-      let answer = try await ask(node, request, within: timeout + ClientRequest.longestStatus)
-      return (try answer.decoded(), answer.head.state)
+      let answer = try await ask(node, ClientRequest("status"), within: timeout + ClientRequest.longestStatus)
+      return ((node.name, try answer.decoded()), answer.head.state)
     } verdict: { failure in
       failure.refusal?.isFinal == true ? .refused(failure) : nil
+    }
+    var status = answer
+    for problem in await problems(ofNodesBesides: asked) { status.add(problem: problem) }
+    guard !Task.isCancelled else { throw .cancelled }
+    return status
+  }
+
+  /// A sentence for each other node that says that it is not connected to its cluster. One that does not answer
+  /// gets only a warning, because the fault may be on the way from this client.
+  private func problems(ofNodesBesides asked: String) async -> [String] {
+    await withTaskGroup(of: String?.self) { tasks in
+      for node in resolver.nodes where node.name != asked && node.lookup != .pending {
+        tasks.addTask {
+          do {
+            let state = try await self.probe(node)
+            let words = state == .alone ? "cut off" : "not ready"
+            return state == .ready ? nil : "The node at \(node.name) is \(words); ask it alone for its status"
+          } catch {
+            if !Task.isCancelled { self.logger.warning("\(error)") }
+            return nil
+          }
+        }
+      }
+      var problems: [String] = []
+      for await problem in tasks { if let problem { problems.append(problem) } }
+      return problems.sorted()
     }
   }
 

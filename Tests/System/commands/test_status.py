@@ -112,3 +112,17 @@ def test_while_members_are_missing_it_names_those_that_left_too_and_the_latest_f
     until(lambda: node.ask("GET /status", JSON).json["summary"] == "1 of 2 hold it; left or dead, the latest first: n3, n2")
     start("--size", "2", "--join", node.address)
     until(lambda: node.ask("GET /status", JSON).json["summary"] == "2 of 2 hold it; dead: n2")
+
+
+@pytest.mark.parametrize("options, words", [(["--alone"], "cut off"), ([], "not ready")])
+def test_it_fails_and_names_a_node_that_the_healthy_ones_have_never_met(start, options, words):
+    good, stray = start().writable(), start("--size", "3", *options)
+    for order in (good, stray), (stray, good):
+        done = unum(["status", *(node.url for node in order)])
+        assert done.returncode == 1
+        assert f"NOT healthy.\nThe node at {stray.url} is {words};" in done.stdout
+
+
+def test_it_warns_of_a_named_node_that_does_not_answer(start):
+    done = unum(["status", start().url, "127.0.0.1:1"])
+    assert (done.returncode, done.stderr) == (0, "unum: warning: nobody listens at 127.0.0.1:1\n")
