@@ -178,6 +178,8 @@ public final class UnumServer: Service {
       .serverChannelOption(.socketOption(.so_sndbuf), value: HTTPLimits.sendBuffer)
       .serverChannelInitializer { [limits] channel in
         channel.eventLoop.makeCompletedFuture {
+          // A stream's heartbeats fit into the socket's buffer, so only the kernel sees that the client's host is gone.
+          _ = channel.withSocket { SocketCalls.setUserTimeout(.seconds(HTTPLimits.idleSeconds), on: $0) }
           try channel.pipeline.syncOperations.addHandler(ConnectionShedder(table: table.value, limits: limits))
         }
       }

@@ -40,6 +40,16 @@ package enum SocketCalls {
     #endif
   }
 
+  /// Makes the kernel close a connection whose peer has acknowledged nothing for this long, and not after a quarter of
+  /// an hour. Accepted sockets inherit this from their listener. Only Linux does this.
+  package static func setUserTimeout(_ time: Duration, on socket: CInt) {
+    #if os(Linux)
+      var milliseconds = CInt(clamping: time.microseconds / 1000)
+      let size = socklen_t(MemoryLayout<CInt>.size)
+      _ = unsafe setsockopt(socket, CInt(IPPROTO_TCP), TCP_USER_TIMEOUT, &milliseconds, size)
+    #endif
+  }
+
   /// Sends one datagram; returns the error, if any. An IPv6 socket takes IPv4 addresses only in their mapped form.
   static func transmit(_ bytes: [UInt8], to target: Address, on socket: CInt, isV6: Bool) -> Errno? {
     unsafe target.withSocketAddress(isV6: isV6 || !target.isIPv4) { address, size in
