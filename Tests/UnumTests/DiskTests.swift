@@ -79,23 +79,43 @@ import UnumCore
     #expect(try DiskFormat.reading(bytes, cluster: Hash.of("unum")).store.last.votes == second.votes)
   }
 
-  @Test func `a list of members that cannot be stored is reported once, and tried again`() async throws {
+  @Test func `a list of members that cannot be stored is a fault until a later attempt succeeds`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let members = [RememberedMember(address: Address(ipv4: 0x0A00_0001, port: 7946), lost: nil)]
-    let areErrors = Collected<Bool>()
-    let disk = try Disk(directory, cluster: "unum") { _, cause in areErrors.add(cause != nil) }
+    let disk = try open()
     try FileManager.default.createDirectory(atPath: directory + "/members.new", withIntermediateDirectories: false)
     disk.keep(members)
     disk.keep(members)
     // The disk works in order, so both attempts are over when this write is.
     await withCheckedContinuation { done in disk.store(stamp, lineage) { _ in done.resume() } }
+    #expect(disk.takeFault(at: .sinceBoot)?.kind == .diskDegraded)
     try FileManager.default.removeItem(atPath: directory + "/members.new")
-    disk.keep(members)
+    // The fault must end even if the node has forgotten its members meanwhile.
+    disk.keep([])
     await close(disk)
-    #expect(areErrors.all == [true, false])
+    #expect(disk.takeFault(at: .sinceBoot) == nil)
     let second = try await reopen()
     #expect(second.lastSeen == members)
     await close(second)
+  }
+
+  @Test func `a failed probe is a fault that refuses no write, and is repeated before its time`() async throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let disk = try open()
+    try FileManager.default.createDirectory(atPath: directory + "/probe", withIntermediateDirectories: false)
+    let due = Instant.sinceBoot + .seconds(30)
+    disk.probeIfDue(at: due)
+    try await eventually("the probe has failed") { disk.takeFault(at: .sinceBoot) != nil }
+    let errors = Collected<String?>()
+    disk.store(stamp, lineage) { errors.add($0) }
+    try await eventually("it is stored") { errors.all == [nil] }
+    #expect(disk.takeFault(at: .sinceBoot)?.kind == .diskDegraded)
+    try FileManager.default.removeItem(atPath: directory + "/probe")
+    try await eventually("the fault has ended") {
+      disk.probeIfDue(at: due)
+      return disk.takeFault(at: .sinceBoot) == nil
+    }
+    await close(disk)
   }
 
   /// Makes a store whose list of members cannot be read, because it is a link.

@@ -20,7 +20,7 @@ extension Agent {
     guard let health = read({ $0.node?.health }), health.readiness != .leaving else { return }
     let faults =
       AlarmFormatter(configuration: configuration.given, advertised: advertised).faults(in: health, keys: keys)
-      + ([sendingFault] + alarmSources().map { $0() }).compactMap(\.self)
+      + ([disk?.takeFault(at: .sinceBoot), sendingFault] + alarmSources().map { $0() }).compactMap(\.self)
     for line in alarmCheck.value.list.update(faults, at: .sinceBoot) { log.write(line) }
     let raised = faults.isEmpty ? [] : alarmCheck.value.list.raised
     guard raised != published.alarms else { return }

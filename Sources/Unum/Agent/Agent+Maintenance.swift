@@ -32,14 +32,17 @@ extension Agent {
     }
   }
 
-  /// Checks that the disk still has the stamp, and stores the members' addresses and the history there.
+  /// Checks that the disk still has the stamp and takes writes, and stores the members' addresses and the history there.
   private func checkDisk() {
     guard let disk, !stopped.isOpen else { return }
     // Check even if nobody writes, because this node keeps telling others that its stamp is on disk.
     disk.check { [weak self] in self?.handle(.storeFailed($0)) }
     disk.keep(read { $0.node?.lastSeen } ?? [])
     // Once the node has ended, `stop` saves the history and releases the directory.
-    if !read({ $0.isOver }) { historyFile?.saveIfDue(currentHistory, at: .sinceBoot) }
+    if !read({ $0.isOver }) {
+      historyFile?.saveIfDue(currentHistory, at: .sinceBoot)
+      disk.probeIfDue(at: .sinceBoot)
+    }
     // After a crash, the files lack the new members and values of this interval.
     loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.checkDisk() }
   }

@@ -8,10 +8,14 @@
 // Neither check touches the disk. We do not put the file back, because that would overwrite a restored backup.
 //
 // Only a failed write or sync is final, or a check that shows that the file is no longer ours. A check that itself
-// fails, as when a file share is unreachable, is inconclusive. It is reported, and a write waits until a check
+// fails, as when a file share is unreachable, is inconclusive. It is an alarm, and a write waits until a check
 // succeeds. To the node this looks like a slow disk: it confirms nothing meanwhile, refuses writes if it lasts, and
 // takes them again afterwards.
+//
+// A check only reads, so it misses a disk that has turned read-only or hangs. The probe finds those before a write
+// does. It has its own file and queue, so its errors are not final and no write waits for it.
 
+import Dispatch
 import NIOConcurrencyHelpers
 import NIOPosix
 import SystemPackage
@@ -23,8 +27,8 @@ import struct NIOCore.TimeAmount
 
 /// The store of one node: the file `value` in a directory that no other process uses.
 package final class Disk: Sendable {
-  /// Receives a file's path, and each new cause of a transient error; the cause is nil once the error is over.
-  package typealias ErrorReport = @Sendable (_ path: String, _ cause: String?) -> Void
+  /// Receives the path of an advisory file that was unusable at the start, and the cause.
+  package typealias ErrorReport = @Sendable (_ path: String, _ cause: String) -> Void
 
   private struct State {
     var store: DiskFormat
@@ -35,8 +39,14 @@ package final class Disk: Sendable {
     var members: [RememberedMember] = []
     /// Why the disk failed, if it did. We then stop writing, because the state of the file is unknown.
     var failure: String?
-    /// The causes of the errors that were reported and have not ended, by path.
+    /// The transient errors that have not ended, in words, by path.
     var errors: [String: String] = [:]
+    /// The last transient error since `takeFault`, even if it has ended.
+    var recentError: String?
+    /// When the unfinished check and the unfinished probe began, by path.
+    var pending: [String: Instant] = [:]
+    /// The start counts as a probe, because it writes and syncs the store.
+    var probedAt = Instant.sinceBoot
 
     mutating func expect(_ block: [UInt8], at offset: Int) {
       for copy in copies.indices { copies[copy].replaceSubrange(offset..<offset + block.count, with: block) }
@@ -45,6 +55,10 @@ package final class Disk: Sendable {
 
   /// How long a write waits before it checks the file again. Less would only load a file server that is in trouble.
   private static let retrySeconds = 0.25
+  /// The time between two probes, which then write 12 MB a day. Less would wear a memory card sooner.
+  private static let probeInterval: Duration = .seconds(30)
+  /// How long a check or a probe may take. Less would raise the alarm on a disk that is only busy.
+  private static let hangTime: Duration = .seconds(10)
 
   /// The stamp that the file held at the start.
   let restored: StampWithLineage
@@ -69,6 +83,7 @@ package final class Disk: Sendable {
   private let opened: Stat
   private let state: NIOLockedValueBox<State>
   private let thread = NIOThreadPool(numberOfThreads: 1)
+  private let probeQueue = DispatchQueue(label: "unum.probe")
   private let isClosing = ConditionLock(value: false)
   private let report: ErrorReport
 
@@ -101,7 +116,7 @@ package final class Disk: Sendable {
       try? lock.close()
       throw error
     }
-    if !forgetsMembers { reportingErrors(of: directory + "/members") { _ = try stored.get() } }
+    if !forgetsMembers, case .failure(let error) = stored { reportUnusable(directory + "/members", error) }
     writeClusterName()
     thread.start()
   }
@@ -249,17 +264,63 @@ extension Disk {
 
   /// Checks that the next start would find the last stamp. If not, calls back from the disk's thread with the reason.
   func check(onFailure: @escaping @Sendable (String) -> Void) {
+    guard markPending(path) else { return }
     thread.submit { [self] work in
+      defer { state.withLockedValue { $0.pending[path] = nil } }
       guard work == .active else { return }
       if let reason = try? failure() { return onFailure(reason) }
-      if state.withLockedValue({ $0.errors[directory + "/cluster"] != nil }) { writeClusterName() }
+      if hasError(directory + "/cluster") { writeClusterName() }
     }
+  }
+
+  /// Begins to overwrite and sync one block of the file `probe`, if it is time to or the last probe has failed.
+  func probeIfDue(at now: Instant) {
+    let path = directory + "/probe"
+    let probedAt = state.withLockedValue { $0.probedAt }
+    guard now - probedAt >= Disk.probeInterval || hasError(path), markPending(path) else { return }
+    state.withLockedValue { $0.probedAt = now }
+    probeQueue.async { [self] in
+      // A directory that was replaced may be another node's.
+      if (try? isInPlace()) == true { trackingErrors(of: path) { try Disk.probe(path) } }
+      state.withLockedValue { $0.pending[path] = nil }
+    }
+  }
+
+  private static func probe(_ path: String) throws {
+    // Open the file each time, because only that checks its owner.
+    let file = try FileDescriptor.own(path, creates: true)
+    try file.closeAfter {
+      // Some file systems skip a block that is unchanged or has only zeros.
+      try file.overwrite([UInt8](repeating: UInt8.random(in: 1...255), count: DiskFormat.blockSize), at: 0)
+      try file.sync()
+    }
+  }
+
+  /// Notes that a check or a probe of this file begins. Returns false if the last one has not ended.
+  private func markPending(_ path: String) -> Bool {
+    state.withLockedValue { state in
+      guard state.pending[path] == nil else { return false }
+      state.pending[path] = Instant.sinceBoot
+      return true
+    }
+  }
+
+  /// The fault that is not final, if there is one. An error that began and ended between two calls is returned once.
+  func takeFault(at now: Instant) -> Alarm? {
+    let detail = state.withLockedValue { state -> String? in
+      let recent = state.recentError.take()
+      guard state.failure == nil else { return nil }
+      if let error = state.errors[path] ?? state.errors.values.min() { return error }
+      guard let since = state.pending.values.min(), now - since >= Disk.hangTime else { return recent }
+      return "the disk of \(directory) has not answered for \(Disk.hangTime.inWords)"
+    }
+    return detail.map { Alarm(.diskDegraded, $0) }
   }
 
   /// Writes the cluster's name beside the store, which has only its hash, so that an error can name it.
   private func writeClusterName() {
     let file = directory + "/cluster"
-    reportingErrors(of: file) {
+    trackingErrors(of: file) {
       if (try? Disk.readAdvisoryFile(at: file)) != cluster { try Disk.writeAdvisoryFile(cluster, at: file) }
     }
   }
@@ -294,7 +355,7 @@ extension Disk {
   }
 
   /// Why the disk has failed, now or before; nil if the file is as we left it. Runs on the disk's thread.
-  /// - Throws: an error if the check was inconclusive, after reporting it.
+  /// - Throws: an error if the check was inconclusive, after tracking it.
   private func failure() throws -> String? {
     let (expected, failure) = state.withLockedValue { ($0.copies, $0.failure) }
     if let failure { return failure }
@@ -320,17 +381,20 @@ extension Disk {
     return named.deviceID == opened.deviceID && named.inode == opened.inode
   }
 
-  /// Reports a transient error, once for each cause. Nil reports that the error is over.
+  /// Records a transient error for the alarm. Nil records that the error is over.
   private func track(_ error: (any Error)?, of path: String) {
-    let cause = error.map { FilePath(path).explanation(of: $0).description }
-    guard cause != state.withLockedValue({ $0.errors[path] }) else { return }
-    state.withLockedValue { $0.errors[path] = cause }
-    report(path, cause)
+    let text = error.map { "this node cannot use \(path): \(FilePath(path).explanation(of: $0))" }
+    state.withLockedValue { state in
+      state.errors[path] = text
+      if let text { state.recentError = text }
+    }
   }
+
+  private func hasError(_ path: String) -> Bool { state.withLockedValue { $0.errors[path] != nil } }
 
   /// Runs `body`, and returns whether it succeeded.
   @discardableResult
-  private func reportingErrors(of path: String, _ body: () throws -> Void) -> Bool {
+  private func trackingErrors(of path: String, _ body: () throws -> Void) -> Bool {
     do {
       try body()
       track(nil, of: path)
@@ -387,10 +451,14 @@ extension Disk {
     do {
       return try Disk.readAdvisoryFile(at: path, limit: limit).map(parse)
     } catch {
-      track(error, of: path)
+      reportUnusable(path, error)
       try? Directory.move(path, to: path + ".old")
       return nil
     }
+  }
+
+  private func reportUnusable(_ path: String, _ error: any Error) {
+    report(path, FilePath(path).explanation(of: error).description)
   }
 
   /// Replaces a file of the directory so that it survives a power cut, and returns whether it did. Blocks the caller.
@@ -398,7 +466,7 @@ extension Disk {
     // A directory that was replaced may be another node's.
     guard (try? isInPlace()) == true else { return false }
     let path = directory + "/" + name
-    return reportingErrors(of: path) {
+    return trackingErrors(of: path) {
       try Disk.writeAdvisoryFile(text, at: path, syncs: true)
       try Directory.sync(directory)
     }
@@ -435,17 +503,17 @@ extension Disk {
     let members = members.prefix(Disk.maximumMembers).map { member in
       RememberedMember(address: member.address, lost: member.lost.map { $0 / minute * minute })
     }
-    // A process that knows no members must not overwrite the previous process's list.
-    guard !members.isEmpty else { return }
+    let path = directory + "/members"
     thread.submit { [self] work in
-      guard work == .active, state.withLockedValue({ $0.members != members }) else { return }
+      let last = state.withLockedValue { $0.members }
+      // A process that knows no members must not overwrite the previous process's list.
+      let wanted = members.isEmpty ? last : members
+      guard work == .active, wanted != last || hasError(path) else { return }
       // A directory that was replaced may be another node's.
       guard (try? self.isInPlace()) == true else { return }
-      let text = members.map { member in "\(member.address)\(member.lost.map { " \($0)" } ?? "")\n" }.joined()
-      reportingErrors(of: directory + "/members") {
-        try Disk.writeAdvisoryFile(text, at: directory + "/members")
-        state.withLockedValue { $0.members = members }
-      }
+      let text = wanted.map { member in "\(member.address)\(member.lost.map { " \($0)" } ?? "")\n" }.joined()
+      state.withLockedValue { $0.members = wanted }
+      trackingErrors(of: path) { try Disk.writeAdvisoryFile(text, at: path) }
     }
   }
 

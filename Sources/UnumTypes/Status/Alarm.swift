@@ -28,6 +28,10 @@ public struct Alarm: Codable, Equatable, Sendable {
     case certificateExpiring
     /// The node accepts more than one key, or plain datagrams beside a key.
     case keyChangeUnfinished
+    /// The node cannot use a file of its data directory, or a probe of its disk hangs, so the next write may fail.
+    case diskDegraded
+    /// A watch that the node was told to expect has no stream from it.
+    case watchMissing
   }
 
   /// The name of ``kind``, or a number as in `alarm_17` if only the alarm's own node knows that kind.
@@ -135,6 +139,13 @@ extension Alarm.Kind {
       (
         "key_change_unfinished", .zero, .warning,
         "When all members use the new key, leave only that key in each key file, and require encryption"
+      )
+    case .diskDegraded:
+      ("disk_degraded", .zero, .error, "Repair the disk or the data directory before a write needs it")
+    case .watchMissing:
+      (
+        "watch_missing", Self.usualDelay, .warning,
+        "Start the watch that the node's own status names. If it runs, check its name, and its log for a refused token"
       )
     }
   }

@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.commands import run, unum
 from unum_harness.tools.strace import FOR_EVER, attached, strace, syncs_take
 from unum_harness.waiting import meanwhile, until
@@ -116,6 +117,25 @@ def test_a_check_of_the_file_that_fails_is_reported_once_and_a_write_waits_for_i
         assert answer.result().status == 200
     until(lambda: "has ended" in node.log())
     assert node.log().count(words) == 1
+
+
+@pytest.mark.slow
+def test_a_probe_that_fails_or_hangs_and_a_check_that_hangs_are_alarms_that_are_not_final(start):
+    other = start()
+    read_only, hung, away = nodes = [start("--join", other.address, disk=True).writable() for _ in range(3)]
+
+    def injected(node, file, calls, fault):
+        return attached([*strace(calls, fault), "-P", node.directory / "data" / file], [node])
+
+    hang = f"delay_enter={FOR_EVER}s"
+    with (injected(read_only, "probe", "pwrite64", "error=EROFS"), injected(hung, "probe", "fdatasync", hang),
+          injected(away, "value", "pread64", hang)):
+        for node, words in zip(nodes, ["read-only file system", "has not answered", "has not answered"], strict=True):
+            assert words in alarms.await_raised(node, "disk_degraded", seen_by=other, within=60)
+        assert read_only.write(5) and hung.write(6) and read_only.is_ready() and hung.is_ready()
+    for node in nodes:
+        alarms.await_ended(node, "disk_degraded", seen_by=other)
+    alarms.await_healthy(other)
 
 
 def test_a_file_that_was_replaced_on_a_file_share_is_final_although_the_open_one_is_only_stale(start, data, tmp_path):

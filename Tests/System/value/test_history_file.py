@@ -5,6 +5,7 @@ import pathlib
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.client import JSON
 from unum_harness.commands import run
 from unum_harness.project import PROGRAM
@@ -77,7 +78,7 @@ def test_an_unusable_file_costs_one_warning_and_the_history(start, data, tmp_pat
     run(damage, cwd=data)
     assert origins(node.start().writable()) == ["disk", "client"]
     (warning,) = (line for line in node.log().splitlines() if f"after an error of {data}/history" in line)
-    assert words in warning
+    assert words in warning and not alarms.raised(node)
     assert origins(restart(node)) == ["disk", "client"] and "after an error" not in node.log()
     assert (tmp_path / "precious").read_text() == text
     run("rm -r history.old", cwd=data)
@@ -97,19 +98,20 @@ def test_a_new_cluster_in_an_old_directory_never_shows_the_old_history(start, da
     assert '"value":777' in (data / "history.old").read_text()
 
 
-def test_a_full_disk_costs_a_warning_and_the_history_is_saved_once_there_is_room(network, data):
+def test_a_full_disk_is_an_alarm_and_the_history_is_saved_once_there_is_room(network, data):
     host = network.host("10.0.0.1/24")
     host.run(f"mkdir {data}; mount -t tmpfs -o size=1m none {data}")
     node = host.start("--data", data).writable()
     node.stop()
     host.run(f"cat /dev/zero > {data}/filler || true")
     node.start().writable()
-    until(lambda: f"{data}/history: No space left on device" in node.log())
+    assert f"{data}/history: No space left on device" in alarms.await_raised(node, "disk_degraded")
     seen = pathlib.Path(f"/proc/{node.process.pid}/root{data}")
     assert node.write(5) and len(saved(seen)) == 2
     until(lambda: not (seen / "history.new").exists())
     (seen / "filler").unlink()
     until(lambda: len(saved(seen)) == 4)
+    alarms.await_ended(node, "disk_degraded")
     assert node.log().count("No space") == 1
 
 

@@ -76,12 +76,9 @@ extension LogFormatter {
     return lines.map { $0.event("data_loaded", ["path": disk.path]) }
   }
 
-  /// The line for a transient error of a file in the data directory. A nil `cause` reports that the error is over.
-  static func fileError(at path: String, cause: String?) -> LogLine {
-    guard let cause else {
-      return LogLine(.notice, "The error of \(path) has ended").event("file_recovered", ["path": path])
-    }
-    return LogLine(.warning, "The node goes on after an error of \(path): \(cause)")
+  /// The line for a file of the data directory that was unusable at the start. Later errors are an alarm.
+  static func fileError(at path: String, cause: String) -> LogLine {
+    LogLine(.warning, "The node goes on after an error of \(path): \(cause)")
       .event("file_error", ["path": path])
   }
 
