@@ -45,7 +45,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     ("http", "10.0.0.1:1", "10.0.0.1:2"), ("name", "a", "b"), ("cluster", "a", "b"), ("notify", "a", "b"),
     ("log-level", "trace", "error"), ("log-format", "json", "text"), ("report-interval", "1", "2"),
     ("alone", "yes", "no"), ("drain", "1", "2"), ("allowed-host", "a", "b"), ("connections-per-client", "1", "2"),
-    ("watchers", "1", "2"), ("voters", "a,b,c", "d"),
+    ("watchers", "1", "2"), ("expect-watch", "a,b", "none"), ("voters", "a,b,c", "d"),
     ("size", "1", "10000"), ("initial", "0", "-1"), ("allowed-origin", "https://a", "http://a:3000"),
   ])
   func aFlagWinsOverTheEnvironmentAndTheEnvironmentOverTheDefault(
@@ -213,7 +213,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     ("report-interval", "0,5"),
     ("report-interval", "86401"), ("report-interval", "5x"), ("report-interval", "9223372036854775808"),
     ("alone", "maybe"), ("alone", ""), ("drain", "-1"), ("drain", "2d"), ("connections-per-client", "0"),
-    ("connections-per-client", "6%"), ("watchers", "0"), ("allowed-host", "unum.example:8080"),
+    ("connections-per-client", "6%"), ("watchers", "0"), ("expect-watch", "a,"), ("allowed-host", "unum.example:8080"),
     ("initial", "1.5"), ("initial", "9223372036854775808"), ("allowed-origin", "*"), ("allowed-origin", "a.example"),
     ("allowed-origin", "https://a.example/"), ("allowed-origin", "https://*.example"),
   ])

@@ -95,11 +95,17 @@ struct OptionValue {
     return origins
   }
 
-  /// The names of the voters, or none for the word `none`. Empty items stay, for the library to refuse: `"$A,$B,$C"`
+  /// A list of names, or none for the word `none`. Empty items stay, for the caller to refuse: `"$A,$B,$C"`
   /// with unset variables must not become a shorter list, or turn consensus off.
-  var voters: [String] {
+  var names: [String] {
     label.lowercased() == "none"
       ? [] : text.split(separator: ",", omittingEmptySubsequences: false).map(OptionValue.trimmed)
+  }
+
+  /// Parses the names of watches. An unset variable must not turn an alarm off.
+  func watchNames() throws(ConfigurationError) -> [String] {
+    guard !names.contains("") else { throw error("a name is empty", remedy: "give the name of a watch") }
+    return names
   }
 
   /// The non-empty items of a comma-separated list, trimmed.

@@ -48,7 +48,7 @@ extension Setting {
     Setting(
       "voters", .list("name,…"), variable: "VOTERS", default: "none",
       help: "1, 3 or 5 nodes that must agree on each write; the same on all nodes."
-    ) { $0.node.voters = $1.voters },
+    ) { $0.node.voters = $1.names },
     Setting(
       "initial", .integer, variable: "INITIAL_VALUE", default: "\(Stamp.initial.value)",
       help: "The value that all nodes start with; with voters also generation.value."
@@ -144,6 +144,10 @@ extension Setting {
       "watchers", .text("count"), variable: "WATCHERS", default: "1024",
       help: "Clients that may wait for changes at once; each takes 10 KB."
     ) { $0.server.routes.watchers = try $1.count() },
+    Setting(
+      "expect-watch", .list("name,…"), variable: "EXPECT_WATCH", default: "none",
+      help: "Raise an alarm while no unum watch with this --name follows the node."
+    ) { $0.server.routes.expectedWatches = try $1.watchNames() },
     Setting(
       "drain", .text("time"), variable: "DRAIN_SECONDS", default: "0",
       help: "Time to keep serving after a signal, while /readyz already says 503."

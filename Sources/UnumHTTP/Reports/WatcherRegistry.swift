@@ -29,6 +29,8 @@ final class WatcherRegistry: Sendable {
     var halfClosed: Set<Int> = []
     /// The watchers that cannot apply the value, in words, by slot.
     var failing: [Int: String] = [:]
+    /// The names of the expected watches that have a stream, by slot.
+    var names: [Int: String] = [:]
     var last = 0
 
     @discardableResult
@@ -37,6 +39,7 @@ final class WatcherRegistry: Sendable {
       entry.client.slots.withLockedValue { $0 -= 1 }
       halfClosed.remove(number)
       failing[number] = nil
+      names[number] = nil
       count(-1, for: entry.machine)
       return entry
     }
@@ -77,10 +80,12 @@ final class WatcherRegistry: Sendable {
 
   let limit: Int
   private let kind: Kind
+  private let expected: Set<String>
   private let state: NIOLockedValueBox<State>
 
-  init(of kind: Kind, limit: Int, share: Int) {
+  init(of kind: Kind, limit: Int, share: Int, expecting expected: Set<String> = []) {
     self.kind = kind
+    self.expected = expected
     self.limit = limit
     state = NIOLockedValueBox(State(share: share))
   }
@@ -88,17 +93,25 @@ final class WatcherRegistry: Sendable {
   var count: Int { state.withLockedValue { $0.entries.count } }
 
   /// The alarm about failing watchers. It names only the oldest, so that its text stays short and seldom changes.
-  var alarm: Alarm? {
+  var failingAlarm: Alarm? {
     let failing = state.withLockedValue { $0.failing }
     guard let oldest = failing.min(by: { $0.key < $1.key })?.value else { return nil }
     let others = failing.count > 1 ? " and \(failing.count - 1) more" : ""
     return Alarm(.watchFailing, "the watch \(oldest)\(others) cannot apply the value")
   }
 
+  /// The alarm about the expected watches that have no stream.
+  var missingAlarm: Alarm? {
+    let missing = state.withLockedValue { expected.subtracting($0.names.values) }
+    guard !missing.isEmpty else { return nil }
+    let names = missing.sorted().map { UntrustedText.quoted($0) }.joined(separator: " or ")
+    return Alarm(.watchMissing, "no watch named \(names) follows this node")
+  }
+
   /// Takes a slot, if need be from another machine, or throws `overloaded`.
-  /// - Parameter name: the untrusted name under which the client reports that it cannot apply the value.
-  func enter(_ client: Client, failingAs name: String? = nil) throws(RouteError) -> Slot {
-    let failing = name.map { "\(UntrustedText.quoted($0)) at \(client.address?.host ?? "an unknown address")" }
+  /// - Parameter report: the untrusted name under which the client reports that it cannot apply the value.
+  func enter(_ client: Client, named name: String? = nil, failingAs report: String? = nil) throws(RouteError) -> Slot {
+    let failing = report.map { "\(UntrustedText.quoted($0)) at \(client.address?.host ?? "an unknown address")" }
     let entry = Entry(client: client, machine: Client.machine(at: client.address), cancellation: RequestCancellation())
     let (number, displaced) = state.withLockedValue { state -> (Int?, Entry?) in
       let displaced = state.entries.count >= limit ? state.makeRoom(for: entry.machine) : nil
@@ -107,6 +120,7 @@ final class WatcherRegistry: Sendable {
       state.last += 1
       state.entries[state.last] = entry
       state.failing[state.last] = failing
+      if let name, expected.contains(name) { state.names[state.last] = name }
       state.count(1, for: entry.machine)
       return (state.last, displaced)
     }

@@ -97,7 +97,8 @@ struct BrowserRules: Sendable {
         "This node does not answer browsers under the name \"\(UntrustedText.visible(host?.host ?? ""))\": "
           + "ask for its IP address or localhost, or allow the name.", about: [.allowedHosts])
     }
-    let writes = request.specification.effect != .reads || request["failing"] != nil
+    let changesAlarm = request.route == .watch && (request["failing"] != nil || request["name"] != nil)
+    let writes = request.specification.effect != .reads || changesAlarm
     // A false User-Agent does not help another site's page: setting it needs CORS, which adds an Origin field.
     guard fields.isBrowser, writes, request.method != .OPTIONS, let reason = reason(fields, host) else { return }
     throw RouteError(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")

@@ -144,7 +144,7 @@ extension UnumRoute {
     case .watch:
       .init(
         "/watch", .reads, needs: .read, methods: [.GET, .HEAD],
-        parameters: ["seen", "after", "members", "log", "state", "flags", "failing"], isCrossOrigin: true,
+        parameters: ["seen", "after", "members", "log", "state", "flags", "name", "failing"], isCrossOrigin: true,
         examples: [("", "each new value as it comes")])
     // Orchestrators have no tokens.
     case .livez:

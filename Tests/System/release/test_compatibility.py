@@ -28,6 +28,7 @@ SERIES = [
     seed_lookup_failures_total http_connections http_connections_limit http_watchers http_watchers_limit
     http_connections_refused_total log_lines_dropped_total""".split(),
     *labelled("alarm", "alarm", """disk_failed no_quorum no_seat address_unreachable send_refused cut_off seed_incompatible cannot_force
+        disk_degraded watch_missing
         watch_failing secrets_refused certificate_expiring key_change_unfinished"""),
     *labelled("cluster_info", "unum_cluster", "unum"),
     *labelled("members", "status", "alive suspect dead left replaced"),
@@ -57,7 +58,7 @@ ROUTES = {
     "/notify": "POST cluster format",
     "/status": "GET cluster format",
     "/members": "GET all cluster format",
-    "/watch": "GET Last-Event-ID after cluster flags format log members seen state",
+    "/watch": "GET Last-Event-ID after cluster flags format log members name seen state",
     "/livez": "GET cluster format",
     "/readyz": "GET cluster format",
     "/metrics": "GET cluster format",
@@ -68,19 +69,19 @@ ROUTES = {
     "/openapi.json": "GET cluster format",
 }
 VARIABLES = """ADVERTISE_ADDR ALLOWED_HOSTS ALLOWED_ORIGINS ALONE BIND_ADDR CLUSTER_ADDR CLUSTER_NAME CLUSTER_SIZE
-    CONNECTIONS_PER_CLIENT DATA_DIR DRAIN_SECONDS ENCRYPT HTTPS_ADDR HTTP_ADDR INITIAL_VALUE KEY_FILE LOG_FORMAT
+    CONNECTIONS_PER_CLIENT DATA_DIR DRAIN_SECONDS ENCRYPT EXPECT_WATCH HTTPS_ADDR HTTP_ADDR INITIAL_VALUE KEY_FILE LOG_FORMAT
     LOG_LEVEL NODE_NAME NOTIFY_ADDR OPEN_NOTIFY REPORT_INTERVAL SECRETS_DIR TLS_CERT_FILE TLS_KEY_FILE TOKEN_FILE
     TRACE_FROM TRACE_MEMORY UNUM_ADDR UNUM_CA_FILE UNUM_FENCING_TOKEN UNUM_GENERATION UNUM_PREVIOUS UNUM_SECRETS_DIR
     UNUM_TOKEN_FILE UNUM_VALUE VOTERS WATCHERS""".split()
 OPTIONS = {
     "serve": """advertise join bind http name cluster size voters initial notify data alone secrets-dir allowed-host allowed-origin
-        token-file open-notify key-file encrypt https tls-cert-file tls-key-file connections-per-client watchers drain
+        token-file open-notify key-file encrypt https tls-cert-file tls-key-file connections-per-client watchers expect-watch drain
         log-level log-format report-interval trace-from trace-memory""",
     "local": "nodes voters http-port log-level log-format",
     "get": "linearizable timeout etag hex binary bits json secrets-dir token-file ca-file",
     "set": "for then force bit if wait timeout etag json secrets-dir token-file ca-file",
     "add": "if wait timeout etag json secrets-dir token-file ca-file",
-    "watch": "bit json secrets-dir token-file ca-file file timeout exec",
+    "watch": "bit name json secrets-dir token-file ca-file file timeout exec",
     "lock": "for no-wait timeout secrets-dir token-file ca-file",
     "members": "all json secrets-dir token-file ca-file",
     "history": "json secrets-dir token-file ca-file",

@@ -12,12 +12,14 @@ final class PersistentWatch: Sendable {
   /// The time between two searches for the node and the secrets, as between two checks of a file of secrets.
   private static let searchInterval: Duration = .seconds(2)
 
+  let name: String?
   private let addresses: [String]
   private let trust: TrustOptions
   private let outage = NIOLockedValueBox<String?>(nil)
   private let setupProblem = NIOLockedValueBox<String?>(nil)
 
-  init(_ addresses: [String], trust: TrustOptions) {
+  init(_ addresses: [String], name: String?, trust: TrustOptions) {
+    self.name = name
     self.addresses = addresses
     self.trust = trust
   }
@@ -69,6 +71,7 @@ final class PersistentWatch: Sendable {
     _ client: ClusterClient, _ failureReport: @escaping @Sendable () -> String?, _ take: (Stamp) async -> Void
   ) async throws {
     var watch = client.watchWithWarnings()
+    watch.name = name
     watch.retriesAtStart = true
     watch.failureReport = failureReport
     for try await event in watch {

@@ -23,6 +23,8 @@ struct WatchCommand: AsyncParsableCommand {
   var addresses: [String] = []
   @Option(help: ArgumentHelp("Follow only this bit, from 0 to 63; the value is then 0 or 1.", valueName: "number"))
   var bit: String?
+  @Option(help: "The name under which nodes expect this watch (--expect-watch).", completion: .nothing)
+  var name: String?
   @OptionGroup var options: ClientOptions
   @Option(
     help: ArgumentHelp("Keep the value in this file, replaced atomically.", valueName: "file"), completion: .file())
@@ -44,6 +46,10 @@ struct WatchCommand: AsyncParsableCommand {
 
   func run() async throws {
     let bit = try bit.map(BitNotation.number)
+    if let name, try OptionValue(name, of: "--name").watchNames() != [name] {
+      throw OptionValue(name, of: "--name").error(
+        "no node can expect this name", remedy: "give one name other than none, without commas or spaces around it")
+    }
     // This client only checks the options. What depends on files or nodes may be right a moment later.
     let client = try ClientSetup.client(of: addresses, cluster: nil)
     try options.trust.namedFiles(for: client)
@@ -83,7 +89,9 @@ struct WatchCommand: AsyncParsableCommand {
       }
       tasks.addTask {
         var previous: Int64?
-        for try await event in client.watchWithWarnings() {
+        var watch = client.watchWithWarnings()
+        watch.name = name
+        for try await event in watch {
           event.print(trust: options.trust, hasToken: client.hasToken)
           guard case .value(let whole) = event else { continue }
           let stamp = whole.narrowed(to: bit)
@@ -102,7 +110,7 @@ struct WatchCommand: AsyncParsableCommand {
   private func act(
     bit: Int?, keeping file: ValueFile?, running command: ExecRunner?, under supervisor: Supervisor
   ) async throws {
-    let watch = PersistentWatch(addresses, trust: options.trust)
+    let watch = PersistentWatch(addresses, name: name, trust: options.trust)
     let health = WatchHealth(watch: watch, file: file, command: command)
     let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
     let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit] + hangUp)

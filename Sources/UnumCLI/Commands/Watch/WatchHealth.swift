@@ -23,7 +23,7 @@ struct WatchHealth: Sendable {
     self.watch = watch
     self.file = file
     self.command = command
-    let output = FilePath(command?.name ?? file?.path.string ?? "").lastComponent?.string ?? ""
+    let output = watch.name ?? FilePath(command?.name ?? file?.path.string ?? "").lastComponent?.string ?? ""
     name = "\(SecretRedactor.removed(from: output)) on \(Machine.hostName), process \(CurrentProcess.identifier)"
   }
 
