@@ -15,6 +15,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "Its process ended or hangs, or its machine is gone. The others keep the value and take writes."
+      - alert: UnumMembersMissing
+        # A pod that is gone is no target, so it is not down. The node that sees most members decides.
+        expr: >-
+          min by (cluster, job, namespace, unum_cluster) (
+          (unum_cluster_size - sum without (status) (unum_members{status=~"alive|suspect"}))
+          * ignoring (unum_cluster) group_left (unum_cluster) unum_cluster_info) > 0
+        for: 5m
+        annotations:
+          summary: "Cluster {{ $labels.unum_cluster }} lacks {{ $value }} of its members"
+          description: "Ask unum status who is missing. Start them, or lower CLUSTER_SIZE if they are gone for good."
+      # One series for each cluster, so that the next rule need not read a day of every node's samples.
+      - record: unum_cluster:nodes:count
+        expr: count by (cluster, job, namespace, unum_cluster) (unum_cluster_info)
+      - alert: UnumClusterGone
+        # `absent` would miss one cluster among several.
+        expr: max_over_time(unum_cluster:nodes:count[24h]) unless unum_cluster:nodes:count
+        # After its own restart, Prometheus must first find and scrape its targets.
+        for: 3m
+        annotations:
+          summary: "Prometheus reaches no node of {{ $labels.unum_cluster }}"
+          description: "Start its nodes. If it was retired or renamed, silence this alert, which ends after a day."
       - alert: UnumNotReady
         expr: unum_ready == 0
         for: 1m

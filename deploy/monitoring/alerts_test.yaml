@@ -22,6 +22,48 @@ tests:
               description: >-
                 Its process ended or hangs, or its machine is gone. The others keep the value and take writes.
       - {eval_time: 8m, alertname: UnumDown, exp_alerts: []}
+  # Two pods of five go, and come back. Other clusters are whole: in the same job, and with the same name elsewhere.
+  - interval: 1m
+    input_series:
+      - {series: 'unum_cluster_info{instance="a",unum_cluster="shop"}', values: '1x9'}
+      - {series: 'unum_cluster_size{instance="a"}', values: '5x9'}
+      - {series: 'unum_members{instance="a",status="alive"}', values: '5 3x6 5 5'}
+      - {series: 'unum_members{instance="a",status="dead"}', values: '0 2x6 0 0'}
+      - {series: 'unum_cluster_info{instance="b",unum_cluster="lock"}', values: '1x9'}
+      - {series: 'unum_cluster_size{instance="b"}', values: '1x9'}
+      - {series: 'unum_members{instance="b",status="alive"}', values: '1x9'}
+      - {series: 'unum_cluster_info{namespace="test",instance="c",unum_cluster="shop"}', values: '1x9'}
+      - {series: 'unum_cluster_size{namespace="test",instance="c"}', values: '1x9'}
+      - {series: 'unum_members{namespace="test",instance="c",status="alive"}', values: '1x9'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: UnumMembersMissing, exp_alerts: []}
+      - eval_time: 6m
+        alertname: UnumMembersMissing
+        exp_alerts:
+          - exp_labels: {unum_cluster: shop}
+            exp_annotations:
+              summary: "Cluster shop lacks 2 of its members"
+              description: >-
+                Ask unum status who is missing. Start them, or lower CLUSTER_SIZE if they are gone for good.
+      - {eval_time: 8m, alertname: UnumMembersMissing, exp_alerts: []}
+  # No target is known for two minutes, as after a restart of Prometheus. Then one cluster of three goes, and comes back
+  # in a new pod.
+  - interval: 1m
+    input_series:
+      - {series: 'unum_cluster_info{instance="a",unum_cluster="shop"}', values: '1 stale _ 1 stale'}
+      - {series: 'unum_cluster_info{instance="new",unum_cluster="shop"}', values: '_x9 1'}
+      - {series: 'unum_cluster_info{instance="b",unum_cluster="lock"}', values: '1 stale _ 1x6'}
+      - {series: 'unum_cluster_info{namespace="test",instance="c",unum_cluster="shop"}', values: '1 stale _ 1x6'}
+    alert_rule_test:
+      - {eval_time: 2m45s, alertname: UnumClusterGone, exp_alerts: []}
+      - eval_time: 7m
+        alertname: UnumClusterGone
+        exp_alerts:
+          - exp_labels: {unum_cluster: shop}
+            exp_annotations:
+              summary: "Prometheus reaches no node of shop"
+              description: "Start its nodes. If it was retired or renamed, silence this alert, which ends after a day."
+      - {eval_time: 9m, alertname: UnumClusterGone, exp_alerts: []}
   - interval: 1m
     input_series:
       - {series: 'unum_ready{instance="a"}', values: '0x4 1x10'}

@@ -35,11 +35,12 @@ def test_a_nodes_metrics_follow_the_rules_of_prometheus(start):
     run([tool("promtool"), "check", "metrics"], input=node.ask("GET /metrics").text)
 
 
-def check_queries(directory, series, tests):
-    """`series` maps each series to its values, one a minute. `tests` maps each query to its samples after an hour."""
-    (directory / "test.yaml").write_text(yaml.dump({"rule_files": [str(MONITORING / "alerts.yaml")], "tests": [{
-        "interval": "1m", "input_series": [{"series": name, "values": values} for name, values in series.items()],
-        "promql_expr_test": [{"expr": query, "eval_time": "1h", "exp_samples": samples} for query, samples in tests.items()]}]}))
+def check_queries(directory, series, tests, unit="m"):
+    """`series` maps each series to its values, one per `unit` of time. `tests` maps each query to its samples after 60 units."""
+    rules = {"rule_files": [str(MONITORING / "alerts.yaml")], "evaluation_interval": f"1{unit}"}
+    (directory / "test.yaml").write_text(yaml.dump(rules | {"tests": [{
+        "interval": f"1{unit}", "input_series": [{"series": name, "values": values} for name, values in series.items()],
+        "promql_expr_test": [{"expr": query, "eval_time": f"60{unit}", "exp_samples": samples} for query, samples in tests.items()]}]}))
     run([tool("promtool"), "test", "rules", directory / "test.yaml"])
 
 
@@ -57,6 +58,12 @@ def test_a_long_rollout_fires_no_alert(tmp_path, are_targets_replaced):
             series |= {name: " ".join(["_"] * first + [*map(str, values[first:end]), "stale"]) for name, values in metrics.items()}
     check_queries(tmp_path, series, {
         "group by (alertstate) (count_over_time(ALERTS[1h]))": [{"labels": '{alertstate="pending"}', "value": 1}]})
+
+
+def test_the_alert_for_a_cluster_that_is_gone_ends_after_a_day(tmp_path):
+    series = {f'unum_cluster_info{{unum_cluster="gone-{hours}h"}}': f"1x{60 - hours}" for hours in (23, 25)}
+    alert = 'ALERTS{alertname="UnumClusterGone",alertstate="firing",unum_cluster="gone-23h"}'
+    check_queries(tmp_path, series, {"ALERTS": [{"labels": alert, "value": 1}]}, unit="h")
 
 
 def test_every_graph_shows_only_the_cluster_that_is_chosen(start, tmp_path):
@@ -96,9 +103,10 @@ class Prometheus:
 
     def __init__(self, network, count):
         network.join("10.0.0.100/24")
-        targets = json.dumps([f"10.0.0.{number}:8080" for number in range(1, count + 1)])
+        self.targets = network.directory / "targets.json"
+        self.discover(count)
         for name in "prometheus.yaml", "alerts.yaml":
-            text = re.sub(r"targets: \[.*\]", f"targets: {targets}", (MONITORING / name).read_text())
+            text = re.sub(r"static_configs:\n.*", "file_sd_configs: [files: [targets.json]]", (MONITORING / name).read_text())
             (network.directory / name).write_text(faster(text))
         network.spawn([tool("prometheus"), "--config.file=prometheus.yaml", "--storage.tsdb.path=series", "--log.level=error"],
                       cwd=network.directory)
@@ -106,6 +114,12 @@ class Prometheus:
         # Suspicions are as many as ever, and come in a twentieth of the time, so any fault may raise the alert for them.
         self.expected = {"UnumSuspicions"}
         until(lambda: self.serves() and len(self.query("unum_ready == 1")) == count, within=60)
+
+    def discover(self, count):
+        """Makes the first `count` hosts the only targets."""
+        draft = self.targets.with_suffix(".new")
+        draft.write_text(json.dumps([{"targets": [f"10.0.0.{number}:8080" for number in range(1, count + 1)]}]))
+        draft.replace(self.targets)
 
     def serves(self):
         with contextlib.suppress(httpx.ConnectError):
@@ -158,7 +172,7 @@ def restart_in_turn(prometheus, nodes):
 def break_one_after_the_other(prometheus, nodes, network):
     nodes[4].kill()
     network.partition(nodes[:2], nodes[2:4])
-    prometheus.expect("UnumDown", "UnumMembersDiffer", "cut_off")
+    prometheus.expect("UnumDown", "UnumMembersDiffer", "UnumMembersMissing", "cut_off")
     # Each half takes a write, and then they meet again.
     assert nodes[0].write(1) and nodes[2].write(2)
     network.heal()
@@ -215,16 +229,20 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
     until(lambda: not prometheus.firing(), within=90)
     # Only a bug in the program can raise the first, and the second takes minutes even here. The tests below raise the others.
     assert ALERTS - prometheus.expected == {
-        "UnumReplayDiffers", "UnumKeyChangeUnfinished", "UnumAlarm", "UnumSizeTooSmall", "UnumVoterCannotVote"}
+        "UnumReplayDiffers", "UnumKeyChangeUnfinished", "UnumAlarm", "UnumSizeTooSmall", "UnumClusterGone", "UnumVoterCannotVote"}
 
 
 @pytest.mark.slow
-def test_an_outgrown_size_and_a_refused_file_raise_their_alerts(network, tmp_path):
+def test_an_outgrown_size_a_refused_file_and_a_cluster_without_targets_raise_their_alerts(network, tmp_path):
     tokens = write_secret(tmp_path / "tokens", f"write {'w' * 24}")
     nodes = network.cluster(2, "--size", 1, "--token-file", tokens)
-    prometheus = Prometheus(network, len(nodes))
+    network.host("10.0.0.3/24").start("--cluster", "other", "--size", 1)
+    prometheus = Prometheus(network, len(nodes) + 1)
+    until(lambda: len(prometheus.query("unum_cluster:nodes:count")) == 2)
+    prometheus.discover(len(nodes))
     write_secret(tokens, "write short")
-    prometheus.expect("UnumSizeTooSmall", "secrets_refused")
+    prometheus.expect("UnumSizeTooSmall", "secrets_refused", "UnumClusterGone")
+    assert [alert["unum_cluster"] for alert in prometheus.query('ALERTS{alertname="UnumClusterGone"}')] == ["other"]
 
 
 @pytest.mark.slow
