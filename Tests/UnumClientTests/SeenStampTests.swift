@@ -64,6 +64,14 @@ import Testing
     #expect(node.requests.map { $0.contains("seen=1.5") } == [false, true])
   }
 
+  @Test func `a client takes over the cluster of one that has seen only an initial value`() throws {
+    let old = try client("127.0.0.1:1")
+    let new = try client("127.0.0.1:2")
+    old.keep(.initial, of: "staging")
+    new.takeOver(from: old)
+    #expect(new.cluster == "staging")
+  }
+
   @Test func `a read follows the connected nodes, although a cut-off node has the stamp`() async throws {
     let (connected, _) = try await behind(state: "ready")
     let alone = try await FakeNode { _ in .value(1, generation: 7, state: "alone") }

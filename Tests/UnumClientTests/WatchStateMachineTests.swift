@@ -148,6 +148,16 @@ import Testing
     #expect(try watcher.events(for: 8) == [.warning(.behind(stamp(1)))])
   }
 
+  @Test func `a cut-off node's heartbeat does not vouch for a node that hangs`() throws {
+    var watcher = try Watcher(floor: stamp(7))
+    watcher.hasHeartbeats = false
+    try watcher.open(0, 1)
+    try watcher.open(1, 1, .alone)
+    #expect(try watcher.events(for: 4) == [.warning(.behind(stamp(1)))])
+    try watcher.view.take(.line(":"), from: watcher.nodes[1])
+    #expect(try watcher.events(for: 4) == [])
+  }
+
   @Test func `the five seconds begin anew after a time without a connected node`() throws {
     var watcher = try Watcher(floor: stamp(7))
     for state in [Readiness.ready, .alone, .ready] {

@@ -1,5 +1,6 @@
 """`unum watch --file`, with its defaults, follows its cluster and keeps running, whatever happens to nodes and secrets."""
 
+import select
 import socket
 
 import pytest
@@ -21,6 +22,15 @@ def file(tmp_path):
     return tmp_path / "value"
 
 
+@pytest.fixture
+def manager(host):
+    """Stands in for systemd, at `@manager`."""
+    with host.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind("\0manager")
+        manager.settimeout(2 * PATIENCE)
+        yield manager
+
+
 def test_it_follows_a_cluster_that_starts_over_and_the_next_write(host, spawn, file):
     node = host.start("--size", "1")
     node.write(5), node.write(1)
@@ -33,17 +43,45 @@ def test_it_follows_a_cluster_that_starts_over_and_the_next_write(host, spawn, f
     until(lambda: file.read_text() == "0\n")
 
 
-def test_without_a_node_it_tells_systemd_that_it_has_started_and_why_it_fails(host, spawn, file):
-    with host.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-        manager.bind("\0manager")
-        manager.settimeout(2 * PATIENCE)
-        watch = spawn(f"watch --file {file}", host.enter, NOTIFY_SOCKET="@manager")
-        assert manager.recv(999).startswith(b"STATUS=no node answers (nobody listens")
-        assert manager.recv(999).startswith(b"READY=1\nSTATUS=no node answers")
-        host.start()
-        until(lambda: manager.recv(999) == b"STATUS=")
+def test_without_a_node_it_tells_systemd_that_it_has_started_and_why_it_fails(host, spawn, file, manager):
+    watch = spawn(f"watch --file {file}", host.enter, NOTIFY_SOCKET="@manager")
+    assert manager.recv(999).startswith(b"STATUS=no node answers (nobody listens")
+    assert manager.recv(999).startswith(b"READY=1\nSTATUS=no node answers")
+    host.start()
+    until(lambda: manager.recv(999) == b"STATUS=")
     assert file.read_text() == "42\n"
     until(lambda: watch.output().endswith("the watch follows the cluster again\n"))
+
+
+def test_while_all_is_well_it_stays_with_its_node_and_tells_systemd_nothing_more(host, spawn, file, manager):
+    host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
+    host.start("--cluster", "shop", "--size", "1").writable()
+    watch = spawn(f"watch --cluster shop --file {file}", host.enter, NOTIFY_SOCKET="@manager")
+    assert manager.recv(999) == b"READY=1"
+    # The node takes this port only at its next start.
+    host.run("echo HTTP_ADDR=:8081 >> /etc/default/unum")
+    # The timer outlasts several searches for the node, and the ten seconds after which a start counts as late.
+    assert unum("set 1 --for 12s --then 7 :8080", before=host.enter).returncode == 0
+    until(lambda: file.read_text() == "7\n" or "now using" in watch.output(), within=12 + PATIENCE)
+    assert "now using" not in watch.output()
+    assert not select.select([manager], [], [], 0)[0], manager.recv(999)
+
+
+def test_a_failed_search_for_its_node_leaves_the_status_once_the_node_is_back(host, spawn, file, manager):
+    host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
+    spawn(f"watch --cluster shop --file {file}", host.enter, NOTIFY_SOCKET="@manager")
+    until(lambda: b"no node answers" in manager.recv(999))
+    host.run("echo HTTP_ADDR=:0 >> /etc/default/unum")
+    until(lambda: b"with port 0" in manager.recv(999))
+    host.start("--cluster", "shop", "--size", "1")
+    until(lambda: manager.recv(999) == b"STATUS=")
+
+
+def test_a_line_break_in_its_status_is_no_second_message_to_systemd(host, spawn, manager):
+    host.start("--size", "1")
+    spawn(["watch", "--exec", "/no\nSTOPPING=1\nprogram"], host.enter, NOTIFY_SOCKET="@manager")
+    status = manager.recv(999).partition(b"STATUS=")[2]
+    assert b"STOPPING=1" in status and b"\n" not in status
 
 
 def test_it_waits_for_its_token_file_and_then_for_the_right_token(start, spawn, file, tmp_path):

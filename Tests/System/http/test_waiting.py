@@ -1,5 +1,6 @@
 """Clients that carry a stamp, poll, watch or wait for copies, and what they see when a node stalls or stops."""
 
+import pathlib
 import select
 import socket
 import subprocess
@@ -9,6 +10,7 @@ import pytest
 
 from unum_harness.client import JSON, request
 from unum_harness.project import PROGRAM
+from unum_harness.tools.strace import strace
 from unum_harness.waiting import PATIENCE, until
 
 # How a stamp may come back: as it is, as an ETag, and as proxies change an ETag.
@@ -270,6 +272,17 @@ def test_neither_watchers_nor_waiting_reads_keep_a_write_from_waiting(start):
     assert {reader.answer().problem for reader in readers} == {(503, "behind")}
 
 
+def test_waiting_reads_leave_a_write_its_half_second_for_the_stamp_that_it_has_seen(start):
+    node = start("--watchers", "1", files=96).writable()
+    query = f"?seen={ahead(node)}"
+    readers = [node.connect().send("GET /get" + query) for _ in range(10)]
+    # There is no room for the last reader, so it is refused at once.
+    assert readers[-1].answer().status == 503
+    began = time.monotonic()
+    assert node.ask("POST /set/1" + query, JSON).problem == (503, "behind")
+    assert time.monotonic() - began > 0.4
+
+
 def test_a_node_that_stops_ends_streams_and_answers_those_who_wait(start):
     node = start().writable()
     stream, poll, write = (node.connect().send(line, JSON) for line in WAITS)
@@ -313,3 +326,22 @@ def test_a_write_that_waited_during_a_stall_is_applied_only_if_its_client_is_sti
     patient.close(), finished.close()
     until(lambda: node.metrics()["unum_http_connections"] == 1)
     assert node.stamp() == "2.8"
+
+
+def test_a_write_does_not_begin_if_the_stamp_that_it_has_seen_arrives_only_after_a_stall(loopback, start):
+    node = start().writable()
+    # After a stall the stamp races with the timer that ends the wait. To let it win, hold up the timers outside the event loops.
+    threads = [name.parent for name in pathlib.Path(f"/proc/{node.process.pid}/task").glob("*/comm") if "NIO" not in name.read_text()]
+    command = [word for word in strace("/^epoll_p?wait", "delay_enter=3s") if word != "-f"]
+    tracer = loopback.spawn(command + [f"--attach={thread.name}" for thread in threads])
+    until(lambda: tracer.poll() is not None or "TracerPid:\t0\n" not in (threads[0] / "status").read_text())
+    if tracer.poll() is not None:
+        pytest.skip("strace may not attach to other processes")
+    writer = node.connect()
+    # These two answers show that the write has begun to wait.
+    writer.write(request("GET /livez") + request("POST /set/1?seen=9.9")).answer()
+    node.ask("GET /livez")
+    # This is the stall: more than twice the time that a write may wait.
+    time.sleep(1.1)
+    notify(node, "9.9")
+    assert (writer.answer().status, node.stamp()) == (503, "9.9")
