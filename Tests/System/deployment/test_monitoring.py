@@ -14,7 +14,7 @@ import yaml
 
 from unum_harness import alarms
 from unum_harness.commands import run, tool, write_secret
-from unum_harness.project import ROOT
+from unum_harness.project import PROGRAM, ROOT
 from unum_harness.tools import clock
 from unum_harness.tools.strace import attached, strace
 from unum_harness.waiting import meanwhile, until
@@ -154,12 +154,17 @@ class Prometheus:
             print(f"of {names}, these did not fire: {missing}")
 
 
-def restart_in_turn(prometheus, nodes):
+def start_watch(node):
+    return node.host.spawn([PROGRAM, "watch", node.url, "--name", "proxy"], log=node.directory / "watch.log")
+
+
+def restart_in_turn(prometheus, nodes, restart_watch=lambda node: None):
     """A rolling restart raises no alarm, and fires no alert although alerts wait only a twentieth of their time."""
     before = [alarms.logged(node) for node in nodes]
     for node in nodes:
         assert node.stop() == 0
         node.start(keep_log=True)
+        restart_watch(node)
         nodes.await_whole()
         alarms.await_healthy(node)
         back = time.time()
@@ -246,19 +251,34 @@ def test_an_outgrown_size_a_refused_file_and_a_cluster_without_targets_raise_the
 
 
 @pytest.mark.slow
-def test_the_alerts_of_voters_fire_when_two_of_three_are_killed_and_when_they_return_with_old_disks(network, tmp_path):
-    one, two, three, follower = nodes = network.cluster(4, "--voters", "h1,h2,h3", disks=True)
-    until(lambda: all(node.write(1) and node.is_ready() for node in nodes))
+def test_voters_and_watches_fire_no_alert_in_a_rolling_restart_but_when_killed_or_back_with_old_disks(network, tmp_path):
+    one, two, three, follower = nodes = network.cluster(4, "--voters", "h1,h2,h3", "--expect-watch", "proxy", disks=True)
+    watches = {node: start_watch(node) for node in nodes}
+
+    def restart_watch(node):
+        # The other two must connect again by themselves.
+        if node in (one, follower):
+            watches[node].terminate()
+            watches[node].wait()
+            watches[node] = start_watch(node)
+
+    until(lambda: all(node.write(1) and node.is_ready() and node.metrics()["unum_http_watchers"] for node in nodes))
+    alarms.await_healthy(one)
     prometheus = Prometheus(network, len(nodes))
-    restart_in_turn(prometheus, nodes)
-    prometheus.expected |= {"UnumMembersDiffer", "UnumDown", "no_quorum", "cut_off", "UnumVoterCannotVote"}
+    restart_in_turn(prometheus, nodes, restart_watch)
+    # An alarm is held back at first, so its absence does not yet show that the last watches are back.
+    until(lambda: all(node.metrics()["unum_http_watchers"] for node in nodes))
+    assert not any(map(alarms.raised, nodes))
+    prometheus.expected |= {"UnumMembersDiffer"}
+    watches[follower].kill()
     three.kill()
     shutil.copytree(tmp_path / "h2", tmp_path / "copy")
     until(lambda: one.write(2))
     until(lambda: follower.value() == "2")
     one.kill()
     two.kill()
-    prometheus.expect("UnumDown", "no_quorum", "cut_off", "UnumVoterCannotVote")
+    prometheus.expect("UnumDown", "no_quorum", "cut_off", "UnumVoterCannotVote", "watch_missing")
+    restart_watch(follower)
     shutil.copytree(tmp_path / "copy", tmp_path / "h2", dirs_exist_ok=True)
     two.start()
     until(lambda: two.value() == "2")
