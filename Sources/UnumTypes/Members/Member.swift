@@ -41,6 +41,8 @@ public struct Member: Equatable, Sendable {
   public var role: Role?
   /// The names of the member's alarms. Only `/status` asks for them; elsewhere the list is empty.
   public var alarms: [String] = []
+  /// The time since the member was listed as dead or left; nil if it is active. It is not part of the JSON.
+  package var timeGone: Duration?
 
   /// Makes a member, for tests. Each parameter sets the property of the same name.
   public init(
@@ -77,7 +79,7 @@ public struct Member: Equatable, Sendable {
   case dead = "dead"
   /// The member has left gracefully.
   case left = "left"
-  /// The member is dead, and an active member at another address has the same name.
+  /// The member is dead, and has not answered since a later member with the same name was listed.
   case replaced = "replaced"
 }
 

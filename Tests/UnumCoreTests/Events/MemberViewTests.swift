@@ -29,6 +29,13 @@ import Testing
     #expect(views.filter(\.isSelf).map(\.name) == ["p0"])
   }
 
+  @Test func `only an inactive member has a time since it went`() {
+    var members = Context.withPeers(3).members
+    members.update(at: 1, to: Peer(1).record(.dead), since: start + .seconds(5))
+    members.update(at: 2, to: Peer(2).record(.left), since: start + .seconds(8))
+    #expect(Self.views(members).map(\.timeGone) == [nil, .seconds(15), .seconds(12), nil])
+  }
+
   @Test func `each class is counted by itself`() {
     let count = ConvergenceCount(of: [.unheard, .behind, .unheard, .current, .unheard, .behind])
     #expect([count.current, count.behind, count.unheard] == [1, 2, 3])

@@ -6,12 +6,12 @@ extension Member {
   static func all(in members: Membership, ourselves: Address, stamp: Stamp, since changed: Instant, at now: Instant)
     -> [Member]
   {
-    let names = activeNames(in: members)
+    let namesakes = Namesakes(in: members)
     return (0..<members.count).map { index in
       let member = members[index]
       let isSelf = member.address == ourselves
-      let isReplaced = member.state == .dead && isHeld(member.name, above: member.incarnation, among: names)
-      return Member(
+      let isReplaced = member.state == .dead && namesakes.haveReplaced(member)
+      var listed = Member(
         name: member.name, address: member.address, httpPort: member.httpPort,
         status: isReplaced ? .replaced : member.state.status, incarnation: member.incarnation,
         stamp: isSelf ? stamp : member.stamp,
@@ -19,21 +19,9 @@ extension Member {
         roundTrip: member.roundTrip.estimate,
         convergence: isSelf ? nil : Convergence(of: member, against: stamp, since: changed), isSelf: isSelf,
         version: member.version.text)
+      listed.timeGone = member.isActive ? nil : max(now - member.since, .zero)
+      return listed
     }
-  }
-
-  /// The sorted names and incarnations of active members; empty if there is no tombstone to compare them with.
-  private static func activeNames(in members: Membership) -> [(String, UInt64)] {
-    guard members.tombstones > 0 else { return [] }
-    return (0..<members.count).map { members[$0] }.filter(\.isActive)
-      .map { ($0.name, $0.incarnation) }
-      .sorted { ($0.0, $0.1) < ($1.0, $1.1) }
-  }
-
-  /// Whether an active member has this name with a higher incarnation.
-  private static func isHeld(_ name: String, above incarnation: UInt64, among names: [(String, UInt64)]) -> Bool {
-    let next = BinarySearch.first(below: names.count) { (names[$0].0, names[$0].1) > (name, incarnation) }
-    return next < names.count && names[next].0 == name
   }
 }
 

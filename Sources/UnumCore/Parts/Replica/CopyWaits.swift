@@ -371,9 +371,10 @@ private struct CopyCount {
     let isShort = context.members.activeCount < needed(for: wait)
     guard isShort || wait.goal == .all else { return names }
     let (dead, left) = (members.filter { $0.state == .dead }, members.filter { $0.state > .dead && isShort })
+    let namesakes = Namesakes(in: context.members)
     for gone in Array(dead) + Array(left) where names.count < 8 && !names.contains(gone.name) {
       // A node that has restarted at another address is not missing.
-      if !members.contains(where: { $0.isActive && $0.name == gone.name }) { names.append(gone.name) }
+      if !namesakes.haveReplaced(gone) { names.append(gone.name) }
     }
     return names
   }

@@ -93,12 +93,29 @@ import Testing
     }
   }
 
+  @Test func `a wait for all names a dead member that ran beside its namesake`() throws {
+    var fixture = NodeFixture.settled(2) { $0.size = 2 }
+    var namesake = Peer(14, named: "p2")
+    namesake.incarnation = Peer(2).incarnation + 1
+    fixture.join([namesake])
+    fixture.pass(.seconds(10))
+    fixture.answering.removeAll { $0 == Peer(2) }
+    fixture.pass(.seconds(30))
+    #expect(fixture.member(Peer(2))?.status == .dead)
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    let effects = fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
+    let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
+    #expect(receipt.behind == ["p2"])
+  }
+
   @Test func `a wait for all that succeeds names the dead, but not those that left or were replaced`() throws {
     var fixture = NodeFixture.settled(4) { $0.size = 2 }
     fixture.answering.removeLast(3)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     fixture.pass(.seconds(30))
-    fixture.join([Peer(14, named: "p4")])
+    var successor = Peer(14, named: "p4")
+    successor.incarnation = Peer(4).incarnation + 1
+    fixture.join([successor])
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     let effects = fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
     let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
