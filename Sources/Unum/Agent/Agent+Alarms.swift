@@ -29,12 +29,10 @@ extension Agent {
   }
 
   /// The fault that this machine has refused to send a datagram in the last four seconds. A node contacts missing seeds
-  /// every second, so a lasting problem always shows, and a single refusal ends before it is an alarm. For a connected
-  /// node only listed members count, because the network of one that was lost long ago may be gone for good.
+  /// every second, so a lasting problem always shows, and a single refusal ends before it is an alarm.
   var sendingFault: Alarm? {
-    guard let refusal = datagrams.currentCounts.lastRefusal, .now - refusal.time < .seconds(4) else { return nil }
-    let isListed = read { $0.node?.claim(about: refusal.target) } != nil
-    guard isListed || published.serving != .synchronised else { return nil }
-    return Alarm(.sendRefused, "this machine refuses to send datagrams to \(refusal.target) (\(refusal.error))")
+    let refusals = datagrams.refusals(within: .seconds(4))
+    let refusal = refusals.first { refusal in read { $0.node?.needsToReach(refusal.target) } == true }
+    return refusal.map { Alarm(.sendRefused, "this machine refuses to send datagrams to \($0.target) (\($0.error))") }
   }
 }

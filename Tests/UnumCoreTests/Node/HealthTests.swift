@@ -85,4 +85,13 @@ import Testing
     _ = fixture.handle(.stored)
     #expect(fixture.node.stamp.value == 5 && fixture.node.replica.unreplicatedWrite == nil)
   }
+
+  @Test(arguments: [2, 3]) func `a node with all members of its size needs to reach only those`(size: Int) {
+    var fixture = NodeFixture.settled(2) { $0.size = size }
+    fixture.answering.removeLast()
+    fixture.pass(.seconds(30))
+    #expect(fixture.node.needsToReach(Peer(1).address))
+    #expect(fixture.node.needsToReach(Peer(2).address) == (size == 3))
+    #expect(!fixture.node.needsToReach(Peer(9).address))
+  }
 }

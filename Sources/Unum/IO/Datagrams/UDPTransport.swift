@@ -38,8 +38,8 @@ package final class UDPTransport: Sendable {
 
   package struct Counts: Equatable, Sendable {
     package var sendErrors: [Errno: UInt64] = [:]
-    /// The last datagram that the system refused for a reason other than a full buffer.
-    package var lastRefusal: Refusal?
+    /// The last datagram to each address that the system refused for a reason other than a full buffer.
+    var refusals: [Address: Refusal] = [:]
     /// How many read errors the socket survived.
     package var receiveErrors: UInt64 = 0
     /// How often a closed socket was bound again.
@@ -135,10 +135,19 @@ package final class UDPTransport: Sendable {
         guard let failure = SocketCalls.transmit(bytes, to: target, on: descriptor, isV6: isV6) else { continue }
         count(failure, times: 1)
         guard failure != .wouldBlock, failure != .noBufferSpace else { continue }
-        counts.withLockedValue { $0.lastRefusal = Refusal(error: failure, target: target) }
+        counts.withLockedValue { $0.refusals[target] = Refusal(error: failure, target: target) }
       }
     }
     if sent == nil { count(.socketNotConnected, times: datagrams.count) }
+  }
+
+  /// Returns the recent refusals in address order, and forgets the older ones.
+  func refusals(within time: Duration) -> [Refusal] {
+    counts.withLockedValue { counts in
+      guard !counts.refusals.isEmpty else { return [] }
+      counts.refusals = counts.refusals.filter { ContinuousClock.now - $0.value.time < time }
+      return counts.refusals.values.sorted { $0.target < $1.target }
+    }
   }
 
   package var currentCounts: Counts { counts.withLockedValue { $0 } }
