@@ -32,8 +32,10 @@ struct AlarmList {
     guard entry.raised != entry.logged, entry.raised == nil || entry.quietUntil <= now else { return nil }
     entry.logged = entry.raised
     guard let alarm = entry.raised else {
+      var line = LogLine(.notice, "Alarm \(kind.name) has ended").event("alarm_ended", ["alarm": kind.name])
       // Log the end as a warning too, so that it appears in a log that shows only warnings.
-      return LogLine(.warning, "Alarm \(kind.name) has ended").event("alarm_ended", ["alarm": kind.name])
+      line.loggerLevel = .warning
+      return line
     }
     entry.quietUntil = now + AlarmList.logSpacing
     return LogLine(Logger.Level(kind.specification.level), "\(alarm.headline). \(alarm.remedy)").event(

@@ -4,6 +4,8 @@ import UnumText
 /// A line of a node's log. The node keeps the most recent ones, so that clients can fetch them over HTTP.
 package struct LogLine: Equatable, Sendable {
   package var level: Logger.Level
+  /// The level for the logger, if that differs from the one that clients see.
+  var loggerLevel: Logger.Level?
   package var message: String
   /// The settings that the message advises to change. The log appends their names.
   package var settings: [ConfigurationKey]

@@ -38,9 +38,10 @@ final class NodeLog: Sendable {
   /// Logs a line without a rate limit. Periodic lines are not `isNews`: they would displace those that clients see.
   /// - Parameter writer: goes only to the logger. Any reader may watch the lines, but only admins may know who wrote.
   func write(_ line: LogLine, isNews: Bool = true, by writer: History.Client? = nil) {
+    let level = line.loggerLevel ?? line.level
     let metadata = line.metadata.merging(writer.map(Self.metadata) ?? [:]) { $1 }
     let line = LogLine(line.level, configuration.message(line.message, about: line.settings))
-    logger.log(level: line.level, "\(line.message)", metadata: metadata)
+    logger.log(level: level, "\(line.message)", metadata: metadata)
     if isNews { published.change(.log) { $0.add(line, at: Now.timeOfDay) } }
   }
 
