@@ -18,8 +18,10 @@ import Testing
     configuration.size = size
     var health = HealthSnapshot(readiness: .ready(.first), isCutOff: false, activeCount: 1, latest: .initial)
     change(&health)
-    return AlarmFormatter(configuration: configuration, advertised: AdvertisedAddress(address: address, source: source))
-      .faults(in: health, keys: keys)
+    let formatter = AlarmFormatter(
+      configuration: configuration, advertised: AdvertisedAddress(address: address, source: source),
+      seeds: ["a", "b:8080"], unresolved: [0: "unknown"])
+    return formatter.faults(in: health, keys: keys)
   }
 
   private func expect(_ faults: [Alarm], _ kind: Alarm.Kind, says words: String, at: SourceLocation = #_sourceLocation)
@@ -46,6 +48,27 @@ import Testing
     expect(faults { $0.isCutOff = true }, .cutOff, says: "no other member is active")
     expect(faults(size: 5) { ($0.isCutOff, $0.activeCount) = (true, 2) }, .cutOff, says: "2 of 5 members are active")
     expect(faults { ($0.isCutOff, $0.consensus) = (true, consensus(nil)) }, .cutOff, says: "no majority of the voters")
+  }
+
+  @Test func `a node that waits for a majority or for silent seeds is cut off`() {
+    expect(faults { $0.readiness = .withoutMajority(met: 1, needed: 2) }, .cutOff, says: "has met 1 of the 2 nodes")
+    #expect(faults { $0.readiness = .starting }.isEmpty)
+    let silent = faults { ($0.readiness, $0.areSeedsSilent) = (.starting, true) }
+    expect(silent, .cutOff, says: "(a does not resolve: unknown, b:8080); 8080 is usually an HTTP port")
+  }
+
+  @Test func `seeds are not called silent if none is needed, or one is incompatible`() {
+    #expect(faults { $0.areSeedsSilent = true }.isEmpty)
+    let peer = IncompatiblePeer(.cluster, address)
+    let foreign = faults { ($0.isCutOff, $0.areSeedsSilent, $0.incompatiblePeer) = (true, true, peer) }
+    #expect(foreign.first?.detail?.contains("no seed") == false)
+  }
+
+  @Test func `a blocked member is blamed on UDP unless datagrams arrive with other keys`() {
+    var member = HealthSnapshot.BlockedMember(name: "n2", address: address)
+    expect(faults { $0.blockedMember = member }, .gossipBlocked, says: "UDP does not: member n2")
+    member.unreadable = IncompatiblePeer(.otherKey, address)
+    expect(faults { $0.blockedMember = member }, .gossipBlocked, says: "does not have. Give all nodes the same keys")
   }
 
   @Test func `the advice about an address depends on the complaint, and on where the address came from`() {

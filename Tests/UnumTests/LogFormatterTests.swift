@@ -9,20 +9,6 @@ import UnumCore
   private static let two = Address(ipv4: 0x0A00_0002, port: 7946)
   private static let lines = LogFormatter(seeds: ["seed-1", "10.0.0.9:7946"])
 
-  @Test func `when no seed answers, the line says which names do not exist, and which port looks wrong`() {
-    let silence = Report.noSeedAnswered(attempts: 3)
-    #expect(
-      LogFormatterTests.lines.lines(for: silence, unresolved: [0: "Name or service not known"]).map(\.message) == [
-        "No seed has answered 3 attempts (seed-1 does not resolve: Name or service not known, 10.0.0.9:7946); still "
-          + "trying"
-      ])
-    #expect(
-      LogFormatter(seeds: ["a:8080"]).lines(for: silence).map(\.message) == [
-        "No seed has answered 3 attempts (a:8080); still trying; 8080 is usually an HTTP port, but seeds "
-          + "are joined over UDP, usually at 7946"
-      ])
-  }
-
   @Test(
     "each report has its line",
     arguments: [
@@ -53,7 +39,7 @@ import UnumCore
             + "value 3, which no other node accepts; the value is now 9 of generation 2")
       ),
       (
-        .clocksDiffer(name: "n2", two, by: .seconds(86_400 * 400 + 5)),
+        .note(.clocksDiffer(name: "n2", two, by: .seconds(86_400 * 400 + 5))),
         .init(
           .error,
           "The clock of member n2 10.0.0.2:7946 is or was 400 days ahead of ours: correct the clocks of all nodes. "
@@ -106,18 +92,14 @@ import UnumCore
       ),
       (.ready(.synchronised), .init(.info, "Ready: this node shares the value with other members")),
       (.ready(.first), .init(.info, "Ready: this is the first node")),
-      (.ready(.alone), .init(.notice, "Ready, alone: too few members are active; still trying to reach the others")),
+      (.ready(.alone), .init(.info, "Ready: this node serves its own copy until it meets other members")),
       (
         .stalled(.milliseconds(1240)),
         .init(.warning, "This process did not run for 1.2 s; no member is suspected because of it")
       ),
       (
         .seedUnresolved(seed: 0, failure: "Name or service not known"),
-        .init(.warning, "Seed seed-1 does not resolve (Name or service not known); trying again")
-      ),
-      (
-        .noSeedAnswered(attempts: 3),
-        .init(.warning, "No seed has answered 3 attempts (seed-1, 10.0.0.9:7946); still trying")
+        .init(.notice, "Seed seed-1 does not resolve (Name or service not known); trying again")
       ),
       (
         .refuted(.dead, incarnation: 17),

@@ -27,7 +27,7 @@ import UnumCore
       .writeOverwritten(.initial, by: .initial),
     ]
     for report in Array(repeating: reports[0], count: 1000) + reports.dropFirst() {
-      log.write(report, via: nil, isRepetition: false, unresolved: [:])
+      log.write(report, via: nil, isRepetition: false)
     }
     #expect(lines.all.count < 1000 && lines.contains("is alive") && lines.contains("Overwritten write"))
   }
@@ -36,7 +36,7 @@ import UnumCore
     let lines = Log()
     let log = NodeLog(try AgentConfiguration(NodeConfiguration()), logger: lines.logger, published: StatePublisher())
     for generation: UInt64 in 1...1000 {
-      log.write(.writeOverwritten(.initial, by: .initial), via: nil, isRepetition: false, unresolved: [:])
+      log.write(.writeOverwritten(.initial, by: .initial), via: nil, isRepetition: false)
       log.write(accepted: Stamp(generation: generation, value: 5), from: .application, isRepetition: false)
     }
     log.writeDroppedCounts()

@@ -59,22 +59,18 @@ private var answers: [Answer] {
 private var reports: [Report] {
   var reports: [Report] = [
     .valueChanged(from: stamp, to: stamp, notifier: "n1"), .timerEnded(stamp), .stampGivenUp(stamp, for: stamp),
-    .initialValuesDiffer(name: "n1", peer, theirs: 1, ours: 2), .clocksDiffer(name: "n1", peer, by: .seconds(1)),
+    .note(.clocksDiffer(name: "n1", peer, by: .seconds(1))), .note(.sizeTooSmall(size: 1)),
     .memberElsewhere(name: "n1", peer, source: peer), .writeOverwritten(stamp, by: stamp),
-    .writesUnknown(1, since: stamp), .writesReplaced(through: stamp), .notForced(stamp, because: .beforeRelease),
-    .notForced(stamp, because: .stampAhead(milliseconds: 1)), .memberForgotten(name: "n1", peer),
+    .writesUnknown(1, since: stamp), .writesReplaced(through: stamp), .memberForgotten(name: "n1", peer),
     .summary(members: [], active: 1, stamp: stamp), .stalled(.seconds(1)), .seedUnresolved(seed: 0, failure: "no"),
-    .noSeedAnswered(attempts: 2), .withoutMajority(met: 1, needed: 2), .unknownGroup(through: peer, member: peer),
-    .sizeTooSmall(size: 1), .answersOnlyHTTP(name: "n1", peer, despite: nil), .refuted(.dead, incarnation: 1),
-    .consensus(.seated), .consensus(.proposing(ballot: 1)), .consensus(.duplicateName("n1", [peer])),
-    .consensus(.copiedDisk(["n1"], [peer])),
+    .unknownGroup(through: peer, member: peer), .refuted(.dead, incarnation: 1),
+    .consensus(.seated), .consensus(.proposing(ballot: 1)),
   ]
   let reasons: [StatusChangeReason] = [
     .ourselves, .joined, .told(by: peer), .presumed(toldBy: peer), .refuted, .probeFailed, .connectionLost,
     .suspicionExpired(unansweredPings: 1), .portRefused(unansweredPings: 1), .announced,
   ]
   for reason in reasons { reports.append(.memberChanged(name: "n1", peer, from: .alive, to: .dead, because: reason)) }
-  for other in incompatiblePeers { reports.append(.answersOnlyHTTP(name: "n1", peer, despite: other)) }
   return reports + connectivities.map(Report.ready)
 }
 

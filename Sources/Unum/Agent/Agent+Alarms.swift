@@ -18,8 +18,11 @@ extension Agent {
   func checkAlarms() {
     alarmCheck.value.due = loop.now + Agent.alarmInterval
     guard let health = read({ $0.node?.health }), health.readiness != .leaving else { return }
+    let formatter = AlarmFormatter(
+      configuration: configuration.given, advertised: advertised, seeds: configuration.seeds,
+      unresolved: workers?.resolver.unresolved ?? [:])
     let faults =
-      AlarmFormatter(configuration: configuration.given, advertised: advertised).faults(in: health, keys: keys)
+      formatter.faults(in: health, keys: keys)
       + ([disk?.takeFault(at: .sinceBoot), sendingFault] + alarmSources().map { $0() }).compactMap(\.self)
     for line in alarmCheck.value.list.update(faults, at: .sinceBoot) { log.write(line) }
     let raised = faults.isEmpty ? [] : alarmCheck.value.list.raised

@@ -260,11 +260,8 @@ extension Agent {
 
   private func give(_ answer: Answer, to client: AgentState.Client?) {
     guard let client else { return }
-    var result = answer.result(of: client.request, voters: consensus)
-    if client.isForced, case .done(let stamp) = answer {
-      let obstacle = core.withLockedValue { $0.unforced.removeValue(forKey: stamp) }
-      if let obstacle { result = result.notForced(warning: obstacle.warning(about: stamp)) }
-    }
+    let result = answer.result(of: client.request, voters: consensus)
+    if case .done(let stamp, let obstacle?) = answer { log.writeLimited(LogFormatter.notForced(stamp, obstacle)) }
     if let writer = client.writer, case .success(let written) = result {
       let isForced = client.isForced && !written.shortfalls.contains(.notForced)
       let isRepetition = history.withLockedValue {
@@ -317,7 +314,7 @@ extension Agent {
 
   private func addToHistoryAndLog(_ report: Report, via sender: History.Client?) {
     let isRepetition = history.withLockedValue { $0.add(report, via: sender, at: Now.timeOfDay) }
-    log.write(report, via: sender, isRepetition: isRepetition, unresolved: workers?.resolver.unresolved ?? [:])
+    log.write(report, via: sender, isRepetition: isRepetition)
   }
 
   private func store(_ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord?) {

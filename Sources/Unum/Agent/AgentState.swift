@@ -52,8 +52,6 @@ struct AgentState {
   var lastRequest: UInt64 = 0
   var recorder: EventRecorder
   var waiting: [RequestID: Client] = [:]
-  /// Why writes that are not answered yet could not be forced.
-  var unforced: [Stamp: ForcedWrite.ObstacleError] = [:]
 
   /// Copies the node and its recorded events for a replay; nil before the node exists, or if nothing is recorded.
   mutating func copy(at now: Instant) -> (node: Node, past: EventRecorder)? {
@@ -90,14 +88,13 @@ struct AgentState {
   /// for a ping that is no longer needed. Rescheduling at every change would slow down a stream of writes.
   private static let slack: Duration = .milliseconds(100)
 
-  private mutating func publish(_ effect: Effect, waking wakeups: inout [Wakeup]) {
+  private func publish(_ effect: Effect, waking wakeups: inout [Wakeup]) {
     switch effect {
     case .publish(let stamp), .retract(let stamp):
       wakeups += published.wakeupsAfterChanging(.value) { $0.stamp = stamp }
     case .readiness(let state): wakeups += published.wakeupsAfterChanging(.readiness) { $0.show(state) }
     case .publishMembers: wakeups += published.wakeupsAfterChanging(.members) { $0.memberChanges += 1 }
     case .publishStatus(let round): wakeups += published.wakeupsAfterChanging(.status) { $0.statusRound = round }
-    case .report(.notForced(let stamp, let obstacle)): unforced[stamp] = obstacle
     default: break
     }
   }

@@ -15,7 +15,10 @@ extension Answer {
         .unknown(
           "The value is written here, as generation \(stamp.generation), but "
             + (self == .overloaded ? "too many clients wait for copies to say more" : "this node has stopped")))
-    case (.done(let stamp), _): .success(WriteResult(stamp: stamp))
+    case (.done(let stamp, nil), _): .success(WriteResult(stamp: stamp))
+    case (.done(let stamp, let obstacle?), _):
+      .success(
+        WriteResult(stamp: stamp, receipt: nil, shortfalls: [.notForced], warning: obstacle.warning(about: stamp)))
     case (.conditionFailed(let stamp), _): .failure(.conditionFailed(current: stamp))
     case (.overflow(let stamp), _): .failure(.overflow(current: stamp))
     case (.timerRunning(let stamp), _): .failure(.timerRunning(current: stamp))

@@ -17,7 +17,7 @@ extension Metric {
     Alarm.Kind.allCases.map { kind in
       gauge(
         "unum_alarm", "Whether this node has the alarm that the label names.", alarms.count { $0.kind == kind },
-        labels: [("alarm", kind.rawValue)])
+        labels: [("alarm", kind.name)])
     }
   }
 

@@ -4,7 +4,8 @@
 /// The result of a client's request. Nothing was written unless a case says so.
 package enum Answer: Equatable, Sendable {
   /// A write made this stamp, a linearizable read found it, or a notify's stamp was merged (even if we held a greater).
-  case done(Stamp)
+  /// `notForced` says why a write that was to be forced is only a plain one.
+  case done(Stamp, notForced: ForcedWrite.ObstacleError? = nil)
   /// The wait for copies of a write is over: enough members hold it, it was overwritten, or it took too long.
   case copied(Receipt)
   /// The write's condition differs from this stamp, which is the present one.

@@ -47,7 +47,7 @@ package enum Effect: Equatable, Sendable {
   case left(confirmed: Int)
 }
 
-/// Something that operators want to know. It becomes a line of the log.
+/// A single event or a note, which becomes a line of the log. A standing fault belongs in `HealthSnapshot` instead.
 package enum Report: Equatable, Sendable {
   /// We adopted a stamp that another node wrote; `notifier` is the member's name, or the name in the notify.
   case valueChanged(from: Stamp, to: Stamp, notifier: String, isForced: Bool = false)
@@ -55,10 +55,6 @@ package enum Report: Equatable, Sendable {
   case timerEnded(Stamp)
   /// We replaced a stamp above the ceiling with another one: our clock was wrong by years and has been set right.
   case stampGivenUp(Stamp, for: Stamp)
-  /// Nobody has written, and this member started with another value than we did. Reported once for each incarnation.
-  case initialValuesDiffer(name: String, Address, theirs: Int64, ours: Int64)
-  /// This member's incarnation is so far above our clock that one of the two clocks is wrong. Repeated with backoff.
-  case clocksDiffer(name: String, Address, by: Duration)
   /// For the first time, a member's datagram came from an address other than the one that it advertises.
   case memberElsewhere(name: String, Address, source: Address)
   /// This stamp replaced a write that this node accepted, and was not written on top of it.
@@ -67,13 +63,11 @@ package enum Report: Equatable, Sendable {
   case writesUnknown(UInt64, since: Stamp)
   /// A later forced write replaced this node's plain writes up to this one, except those that were reported as lost.
   case writesReplaced(through: Stamp)
-  /// A write that was to be forced is only a plain one. This comes before its answer.
-  case notForced(Stamp, because: ForcedWrite.ObstacleError)
   /// A member's status changed, or a member was seen for the first time (`from` is nil).
   case memberChanged(name: String, Address, from: MemberStatus?, to: MemberStatus, because: StatusChangeReason)
   /// A dead or left member was forgotten.
   case memberForgotten(name: String, Address)
-  /// The node is ready for the first time.
+  /// The node is ready for the first time. One member makes it `synchronised` here, because the rest are yet to come.
   case ready(Connectivity)
   /// The periodic summary, also sent after a change. Above `Settings.reportedMembers`, it lists only the members that
   /// changed since the last one; `active` counts all active members.
@@ -82,20 +76,12 @@ package enum Report: Equatable, Sendable {
   case stalled(Duration)
   /// Seed number `seed` does not resolve. Reported at the first failure, and repeated with backoff.
   case seedUnresolved(seed: Int, failure: String)
-  /// No seed has answered so far. Reported after 3 s, and repeated with backoff.
-  case noSeedAnswered(attempts: Int)
-  /// The wait for the value has timed out, but goes on until the node has met `needed` nodes, itself included.
-  case withoutMajority(met: Int, needed: Int)
   /// A member that we never knew joined just after a lost member's address answered: two clusters may have merged.
   case unknownGroup(through: Address, member: Address)
-  /// More members are active than the cluster should have.
-  case sizeTooSmall(size: Int)
-  /// This member is dead by its datagrams, but answers notifies. Repeated with backoff. `despite` is a member whose
-  /// datagrams do arrive, but with other keys.
-  case answersOnlyHTTP(name: String, Address, despite: IncompatiblePeer?)
   /// We refuted a record of us that claimed this status, and now have this incarnation.
   case refuted(MemberStatus, incarnation: UInt64)
   case consensus(ConsensusReport)
+  case note(NoteReport)
 
   /// The stamp that the node holds now, if this reports a new value.
   package var newStamp: Stamp? {
@@ -105,6 +91,14 @@ package enum Report: Equatable, Sendable {
     default: nil
     }
   }
+}
+
+/// A lasting condition that need not be a fault. The status shows it as a note, and it raises no alarm.
+package enum NoteReport: Equatable, Sendable {
+  /// More members are active than the cluster should have.
+  case sizeTooSmall(size: Int)
+  /// This member's incarnation is so far above our clock that one of the two clocks is wrong. Repeated with backoff.
+  case clocksDiffer(name: String, Address, by: Duration)
 }
 
 /// Why a member's status changed.

@@ -59,7 +59,7 @@ extension Effect {
 extension Answer {
   package var inWords: String {
     switch self {
-    case .done(let stamp): "it is \(stamp.inWords)"
+    case .done(let stamp, let obstacle): "it is \(stamp.inWords)\(obstacle == nil ? "" : ", not forced")"
     case .conditionFailed(let stamp): "the condition fails at \(stamp.inWords)"
     case .overflow(let stamp): "the sum overflows at \(stamp.inWords)"
     case .timerRunning(let stamp): "a timer runs at \(stamp.inWords)"

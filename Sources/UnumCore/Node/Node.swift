@@ -121,7 +121,7 @@ package struct Node: Equatable, Sendable {
     case .resolved(let seed, let addresses, let failure):
       lifecycle.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
     case .notifyDelivered(let member, let isTaken):
-      if gossip.notifyAnswered(by: member, isTaken: isTaken, context, into: &outbox) {
+      if gossip.notifyAnswered(by: member, isTaken: isTaken, context) {
         detector.notifyAnswered(by: member, &context)
       }
     case .connectionEnded(let member): detector.connectionEnded(to: member, context)

@@ -14,7 +14,7 @@ public struct Alarm: Codable, Equatable, Sendable {
     case addressUnreachable
     /// The node's machine refuses to send its datagrams.
     case sendRefused
-    /// The node's active members are no majority; see ``Readiness/alone``.
+    /// The node's active members are no majority, so it is ``Readiness/alone``, or still waits for the value.
     case cutOff
     /// A seed has another cluster's name, another key, or another version of the protocol.
     case seedIncompatible
@@ -32,6 +32,12 @@ public struct Alarm: Codable, Equatable, Sendable {
     case diskDegraded
     /// A watch that the node was told to expect has no stream from it.
     case watchMissing
+    /// Two active members have the same voter's name.
+    case duplicateVoter
+    /// Nobody has written yet, and a member has started with another value than the node.
+    case initialValuesDiffer
+    /// A member takes the node's notifies, but a firewall or another key keeps their datagrams apart.
+    case gossipBlocked
   }
 
   /// The name of ``kind``, or a number as in `alarm_17` if only the alarm's own node knows that kind.
@@ -146,6 +152,21 @@ extension Alarm.Kind {
       (
         "watch_missing", Self.usualDelay, .warning,
         "Start the watch that the node's own status names. If it runs, check its name, and its log for a refused token"
+      )
+    case .duplicateVoter:
+      (
+        "duplicate_voter", Self.usualDelay, .error,
+        "Stop the newer node with that voter's name. If its data directory is a copy, never start it on that again"
+      )
+    case .initialValuesDiffer:
+      (
+        "initial_values_differ", Self.usualDelay, .warning,
+        "Write a value, and give all nodes the same initial value"
+      )
+    case .gossipBlocked:
+      (
+        "gossip_blocked", Self.usualDelay, .warning,
+        "Let UDP pass between the nodes, in both directions, and give all nodes the same keys"
       )
     }
   }

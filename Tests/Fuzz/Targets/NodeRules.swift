@@ -89,7 +89,7 @@ struct NodeRules {
     case .answer(let request, let answer):
       try expect(unanswered.remove(request) != nil, "an answer to \(request) that nobody waits for")
       // A notify of generation 0 is answered like any other that brings nothing.
-      guard case .done(let stamp) = answer, stamp.generation > 0 else { break }
+      guard case .done(let stamp, _) = answer, stamp.generation > 0 else { break }
       try expect(stamp <= published, "\(stamp) accepted and not published")
     case .report(.ready):
       try expect(!isReady, "ready twice")

@@ -52,7 +52,7 @@ def test_a_node_has_started_when_it_is_ready_and_logs_to_the_journal(machine):
     assert machine.ask("GET /trace").status == 200
     assert len(machine.run(f"ls /proc/{machine['MainPID']}/task").split()) < int(machine["TasksMax"])
     warnings = until(lambda: machine.journal("--priority warning _COMM=unum"))
-    assert "\nwarning No seed has answered " in warnings and "\ninfo " not in warnings and "Members:" not in machine.journal()
+    assert "\nwarning Alarm cut_off: " in warnings and "\ninfo " not in warnings and "Members:" not in machine.journal()
     # The runtime's own messages would come through syslog.
     assert machine.journal("_TRANSPORT=syslog") == ""
 

@@ -36,6 +36,22 @@ def test_a_cut_off_node_warns_if_it_stops_with_the_only_copy_of_its_write(start,
     assert ("may have the only copy" in node.log()) == (copy is None)
 
 
+def test_nodes_that_wait_for_a_majority_are_cut_off(start):
+    one = start("--size", 5)
+    two = start("--size", 5, "--join", one.address)
+    assert "has met 2 of the 3 nodes" in alarms.await_raised(one, "cut_off", seen_by=two)
+    start("--size", 5, "--join", one.address)
+    alarms.await_ended(one, "cut_off", seen_by=two)
+
+
+def test_a_fence_around_an_old_member_is_no_fault_in_a_cluster_of_full_size(network):
+    one, _, old = network.cluster(3, "--size", 2)
+    one.host.nft(f"table inet test {{ chain leaving {{ type filter hook output priority 0; ip daddr {old.address} drop; }}; }}")
+    alarms.await_raised(one, "send_refused")
+    old.kill()
+    alarms.await_ended(one, "send_refused")
+
+
 def test_a_firewall_that_refuses_datagrams_to_one_member_shows_at_another(network):
     one, two, three = network.cluster(3)
     one.host.nft(f"table inet test {{ chain leaving {{ type filter hook output priority 0; ip daddr {three.address} drop; }}; }}")

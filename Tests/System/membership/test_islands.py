@@ -2,6 +2,7 @@
 
 import socket
 
+from unum_harness import alarms
 from unum_harness.cluster import is_whole
 from unum_harness.commands import run, write_secret
 from unum_harness.project import PROGRAM
@@ -39,16 +40,17 @@ def test_readyz_gives_the_present_reason(network):
     until(lambda: node.ask("GET /readyz").brief == cut_off)
 
 
-def test_writes_cross_a_firewall_that_blocks_udp_and_the_log_says_so(network):
-    seed = seed_with(network, 3)
-    node = network.host("10.0.0.2/24").start("--join", "10.0.0.1")
-    until(lambda: len(seed.alive()) == len(node.alive()) == 2)
-    for one in (seed, node):
-        one.host.drop("iif eth0 meta l4proto udp")
-    until(lambda: len(seed.alive()) == len(node.alive()) == 1)
-    assert seed.ask("POST /set/7").status == 200
-    until(lambda: node.value() == "7")
-    until(lambda: "TCP answers, UDP does not: member h2" in seed.log())
+def test_writes_cross_a_firewall_that_blocks_udp_and_an_alarm_says_so(network):
+    one, two, blocked = network.cluster(3)
+    blocked.host.drop("iif eth0 meta l4proto udp")
+    for node in one, two:
+        node.host.drop(f"ip saddr {blocked.address} meta l4proto udp")
+    until(lambda: len(one.alive()) == 2 and len(blocked.alive()) == 1)
+    assert one.ask("POST /set/7").status == 200
+    until(lambda: blocked.value() == "7")
+    assert f"TCP answers, UDP does not: member {blocked.name}" in alarms.await_raised(one, "gossip_blocked", seen_by=two)
+    network.heal()
+    alarms.await_ended(one, "gossip_blocked", seen_by=two)
 
 
 def test_nodes_that_all_restart_behind_a_stale_name_take_no_write_before_they_have_met(network):

@@ -46,7 +46,7 @@ def test_a_seed_that_nobody_reaches_says_so_when_somebody_joins(start):
 
 def test_a_node_whose_only_seed_has_no_address_says_why(network):
     node = network.host("10.0.0.1/24").start("--join", "nowhere.invalid")
-    until(lambda: re.search(r"No seed has answered \d+ attempts \(nowhere\.invalid does not resolve: \w", node.log()))
+    until(lambda: re.search(r"no seed has answered \(nowhere\.invalid does not resolve: \w", node.log()))
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "127.0.0.2"])

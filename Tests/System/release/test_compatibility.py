@@ -28,7 +28,7 @@ SERIES = [
     seed_lookup_failures_total http_connections http_connections_limit http_watchers http_watchers_limit
     http_connections_refused_total log_lines_dropped_total""".split(),
     *labelled("alarm", "alarm", """disk_failed no_quorum no_seat address_unreachable send_refused cut_off seed_incompatible cannot_force
-        disk_degraded watch_missing
+        disk_degraded watch_missing duplicate_voter initial_values_differ gossip_blocked
         watch_failing secrets_refused certificate_expiring key_change_unfinished"""),
     *labelled("cluster_info", "unum_cluster", "unum"),
     *labelled("members", "status", "alive suspect dead left replaced"),

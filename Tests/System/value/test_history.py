@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.client import JSON
 from unum_harness.commands import run, tool, unum, write_secret
 from unum_harness.project import ENVIRONMENT, PROGRAM
@@ -26,16 +27,16 @@ def history(node, *keys):
 def test_a_forgotten_option_does_not_turn_0_into_42_and_both_nodes_say_so(start):
     zero = start("--initial", "0", tokens=f"write {'l' * 24}")
     forgetful = start("--join", zero.address)
-    until(lambda: re.search("Initial values differ: member n2 .* started with 42, and this node with 0", zero.log()))
-    until(lambda: re.search("Initial values differ: member n1 .* started with 0, and this node with 42", forgetful.log()))
-    for node in zero, forgetful:
-        until(lambda: re.search("1 of 2 hold it; behind: n[12].\nInitial values differ", node.ask("GET /members").text))
+    alarm = "initial_values_differ"
+    assert re.search("n2 .* started with 42, and this node with 0", alarms.await_raised(zero, alarm, seen_by=forgetful))
+    assert re.search("n1 .* started with 0, and this node with 42", alarms.await_raised(forgetful, alarm, seen_by=zero))
     assert zero.ask("POST /notify/43/0", ALICE).status == 200
     # A reader's session from the other node must not lock it out either.
     assert [zero.ask("GET /get?seen=0.42", token).text for token in (ALICE, None)] == ["0", "0"]
     assert (zero.stamp(), forgetful.stamp()) == ("0.0", "0.42")
     assert zero.ask("POST /set/-7?wait=2&timeout=15s", ALICE).status == 200 and forgetful.stamp() == "1.-7"
-    assert zero.ask("GET /members").text.endswith("2 of 2 hold it.\n")
+    alarms.await_ended(zero, alarm, seen_by=forgetful)
+    alarms.await_healthy(zero)
 
 
 def test_a_forced_write_marks_only_plain_writes_as_replaced(start):

@@ -5,7 +5,6 @@ Nodes run on loopback, and a node that restarts has a new address, as a pod has.
 """
 
 import collections
-import re
 import signal
 import socket
 import struct
@@ -134,7 +133,7 @@ def test_a_local_cluster_with_voters_needs_no_set_up_and_leaves_nothing(network,
 
 def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat_while_the_first_runs(cluster):
     twin = cluster.start("twin", name="c")
-    line = until(lambda: re.search(r".*the same voter's name, c;.*", cluster["a"].log()))[0]
+    line = alarms.await_raised(cluster["a"], "duplicate_voter", seen_by=cluster["b"])
     assert twin.address in line and cluster["c"].address in line
     assert twin.add().status == 503
     assert [cluster[name].add().json["value"] for name in "abc"] == [43, 44, 45]
@@ -142,7 +141,11 @@ def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat_while_the
     alarms.await_raised(twin, "no_seat", seen_by=cluster["a"])
     cluster.kill("c")
     alarms.await_ended(twin, "no_seat")
-    alarms.await_healthy(cluster["a"])
+    alarms.await_ended(cluster["a"], "duplicate_voter", seen_by=cluster["b"])
+    # The first node ran beside its namesake, so it does not count as replaced.
+    members = cluster["a"].ask("GET /status", JSON).json["members"]
+    assert sorted(member["status"] for member in members if member["name"] == "c") == ["alive", "dead"]
+    assert twin.add().json["value"] == 46
 
 
 # Failures.

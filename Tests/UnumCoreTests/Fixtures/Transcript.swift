@@ -138,12 +138,10 @@ struct Transcript {
     case .valueChanged(let from, let to, let notifier, _): "\(text(from)) becomes \(text(to)), says \(notifier)"
     case .timerEnded(let stamp): "ends \(text(stamp))"
     case .writeOverwritten(let lost, let winner): "sees its write \(text(lost)) give way to \(text(winner))"
-    case .notForced(let stamp, _): "could not force \(text(stamp))"
     case .writesUnknown(let count, let stamp): "does not know if \(count) writes led to \(text(stamp))"
     case .writesReplaced(let last): "sees its writes up to \(text(last)) replaced"
     case .stampGivenUp(let stamp, let other): "gives up \(text(stamp)) for \(text(other))"
-    case .initialValuesDiffer(_, let address, let theirs, _): "finds that \(name(address)) started with \(theirs)"
-    case .clocksDiffer(_, let address, _): "finds the clock of \(name(address)) far ahead"
+    case .note(.clocksDiffer(_, let address, _)): "finds the clock of \(name(address)) far ahead"
     case .memberChanged(_, let address, let from, let to, let reason):
       "\(name(address)) is \(to.rawValue)\(from.map { ", was \($0.rawValue)" } ?? ""): \(text(reason))"
     case .memberElsewhere(_, let address, let source): "sees \(name(address)) send from \(name(source))"
@@ -152,14 +150,10 @@ struct Transcript {
     case .summary: "summary"
     case .stalled(let duration): "was stopped for \(duration.microseconds / 1000) ms"
     case .seedUnresolved(let seed, let failure): "seed \(seed) does not resolve: \(failure)"
-    case .noSeedAnswered(let attempts): "no seed answered \(attempts) attempts"
-    case .withoutMajority(let met, let needed): "has met \(met) of the \(needed) nodes that it waits for"
     case .unknownGroup(let address, let member): "has not known \(name(member)), which came with \(name(address))"
-    case .sizeTooSmall(let size): "has more than \(size) members"
-    case .answersOnlyHTTP(_, let address, _): "reaches \(name(address)) only by HTTP"
+    case .note(.sizeTooSmall(let size)): "has more than \(size) members"
     case .consensus(.seated): "has its seat"
     case .consensus(.proposing(let ballot)): "is the proposer of ballot \(ballot)"
-    case .consensus(let news): "\(news)"
     case .refuted(let status, let incarnation): "refutes \(status.rawValue), now #\(text(incarnation))"
     }
   }
@@ -228,7 +222,7 @@ struct Transcript {
   }
 
   private func text(_ answer: Answer) -> String {
-    if case .done(let stamp) = answer { text(stamp) } else { answer.inWords }
+    if case .done(let stamp, nil) = answer { text(stamp) } else { answer.inWords }
   }
 
   private func text(_ target: NotifyTarget) -> String {

@@ -14,10 +14,11 @@ import Testing
   @Test func `each bit keeps its meaning, and an unknown one has a number`() {
     let names = [
       "disk_failed", "no_quorum", "no_seat", "address_unreachable", "send_refused", "cut_off", "seed_incompatible",
-      "cannot_force", "watch_failing", "secrets_refused", "certificate_expiring", "key_change_unfinished", "alarm_31",
+      "cannot_force", "watch_failing", "secrets_refused", "certificate_expiring", "key_change_unfinished",
+      "disk_degraded", "watch_missing", "duplicate_voter", "initial_values_differ", "gossip_blocked", "alarm_31",
     ]
-    #expect(AlarmSet(rawValue: 0x8000_0FFF).names == names)
-    for kind in Alarm.Kind.allCases { #expect(AlarmSet(kinds: [kind]).names == [kind.rawValue]) }
+    #expect(AlarmSet(rawValue: 0x8001_FFFF).names == names)
+    for kind in Alarm.Kind.allCases { #expect(AlarmSet(kinds: [kind]).names == [kind.name]) }
   }
 
   @Test func `only acks have alarms, in four bytes, and in none while there is no alarm`() throws {

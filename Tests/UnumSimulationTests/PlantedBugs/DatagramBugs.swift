@@ -98,7 +98,7 @@ enum DatagramBugs {
     PlantedBug("each change writes a line for each of 300 entries", .effectsAreBounded, onlyIt: true) { bug in
       bug.plant { _, effects in
         let lines = effects.contains(where: \.isPublish) ? 300 : 0
-        return effects + Array(repeating: .report(.noSeedAnswered(attempts: 1)), count: lines)
+        return effects + Array(repeating: .report(.note(.sizeTooSmall(size: 1))), count: lines)
       }
     },
   ]

@@ -159,9 +159,9 @@ enum ValueBugs {
   ) -> [Effect] {
     guard case .writeRequested = event else { return effects }
     return effects.map { effect in
-      guard case .answer(let request, .done(var stamp)) = effect else { return effect }
+      guard case .answer(let request, .done(var stamp, let obstacle)) = effect else { return effect }
       change(&stamp)
-      return .answer(request, .done(stamp))
+      return .answer(request, .done(stamp, notForced: obstacle))
     }
   }
 }

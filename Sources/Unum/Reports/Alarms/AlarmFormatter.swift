@@ -7,6 +7,9 @@ struct AlarmFormatter {
   let configuration: NodeConfiguration
   /// The node's address, if it is known. The advice about a wrong address depends on its source.
   let advertised: AdvertisedAddress?
+  /// The seeds as the protocol numbers them, and why some have no address now.
+  var seeds: [String] = []
+  var unresolved: [Int: String] = [:]
 
   func faults(in health: HealthSnapshot, keys: KeyRing<ClusterKey>?) -> [Alarm] {
     let disk = health.diskFailure.map {
@@ -14,7 +17,7 @@ struct AlarmFormatter {
     }
     return [
       disk, voters(health), health.addressComplaint.map(address), cutOff(health), seed(health), forcing(health),
-      keys.flatMap(keyChange),
+      keys.flatMap(keyChange), duplicateVoter(health), initialValues(health), health.blockedMember.map(blocked),
     ].compactMap(\.self)
   }
 
@@ -26,9 +29,11 @@ struct AlarmFormatter {
 
   private func voters(_ health: HealthSnapshot) -> Alarm? {
     guard let status = health.consensus, let problem = status.problem else { return nil }
+    let isCopy = problem == .noSeat && status.voters.contains { $0.state == .diskCopied }
     return alarm(
       problem == .noSeat ? .noSeat : .noQuorum,
-      "writes and linearizable reads fail, because \(problem.inWords(status.voters))", remedy: problem.remedy,
+      "writes and linearizable reads fail, because \(problem.inWords(status.voters))",
+      remedy: isCopy ? "Restart the voter that has the copy on an empty directory" : problem.remedy,
       about: problem.settings)
   }
 
@@ -51,7 +56,52 @@ struct AlarmFormatter {
       about: [.advertise])
   }
 
+  private func duplicateVoter(_ health: HealthSnapshot) -> Alarm? {
+    guard let name = health.consensus?.duplicated.first else { return nil }
+    let members = health.duplicateVoters.map(\.description).joined(separator: " and ")
+    let detail =
+      "the members \(members) have the same voter's name, \(UntrustedText.name(name)); if one has a copy of the "
+      + "other's disk, both sides of a partition may take writes"
+    return alarm(.duplicateVoter, detail, about: [.name])
+  }
+
+  private func initialValues(_ health: HealthSnapshot) -> Alarm? {
+    guard let other = health.otherInitialValue, health.latest.generation == 0 else { return nil }
+    let detail =
+      "member \(UntrustedText.name(other.name)) \(other.address) started with \(other.value), and this node with "
+      + "\(health.latest.value); each keeps its own until somebody writes"
+    return alarm(.initialValuesDiffer, detail, about: [.initialValue])
+  }
+
+  private func blocked(_ member: HealthSnapshot.BlockedMember) -> Alarm {
+    if let peer = member.unreadable {
+      return alarm(
+        .gossipBlocked, peer.inWords(as: "member"), remedy: "Give all nodes the same keys", about: peer.settings)
+    }
+    let detail =
+      "TCP answers, UDP does not: member \(UntrustedText.name(member.name)) \(member.address) is listed as dead, but "
+      + "takes notifies, so writes need seconds to get there"
+    return Alarm(.gossipBlocked, detail)
+  }
+
   private func cutOff(_ health: HealthSnapshot) -> Alarm? {
+    guard var fault = waiting(health) ?? minority(health) else { return nil }
+    if health.areSeedsSilent, health.incompatiblePeer == nil { fault.detail?.append("; \(silentSeeds)") }
+    return fault
+  }
+
+  private func waiting(_ health: HealthSnapshot) -> Alarm? {
+    if health.readiness == .starting, health.areSeedsSilent {
+      return alarm(.cutOff, "this node still waits for the cluster's value", about: [.seeds])
+    }
+    guard case .withoutMajority = health.readiness else { return nil }
+    return alarm(
+      .cutOff, "this node is not ready: \(health.readiness.inWords), and others may hold a later value",
+      remedy: "Start more nodes, check the seeds, UDP and the size, or let this node start alone (with a value on disk "
+        + "it goes on after a minute)", about: [.seeds, .size, .startsAlone])
+  }
+
+  private func minority(_ health: HealthSnapshot) -> Alarm? {
     guard health.isCutOff else { return nil }
     let risk = "so the value may be out of date"
     guard health.consensus == nil else {
@@ -59,6 +109,20 @@ struct AlarmFormatter {
     }
     let active = configuration.size.map { "only \(health.activeCount) of \($0) members" } ?? "no other member"
     return alarm(.cutOff, "\(active) \(health.activeCount == 1 ? "is" : "are") active, \(risk)", about: [.size])
+  }
+
+  /// The clause for silent seeds. It names two likely causes: a name that does not resolve, and an HTTP port.
+  private var silentSeeds: String {
+    let list = seeds.enumerated().map { index, seed in
+      UntrustedText.host(seed) + (unresolved[index].map { " does not resolve: \(UntrustedText.host($0))" } ?? "")
+    }
+    // `unum local` serves up to a hundred nodes on the ports from the default HTTP port up.
+    let http = seeds.lazy.compactMap { HostPort($0, defaultPort: DefaultPort.gossip)?.port }
+      .first { DefaultPort.http...DefaultPort.http + 100 ~= $0 }
+    let hint = http.map {
+      "; \($0) is usually an HTTP port, but seeds are joined over UDP, usually at \(DefaultPort.gossip)"
+    }
+    return "no seed has answered (\(list.joined(separator: ", ")))\(hint ?? "")"
   }
 
   private func seed(_ health: HealthSnapshot) -> Alarm? {

@@ -66,17 +66,6 @@ extension LogFormatter {
     switch report {
     case .seated: LogLine(.info, "Voters: this node has its seat, and its vote counts")
     case .proposing(let ballot): LogLine(.info, "Voters: this node is the proposer, in ballot \(ballot)")
-    case .duplicateName(let name, let addresses):
-      LogLine(
-        .error,
-        "Voters: the live members \(addresses.map(\.description).joined(separator: " and ")) have the same voter's "
-          + "name, \(UntrustedText.name(name)); stop all but one, or give them another name", about: [.name])
-    case .copiedDisk(let names, let addresses):
-      LogLine(
-        .error,
-        "Voters: \(zip(names, addresses).map { "\(UntrustedText.name($0)) at \($1)" }.joined(separator: " and ")) "
-          + "have disks with the same identity, so a data directory was copied; start the copy again on an "
-          + "empty directory: that is the voter without a seat, or the newer of two with one name")
     }
   }
 

@@ -20,11 +20,7 @@ package struct LogFormatter: Sendable {
   }
 
   /// The lines for a report: one, or for a summary one for the members and one for the state.
-  /// - Parameter unresolved: why each seed currently has no address, by seed number.
-  package func lines(for report: Report, unresolved: [Int: String] = [:]) -> [LogLine] {
-    if case .noSeedAnswered(let attempts) = report {
-      return [noSeedAnsweredLine(attempts, unresolved).describing(report)]
-    }
+  package func lines(for report: Report) -> [LogLine] {
     if case .summary(let members, let active, let stamp) = report {
       return [
         LogFormatter.membersLine(members, active: active),
@@ -41,14 +37,11 @@ package struct LogFormatter: Sendable {
       Self.newValueLine(
         timed.end ?? timed, notifier: "\(Self.timer) (the end of the timed write \(timed.text))")
     case .writeOverwritten(let write, let winner): Self.overwrittenLine(write, winner)
-    case .notForced(let stamp, let obstacle): LogLine(.warning, obstacle.warning(about: stamp))
     case .writesUnknown(let count, let stamp): Self.unknownLine(count, stamp)
     case .writesReplaced(let last):
       LogLine(.info, "A forced write replaced the plain writes accepted here, up to \(last.inWords)")
     case .stampGivenUp(let stamp, let other): Self.discardedLine(stamp, other)
-    case .initialValuesDiffer(let name, let address, let theirs, let ours):
-      Self.initialLine(name, address, theirs, ours)
-    case .clocksDiffer(let name, let address, let duration): Self.clockLine(name, address, duration)
+    case .note(.clocksDiffer(let name, let address, let duration)): Self.clockLine(name, address, duration)
     case .memberChanged(let name, let address, let from, let to, let reason):
       Self.changeLine(name, address, from, to, reason)
     case .memberElsewhere(let name, let address, let source):
@@ -61,15 +54,9 @@ package struct LogFormatter: Sendable {
     case .stalled(let duration):
       LogLine(.warning, "This process did not run for \(duration.inWords); no member is suspected because of it")
     case .seedUnresolved(let seed, let failure):
-      LogLine(.warning, "Seed \(seedName(seed)) does not resolve (\(UntrustedText.host(failure))); trying again")
-    case .noSeedAnswered(let attempts): noSeedAnsweredLine(attempts, [:])
-    case .withoutMajority(let met, let needed): Self.majorityLine(met, needed)
+      LogLine(.notice, "Seed \(seedName(seed)) does not resolve (\(UntrustedText.host(failure))); trying again")
     case .unknownGroup(let address, let member): Self.mergeLine(through: address, member: member)
-    case .sizeTooSmall(let size): Self.sizeLine(size)
-    case .answersOnlyHTTP(let name, let address, nil): Self.blockedLine(name, address)
-    case .answersOnlyHTTP(_, _, let peer?):
-      LogLine(
-        .warning, "Still apart: \(peer.inWords(as: "member")); give all nodes the same keys", about: peer.settings)
+    case .note(.sizeTooSmall(let size)): Self.sizeLine(size)
     case .consensus(let report): Self.line(for: report)
     case .refuted(let status, let incarnation):
       LogLine(.info, "Refuted a claim that this node is \(status.rawValue); our incarnation is now \(incarnation)")
@@ -104,27 +91,11 @@ package struct LogFormatter: Sendable {
     seeds.indices.contains(seed) ? UntrustedText.host(seeds[seed]) : "number \(seed)"
   }
 
-  /// The line for silent seeds. It names two likely causes: a name that does not resolve, and an HTTP port.
-  private func noSeedAnsweredLine(_ attempts: Int, _ unresolved: [Int: String]) -> LogLine {
-    let list = seeds.enumerated().map { index, seed in
-      UntrustedText.host(seed) + (unresolved[index].map { " does not resolve: \(UntrustedText.host($0))" } ?? "")
-    }
-    // `unum local` serves up to a hundred nodes on the ports from the default HTTP port up.
-    let http = seeds.lazy.compactMap { HostPort($0, defaultPort: DefaultPort.gossip)?.port }
-      .first { DefaultPort.http...DefaultPort.http + 100 ~= $0 }
-    let hint =
-      http.map { "; \($0) is usually an HTTP port, but seeds are joined over UDP, usually at \(DefaultPort.gossip)" }
-      ?? ""
-    return LogLine(
-      .warning,
-      "No seed has answered \(attempts) attempts (\(list.joined(separator: ", "))); still trying\(hint)")
-  }
-
   private func readyLine(_ readiness: Connectivity) -> LogLine {
     switch readiness {
     case .synchronised: LogLine(.info, "Ready: this node shares the value with other members")
     case .first: LogLine(.info, "Ready: this is the first node")
-    case .alone: LogLine(.notice, "Ready, alone: too few members are active; still trying to reach the others")
+    case .alone: LogLine(.info, "Ready: this node serves its own copy until it meets other members")
     }
   }
 
@@ -136,14 +107,6 @@ package struct LogFormatter: Sendable {
     let isWhole = active == members.count { $0.status == .alive || $0.status == .suspect }
     let changed = list.isEmpty ? "none changed" : "changed: \(list)"
     return LogLine(.info, isWhole ? "Members: \(list)" : "Members: \(active) active, \(changed)")
-  }
-
-  private static func majorityLine(_ met: Int, _ needed: Int) -> LogLine {
-    LogLine(
-      .warning,
-      "Not ready: this node has met \(met) of the \(needed) nodes that are a majority, and others may hold a later "
-        + "value; start more nodes, check the seeds, UDP and the size, or let this node start alone (with a value on "
-        + "disk it goes on after a minute)", about: [.seeds, .size, .startsAlone])
   }
 
   private static func mergeLine(through address: Address, member: Address) -> LogLine {
@@ -159,13 +122,6 @@ package struct LogFormatter: Sendable {
       .warning,
       "The size is too small: more than \(size) members are active. Raise it on all nodes, or both "
         + "sides of a partition may confirm a majority", about: [.size])
-  }
-
-  private static func blockedLine(_ name: String, _ address: Address) -> LogLine {
-    LogLine(
-      .warning,
-      "TCP answers, UDP does not: member \(UntrustedText.name(name)) \(address) is listed as dead, but takes notifies. "
-        + "Writes take seconds to get there; let UDP pass between the nodes, in both directions")
   }
 
   private static func overwrittenLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
@@ -189,14 +145,6 @@ package struct LogFormatter: Sendable {
         + "value \(stamp.value), which no other node accepts; the value is now \(other.value) of generation "
         + "\(other.generation)"
     )
-  }
-
-  private static func initialLine(_ name: String, _ address: Address, _ theirs: Int64, _ ours: Int64) -> LogLine {
-    LogLine(
-      .warning,
-      "Initial values differ: member \(UntrustedText.name(name)) \(address) started with \(theirs), and this node with "
-        + "\(ours). Each keeps its own until somebody writes; give all nodes the same initial value",
-      about: [.initialValue])
   }
 
   private static func clockLine(_ name: String, _ address: Address, _ ahead: Duration) -> LogLine {
@@ -242,6 +190,10 @@ extension LogFormatter {
     "A replay of this node's last minutes ended in a different state from the node. This is a bug in Unum: please "
       + "report it, with what /trace says"
   ).event("replay_differs")
+
+  static func notForced(_ stamp: Stamp, _ obstacle: ForcedWrite.ObstacleError) -> LogLine {
+    LogLine(.warning, obstacle.warning(about: stamp)).event("write_not_forced", stamp)
+  }
 
   static func onlyCopyLost(_ write: Stamp) -> LogLine {
     LogLine(

@@ -9,13 +9,10 @@ extension LogLine {
     case .valueChanged(_, let stamp, let notifier, _): event("value_changed", stamp, ["member": notifier])
     case .timerEnded(let timed): event("timer_ended", timed.end ?? timed, ["timed_write": timed.text])
     case .writeOverwritten(let write, let winner): event("write_overwritten", write, ["winner": winner.text])
-    case .notForced(let stamp, _): event("write_not_forced", stamp)
     case .writesUnknown(let count, let stamp): event("writes_unknown", stamp, ["count": count])
     case .writesReplaced(let last): event("writes_replaced", last)
     case .stampGivenUp(let stamp, _): event("value_discarded", stamp)
-    case .initialValuesDiffer(let name, let address, let theirs, _):
-      event("initial_values_differ", ["member": name, "address": address, "value": theirs])
-    case .clocksDiffer(let name, let address, _): event("clock_skew", ["member": name, "address": address])
+    case .note(.clocksDiffer(let name, let address, _)): event("clock_skew", ["member": name, "address": address])
     case .memberChanged(let name, let address, let from, let to, _):
       event("member_changed", ["member": name, "address": address, "status": to.rawValue, "previous": from?.rawValue])
     case .memberElsewhere(let name, let address, let source):
@@ -25,18 +22,12 @@ extension LogLine {
     case .summary(_, let active, let stamp): event("summary", stamp, ["active": active])
     case .stalled(let duration): event("stalled", ["seconds": duration.inSeconds])
     case .seedUnresolved(_, let failure): event("seed_unresolved", ["error": failure])
-    case .noSeedAnswered(let attempts): event("seeds_silent", ["count": attempts])
-    case .withoutMajority(let met, let needed): event("no_majority", ["count": met, "needed": needed])
     case .unknownGroup(let address, _): event("possible_merge", ["address": address])
-    case .sizeTooSmall(let size): event("size_too_small", ["size": size])
-    case .answersOnlyHTTP(let name, let address, nil): event("udp_blocked", ["member": name, "address": address])
-    case .answersOnlyHTTP(_, _, let peer?): event("keys_differ", ["address": peer.node])
+    case .note(.sizeTooSmall(let size)): event("size_too_small", ["size": size])
     case .refuted(let status, let incarnation):
       event("refuted", ["status": status.rawValue, "incarnation": incarnation])
     case .consensus(.seated): event("voter_admitted")
     case .consensus(.proposing(let ballot)): event("leader_elected", ["ballot": ballot])
-    case .consensus(.duplicateName(let name, _)): event("duplicate_voter", ["member": name])
-    case .consensus(.copiedDisk(let names, _)): event("copied_disk", ["members": names.joined(separator: ",")])
     }
   }
 

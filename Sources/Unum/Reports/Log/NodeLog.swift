@@ -46,21 +46,20 @@ final class NodeLog: Sendable {
   }
 
   /// Logs a report, unless there are too many of its kind. `isRepetition` says that it only repeats a timed write.
-  func write(
-    _ report: Report, via client: History.Client?, isRepetition: Bool, unresolved: @autoclosure () -> [Int: String]
-  ) {
+  func write(_ report: Report, via client: History.Client?, isRepetition: Bool) {
     if let stamp = report.newStamp {
       guard isNew(stamp) else { return }
       let value = NewValue(kind: "value_changed", stamp: stamp, report: report, writer: client)
       return write(value, isRepetition: isRepetition)
     }
-    for line in text.lines(for: report, unresolved: unresolved()) {
-      if case .summary = report {
-        write(line, isNews: false)
-      } else if limits.withLockedValue({ $0.admit(line.kind, level: line.level, at: .sinceBoot) }) {
-        write(line)
-      }
+    for line in text.lines(for: report) {
+      if case .summary = report { write(line, isNews: false) } else { writeLimited(line) }
     }
+  }
+
+  /// Logs a line, unless there are too many of its kind.
+  func writeLimited(_ line: LogLine) {
+    if limits.withLockedValue({ $0.admit(line.kind, level: line.level, at: .sinceBoot) }) { write(line) }
   }
 
   /// Logs a write that this node accepted, unless there are too many.

@@ -57,8 +57,4 @@ package enum ConsensusReport: Equatable, Sendable {
   case seated
   /// This voter proposes from now on, in the ballot with this counter.
   case proposing(ballot: UInt64)
-  /// The active members at these addresses have shared one voter's name for some seconds.
-  case duplicateName(String, [Address])
-  /// The voters with these names, at these addresses, have each shared a disk's identity for some seconds.
-  case copiedDisk([String], [Address])
 }

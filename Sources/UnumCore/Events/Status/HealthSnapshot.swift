@@ -16,6 +16,27 @@ package struct HealthSnapshot: Equatable, Sendable {
   package var forceObstacle: ForcedWrite.ObstacleError?
   /// The stamp that the next write would be made on.
   package var latest: Stamp
+  /// Whether no seed has answered, although all have had time to.
+  package var areSeedsSilent = false
+  /// The active members that share the first name in `ConsensusStatus.duplicated`.
+  package var duplicateVoters: [Address] = []
+  package var otherInitialValue: InitialValue?
+  package var blockedMember: BlockedMember?
+
+  /// The value that an active member started with, while nobody has written.
+  package struct InitialValue: Equatable, Sendable {
+    package var name: String
+    package var address: Address
+    package var value: Int64
+  }
+
+  /// A member that is dead by its datagrams, but answers notifies.
+  package struct BlockedMember: Equatable, Sendable {
+    package var name: String
+    package var address: Address
+    /// A member whose datagrams do arrive, but with other keys.
+    package var unreadable: IncompatiblePeer?
+  }
 }
 
 /// What is wrong with our advertised address, and which member says so.

@@ -17,6 +17,8 @@ struct ActiveVoters: Equatable, Sendable {
 
   var hasMajority: Bool { addresses.count { !$0.isEmpty } >= voters.majority }
   var duplicated: [Int] { addresses.indices.filter(isDuplicated) }
+  /// The addresses that share the first duplicated name.
+  var firstDuplicates: [Address] { addresses.first { $0.count > 1 } ?? [] }
 
   func isDuplicated(_ seat: Int) -> Bool { addresses[seat].count > 1 }
 
@@ -69,7 +71,7 @@ struct ActiveVoters: Equatable, Sendable {
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 
-  /// How often to recheck voters' names: below the 3 s after which duplicates are logged. It is no shorter, because all
+  /// How often to recheck voters' names: twice before duplicates raise an alarm. It is no shorter, because all
   /// nodes keep asking about a real duplicate.
   private static let askInterval: Duration = .seconds(2)
   /// How many members are rechecked at a time. That covers most clusters in one or two turns, and costs 2 kB/s.

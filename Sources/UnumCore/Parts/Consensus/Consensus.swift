@@ -19,7 +19,6 @@ struct Consensus: Equatable, Sendable {
   /// Exactly one of `voter` and `forwarder` is set.
   private(set) var voter: Voter?
   private var forwarder: Forwarder?
-  private var reports = ConsensusReporter()
   private var outcomes = OutcomeCounts()
   /// The end of the start-up grace period, in which voters that we have not met yet do not make operations fail.
   private var settledAt: Instant
@@ -131,9 +130,6 @@ struct Consensus: Equatable, Sendable {
     case (.submit, _) where !context.members[member].isActive: return
     case (_, let seat?):
       guard isPlausible(message, from: seat, context) else { return refuse(incoming, as: .stamp, into: &outbox) }
-      if case .pollAnswer(let answer) = message, activeVoters.addresses[seat].contains(incoming.sender) {
-        reports.rememberDisk(answer.identity, in: seat, at: incoming.sender, now: context.time)
-      }
       voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
       forwarder?.receive(message, from: incoming.sender, context, into: &output)
     }
@@ -236,12 +232,11 @@ struct Consensus: Equatable, Sendable {
     deliver(&output, shown: shown, context, using: &generator, into: &outbox)
     voter?.acceptor.advance(shown: shown, timeLeft: timeLeft, at: now, into: &outbox)
     if problem(shown: shown) == nil { settledAt = min(settledAt, now) }
-    reports.advance(activeVoters, at: now, into: &outbox)
     activeVoters.verifyNames(context, into: &outbox)
     let role =
       voter?.deadline(activeVoters, shown: shown, isAuthoritative: isAuthoritative, now: now) ?? forwarder?.deadline
       ?? now
-    dueAt = min(reports.deadline, activeVoters.askAt, role, now < settledAt ? settledAt : .distantFuture)
+    dueAt = min(activeVoters.askAt, role, now < settledAt ? settledAt : .distantFuture)
   }
 
   /// Runs the poller, the submitter and the proposer, in that order, so that our own batch makes our own next round.
@@ -251,9 +246,6 @@ struct Consensus: Equatable, Sendable {
   ) {
     let now = context.time
     voter?.measure(activeVoters, at: now)
-    if let seat = voter?.seat, let identity = voter?.identity {
-      reports.rememberDisk(identity, in: seat, at: context.ourselves, now: now)
-    }
     if settledAt <= now, let problem = problem(shown: shown), voter?.refusesAtOnce(problem) == true {
       voter?.refuseWaiting(because: problem, into: &output)
     }

@@ -302,7 +302,7 @@ extension FailureDetector {
     probe.added(address, using: &generator)
     monitor.listChanged(context)
     if let size = context.settings.size, context.members.activeCount == size + 1 {
-      outbox.report(.sizeTooSmall(size: size))
+      outbox.report(.note(.sizeTooSmall(size: size)))
     }
   }
 

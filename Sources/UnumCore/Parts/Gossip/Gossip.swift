@@ -55,7 +55,7 @@ struct Gossip: Equatable, Sendable {
     antiEntropy.listChanged(window: context.window, slowdown: context.slowdown, at: context.time, context.settings)
     guard byArrival else { return }
     antiEntropy.memberArrived(at: context.time)
-    ticker.memberReturned()
+    ticker.memberReturned(context)
   }
 
   /// Takes the rumours for one datagram, except those about `address`, an accused receiver whose accusation it has.
@@ -164,11 +164,9 @@ struct Gossip: Equatable, Sendable {
 
   /// Records an answer to our notify, and returns whether it came from the member. A dead member's address may belong
   /// to anybody by now, so there only an accepted notify counts, and not, for example, a demand for a token.
-  mutating func notifyAnswered(by address: Address, isTaken: Bool, _ context: Context, into outbox: inout Outbox)
-    -> Bool
-  {
+  mutating func notifyAnswered(by address: Address, isTaken: Bool, _ context: Context) -> Bool {
     guard isTaken || context.isActive(address) else { return false }
-    ticker.delivered(to: address, context, into: &outbox)
+    ticker.delivered(to: address, context)
     return true
   }
 

@@ -4,16 +4,19 @@
 // `ConnectionMonitor`); the other is random.
 //
 // If a firewall blocks datagrams, all members behind it are soon dead, and then the fallback matters most. So now and
-// then we also post to a dead member, and report it if it answers.
+// then we also post to a dead member, and raise an alarm if it answers.
 
 struct NotifyTicker: Equatable, Sendable {
   private(set) var deadline: Instant
   private var isStopped = false
   private var rounds = 0
-  /// How many notifies dead members have answered since a member last returned.
+  /// The first dead member that answered a notify, how often dead members have answered since, and when that expires.
+  private var deadAnswerer: Address?
   private var answersFromDeadMembers = 0
-  /// The last member whose datagram arrived, but had other keys than ours, since the last report.
+  private var answersExpire = Instant(microseconds: 0)
+  /// The first member whose datagrams arrive with other keys than ours, and when that expires.
   private var unreadable: IncompatiblePeer?
+  private var unreadableExpires = Instant(microseconds: 0)
 
   init(at first: Instant) { deadline = first }
 
@@ -68,24 +71,53 @@ struct NotifyTicker: Equatable, Sendable {
     }
   }
 
-  /// Records an answered notify. If the member is dead, we report that at the second answer, the fourth and so on. A
-  /// single answer may come from a process that has just restarted, or at the end of a partition.
-  mutating func delivered(to address: Address, _ context: Context, into outbox: inout Outbox) {
+  /// A dead member that answers notifies. One answer is not enough: it may come from a process that has just restarted.
+  func blockedMember(_ context: Context) -> HealthSnapshot.BlockedMember? {
+    guard answersFromDeadMembers > 1, let member = answeringDeadMember(context) else { return nil }
+    return HealthSnapshot.BlockedMember(name: member.name, address: member.address, unreadable: unreadablePeer(context))
+  }
+
+  private func answeringDeadMember(_ context: Context) -> Record? {
+    guard context.time < answersExpire, let deadAnswerer, let record = context.record(of: deadAnswerer) else {
+      return nil
+    }
+    return record.state == .dead ? record : nil
+  }
+
+  private func unreadablePeer(_ context: Context) -> IncompatiblePeer? {
+    guard context.time < unreadableExpires, let unreadable else { return nil }
+    return context.record(of: unreadable.node)?.state == .dead ? unreadable : nil
+  }
+
+  /// Records an answered notify.
+  mutating func delivered(to address: Address, _ context: Context) {
     guard let index = context.members.index(of: address), context.members[index].state == .dead else { return }
+    if answeringDeadMember(context) == nil {
+      deadAnswerer = address
+      answersFromDeadMembers = 0
+    }
     answersFromDeadMembers += 1
-    guard answersFromDeadMembers > 1, answersFromDeadMembers.nonzeroBitCount == 1 else { return }
-    outbox.report(
-      .answersOnlyHTTP(name: context.members[index].name, address, despite: exchange(&unreadable, with: nil)))
+    answersExpire = context.time + NotifyTicker.memory
   }
 
   /// Records a datagram that we could not read. If it is a member's, then the keys keep us apart, and no firewall.
   mutating func dropped(_ reason: DropReason, from source: Address, _ context: Context) {
     guard reason == .encrypted || reason == .unencrypted, context.members.index(of: source) != nil else { return }
-    unreadable = IncompatiblePeer(reason == .encrypted ? .otherKey : .noKey, source)
+    if unreadablePeer(context)?.node ?? source == source {
+      unreadable = IncompatiblePeer(reason == .encrypted ? .otherKey : .noKey, source)
+    }
+    unreadableExpires = context.time + NotifyTicker.memory
   }
 
-  /// Resets the count of answers: a member became active, so datagrams get through.
-  mutating func memberReturned() { (answersFromDeadMembers, unreadable) = (0, nil) }
+  /// Forgets what we knew of a member that is active again, so that it does not count at the member's next death.
+  mutating func memberReturned(_ context: Context) {
+    deadAnswerer = answeringDeadMember(context)?.address
+    unreadable = unreadablePeer(context)
+  }
+
+  /// How long an answer or an unreadable datagram counts: three posts to dead members. With less the alarm would flap,
+  /// and with more it would long outlast a member that was stopped.
+  private static let memory: Duration = .seconds(30)
 
   /// Stops posting, because we are leaving.
   mutating func stop() { isStopped = true }

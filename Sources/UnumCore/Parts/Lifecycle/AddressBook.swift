@@ -43,9 +43,6 @@ struct AddressBook: Equatable, Sendable {
   private(set) var isJoining: Bool
   /// How many times we have contacted all seeds while joining.
   private var attempts = 0
-  private let started: Instant
-  /// When we next report that no seed answers.
-  private var reportAt: Instant
   private var isStopped = false
   /// When we may next contact a seed that we cannot read.
   private var unreadableAt: Instant
@@ -53,15 +50,16 @@ struct AddressBook: Equatable, Sendable {
   init(seeds count: Int, at now: Instant) {
     seeds = Array(repeating: SeedAddresses(), count: count)
     isJoining = count > 0
-    started = now
     entryAt = now
     unreadableAt = now
-    reportAt = now + AddressBook.firstReport
   }
 
   var deadline: Instant { min(entryAt, quickAt) }
 
   var count: Int { seeds.count + gone.count }
+
+  /// Whether no seed has answered the quick attempts of the first three seconds, or any since.
+  var areSeedsSilent: Bool { isJoining && attempts > AddressBook.joinBackoff.count }
 
   /// Whether we contact this address until somebody answers there.
   func contains(_ address: Address) -> Bool {
@@ -119,13 +117,9 @@ struct AddressBook: Equatable, Sendable {
   /// Starts joining again, as at the start, because our list is out of date.
   mutating func restart(at now: Instant) {
     entryAt = now
-    reportAt = now + AddressBook.firstReport
     attempts = 0
     isJoining = !seeds.isEmpty
   }
-
-  /// Puts off the report that no seed answers, because one has, though not in a way that we understand.
-  mutating func answeredByForeignSeed(at now: Instant) { reportAt = max(reportAt, now + AddressBook.firstReport) }
 
   /// Stops contacting, because we are leaving.
   mutating func stop() { isStopped = true }
@@ -286,14 +280,7 @@ struct AddressBook: Equatable, Sendable {
     if !gone.isEmpty { outbox.join(generator.pick(gone).address) }
     let backoff = min(attempts, AddressBook.joinBackoff.count) - 1
     entryAt = context.time + AddressBook.joinBackoff[backoff]
-    guard isJoining, reportAt <= context.time else { return }
-    outbox.report(.noSeedAnswered(attempts: attempts))
-    // Each report doubles the time to the next, from three seconds for the first up to ten minutes.
-    reportAt = context.time + min(context.time - started, .seconds(600))
   }
-
-  /// The wait before the first report: time for all seeds to start together, or to be asked again after a loss.
-  private static let firstReport: Duration = .seconds(3)
 
   /// The waits while joining: short at first, for lost packets, nodes that start together and load balancers that
   /// choose another node each time; a second once the node has stopped waiting for the value.

@@ -48,7 +48,7 @@ struct Lifecycle: Equatable, Sendable {
     if case .ready(let reliability) = state, !hasBeenReady {
       hasBeenReady = true
       mergeWarning.becameReady(at: context.time)
-      outbox.report(.ready(reliability))
+      outbox.report(.ready(context.others > 0 ? .synchronised : reliability))
     }
     readiness = state
     outbox.emit(.readiness(state))
@@ -74,7 +74,7 @@ struct Lifecycle: Equatable, Sendable {
   }
 
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
-    if gate.deadline(context) <= context.time { gate.advance(context, into: &outbox) }
+    if gate.deadline(context) <= context.time { gate.advance(context) }
     leaving.advance(context, using: &generator, into: &outbox)
     book.advance(isWaiting: !gate.isAuthoritative, context, using: &generator, into: &outbox)
     reachability.judge(at: context.time)
@@ -168,7 +168,6 @@ struct Lifecycle: Equatable, Sendable {
   mutating func answered(by peer: IncompatiblePeer, _ context: Context) {
     guard book.isSeed(peer.node), !context.isActive(peer.node) else { return }
     met(seed: peer, context)
-    book.answeredByForeignSeed(at: context.time)
   }
 
   /// Counts a datagram that was dropped unread, and contacts its source if that is in the address book and its keys

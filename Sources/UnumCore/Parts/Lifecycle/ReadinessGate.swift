@@ -104,13 +104,10 @@ struct ReadinessGate: Equatable, Sendable {
     }
   }
 
-  /// Ends the wait at the deadline, or reports that a majority is missing.
-  mutating func advance(_ context: Context, into outbox: inout Outbox) {
+  /// Ends the wait at the deadline, unless something holds us back.
+  mutating func advance(_ context: Context) {
     until = nil
-    if deadline(context) <= context.time { return endWait() }
-    if case .withoutMajority(let met, let needed) = reasonNotReady(context) {
-      outbox.report(.withoutMajority(met: met, needed: needed))
-    }
+    if deadline(context) <= context.time { endWait() }
   }
 
   private func missingMajority(_ context: Context) -> Int? {

@@ -12,6 +12,7 @@ struct PendingWrites: Equatable, Sendable {
   struct Waiting<Content: Equatable & Sendable>: Equatable, Sendable {
     let write: Content
     let request: RequestID
+    var notForced: ForcedWrite.ObstacleError?
   }
 
   /// The writes that wait for the cluster's stamp, because they go on top of that.
@@ -53,8 +54,8 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   /// Adds a write that the disk does not have yet. Later ones have greater stamps.
-  mutating func add(_ write: StampWithLineage, _ request: RequestID) {
-    stamped.append(Waiting(write: write, request: request))
+  mutating func add(_ write: StampWithLineage, _ request: RequestID, notForced: ForcedWrite.ObstacleError? = nil) {
+    stamped.append(Waiting(write: write, request: request, notForced: notForced))
   }
 
   /// Removes and returns the writes that wait for the cluster's stamp.

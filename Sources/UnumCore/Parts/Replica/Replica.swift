@@ -19,6 +19,8 @@ package struct Replica: Equatable, Sendable {
   private var writes: PendingWrites
   private var propagationTimer = PropagationTimer()
   private var skew: SkewReporter
+  /// A member that has shown another initial value, so that `otherInitialValue` need not scan the list.
+  private var differingMember: Address?
   /// Nil unless the stamp that we hold is timed.
   private var countdown: TimedWriteCountdown?
   private let processStart: Instant
@@ -32,6 +34,14 @@ package struct Replica: Equatable, Sendable {
   }
 
   var diskFailure: String? { writes.failure }
+
+  /// An active member's initial value, if it differs from ours and nobody has written.
+  func otherInitialValue(_ context: Context) -> HealthSnapshot.InitialValue? {
+    guard register.stamp.generation == 0, let index = differingMember.flatMap(context.members.index) else { return nil }
+    let member = context.members[index]
+    guard member.isActive, let stamp = member.stamp, stamp.generation == 0, stamp != register.stamp else { return nil }
+    return HealthSnapshot.InitialValue(name: member.name, address: member.address, value: stamp.value)
+  }
 
   // MARK: Clients
 
@@ -83,16 +93,16 @@ package struct Replica: Equatable, Sendable {
     guard let write = register.write(value, timer: timer, forced: try? forced?.get(), ceiling: ceiling) else {
       return outbox.emit(.answer(request, .aboveCeiling(ceiling)))
     }
-    if case .failure(let obstacle) = forced { outbox.report(.notForced(write.stamp, because: obstacle)) }
+    let obstacle: ForcedWrite.ObstacleError? = if case .failure(let error) = forced { error } else { nil }
     guard !writes.hasDisk else {
-      writes.add(write, request)
+      writes.add(write, request, notForced: obstacle)
       return store(context, into: &outbox)
     }
     register.accept(write, at: context.time, clock: context.clockMilliseconds)
     unreplicatedWrite = write.stamp
     if forced != nil { judge(accepted: write, context, into: &outbox) }
     publishOwnWrite(context, into: &outbox)
-    outbox.emit(.answer(request, .done(write.stamp)))
+    outbox.emit(.answer(request, .done(write.stamp, notForced: obstacle)))
   }
 
   private mutating func judge(accepted write: StampWithLineage, _ context: Context, into outbox: inout Outbox) {
@@ -138,7 +148,9 @@ package struct Replica: Equatable, Sendable {
       judge(accepted: waiting.write, context, into: &outbox)
     }
     if register.stamp != before { publishOwnWrite(context, into: &outbox) }
-    for waiting in stored { outbox.emit(.answer(waiting.request, .done(waiting.write.stamp))) }
+    for waiting in stored {
+      outbox.emit(.answer(waiting.request, .done(waiting.write.stamp, notForced: waiting.notForced)))
+    }
     store(context, into: &outbox)
   }
 
@@ -236,10 +248,8 @@ package struct Replica: Equatable, Sendable {
     if let time = propagationTimer.heard(stamp, before: before, of: context.members.activeCount, at: context.time) {
       outbox.counters.spread(in: time)
     }
-    if before == nil, stamp.generation == 0, register.stamp.generation == 0, stamp != register.stamp {
-      let name = context.members[member].name
-      let address = context.members[member].address
-      outbox.report(.initialValuesDiffer(name: name, address, theirs: stamp.value, ours: register.stamp.value))
+    if stamp.generation == 0, stamp != register.stamp, otherInitialValue(context) == nil {
+      differingMember = context.members[member].address
     }
     if stamp == register.stamp, before.map({ $0 < stamp }) ?? true { outbox.tell(.stampRepeated) }
   }

@@ -16,7 +16,7 @@ struct SkewReporter: Equatable, Sendable {
     let name = context.members.index(of: member).map { context.members[$0].name } ?? ""
     // Compare with the wall clock, not the effective clock, or a clock that is far behind would seem less wrong.
     let ahead = claimed - min(claimed, context.now.wall)
-    outbox.report(.clocksDiffer(name: name, member, by: .seconds(ahead / 1_000_000)))
+    outbox.report(.note(.clocksDiffer(name: name, member, by: .seconds(ahead / 1_000_000))))
   }
 
   private static let initialBackoff = Backoff(from: .seconds(10), to: longestInterval)

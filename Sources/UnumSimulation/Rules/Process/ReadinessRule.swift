@@ -51,10 +51,8 @@ struct ReadinessRule {
       switch effect {
       case .send(let bytes, _) where DatagramPreview(bytes)?.isAuthoritative == true:
         findings.broken(.authorityIsEarned, "is authoritative for \(step.stamp), and heard nobody")
-      case .answer(_, .done(let stamp)) where step.confirmsOwnWrites:
+      case .answer(_, .done(let stamp, _)) where step.confirmsOwnWrites:
         findings.broken(.authorityIsEarned, "writes \(stamp), and heard nobody")
-      case .report(.notForced(let stamp, _)):
-        findings.broken(.authorityIsEarned, "writes \(stamp) without force, and heard nobody")
       default:
         continue
       }
@@ -78,9 +76,8 @@ struct ReadinessRule {
   }
 
   private func acceptsForcedWrite(_ step: Step) -> Bool {
-    for case .report(.notForced) in step.effects { return false }
-    return step.effects.contains {
-      if case .answer(let request, .done) = $0 { forced.contains(request) } else { false }
+    step.effects.contains {
+      if case .answer(let request, .done(_, nil)) = $0 { forced.contains(request) } else { false }
     }
   }
 

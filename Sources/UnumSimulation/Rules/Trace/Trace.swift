@@ -87,7 +87,7 @@ package struct Trace: Sendable {
     case .answer(let request, let answer):
       hash = Hash.mix(hash ^ request.number)
       switch answer {
-      case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp): add(stamp)
+      case .done(let stamp, _), .conditionFailed(let stamp), .overflow(let stamp): add(stamp)
       case .aboveCeiling(let ceiling): hash = Hash.mix(hash ^ ceiling)
       case .overloaded: hash = Hash.mix(hash ^ 2)
       case .notReady: hash = Hash.mix(hash ^ 3)

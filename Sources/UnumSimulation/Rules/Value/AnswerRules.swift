@@ -30,7 +30,7 @@ struct AnswerRules {
       if case .timerRunning(let stamp) = answer, stamp.timer == nil || asked.change?.isWhole ?? !step.hasVoters {
         findings.broken(.answersAreTrue, "a request was refused because of the timer of \(stamp)")
       }
-      guard case .done(let stamp) = answer else { continue }
+      guard case .done(let stamp, _) = answer else { continue }
       guard let change = asked.change else {
         // Somebody outside sent this stamp, and the node adopted it.
         if case .notified(let notified, _, _, request) = step.event { history.brought(notified) }

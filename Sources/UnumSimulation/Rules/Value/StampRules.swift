@@ -21,6 +21,8 @@ struct StampRules {
   /// The requests for forced writes, and the stamps that the node has said it could not force.
   private var forced: Set<RequestID> = []
   private var unforced: Set<Stamp> = []
+  /// The wall clock at the request of each forced write. With a disk, its answer comes later.
+  private var forcedAt: [RequestID: UInt64] = [:]
   /// The accepted writes that were forced.
   private var acceptedForced: Set<Stamp> = []
   /// For each step whose writes wait for the disk: the base of its first unanswered write, and its last write.
@@ -62,7 +64,7 @@ struct StampRules {
           findings.broken(.lossIsTrue, "\(write) is reported as overwritten by \(winner)")
         }
       case .store(let stamp, let lineage, _) where lineage.isForced: history.storesForced(stamp)
-      case .answer(let request, .done(let stamp)) where !step.hasVoters:
+      case .answer(let request, .done(let stamp, _)) where !step.hasVoters:
         if case .notified(_, _, _, request) = step.event { break }
         ownWrite = overwritten.contains(stamp) ? nil : stamp
         accepted.insert(stamp)
@@ -95,16 +97,18 @@ struct StampRules {
   private mutating func checkForced(
     _ step: Step, released: UInt64, _ history: WriteHistory, _ findings: inout ViolationCollector
   ) {
-    for case .report(.notForced(let stamp, _)) in step.effects {
+    let allows = { (wall: UInt64, stamp: Stamp) in wall >= released && stamp.generation <= wall / 1000 + 1001 }
+    for case .answer(let request, .done(let stamp, .some)) in step.effects {
       unforced.insert(stamp)
-      guard step.wall >= released, stamp.generation <= step.wall / 1000 + 1001 else { continue }
+      guard allows(forcedAt[request] ?? step.wall, stamp), allows(step.wall, stamp) else { continue }
       findings.broken(.forcedWritesWin, "\(stamp) was not forced, although the clock allowed it")
     }
     guard case .writeRequested(_, let request, true) = step.event, !step.hasVoters else { return }
     forced.insert(request)
+    forcedAt[request] = step.wall
     let isMade =
       step.latest == step.stamp ? step.effects.contains { $0.isAcceptance(of: step.latest) } : step.latest != latest
-    guard isMade, !unforced.contains(step.latest) else { return }
+    guard isMade, allows(step.wall, step.latest) else { return }
     // A write that did not take the clock is this rule's concern. The other rules treat it as a plain write.
     if step.latest.generation < step.wall / 1000 { forced.remove(request) }
     guard let rival = history.greatest(below: step.wall / 1000), rival >= step.latest else { return }
@@ -168,6 +172,6 @@ struct StampRules {
 
 extension Effect {
   fileprivate func isAcceptance(of write: Stamp) -> Bool {
-    if case .answer(_, .done(write)) = self { true } else { false }
+    if case .answer(_, .done(write, _)) = self { true } else { false }
   }
 }

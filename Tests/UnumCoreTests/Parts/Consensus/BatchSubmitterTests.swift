@@ -301,16 +301,12 @@ import Testing
     #expect(voting.fixture.node.health.consensus?.problem == nil)
   }
 
-  @Test func `a duplicate name that passes quickly is not reported`() {
+  @Test func `two members with one voter's name are a fault until one is gone`() {
     var voting = VoterFixture.seated()
-    let effects = voting.fixture.join([Peer(21, named: "p2")]) + voting.pass(1000) + voting.bury(Peer(2))
-    #expect((effects + voting.pass(5000)).consensusReports.isEmpty)
-  }
-
-  @Test func `two members with one voter's name are reported once`() {
-    var voting = VoterFixture.seated()
-    #expect((voting.fixture.join([Peer(20, named: "p2")]) + voting.pass(2999)).consensusReports.isEmpty)
-    #expect(voting.pass(10_000).consensusReports == [.duplicateName("p2", [Peer(2).address, Peer(20).address])])
+    voting.fixture.join([Peer(20, named: "p2")])
+    #expect(voting.fixture.node.health.duplicateVoters == [Peer(2).address, Peer(20).address])
+    _ = voting.bury(Peer(2))
+    #expect(voting.fixture.node.health.duplicateVoters.isEmpty)
   }
 
   @Test func `a voter reports once that it has its seat`() {

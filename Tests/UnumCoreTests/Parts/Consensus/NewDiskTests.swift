@@ -40,19 +40,12 @@ import Testing
     return harness
   }
 
-  private func copies(in log: ArraySlice<Harness.Done>, at name: String) -> [ConsensusReport] {
-    let reports = log.filter { $0.name == name }.map(\.effect).consensusReports
-    return reports.filter { if case .copiedDisk = $0 { true } else { false } }
-  }
-
-  @Test func `a copy of another voter's disk is reported once by every voter, and shown by every node`() {
+  @Test func `a copy of another voter's disk is a fault of its node, and is shown by every node`() {
     var harness = cluster()
     harness.mount(harness.hosts[0].disk, on: "b")
     harness.start("b", seeds: ["f"])
-    let log = harness.run(.seconds(20))
-    for name in ["a", "b", "c"] {
-      #expect(copies(in: log, at: name) == [.copiedDisk(["a", "b"], ["a", "b"].map(Harness.address))])
-    }
+    harness.run(.seconds(20))
+    #expect(harness["b"].health.consensus?.problem == .noSeat)
     for host in harness.hosts {
       #expect(host.node.consensusStatus?.voters.map(\.state) == [.voting, .diskCopied, .voting])
     }
@@ -66,16 +59,5 @@ import Testing
     }
     harness.run(.seconds(5))
     #expect(harness["a"].consensusStatus?.problem == .disksLost)
-  }
-
-  @Test(arguments: [true, false])
-  func `one disk under one name at two addresses is a copy only if both go on answering`(isCopy: Bool) {
-    var voting = VoterFixture.seated()
-    let twin = Peer(7, named: "p2")
-    voting.fixture.join([twin])
-    voting.report(VoterFixture.answer(2), from: Peer(2))
-    if !isCopy { voting.fixture.pollAnswers[Peer(2).address] = nil }
-    let reports = (voting.report(VoterFixture.answer(2), from: twin) + voting.pass(10_000)).consensusReports
-    #expect(reports.contains(.copiedDisk(["p2", "p2"], [Peer(2).address, twin.address])) == isCopy)
   }
 }

@@ -284,15 +284,10 @@ import Testing
     #expect(fixture.member(Peer(1))?.status == .suspect)
   }
 
-  @Test func `local health is capped at eight, and silent seeds are reported at least every ten minutes`() {
+  @Test func `local health is capped at eight`() {
     var fixture = NodeFixture.settled(2)
     fixture.node.detector.probe.worsenHealth(by: 100, fixture.node.settings)
     #expect(fixture.status.localHealth == 8)
-    var alone = NodeFixture { $0.seeds = ["seed"] }
-    let told = alone.timeline(.seconds(10_000)).filter {
-      if case .report(.noSeedAnswered) = $0.effect { true } else { false }
-    }.map(\.at)
-    #expect(zip(told, told.dropFirst()).allSatisfy { $1 - $0 <= 602_000 } && told.count > 15)
   }
 
   // MARK: Without a node

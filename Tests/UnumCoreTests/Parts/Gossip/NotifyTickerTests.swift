@@ -65,38 +65,37 @@ import Testing
     #expect([Peer(1), Peer(2), restarted].map { Self.posts(to: $0, effects) } == [0, 0, 8])
   }
 
-  @Test func `a dead member that answers notifies is reported more and more rarely, and stays listed`() {
+  @Test func `a dead member is blocked, and stays listed, while it goes on answering notifies`() {
     var fixture = Self.bereaved(peers: 2)
-    let report = Report.answersOnlyHTTP(name: "p1", Peer(1).address, despite: nil)
+    let dead = Peer(1).address
     // Whoever asks for a token there may be anybody.
-    for _ in 0..<4 { #expect(fixture.handle(.notifyDelivered(Peer(1).address, isTaken: false)).reports.isEmpty) }
-    let reported = (1...9).filter { _ in
+    for _ in 0..<4 { _ = fixture.handle(.notifyDelivered(dead, isTaken: false)) }
+    for answers in 1...9 {
+      _ = fixture.handle(.notifyDelivered(Peer(2).address))
+      _ = fixture.handle(.notifyDelivered(dead))
       fixture.pass(.seconds(20))
-      #expect(fixture.handle(.notifyDelivered(Peer(2).address)).reports.isEmpty)
-      return fixture.handle(.notifyDelivered(Peer(1).address)).reports.contains(report)
+      #expect(fixture.node.health.blockedMember?.address == (answers > 1 ? dead : nil))
     }
-    #expect(reported == [2, 4, 8] && fixture.member(Peer(1))?.status == .dead)
-    // A newcomer shows that datagrams get through, so the count starts over.
     fixture.join([Peer(3)])
-    #expect(
-      (0..<2).map { _ in fixture.handle(.notifyDelivered(Peer(1).address)).reports == [report] } == [false, true])
-    fixture.pass(.seconds(70))
+    #expect(fixture.node.health.blockedMember?.address == dead)
+    fixture.pass(.seconds(11))
+    #expect(fixture.node.health.blockedMember == nil)
+    fixture.pass(.seconds(40))
     #expect(fixture.member(Peer(1)) == nil)
   }
 
-  @Test func `a dead member whose datagrams arrive with other keys is reported for its keys, while that lasts`() {
+  @Test func `the keys are the cause while a dead member's datagrams arrive with others`() throws {
     var fixture = Self.bereaved(peers: 2)
     let dead = Peer(1).address
-    func causes(afterAnswers count: Int) -> [IncompatiblePeer?] {
-      (0..<count).flatMap { _ in fixture.handle(.notifyDelivered(dead)).reports }.map {
-        if case .answersOnlyHTTP(_, _, let peer) = $0 { peer } else { nil }
-      }
-    }
     _ = fixture.handle(.dropped(.encrypted, from: dead))
-    #expect(causes(afterAnswers: 2) == [IncompatiblePeer(.otherKey, dead)])
+    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
+    #expect(fixture.node.health.blockedMember?.unreadable == IncompatiblePeer(.otherKey, dead))
+    fixture.pass(.seconds(31))
     // A stranger's datagram says nothing about the members.
     _ = fixture.handle(.dropped(.encrypted, from: Peer(9).address))
-    #expect(causes(afterAnswers: 2) == [nil])
+    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
+    let blocked = try #require(fixture.node.health.blockedMember)
+    #expect(blocked.unreadable == nil)
   }
 
   @Test func `a node that leaves posts to nobody`() {

@@ -78,10 +78,14 @@ import Testing
     #expect(later == 3_600)
   }
 
-  @Test func `a node reports after 3 s that no seed answers, and then more and more rarely`() {
+  @Test func `seeds count as silent after 3 s, until a member arrives`() {
     var fixture = NodeFixture { $0.seeds = ["seed"] }
-    let told = fixture.pass(.seconds(3_600)).reports.count { if case .noSeedAnswered = $0 { true } else { false } }
-    #expect((8...16).contains(told), "\(told)")
+    fixture.pass(.seconds(3))
+    #expect(!fixture.node.health.areSeedsSilent)
+    fixture.pass(.seconds(1))
+    #expect(fixture.node.health.areSeedsSilent)
+    fixture.join([Peer(1)])
+    #expect(!fixture.node.health.areSeedsSilent)
   }
 
   @Test func `a seed that does not resolve is reported more and more rarely, and never given up`() {

@@ -187,18 +187,6 @@ import Testing
     #expect(!hasGap && harness["b"].readinessState == .ready(.synchronised))
   }
 
-  @Test func `a seed of another version is reported as silent only once it is gone`() {
-    var fixture = Self.fixture()
-    var reports: [Report] = []
-    for _ in 0..<60 {
-      reports += fixture.handle(.received(Self.otherVersion, from: Self.seed.address)).reports
-      reports += fixture.pass(.seconds(1)).reports
-    }
-    let isSilence = { (report: Report) in if case .noSeedAnswered = report { true } else { false } }
-    #expect(!reports.contains(where: isSilence))
-    #expect(fixture.pass(.seconds(60)).reports.contains(where: isSilence))
-  }
-
   private static let names = ["a", "b", "c"]
 
   /// Three nodes that name each other as seeds and hold 7. Those that start from now on cannot understand them.

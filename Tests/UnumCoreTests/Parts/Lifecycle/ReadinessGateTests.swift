@@ -97,7 +97,8 @@ import Testing
     let contact = try #require(fixture.handle(.resolved(seed: 0, [address], failure: nil)).sent(.join).first)
     _ = fixture.handle(.received(Wire.encode(contact.message, cluster: NodeFixture.cluster), from: Peer(0).address))
     Self.expectReady(&fixture, .first, after: 3_000)
-    #expect(!fixture.pass(.seconds(10)).reports.contains { if case .noSeedAnswered = $0 { true } else { false } })
+    fixture.pass(.seconds(10))
+    #expect(!fixture.node.health.areSeedsSilent)
   }
 
   @Test func `a node with seeds is ready at the first stamp from a ready peer, but not from a new one`() throws {
@@ -143,7 +144,6 @@ import Testing
     #expect(fixture.node.readinessState == .starting)
     #expect(fixture.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
     let waited = fixture.pass(.seconds(60))
-    #expect(waited.reports.count { $0 == .withoutMajority(met: 1, needed: 3) } == 1)
     #expect(waited.answers == [.notReady(.withoutMajority(met: 1, needed: 3))])
     fixture.join([Self.newcomer(2)])
     #expect(fixture.handle(.setRequested(7, RequestID(2))).answers == [.notReady(.withoutMajority(met: 2, needed: 3))])
@@ -159,7 +159,8 @@ import Testing
     fixture.join([Self.newcomer(2)])
     Self.expectReady(&fixture, .synchronised, after: 3_000)
     var told = Self.lookedUp { $0.size = 5 }
-    #expect(Self.readiness(told.join([Peer(2)])) == [.alone])
+    #expect(Self.readiness(told.join([Peer(2)])) == [.synchronised])
+    #expect(told.node.readinessState == .ready(.alone))
   }
 
   /// It may lose the majority again, and readiness is never taken back.
@@ -175,7 +176,7 @@ import Testing
       $0.size = 3
       $0.seeds = seeds
     }
-    #expect(fixture.pass(.seconds(10)).reports.contains(.withoutMajority(met: 1, needed: 2)))
+    fixture.pass(.seconds(10))
     #expect(fixture.handle(.setRequested(8, RequestID(1))).answers == [.notReady(.withoutMajority(met: 1, needed: 2))])
     var joined = fixture
     #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])

@@ -14,7 +14,7 @@ import Testing
   private func isGivenUp(_ report: Report) -> Bool { if case .stampGivenUp = report { true } else { false } }
 
   private func differences(_ effects: [Effect]) -> [Duration] {
-    effects.reports.compactMap { if case .clocksDiffer(_, _, let by) = $0 { by } else { nil } }
+    effects.reports.compactMap { if case .note(.clocksDiffer(_, _, let by)) = $0 { by } else { nil } }
   }
 
   /// A node whose clock is years ahead takes the highest notify that it can.

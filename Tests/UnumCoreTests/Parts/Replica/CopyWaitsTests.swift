@@ -51,7 +51,9 @@ import Testing
   @Test func `a node reports that the size is too small when it is exceeded`() {
     var fixture = NodeFixture { $0.size = 3 }
     #expect(
-      (1...4).map { fixture.join([Peer($0)]).reports.contains(.sizeTooSmall(size: 3)) } == [false, false, true, false])
+      (1...4).map { fixture.join([Peer($0)]).reports.contains(.note(.sizeTooSmall(size: 3))) } == [
+        false, false, true, false,
+      ])
   }
 
   @Test func `without a size no majority is reached`() throws {

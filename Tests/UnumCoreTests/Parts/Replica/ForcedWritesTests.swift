@@ -190,17 +190,16 @@ import Testing
     _ = fixture.handle(.notified(ahead, by: "other", RequestID(50)))
     let effects = force(in: &fixture)
     let written = Stamp(generation: ahead.generation + 1, value: 1)
-    #expect(effects.answers == [.done(written)])
-    #expect(effects.reports == (lead > 1000 ? [.notForced(written, because: .stampAhead(milliseconds: lead))] : []))
+    let obstacle: ForcedWrite.ObstacleError? = lead > 1000 ? .stampAhead(milliseconds: lead) : nil
+    #expect(effects.answers == [.done(written, notForced: obstacle)])
   }
 
-  @Test func `an unset clock makes it a plain write`() {
-    var fixture = NodeFixture(wall: 1_000_000)
+  @Test(arguments: [false, true]) func `an unset clock makes it a plain write`(hasDisk: Bool) {
+    var fixture = NodeFixture(wall: 1_000_000) { $0.hasDisk = hasDisk }
     fixture.pass(.seconds(2))
-    let written = Stamp(generation: 1, value: 1)
-    let effects = force(in: &fixture)
-    #expect(effects.answers == [.done(written)])
-    #expect(effects.reports.contains(.notForced(written, because: .beforeRelease)))
+    var effects = force(in: &fixture)
+    if hasDisk { effects += fixture.handle(.stored) }
+    #expect(effects.answers == [.done(Stamp(generation: 1, value: 1), notForced: .beforeRelease)])
   }
 
   @Test func `a timed one ends as usual`() {

@@ -7,24 +7,31 @@ import Testing
 @Suite struct InitialValueTests {
   private static let zero = Stamp(generation: 0, value: 0)
 
-  /// What a node that holds one stamp reports in ten seconds beside a member that holds another.
-  private func reports(ours: Stamp, theirs: Stamp) -> (reports: [Report], held: Stamp) {
+  /// A node that holds one stamp, after ten seconds beside a member that holds another.
+  private func pair(ours: Stamp, theirs: Stamp) -> NodeFixture {
     var (fixture, peer) = (NodeFixture(restored: ours), Peer(1))
     peer.stamp = theirs
-    let effects = fixture.join([peer]) + fixture.pass(.seconds(10))
-    return (effects.reports.filter { if case .initialValuesDiffer = $0 { true } else { false } }, fixture.node.stamp)
+    fixture.join([peer])
+    fixture.pass(.seconds(10))
+    return fixture
   }
 
-  @Test func `a greater initial value is reported once, and not adopted`() {
-    let (reports, held) = reports(ours: Self.zero, theirs: .initial)
-    #expect(reports == [.initialValuesDiffer(name: "p1", Peer(1).address, theirs: 42, ours: 0)] && held == Self.zero)
+  @Test(arguments: [true, false])
+  func `a greater initial value is not adopted, and is a fault until a write or its member's end`(writes: Bool) {
+    var fixture = pair(ours: Self.zero, theirs: .initial)
+    #expect(fixture.node.stamp == Self.zero)
+    #expect(fixture.node.health.otherInitialValue?.value == 42)
+    if writes { _ = fixture.handle(.setRequested(7, RequestID(1))) } else { fixture.answering = [] }
+    fixture.pass(.seconds(30))
+    #expect(fixture.node.health.otherInitialValue == nil)
   }
 
-  @Test func `nothing is reported if the values agree, or once somebody has written`() {
+  @Test func `there is no fault if the values agree, or once somebody has written`() {
     let written = Stamp(generation: 1, value: -5)
     for (ours, theirs) in [(Self.zero, Self.zero), (Self.zero, written), (written, Self.zero)] {
-      let (reports, held) = reports(ours: ours, theirs: theirs)
-      #expect(reports.isEmpty && held == max(ours, theirs))
+      let node = pair(ours: ours, theirs: theirs).node
+      #expect(node.health.otherInitialValue == nil)
+      #expect(node.stamp == max(ours, theirs))
     }
   }
 }

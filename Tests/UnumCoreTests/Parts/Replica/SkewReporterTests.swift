@@ -23,7 +23,7 @@ import Testing
     let ahead: UInt64 = 4 * 365 * 86_400_000_000
     far.stamp = Stamp(generation: fixture.now.wall + ahead, value: 1)
     let told = fixture.receive(from: far).reports.compactMap {
-      if case .clocksDiffer(_, _, let by) = $0 { by } else { nil }
+      if case .note(.clocksDiffer(_, _, let by)) = $0 { by } else { nil }
     }
     #expect(told.count == 1 && told.allSatisfy { abs($0.inSeconds - Double(ahead) / 1_000_000) < 10 }, "\(told)")
   }
