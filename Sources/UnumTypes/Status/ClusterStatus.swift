@@ -93,6 +93,9 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
         "Without a size, nobody can tell a dead member from one that is cut off and serves another value. State the "
           + "size on all nodes; see \(sizeSetting)")
     }
+    if let size, members.count(where: \.isActive) < size, problems.isEmpty, alarms.isEmpty {
+      problems.append("Members are missing. Start them, or lower the size on all nodes; see \(sizeSetting)")
+    }
     if count?.unheard.isEmpty == false {
       problems.append(
         "An unheard member has not answered this node. If it stays so, only other members reach it: let UDP pass "

@@ -123,6 +123,15 @@ def test_it_fails_and_names_a_node_that_the_healthy_ones_have_never_met(start, o
         assert f"NOT healthy.\nThe node at {stray.url} is {words};" in done.stdout
 
 
+def test_it_names_a_member_that_left_beside_its_namesakes_and_says_what_to_do(start):
+    first = start("--size", "3", name="w")
+    others = [start("--size", "3", "--join", first.address, name="w") for _ in range(2)]
+    until(lambda: first.ask("GET /status", JSON).json["healthy"])
+    others[1].stop()
+    words = "2 of 3 hold it; left: w", "Start them, or lower the size"
+    until(lambda: all(word in first.ask("GET /status").text for word in words))
+
+
 def test_it_warns_of_a_named_node_that_does_not_answer(start):
     done = unum(["status", start().url, "127.0.0.1:1"])
     assert (done.returncode, done.stderr) == (0, "unum: warning: nobody listens at 127.0.0.1:1\n")
