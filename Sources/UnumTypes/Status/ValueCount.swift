@@ -13,7 +13,7 @@ public struct ValueCount: Codable, Equatable, Sendable {
   /// The names of the dead members, without those that left or were replaced; the latest first.
   public var dead: [String]
   /// While fewer members are active than the size: the names of those that are dead or have left, the latest first.
-  /// One that left and is active again under its name is not among them.
+  /// One that left and has started again at another address is not among them.
   public var gone: [String]
   /// How many nodes of the stated size are neither active nor listed as dead.
   public var missing: Int
@@ -25,8 +25,7 @@ public struct ValueCount: Codable, Equatable, Sendable {
     behind = active.filter { $0.convergence == .behind }.map(\.name)
     unheard = active.filter { $0.convergence == .unheard }.map(\.name)
     holding = active.count - behind.count - unheard.count
-    let activeNames = Set(active.map(\.name))
-    let absent = members.filter { $0.status == .dead || $0.status == .left && !activeNames.contains($0.name) }
+    let absent = members.filter { $0.status == .dead || $0.timeGone != nil }
       .sorted { $0.timeGone ?? .zero < $1.timeGone ?? .zero }
     dead = absent.filter { $0.status == .dead }.map(\.name)
     gone = active.count < all ? absent.map(\.name) : []

@@ -75,4 +75,16 @@ import Testing
     }
     #expect(Self.views(members)[1].status == .replaced)
   }
+
+  @Test func `a namesake that refutes a suspicion does not replace a member that ran beside it`() {
+    var members = Context.withPeers(2).members
+    members.observe(at: 1) { $0.ran(after: start + .seconds(5)) }
+    members.update(at: 1, to: Peer(1).record(.dead), since: start + .seconds(6))
+    for (state, later) in [(Record.State.suspect, 10), (.alive, 11)] {
+      var namesake = Peer(2).record(state, incarnation: Peer(1).incarnation + UInt64(later))
+      namesake.name = Peer(1).name
+      members.update(at: 2, to: namesake, since: start + .seconds(later))
+    }
+    #expect(Self.views(members)[1].status == .dead)
+  }
 }

@@ -10,16 +10,16 @@ extension Member {
     return (0..<members.count).map { index in
       let member = members[index]
       let isSelf = member.address == ourselves
-      let isReplaced = member.state == .dead && namesakes.haveReplaced(member)
+      let isReplaced = !member.isActive && namesakes.haveReplaced(member)
       var listed = Member(
         name: member.name, address: member.address, httpPort: member.httpPort,
-        status: isReplaced ? .replaced : member.state.status, incarnation: member.incarnation,
+        status: isReplaced && member.state == .dead ? .replaced : member.state.status, incarnation: member.incarnation,
         stamp: isSelf ? stamp : member.stamp,
         lastHeard: isSelf ? .zero : member.heard.map { max(now - $0, .zero) },
         roundTrip: member.roundTrip.estimate,
         convergence: isSelf ? nil : Convergence(of: member, against: stamp, since: changed), isSelf: isSelf,
         version: member.version.text)
-      listed.timeGone = member.isActive ? nil : max(now - member.since, .zero)
+      listed.timeGone = member.isActive || isReplaced ? nil : max(now - member.since, .zero)
       return listed
     }
   }

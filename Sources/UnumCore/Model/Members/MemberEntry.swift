@@ -1,6 +1,6 @@
 // One member, as this node knows it: its record, which is gossiped, and our own observations, which are not.
 //
-// The member list is nearly all of a node's memory that grows with the cluster, so an entry is kept to 144 bytes
+// The member list is nearly all of a node's memory that grows with the cluster, so an entry is kept to 152 bytes
 // instead of 192. The record's fields are stored without the accuser, in an order that wastes no space, and impossible
 // values stand for "not known yet", because an optional's flag would take eight bytes of padding.
 
@@ -32,6 +32,8 @@ struct MemberEntry: Equatable, Sendable {
   private(set) var name: String
   /// When the member entered this state. For a dead member that still answers notifies, the time of its last answer.
   private(set) var since: Instant
+  /// When the member last became active. A refuted suspicion does not change that.
+  private(set) var activeSince: Instant
   private(set) var lifespan: Lifespan
   private(set) var roundTrip = RoundTrip()
   private var lastHeard = Instant.never
@@ -57,6 +59,7 @@ struct MemberEntry: Equatable, Sendable {
     name = record.name
     version = record.version
     self.since = since
+    activeSince = since
     lifespan = Lifespan(from: since)
   }
 
@@ -142,6 +145,7 @@ struct MemberEntry: Equatable, Sendable {
     assert(record.address == address)
     if !isActive, record.state < .dead, now - since > MemberEntry.absence { roundTrip.interrupted(at: now) }
     if state == .alive, record.state == .suspect { updateFlapping(at: now) }
+    if !isActive { activeSince = now }
     if state != record.state {
       since = now
       hasReturned = state == .dead

@@ -18,7 +18,7 @@ struct Namesakes {
     for member in all.lazy.map({ members[$0] }) where member.isActive {
       guard let index = index(of: member.name) else { continue }
       entries[index].highestIncarnation = max(entries[index].highestIncarnation, member.incarnation)
-      entries[index].firstListed = min(entries[index].firstListed, member.since, member.lifespan.start)
+      entries[index].firstListed = min(entries[index].firstListed, member.activeSince)
     }
   }
 

@@ -205,7 +205,7 @@ package struct Settings: Equatable, Sendable {
   /// How long dead and left members stay listed. It must be longer than rumours live and other members stall, or a
   /// forgotten member returns as alive for a moment. Its address stays in the address book all the same.
   package var tombstoneLifetime: Duration = .seconds(3600)
-  /// The most members that are listed, dead ones included. 10,000 take 1.9 MB: 144 bytes each, 24 for their place in
+  /// The most members that are listed, dead ones included. 10,000 take 2 MB: 152 bytes each, 24 for their place in
   /// the probe order, and spare room for an eighth more.
   package var maximumMembers = 10_000
   /// The base rate per second of `SourceRateLimiter`. It limits datagrams from known addresses, from unknown ones and

@@ -48,9 +48,9 @@ import Testing
     #expect(list.buckets.reduce(0, &+) == list.digest)
   }
 
-  @Test func `a member takes 144 bytes`() {
+  @Test func `a member takes 152 bytes`() {
     // Ten thousand nodes of ten thousand members are a hundred million of these: eight bytes more are a gigabyte.
-    #expect(MemoryLayout<MemberEntry>.stride == 144)
+    #expect(MemoryLayout<MemberEntry>.stride == 152)
     #expect(MemoryLayout<RoundTrip>.size == 16)
   }
 
