@@ -42,7 +42,11 @@ struct NotifyTicker: Equatable, Sendable {
     if context.members.tombstones > 0,
       peers.count < context.settings.notifyFanout || rounds % NotifyTicker.deadEvery == 0
     {
-      peers += NotifyTicker.randomDead(in: context.members, using: &generator, where: canPost)
+      // Among many dead members, chance may not return to the one that answers before its alarm ends.
+      let due = answersExpire - context.time < NotifyTicker.memory / 2 ? answeringDeadMember(context)?.address : nil
+      peers += NotifyTicker.randomDead(in: context.members, using: &generator) {
+        canPost(to: $0) && $0.address == due ?? $0.address
+      }
     }
     post(stamp, lineage, to: peers, context, into: &outbox)
     for peer in context.settings.notifyPeers.indices { outbox.emit(.notify(.peer(peer), stamp, lineage)) }
@@ -97,7 +101,7 @@ struct NotifyTicker: Equatable, Sendable {
       answersFromDeadMembers = 0
     }
     answersFromDeadMembers += 1
-    answersExpire = context.time + NotifyTicker.memory
+    if address == deadAnswerer { answersExpire = context.time + NotifyTicker.memory }
   }
 
   /// Records a datagram that we could not read. If it is a member's, then the keys keep us apart, and no firewall.

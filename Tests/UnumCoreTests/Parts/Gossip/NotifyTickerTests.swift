@@ -103,4 +103,22 @@ import Testing
     _ = fixture.handle(.leaveRequested)
     #expect(Self.notifies(fixture.pass(.seconds(5))) == 0)
   }
+
+  @Test func `a blocked member stays so among many that are really dead`() {
+    var fixture = NodeFixture.settled(10)
+    fixture.answering.removeFirst(7)
+    #expect(fixture.pass(atMost: .seconds(120)) { $0.node.activeMembers.count == 4 })
+    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
+    for _ in 0..<100 {
+      if Self.posts(to: Peer(1), fixture.pass(.seconds(2))) > 0 {
+        _ = fixture.handle(.notifyDelivered(Peer(1).address))
+      }
+      #expect(fixture.node.health.blockedMember?.address == Peer(1).address)
+    }
+    for _ in 0..<5 {
+      fixture.pass(.seconds(10))
+      _ = fixture.handle(.notifyDelivered(Peer(2).address))
+    }
+    #expect(fixture.node.health.blockedMember?.address == Peer(2).address)
+  }
 }
