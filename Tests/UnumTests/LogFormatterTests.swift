@@ -19,7 +19,7 @@ import UnumCore
       (
         .writeOverwritten(Stamp(generation: 2, value: 3), by: Stamp(generation: 2, value: 9)),
         .init(
-          .warning,
+          .event(.warning),
           "Overwritten write: 3 of generation 2, accepted here, lost to 9 of generation 2, which was not written on "
             + "top of it"
         )
@@ -27,21 +27,21 @@ import UnumCore
       (
         .writesUnknown(12, since: Stamp(generation: 50, value: 9)),
         .init(
-          .warning,
+          .event(.warning),
           "Unknown writes: 12 accepted here may be lost: nobody can tell whether 9 of generation 50 was written on top "
             + "of them")
       ),
       (
         .stampGivenUp(Stamp(generation: 1_890_000_000_000_000, value: 3), for: Stamp(generation: 2, value: 9)),
         .init(
-          .error,
+          .event(.error),
           "The clock of this node was years ahead and has been set back: it discarded generation 1890000000000000 with "
             + "value 3, which no other node accepts; the value is now 9 of generation 2")
       ),
       (
         .note(.clocksDiffer(name: "n2", two, by: .seconds(86_400 * 400 + 5))),
         .init(
-          .error,
+          .event(.error),
           "The clock of member n2 10.0.0.2:7946 is or was 400 days ahead of ours: correct the clocks of all nodes. "
             + "Until then a forced write may lose to an earlier one; more than a year off, nodes may refuse "
             + "each other's writes. No restart is needed")
@@ -95,7 +95,7 @@ import UnumCore
       (.ready(.alone), .init(.info, "Ready: this node serves its own copy until it meets other members")),
       (
         .stalled(.milliseconds(1240)),
-        .init(.warning, "This process did not run for 1.2 s; no member is suspected because of it")
+        .init(.event(.warning), "This process did not run for 1.2 s; no member is suspected because of it")
       ),
       (
         .seedUnresolved(seed: 0, failure: "Name or service not known"),
@@ -170,5 +170,5 @@ import UnumCore
 }
 
 extension LogLine {
-  fileprivate var withoutMetadata: LogLine { LogLine(level, message, about: settings) }
+  fileprivate var withoutMetadata: LogLine { LogLine(.event(level), message, about: settings) }
 }

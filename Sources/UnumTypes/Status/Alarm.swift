@@ -76,7 +76,7 @@ extension Alarm.Kind {
   package static let afterRecovery =
     "After a recovery, stop the old cluster's nodes, as \(Alarm.runbooks) says. Otherwise"
 
-  /// The level in the log. From `error` on, the node may refuse writes.
+  /// The level in the log.
   package enum Level { case warning, error, critical }
 
   /// The delay of a fault that a normal start or stop shows too, for up to four seconds.

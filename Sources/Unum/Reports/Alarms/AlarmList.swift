@@ -38,20 +38,10 @@ struct AlarmList {
       return line
     }
     entry.quietUntil = now + AlarmList.logSpacing
-    return LogLine(Logger.Level(kind.specification.level), "\(alarm.headline). \(alarm.remedy)").event(
+    return LogLine(.alarm(kind), "\(alarm.headline). \(alarm.remedy)").event(
       "alarm_raised", ["alarm": kind.name])
   }
 
   /// The least time between two lines that raise one kind, if it flaps or its facts change: that of the member log.
   private static let logSpacing: Duration = .seconds(5)
-}
-
-extension Logger.Level {
-  fileprivate init(_ level: Alarm.Kind.Level) {
-    switch level {
-    case .warning: self = .warning
-    case .error: self = .error
-    case .critical: self = .critical
-    }
-  }
 }

@@ -8,7 +8,7 @@ import UnumText
 extension LogFormatter {
   /// The warning that the seeds are on other machines, and no address of this one leads there.
   package static let noAddressYet = LogLine(
-    .warning,
+    .event(.warning),
     "This machine has no address yet at which others could reach it: waiting up to "
       + "\(AdvertisedAddress.networkTimeout.inWords) for one. With an advertised address, it starts without waiting",
     about: [.advertise]
@@ -16,7 +16,7 @@ extension LogFormatter {
 
   package static func moved(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) -> LogLine {
     LogLine(
-      .warning,
+      .event(.warning),
       "Moving from \(old) to \(new.address) (\(new.source.words)), because \(reason.rawValue); this node keeps its "
         + "value and joins as a new member"
     ).event("moved", ["address": new.address, "previous": old])
@@ -30,7 +30,7 @@ extension LogFormatter {
     }
     guard !open.isEmpty else { return nil }
     return LogLine(
-      .warning,
+      .configuration,
       "Anyone who can reach \(open.map(\.port).joined(separator: " or ")) can replace the value: require "
         + "\(open.map(\.remedy).joined(separator: " and ")), or keep \(open.count == 1 ? "the port" : "both ports") on "
         + "a network that you trust", about: open.map(\.setting)
@@ -44,17 +44,18 @@ extension LogFormatter {
       switch keys.mode {
       case .require: LogLine(.info, "Keys: \(keys.first.id) encrypts all datagrams, and others are dropped\(more)")
       case .prefer:
-        LogLine(.warning, "Keys: \(keys.first.id) encrypts our datagrams, and plain ones are accepted too\(more)")
+        LogLine(.configuration, "Keys: \(keys.first.id) encrypts our datagrams, and plain ones are accepted too\(more)")
       case .accept:
         LogLine(
-          .warning, "Keys: \(keys.first.id) decrypts datagrams, but does not encrypt ours yet: they are plain\(more)")
+          .configuration,
+          "Keys: \(keys.first.id) decrypts datagrams, but does not encrypt ours yet: they are plain\(more)")
       }
     return line.event("keys_loaded", ["key": keys.first.id, "mode": keys.mode.rawValue])
   }
 
   package static func selfTestFailed(at address: Address, _ failure: Errno) -> LogLine {
     LogLine(
-      .error,
+      .event(.error),
       "Cannot send a datagram to ourselves at \(address) (\(failure)): check this machine's firewall and loopback "
         + "interface. If nothing can be sent to others either, no member will hear of this node"
     ).event("send_failed", ["address": address, "error": failure])
@@ -78,7 +79,7 @@ extension LogFormatter {
 
   /// The line for a file of the data directory that was unusable at the start. Later errors are an alarm.
   static func fileError(at path: String, cause: String) -> LogLine {
-    LogLine(.warning, "The node goes on after an error of \(path): \(cause)")
+    LogLine(.event(.warning), "The node goes on after an error of \(path): \(cause)")
       .event("file_error", ["path": path])
   }
 
@@ -107,6 +108,6 @@ extension LogFormatter {
   }
 
   package static let encryptionNoLongerRequired = LogLine(
-    .warning, "The new keys open this node to plain datagrams and unsigned notifies, which it refused before"
+    .configuration, "The new keys open this node to plain datagrams and unsigned notifies, which it refused before"
   ).event("unauthenticated")
 }

@@ -52,7 +52,8 @@ package struct LogFormatter: Sendable {
     case .ready(let readiness): readyLine(readiness)
     case .summary(let members, let active, _): Self.membersLine(members, active: active)
     case .stalled(let duration):
-      LogLine(.warning, "This process did not run for \(duration.inWords); no member is suspected because of it")
+      LogLine(
+        .event(.warning), "This process did not run for \(duration.inWords); no member is suspected because of it")
     case .seedUnresolved(let seed, let failure):
       LogLine(.notice, "Seed \(seedName(seed)) does not resolve (\(UntrustedText.host(failure))); trying again")
     case .unknownGroup(let address, let member): Self.mergeLine(through: address, member: member)
@@ -111,7 +112,7 @@ package struct LogFormatter: Sendable {
 
   private static func mergeLine(through address: Address, member: Address) -> LogLine {
     LogLine(
-      .warning,
+      .event(.warning),
       "Possibly merged with another cluster: a node answers at \(address), where a member was lost, and has brought in "
         + "\(member), which this node has never known. If so, both now hold the value with the greater generation; "
         + "give each cluster its own name, and restart their nodes", about: [.cluster])
@@ -119,28 +120,28 @@ package struct LogFormatter: Sendable {
 
   private static func sizeLine(_ size: Int) -> LogLine {
     LogLine(
-      .warning,
+      .note(.warning),
       "The size is too small: more than \(size) members are active. Raise it on all nodes, or both "
         + "sides of a partition may confirm a majority", about: [.size])
   }
 
   private static func overwrittenLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
     LogLine(
-      .warning,
+      .event(.warning),
       "Overwritten write: \(write.inWords), accepted here, lost to \(winner.inWords), which was not written on top "
         + "of it")
   }
 
   private static func unknownLine(_ count: UInt64, _ stamp: Stamp) -> LogLine {
     LogLine(
-      .warning,
+      .event(.warning),
       "Unknown writes: \(count) accepted here may be lost: nobody can tell whether \(stamp.value) of generation "
         + "\(stamp.generation) was written on top of them")
   }
 
   private static func discardedLine(_ stamp: Stamp, _ other: Stamp) -> LogLine {
     LogLine(
-      .error,
+      .event(.error),
       "The clock of this node was years ahead and has been set back: it discarded generation \(stamp.generation) with "
         + "value \(stamp.value), which no other node accepts; the value is now \(other.value) of generation "
         + "\(other.generation)"
@@ -149,7 +150,7 @@ package struct LogFormatter: Sendable {
 
   private static func clockLine(_ name: String, _ address: Address, _ ahead: Duration) -> LogLine {
     LogLine(
-      .error,
+      .note(.error),
       "The clock of member \(UntrustedText.name(name)) \(address) is or was \(Int64(ahead.inSeconds) / 86_400) days "
         + "ahead of ours: correct the clocks of all nodes. Until then a forced write may lose to an earlier one; "
         + "more than a year off, nodes may refuse each other's writes. No restart is needed")
@@ -159,9 +160,9 @@ package struct LogFormatter: Sendable {
     _ name: String, _ address: Address, _ from: MemberStatus?, _ to: MemberStatus, _ reason: StatusChangeReason
   ) -> LogLine {
     let was = from.map { " (was \($0.rawValue))" } ?? ""
-    let level: Logger.Level = to == .suspect || to == .dead ? .notice : .info
+    let subject: LogLine.Subject = to == .suspect || to == .dead ? .notice : .info
     return LogLine(
-      level, "Member: \(UntrustedText.name(name)) \(address) is \(to.rawValue)\(was): \(words(reason, to))")
+      subject, "Member: \(UntrustedText.name(name)) \(address) is \(to.rawValue)\(was): \(words(reason, to))")
   }
 
   private static func words(_ reason: StatusChangeReason, _ to: MemberStatus) -> String {
@@ -186,18 +187,18 @@ package struct LogFormatter: Sendable {
 
 extension LogFormatter {
   static let replayDiffers = LogLine(
-    .error,
+    .event(.error),
     "A replay of this node's last minutes ended in a different state from the node. This is a bug in Unum: please "
       + "report it, with what /trace says"
   ).event("replay_differs")
 
   static func notForced(_ stamp: Stamp, _ obstacle: ForcedWrite.ObstacleError) -> LogLine {
-    LogLine(.warning, obstacle.warning(about: stamp)).event("write_not_forced", stamp)
+    LogLine(.event(.warning), obstacle.warning(about: stamp)).event("write_not_forced", stamp)
   }
 
   static func onlyCopyLost(_ write: Stamp) -> LogLine {
     LogLine(
-      .warning,
+      .event(.warning),
       "This node stops, and may have the only copy of \(write.inWords): no disk and no other "
         + "member was seen to hold that write. Write it again on a node that is connected"
     ).event("write_unreplicated", write)

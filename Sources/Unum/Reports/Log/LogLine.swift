@@ -16,8 +16,27 @@ package struct LogLine: Equatable, Sendable {
   /// When the line was kept, in microseconds since 1970.
   package var time: UInt64 = 0
 
-  package init(_ level: Logger.Level, _ message: String, about settings: [ConfigurationKey] = []) {
-    self.level = level
+  /// What a line is about. A standing fault can only be a warning as an alarm, so the status misses none.
+  package enum Subject {
+    case info, notice
+    /// Something that has happened once, and is over.
+    case event(Logger.Level)
+    /// A risk that the operator has chosen, or a likely mistake in the node's settings.
+    case configuration
+    /// One of the two facts that the status shows as notes.
+    case note(Logger.Level)
+    case alarm(Alarm.Kind)
+  }
+
+  package init(_ subject: Subject, _ message: String, about settings: [ConfigurationKey] = []) {
+    level =
+      switch subject {
+      case .info: .info
+      case .notice: .notice
+      case .event(let level), .note(let level): level
+      case .configuration: .warning
+      case .alarm(let kind): Logger.Level(kind.specification.level)
+      }
     self.message = message
     self.settings = settings
   }
@@ -31,5 +50,15 @@ package struct LogLine: Equatable, Sendable {
     line.metadata = fields.compactMapValues { $0.map { .string(UntrustedText.host($0.description)) } }
     line.metadata["event"] = .string(word)
     return line
+  }
+}
+
+extension Logger.Level {
+  fileprivate init(_ level: Alarm.Kind.Level) {
+    switch level {
+    case .warning: self = .warning
+    case .error: self = .error
+    case .critical: self = .critical
+    }
   }
 }

@@ -40,7 +40,9 @@ final class NodeLog: Sendable {
   func write(_ line: LogLine, isNews: Bool = true, by writer: History.Client? = nil) {
     let level = line.loggerLevel ?? line.level
     let metadata = line.metadata.merging(writer.map(Self.metadata) ?? [:]) { $1 }
-    let line = LogLine(line.level, configuration.message(line.message, about: line.settings))
+    var line = line
+    line.message = configuration.message(line.message, about: line.settings)
+    line.metadata = [:]
     logger.log(level: level, "\(line.message)", metadata: metadata)
     if isNews { published.change(.log) { $0.add(line, at: Now.timeOfDay) } }
   }
@@ -115,7 +117,7 @@ final class NodeLog: Sendable {
     writeUnloggedValue()
     for (level, kinds) in limits.withLockedValue({ $0.takeDropped() }).sorted(by: { $0.key < $1.key }) {
       let counts = kinds.sorted { $0.key < $1.key }.map { "\($1) \($0)" }.joined(separator: ", ")
-      write(LogLine(level, "Too many lines; left out: \(counts)").event("lines_left_out"))
+      write(LogLine(.event(level), "Too many lines; left out: \(counts)").event("lines_left_out"))
     }
   }
 
