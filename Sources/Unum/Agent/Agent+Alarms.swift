@@ -21,6 +21,12 @@ extension Agent {
     let formatter = AlarmFormatter(
       configuration: configuration.given, advertised: advertised, seeds: configuration.seeds,
       unresolved: workers?.resolver.unresolved ?? [:])
+    // A node that is a majority by itself needs no seed, and so has no alarm. But the seed may be mistyped.
+    if health.areSeedsSilent, health.readiness == .ready(.first), !alarmCheck.value.hasNamedSeeds {
+      alarmCheck.value.hasNamedSeeds = true
+      let text = "This node is a majority by itself, but \(formatter.silentSeeds)"
+      log.write(LogLine(.configuration, text, about: [.seeds]).event("seeds_silent"))
+    }
     let faults =
       formatter.faults(in: health, keys: keys)
       + ([disk?.takeFault(at: .sinceBoot), sendingFault] + alarmSources().map { $0() }).compactMap(\.self)

@@ -36,7 +36,7 @@ final class Agent: Sendable {
   let stopped = Latch()
   private let timer: NIOLoopBoundBox<(callback: NIOScheduledCallback, due: NIODeadline)?>
   let alarmSources: @Sendable () -> [AlarmSource]
-  let alarmCheck: NIOLoopBoundBox<(list: AlarmList, due: NIODeadline)>
+  let alarmCheck: NIOLoopBoundBox<(list: AlarmList, due: NIODeadline, hasNamedSeeds: Bool)>
 
   init(
     configuration: AgentConfiguration, datagrams: UDPTransport, disk: Disk?, historyFile: HistoryFile?,
@@ -67,7 +67,7 @@ final class Agent: Sendable {
     startup = NIOLockedValueBox(
       StartupState(identity: identity, advertised: advertised, keys: keys, notifyKeys: notifyKeys))
     timer = .makeEmptyBox(eventLoop: datagrams.loop)
-    alarmCheck = .makeBoxSendingValue((AlarmList(), .distantPast), eventLoop: datagrams.loop)
+    alarmCheck = .makeBoxSendingValue((AlarmList(), .distantPast, false), eventLoop: datagrams.loop)
   }
 
   // MARK: Client requests; each completion is called exactly once, on any thread

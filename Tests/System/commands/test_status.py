@@ -135,3 +135,10 @@ def test_it_names_a_member_that_left_beside_its_namesakes_and_says_what_to_do(st
 def test_it_warns_of_a_named_node_that_does_not_answer(start):
     done = unum(["status", start().url, "127.0.0.1:1"])
     assert (done.returncode, done.stderr) == (0, "unum: warning: nobody listens at 127.0.0.1:1\n")
+
+
+def test_a_cluster_of_one_warns_of_silent_seeds_and_is_healthy(start):
+    node = start("--size", "1", "--join", "127.0.0.1:9")
+    until(lambda: "no seed has answered (127.0.0.1:9)" in node.log())
+    assert unum(["status", node.url]).returncode == 0
+    assert node.log().count("no seed has answered") == 1

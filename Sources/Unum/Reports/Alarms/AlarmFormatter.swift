@@ -112,7 +112,7 @@ struct AlarmFormatter {
   }
 
   /// The clause for silent seeds. It names two likely causes: a name that does not resolve, and an HTTP port.
-  private var silentSeeds: String {
+  var silentSeeds: String {
     let list = seeds.enumerated().map { index, seed in
       UntrustedText.host(seed) + (unresolved[index].map { " does not resolve: \(UntrustedText.host($0))" } ?? "")
     }
