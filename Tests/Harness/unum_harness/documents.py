@@ -104,7 +104,7 @@ class Reader:
             (self.start if command.starts_nodes else self.run)(command)
         # A write to a node that has just started might wait for too long on a busy machine.
         for process in self.nodes:
-            until(lambda: re.search("Ready|Not ready|Ctrl-C", process.output()))
+            until(lambda: re.search("Ready|not ready|Ctrl-C", process.output()))
 
     def start(self, command):
         log = self.directory / f"node{len(self.network.processes)}.log"
