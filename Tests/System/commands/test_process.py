@@ -150,6 +150,14 @@ def test_the_service_manager_hears_of_the_start_the_state_and_the_stop(start, tm
         hears("WATCHDOG=1")
 
 
+def test_the_service_manager_hears_why_a_node_is_not_ready(start, tmp_path):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(f"\0{tmp_path}/s")
+        manager.settimeout(PATIENCE)
+        start("--size", "3", NOTIFY_SOCKET=f"@{tmp_path}/s")
+        until(lambda: b"STATUS=No value yet; 1 of 3 members active. Not ready: " in manager.recv(4096))
+
+
 def test_a_node_runs_although_the_service_managers_socket_does_not_exist(start):
     node = start(NOTIFY_SOCKET="/nowhere/socket").writable()
     until(lambda: "Cannot tell the service manager at /nowhere/socket: No such file or directory\n" in node.log())

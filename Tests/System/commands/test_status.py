@@ -6,6 +6,7 @@ import pytest
 
 from unum_harness.client import JSON
 from unum_harness.commands import complaint, outcome, unum, write_secret
+from unum_harness.tools import clock
 from unum_harness.waiting import until
 
 
@@ -123,6 +124,12 @@ def test_it_fails_and_names_a_node_that_the_healthy_ones_have_never_met(start, o
         assert f"NOT healthy.\nThe node at {stray.url} is {words};" in done.stdout
 
 
+def test_it_names_every_stray_node(start):
+    good, strays = start().writable(), [start("--size", "3") for _ in range(2)]
+    text = unum(["status", good.url, *(stray.url for stray in strays)]).stdout
+    assert all(f"The node at {stray.url} is not ready;" in text for stray in strays)
+
+
 def test_it_names_a_member_that_left_beside_its_namesakes_and_says_what_to_do(start):
     first = start("--size", "3", name="w")
     others = [start("--size", "3", "--join", first.address, name="w") for _ in range(2)]
@@ -142,3 +149,25 @@ def test_a_cluster_of_one_warns_of_silent_seeds_and_is_healthy(start):
     until(lambda: "no seed has answered (127.0.0.1:9)" in node.log())
     assert unum(["status", node.url]).returncode == 0
     assert node.log().count("no seed has answered") == 1
+
+
+def test_a_node_that_drains_is_still_healthy(start):
+    node = start("--drain", "600").writable()
+    node.process.terminate()
+    until(lambda: node.ask("GET /readyz").status == 503)
+    assert node.ask("GET /status", JSON).json["healthy"]
+    node.kill()
+
+
+def test_the_origin_of_a_value_is_the_member_that_brought_it(start):
+    node = start().writable()
+    other = start("--join", node.address)
+    until(lambda: other.stamp() == node.stamp() and other.write(7))
+    until(lambda: node.ask("GET /members", JSON).json["node"].get("origin") == "brought by n2")
+
+
+@pytest.mark.skipif(not clock.library(), reason="it needs libfaketime")
+def test_a_clock_that_is_days_ahead_is_a_note(start, tmp_path):
+    node = start()
+    start("--join", node.address, **clock.variables(LD_PRELOAD=clock.copy_library(tmp_path / "faketime.so"), FAKETIME="+3d"))
+    until(lambda: "\nNote: A member's clock is or was days ahead" in node.ask("GET /status").text)

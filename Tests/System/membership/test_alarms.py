@@ -52,6 +52,15 @@ def test_a_fence_around_an_old_member_is_no_fault_in_a_cluster_of_full_size(netw
     alarms.await_ended(one, "send_refused")
 
 
+def test_a_fence_around_an_old_member_does_not_hide_one_around_a_live_member(network):
+    one, old, _, live = network.cluster(4, "--size", 3)
+    rule = f"ip daddr {{ {old.address}, {live.address} }} drop"
+    one.host.nft(f"table inet test {{ chain leaving {{ type filter hook output priority 0; {rule}; }}; }}")
+    until(lambda: f"send datagrams to {old.address}" in one.log())
+    old.kill()
+    until(lambda: f"send datagrams to {live.address}" in one.ask("GET /members").text)
+
+
 def test_a_firewall_that_refuses_datagrams_to_one_member_shows_at_another(network):
     one, two, three = network.cluster(3)
     one.host.nft(f"table inet test {{ chain leaving {{ type filter hook output priority 0; ip daddr {three.address} drop; }}; }}")

@@ -138,6 +138,20 @@ def test_a_probe_that_fails_or_hangs_and_a_check_that_hangs_are_alarms_that_are_
     alarms.await_healthy(other)
 
 
+@pytest.mark.slow
+def test_probes_are_rare_and_spare_a_directory_that_was_replaced(start, data, tmp_path):
+    start("--data", data).writable()
+    data.rename(tmp_path / "old")
+    data.mkdir()
+    # This node starts later, so the first node's probe is due before its own.
+    probe = start(disk=True).directory / "data/probe"
+    until(lambda: probe.exists() and probe.stat().st_size, within=60)
+    first = probe.stat().st_mtime
+    until(lambda: probe.stat().st_mtime > first + 1, within=60)
+    assert probe.stat().st_mtime - first > 15
+    assert not (data / "probe").exists()
+
+
 def test_a_file_that_was_replaced_on_a_file_share_is_final_although_the_open_one_is_only_stale(start, data, tmp_path):
     run(["cc", "-shared", "-fPIC", "-o", tmp_path / "share.so", "-xc", "-"], input="""#define _GNU_SOURCE
         #include <errno.h>

@@ -228,3 +228,17 @@ def test_the_advice_after_an_unknown_outcome_is_a_condition_and_following_it_cou
     assert not re.search(r"\bread\b", answer.text + complaint, re.I)
     until(lambda: cluster["a"].add(1, condition).status in (200, 412))
     assert cluster.settle()["a"].read().json["value"] == before.json["value"] + 1
+
+
+def test_a_voter_on_a_copy_of_anothers_disk_is_told_to_empty_it(cluster, tmp_path):
+    # A node refuses to start on a disk that holds another's seat, so copy one that is still waiting for it.
+    twin = cluster.start("twin", name="c")
+    issued = succeeds(cluster["a"].add).stamp
+    until(lambda: twin.stamp() == issued and "Alarm no_seat" in twin.log())
+    shutil.copytree(tmp_path / "twin.data", tmp_path / "copy", ignore=shutil.ignore_patterns("*.new"))
+    cluster.kill("c")
+    succeeds(twin.add)
+    cluster.kill("b", wipe=True)
+    shutil.copytree(tmp_path / "copy", tmp_path / "b.data")
+    copy = cluster.start("b")
+    until(lambda: "Restart the voter that has the copy on an empty directory" in copy.log())
