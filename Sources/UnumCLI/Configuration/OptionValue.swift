@@ -105,6 +105,9 @@ struct OptionValue {
   /// Parses the names of watches. An unset variable must not turn an alarm off.
   func watchNames() throws(ConfigurationError) -> [String] {
     guard !names.contains("") else { throw error("a name is empty", remedy: "give the name of a watch") }
+    guard UntrustedText.isVisible(text) else {
+      throw error("has control characters", remedy: "give the name of a watch")
+    }
     return names
   }
 
