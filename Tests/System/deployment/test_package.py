@@ -253,8 +253,8 @@ def add_cluster(hosts, name, *changes):
 def add_rollout_with_a_watch(hosts):
     follow(hosts[0], add_cluster(hosts, "rollout"))
     hosts[1].run("printf '%s\\n' CLUSTER_NAME=rollout OPTIONS= > /etc/default/unum-watch@rollout")
-    assert not hosts[1].can("systemctl start unum-watch@rollout")
-    assert "is only for the user root and the group unum-rollout" in hosts[1].journal()
+    hosts[1].run("systemctl start unum-watch@rollout")
+    assert "is only for the user root and the group unum-rollout" in hosts[1].run("systemctl show -p StatusText unum-watch@rollout")
     hosts[1].run("install -D -m 644 /dev/stdin /etc/systemd/system/unum-watch@rollout.service.d/override.conf",
                  "[Service]\nSupplementaryGroups=unum-rollout\n")
     hosts[1].run("systemctl daemon-reload; systemctl restart unum-watch@rollout")
