@@ -142,14 +142,14 @@ import UnumClient
   }
 
   @Test func `the first call after an outage succeeds, however many have failed`() async throws {
-    let port = try await FakeNode(.value(4)).stop()
-    let client = try client("127.0.0.1:\(port)")
+    // No other test has this address, and the kernel gives out no such port.
+    let client = try client("127.96.0.1:18096")
     for _ in 1...30 {
       let error = await #expect(throws: StoreError.self) { try await client.read() }
       // With retries, it would be silence.
       try #require(error?.description.contains("nobody listens") == true)
     }
-    let node = try await FakeNode(port: port) { _ in .value(5) }
+    let node = try await FakeNode(host: "127.96.0.1", port: 18096) { _ in .value(5) }
     #expect(try await client.read().value == 5 && node.requests.count == 1)
   }
 

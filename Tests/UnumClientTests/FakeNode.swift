@@ -61,7 +61,7 @@ final class FakeNode: Sendable {
     try await self.init { $0.contains("/readyz") ? .node(200, "{}") : reply }
   }
 
-  init(port: Int = 0, _ reply: @escaping @Sendable (String) -> Reply) async throws {
+  init(host: String = "127.0.0.1", port: Int = 0, _ reply: @escaping @Sendable (String) -> Reply) async throws {
     let (closings, closed) = AsyncStream.makeStream(of: Void.self)
     self.closings = closings
     listener = try await ServerBootstrap(group: FakeNode.loop)
@@ -75,15 +75,8 @@ final class FakeNode: Sendable {
               return reply(request)
             })
         }
-      }.bind(host: "127.0.0.1", port: port).get()
-    address = "127.0.0.1:\(listener.localAddress?.port ?? 0)"
-  }
-
-  /// Stops listening, and returns the port.
-  func stop() async throws -> Int {
-    let port = listener.localAddress?.port ?? 0
-    try await listener.close()
-    return port
+      }.bind(host: host, port: port).get()
+    address = "\(host):\(listener.localAddress?.port ?? 0)"
   }
 
   deinit { listener.close(promise: nil) }
@@ -93,7 +86,7 @@ final class FakeNode: Sendable {
     private let reply: (String) -> Reply
     private var request = ""
 
-    init(port: Int = 0, _ reply: @escaping (String) -> Reply) { self.reply = reply }
+    init(_ reply: @escaping (String) -> Reply) { self.reply = reply }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
       request += String(buffer: unwrapInboundIn(data))

@@ -18,11 +18,6 @@ import UnumCore
     return (datagrams, received)
   }
 
-  /// Whether the port can be bound again.
-  private func isFree(_ address: Address) async -> Bool {
-    await (try? UDPTransport.bind(to: address, loop: Loopback.group.next()))?.close() != nil
-  }
-
   @Test func `the first join to a seed and every third leave from the node's port, the others from new ones`()
     async throws
   {
@@ -31,7 +26,7 @@ import UnumCore
     try await eventually("four joins arrive") { received.all.count >= 4 }
     try await one.stop()
     #expect(received.all.prefix(4).map { $0.from == one.address } == [true, false, false, true])
-    for join in received.all { #expect(await isFree(join.from)) }
+    for join in received.all { try await Loopback.expectFree(join.from) }
     await seed.close()
   }
 
@@ -60,9 +55,7 @@ import UnumCore
     let ports = EphemeralJoinSockets(beside: usual, lifetime: .milliseconds(1))
     try await usual.loop.submit { ports.send([([1], seed.localAddress)]) }.get()
     try await eventually("it arrives") { !received.all.isEmpty }
-    // Timers fire in order, so the port's has by then.
-    try await usual.loop.scheduleTask(in: .milliseconds(2)) {}.futureResult.get()
-    #expect(await isFree(received.all[0].from))
+    try await Loopback.expectFree(received.all[0].from)
     await usual.close()
     await seed.close()
   }

@@ -175,16 +175,7 @@ import UnumCore
     await #expect(throws: StoreError.notReady(.leaving)) { try await node.set(6) }
     await #expect(throws: UnumNode.StoppedError.self) { try await node.waitUntilReady() }
     await #expect(throws: StartError.self) { try await node.run() }
-    try await expectFree(address)
-  }
-
-  /// The port can be bound again, though another test may have taken it for a while.
-  private func expectFree(_ address: Address) async throws {
-    try await eventually("the port is free again") {
-      guard let again = try? await UDPTransport.bind(to: address, loop: Loopback.group.next()) else { return false }
-      await again.close()
-      return true
-    }
+    try await Loopback.expectFree(address)
   }
 
   @Test func `a node without a majority is not ready, and says why`() async throws {

@@ -16,6 +16,13 @@ enum Loopback {
   static func own(_ number: UInt8) -> Address { Address(ipv4: 0x7F00_0100 | UInt32(number), port: 0) }
   static let group = MultiThreadedEventLoopGroup.singleton
 
+  /// Expects that a UDP port can be bound again, though another test may have taken it for a while.
+  static func expectFree(_ address: Address) async throws {
+    try await eventually("\(address) is free again") {
+      await (try? UDPTransport.bind(to: address, loop: group.next()))?.close() != nil
+    }
+  }
+
   /// A UDP socket for tests that sends raw bytes.
   static func send(_ bytes: [UInt8], to address: Address) async throws {
     let any = address.isIPv4 ? "127.0.0.1" : "::1"
