@@ -51,9 +51,9 @@ private struct Connection {
 
   /// Plays the decoder for one whole request, and returns what the machine does once it is complete.
   @discardableResult
-  mutating func decode(_ summary: RequestSummary = RequestSummary(), mayBeStale: Bool = false) -> [String] {
+  mutating func decode(_ summary: RequestSummary = RequestSummary()) -> [String] {
     _ = react(to: .headDecoded(summary))
-    return handle(.requestDecoded(mayBeStale: mayBeStale))
+    return handle(.requestDecoded)
   }
 
   /// A connection that has got these bytes, and has decoded the first request in them.
@@ -69,9 +69,12 @@ private struct Connection {
     let write = RequestSummary(isWrite: true)
     var connection = Connection(state == "idle" ? [] : [.bytes(request), .headDecoded(write)])
     switch state {
-    case "held", "answering": connection.handle(.requestDecoded(mayBeStale: state == "held"))
+    case "held": connection.handle(.requestDecoded)
+    case "answering":
+      connection = inState("held")
+      connection.handle(.turnEnded(mayBeStale: false))
     case "polling", "watching", "streaming":
-      connection.handle(.requestDecoded(mayBeStale: false))
+      connection = inState("answering")
       connection.handle(state == "polling" ? .pollBegan : .responseReady(state == "watching" ? .events : .stream))
     case "answered": _ = connection.react(to: .requestFailed(.tooSlow))
     case "flushing": connection.handle(.requestFailed(.tooSlow))
@@ -98,7 +101,8 @@ extension ConnectionStateMachine.Event {
     [
       "activated": .activated, "received": .bytes("GET"), "readCompleted": .readCompleted, "inputClosed": .inputClosed,
       "unwritable": .writabilityChanged(false), "headDecoded": .headDecoded(RequestSummary()),
-      "requestDecoded": .requestDecoded(mayBeStale: false), "staleDecoded": .requestDecoded(mayBeStale: true),
+      "requestDecoded": .requestDecoded, "turnEnded": .turnEnded(mayBeStale: false),
+      "stalled": .turnEnded(mayBeStale: true),
       "requestFailed": .requestFailed(.bodyTooLong), "holdEnded": .holdEnded,
       "responseReady": .responseReady(.whole), "streamReady": .responseReady(.stream),
       "streamEnded": .streamEnded, "flushed": .flushed, "draining": .serverEntered(.draining),
@@ -119,13 +123,14 @@ extension ConnectionStateMachine.Event {
     ],
     "receiving": [
       "": "receiving", "received": "decode 3, receiving", "readCompleted": "read, receiving",
-      "inputClosed": "endWatch, flush, flushing", "requestDecoded": "start, answering", "staleDecoded": "hold, held",
+      "inputClosed": "endWatch, flush, flushing", "requestDecoded": "enqueue, held",
       "requestFailed": "refuse 413 last, flush, flushing", "stopping": "endWatch, receiving",
       "finishing": "endWatch, receiving", "swept": "refuse 408 last, flush, flushing",
       "aborted": "refuse 503 last, close, closed",
     ],
     "held": [
       "": "held", "readCompleted": "read, held", "inputClosed": "endWatch, held", "holdEnded": "start, answering",
+      "turnEnded": "start, answering", "stalled": "hold, held",
       "stopping": "endWatch, held", "finishing": "endWatch, held", "aborted": "refuse 503 last, close, closed",
     ],
     "answering": [
@@ -230,6 +235,12 @@ extension ConnectionStateMachine.Event {
     var connection = Connection.answering(RequestSummary(), Connection.request + Connection.request)
     connection.handle(.serverEntered(phase))
     #expect(connection.handle(.responseReady(.whole)) == ["respond last", "flush"])
+  }
+
+  @Test func `without a stall, a write starts although its client has closed in the same turn`() {
+    var connection = Connection.inState("held")
+    connection.handle(.inputClosed)
+    #expect(connection.handle(.turnEnded(mayBeStale: false)) == ["start"])
   }
 
   @Test func `a held write is refused if its client has closed meanwhile`() {

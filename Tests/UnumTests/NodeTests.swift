@@ -380,4 +380,24 @@ import UnumCore
     try await two.stop()
     try await one.stop()
   }
+
+  @Test func `the writes of a batch are pushed at its end, without waiting for a timer`() async throws {
+    let (one, two) = try await TestNode.pair()
+    let agent = try #require(one.node.agent)
+    // Nothing else runs on the loop meanwhile, so only these writes can change the counts of datagrams.
+    let counts = try await agent.loop.submit {
+      let sent = { one.node.metrics.filter { $0.name == "unum_datagrams_total" }.flatMap { $0.samples.map(\.value) } }
+      var counts = [sent()]
+      one.node.batchRequests {
+        for value: Int64 in 1...3 { one.node.submit(Write(.set(value)), by: .application) { _ in } }
+        counts.append(sent())
+      }
+      return counts + [sent()]
+    }.get()
+    #expect(counts[1] == counts[0])
+    #expect(counts[2] != counts[1])
+    #expect(agent.read(\.openBatches) == 0)
+    try await two.stop()
+    try await one.stop()
+  }
 }

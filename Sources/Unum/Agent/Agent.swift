@@ -237,6 +237,15 @@ extension Agent {
     }
   }
 
+  /// Runs the node's timers once, after all requests that `body` makes, and not after each. So those requests share a
+  /// round of the voters, or a push. Requests from other threads join them meanwhile.
+  func batchRequests(_ body: () -> Void) {
+    core.withLockedValue { $0.openBatches += 1 }
+    body()
+    core.withLockedValue { $0.openBatches -= 1 }
+    handle(.timePassed)
+  }
+
   /// Lets the node handle a client's request. Unless the answer comes at once, the client is kept in `waiting`.
   @discardableResult
   func request(
@@ -246,7 +255,7 @@ extension Agent {
     let (identity, outcome, answer) = core.withLockedValue { core -> (RequestID, AgentState.PendingWork, Answer?) in
       core.lastRequest += 1
       let identity = RequestID(core.lastRequest)
-      guard var outcome = core.handle(event(identity)) else {
+      guard var outcome = core.handle(event(identity), moreFollow: core.openBatches > 0) else {
         return (identity, .init(), .notReady(core.isOver ? .leaving : .starting))
       }
       if let answer = outcome.takeAnswer(to: identity) { return (identity, outcome, answer) }

@@ -49,6 +49,8 @@ struct AgentState {
   var isOver = false
   /// When the timer fires, or will fire once it is set.
   var armed = Instant.distantFuture
+  /// How many calls of `Agent.batchRequests` are running.
+  var openBatches = 0
   var lastRequest: UInt64 = 0
   var recorder: EventRecorder
   var waiting: [RequestID: Client] = [:]

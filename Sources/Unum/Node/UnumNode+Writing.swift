@@ -33,6 +33,9 @@ extension UnumNode: ValueStore {
 extension UnumNode {
   package var hasVoters: Bool { !configuration.voters.isEmpty }
 
+  /// Lets the writes that `body` submits share a round of the voters, or a push. `body` must not block.
+  package func batchRequests(_ body: () -> Void) { if let agent { agent.batchRequests(body) } else { body() } }
+
   /// Makes a write, without waiting for its copies.
   package func submit(_ write: Write, by writer: History.Source, completion: @escaping WriteCompletion) {
     do { try write.validate() } catch { return completion(.failure(error)) }

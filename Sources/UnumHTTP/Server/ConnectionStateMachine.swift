@@ -28,7 +28,7 @@ struct ConnectionStateMachine {
     case idle(isNew: Bool)
     /// A request has begun to arrive. Can move to: held, answering, answered.
     case receiving(RequestFramer)
-    /// A write waits a moment after a stall of the node. Can move to: answering, answered.
+    /// A write waits for the end of the loop's turn, and longer after a stall. Can move to: answering, answered.
     case held(RequestSummary)
     /// The routes have the request. Can move to: idle, polling, watching, streaming, answered.
     case answering(RequestSummary)
@@ -61,8 +61,9 @@ struct ConnectionStateMachine {
     case inputClosed
     case writabilityChanged(Bool)
     case headDecoded(RequestSummary)
-    /// The request is complete. `mayBeStale` says that it is a write, and may have waited while the node stalled.
-    case requestDecoded(mayBeStale: Bool)
+    case requestDecoded
+    /// It is time for a held write to start. `mayBeStale` says that it may have waited while the node stalled.
+    case turnEnded(mayBeStale: Bool)
     /// The arriving request is malformed, or cannot be taken.
     indirect case requestFailed(RouteError)
     case holdEnded
@@ -83,6 +84,8 @@ struct ConnectionStateMachine {
     case read
     case decode(ByteBuffer)
     case sendContinue
+    /// Pass in `turnEnded` once the loop has read all sockets that were ready.
+    case enqueue
     /// Pass in `holdEnded` once the loop has had time to see whether the client has closed.
     case hold
     /// Give the request to the routes, and pass in `responseReady`.
@@ -151,19 +154,19 @@ struct ConnectionStateMachine {
       since = sweep
       if isWritable, case .watching = state { return .requestVisit }
     case .headDecoded(let summary): return begin(summary, at: sweep)
-    case .requestDecoded(let mayBeStale):
+    case .requestDecoded:
       guard case .receiving(let framer) = state, let request = framer.summary else { return nil }
-      // After a stall, the client may have given up and written something else on another node. Then the old write
-      // would come last and win. The client's close is queued behind its request, so give the loop time to see it.
-      enter(mayBeStale ? .held(request) : .answering(request), at: sweep)
-      return mayBeStale ? .hold : .start
+      enter(request.isWrite ? .held(request) : .answering(request), at: sweep)
+      return request.isWrite ? .enqueue : .start
+    // After a stall, the client may have given up and written something else on another node. Then the old write would
+    // come last and win. The client's close is queued behind its request, so give the loop time to see it.
+    case .turnEnded(let mayBeStale):
+      if case .held(let request) = state { return mayBeStale ? .hold : start(request, at: sweep) }
     case .requestFailed(let problem):
       if case .receiving(let framer) = state { return refuse(problem, isHead: framer.isHead, at: sweep) }
     case .holdEnded:
       guard case .held(let request) = state else { return nil }
-      guard input != .closed else { return refuse(.stalled, isHead: request.isHead, at: sweep) }
-      enter(.answering(request), at: sweep)
-      return .start
+      return input == .closed ? refuse(.stalled, isHead: request.isHead, at: sweep) : start(request, at: sweep)
     case .responseReady(let body): return respond(with: body, at: sweep)
     case .pollBegan: return beginPoll(at: sweep)
     case .visited(let isOver): return visit(isOver: isOver, at: sweep)
@@ -204,6 +207,11 @@ struct ConnectionStateMachine {
     framer.summary = summary
     state = .receiving(framer)
     return nil
+  }
+
+  private mutating func start(_ request: RequestSummary, at sweep: Int) -> Action {
+    enter(.answering(request), at: sweep)
+    return .start
   }
 
   private mutating func respond(with body: Body, at sweep: Int) -> Action? {

@@ -1,4 +1,4 @@
-// Tracks open connections, flushes them together, and chooses which to evict at the limit.
+// Tracks open connections, starts their writes and flushes them together, and chooses which to evict at the limit.
 //
 // A new connection is always admitted, if need be in place of another. If it were refused, a thousand silent
 // connections would keep out the probes of an orchestrator, which would kill the process, and the value with it.
@@ -31,7 +31,10 @@ final class ConnectionTable {
   /// A shared buffer for encoding responses without an allocation.
   var scratch: [UInt8] = []
   private var listeners: [any Channel] = []
-  private var unflushed: [HTTPConnection] = []
+  /// The connections that have a write to start, or output to flush, at the end of the loop's turn.
+  private var writers = CircularBuffer<HTTPConnection>()
+  private var unflushed = CircularBuffer<HTTPConnection>()
+  private var isEndOfTurnScheduled = false
   /// Sweeps so far.
   private(set) var tick = 0
   private let limits: HTTPLimits
@@ -63,7 +66,7 @@ final class ConnectionTable {
   }
 
   /// Whether the process or its machine has just stalled. Input that we read now may have waited as long.
-  var hasStalled: Bool {
+  private var hasStalled: Bool {
     let now = Instant.sinceBoot
     return now < caughtUp || now - swept > ConnectionTable.stall
   }
@@ -72,17 +75,33 @@ final class ConnectionTable {
   /// sent one by one each wake their client, which doubles the kernel's time for a request.
   func flushLater(_ connection: HTTPConnection) {
     unflushed.append(connection)
-    guard unflushed.count == 1 else { return }
+    scheduleEndOfTurn()
+  }
+
+  /// Starts the connection's write at the end of the loop's turn, with all others that have arrived by then. They share
+  /// a round of the voters, which the first would otherwise begin alone. No write waits for another to arrive.
+  func startLater(_ connection: HTTPConnection) {
+    writers.append(connection)
+    scheduleEndOfTurn()
+  }
+
+  private func scheduleEndOfTurn() {
+    guard !exchange(&isEndOfTurnScheduled, with: true) else { return }
     loop.assumeIsolated().execute { [self] in
-      // A flush may make room for more responses, which join the list.
-      var next = 0
-      while next < unflushed.count {
-        let connection = unflushed[next]
-        next += 1
-        connection.flush()
-      }
-      unflushed.removeAll(keepingCapacity: true)
+      // An answer or a flush may make room for requests that a client has pipelined, which join the queues.
+      repeat {
+        while !writers.isEmpty { startWrites() }
+        while let connection = unflushed.popFirst() { connection.flush() }
+      } while !writers.isEmpty
+      isEndOfTurnScheduled = false
     }
+  }
+
+  /// Starts one write of each waiting connection. Pipelined writes make further batches, so that the node's timers run
+  /// in between. A batch costs the node one more event, which a single write can do without.
+  private func startWrites() {
+    func start() { for _ in 0..<writers.count { writers.removeFirst().handle(.turnEnded(mayBeStale: hasStalled)) } }
+    if writers.count > 1 { routes.node.batchRequests(start) } else { start() }
   }
 
   /// Closes connections that have timed out, and sends the heartbeats that are due. Called once a second.

@@ -103,7 +103,7 @@ final class HTTPConnection: ChannelInboundHandler {
         self.request = request
         handle(.headDecoded(request.summary))
       case .body(let bytes): try add(bytes)
-      case .end: handle(.requestDecoded(mayBeStale: request?.summary.isWrite == true && table.hasStalled))
+      case .end: handle(.requestDecoded)
       }
     } catch {
       handle(.requestFailed(error))
@@ -144,6 +144,7 @@ final class HTTPConnection: ChannelInboundHandler {
     case .read: context?.read()
     case .decode(let bytes): decoderContext?.fireChannelRead(NIOAny(bytes))
     case .sendContinue: send(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n"))
+    case .enqueue: table.startLater(self)
     case .hold: table.loop.assumeIsolated().scheduleTask(in: HTTPConnection.holdTime) { self.handle(.holdEnded) }
     case .start: if let request { start(request) }
     case .respond(let framing): if let response = response.take() { send(response, framing) }

@@ -79,6 +79,13 @@ class Node(Client):
     def is_running(self):
         return self.process.poll() is None
 
+    def send_in_one_turn(self, requests):
+        """Sends the bytes of each pair on its connection, while the node stands still. It then finds them all at once."""
+        self.process.pause()
+        for connection, data in requests:
+            connection.write(data)
+        self.process.resume()
+
     def reload(self, file, text):
         """Changes the tokens or the keys. The node takes them a moment later."""
         (self.directory / file).write_text(text)

@@ -138,6 +138,20 @@ def test_a_client_that_closes_its_sending_side_gets_all_its_answers(node, query)
     assert connection.rest() == b""
 
 
+@pytest.mark.parametrize("disk", [False, True])
+def test_writes_of_many_connections_in_one_turn_keep_their_results_and_their_order(start, disk):
+    node = start(disk=disk).writable()
+    values = {node.connect(): range(first, first + 5) for first in range(0, 100, 5)}
+    node.send_in_one_turn((connection, b"".join(request(f"POST /set/{n}") for n in own)) for connection, own in values.items())
+    generations = set()
+    for connection, own in values.items():
+        stamps = [tuple(map(int, connection.answer().stamp.split("."))) for _ in own]
+        assert [value for _, value in stamps] == list(own)
+        assert stamps == sorted(stamps)
+        generations.update(generation for generation, _ in stamps)
+    assert len(generations) == 100
+
+
 def test_one_body_does_not_become_part_of_the_next(node):
     connection = node.connect().write(request("POST /set/1", body="9") + request("POST /set", body="2") * 2)
     assert [connection.answer().text for _ in range(3)] == ["1", "2", "2"]

@@ -3,6 +3,7 @@
 import pathlib
 import select
 import socket
+import struct
 import subprocess
 import time
 
@@ -219,6 +220,33 @@ def test_a_write_that_waited_for_copies_gets_its_receipt(start):
         receipt = one.ask(f"POST /set/7?wait={wait}&timeout=20s", JSON).json
         assert receipt.pop("waited_ms") >= 0 and f"{receipt.pop('generation')}.7" == one.stamp()
         assert receipt == {"value": 7, "text": "7", "copies": 2, "wanted": 2, "of": 2, "on_disk": 1, "behind": [], "superseded": False}
+
+
+@pytest.mark.parametrize("query", ["", "&force", "&for=1h&then=0"])
+def test_each_write_of_one_turn_gets_its_copies(start, query):
+    one = start("--size", "2", disk=True)
+    start("--size", "2", "--join", one.address)
+    until(lambda: one.ask("POST /set/5?wait=2").status == 200)
+    lines = {one.connect(): f"POST /set/{n}?wait=all&timeout=20s{query}" for n in range(30)}
+    assert all(connection.ask("GET /get").status == 200 for connection in lines)
+    one.send_in_one_turn((connection, request(line)) for connection, line in lines.items())
+    assert [connection.answer().text for connection in lines] == [str(n) for n in range(30)]
+
+
+def test_a_write_is_applied_although_its_client_resets_the_connection_in_the_same_turn(start):
+    node = start().writable()
+
+    def is_applied():
+        connection = node.connect()
+        assert connection.ask("GET /get").status == 200
+        connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        node.process.pause()
+        connection.send("POST /set/7").close()
+        node.process.resume()
+        return node.value() == "7"
+
+    # If a busy machine makes the pause a stall, the node rightly drops that write.
+    until(is_applied)
 
 
 def test_a_write_with_too_few_copies_is_504_and_stays_written(node):

@@ -13,7 +13,7 @@ import time
 import pytest
 
 from unum_harness import alarms
-from unum_harness.client import JSON
+from unum_harness.client import JSON, request
 from unum_harness.commands import NOT_APPLIED, NOT_AS_ASKED, REFUSED, WRONG_DISK, outcome, run, unum
 from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.project import PROGRAM
@@ -42,6 +42,23 @@ def cluster(loopback):
 
 
 # What clients are told.
+
+def test_writes_that_arrive_in_one_turn_share_a_round_and_each_gets_its_own_result(shared, asked):
+    connections = [asked.connect() for _ in range(50)]
+
+    def last_round():
+        return max(shared[name].metrics()["unum_consensus_round"] for name in "abc")
+
+    def rounds_taken():
+        assert all(connection.ask("GET /get").status == 200 for connection in connections)
+        assert asked.write(0)
+        before = last_round()
+        asked.send_in_one_turn((connection, request("POST /add/1")) for connection in connections)
+        assert sorted(int(connection.answer().text) for connection in connections) == list(range(1, 51))
+        return last_round() - before
+
+    # On a busy machine, a takeover or a stall may add rounds.
+    until(lambda: rounds_taken() == 1, what="fifty adds take one round")
 
 
 def test_each_write_raises_the_generation_by_one_and_every_node_reads_it_at_once(shared, asked):
