@@ -30,6 +30,8 @@ final class ConnectionTable {
   private(set) var phase = ServerPhase.serving
   /// A shared buffer for encoding responses without an allocation.
   var scratch: [UInt8] = []
+  /// The last Host field that was found valid. Most clients send the same one, also on a new connection.
+  var knownHost = ""
   private var listeners: [any Channel] = []
   /// The connections that have a write to start, or output to flush, at the end of the loop's turn.
   private var writers = CircularBuffer<HTTPConnection>()

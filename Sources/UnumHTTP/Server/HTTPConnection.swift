@@ -19,7 +19,6 @@ final class HTTPConnection: ChannelInboundHandler {
   /// The present request, from its head until its response; and that response, until it is sent.
   private var request: IncomingRequest?
   private var response: RouteResponse?
-  private var knownHost = ""
   /// The buffer of the last response, which the next one reuses once it is sent.
   private var output = ByteBuffer()
   /// The promise that a stream waits for while the connection is not writable.
@@ -99,7 +98,7 @@ final class HTTPConnection: ChannelInboundHandler {
     do throws(RouteError) {
       switch unwrapInboundIn(data) {
       case .head(let head):
-        let request = try IncomingRequest(head, isSecure: client.isSecure, knownHost: &knownHost)
+        let request = try IncomingRequest(head, isSecure: client.isSecure, knownHost: &table.knownHost)
         self.request = request
         handle(.headDecoded(request.summary))
       case .body(let bytes): try add(bytes)

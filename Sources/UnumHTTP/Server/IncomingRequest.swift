@@ -15,7 +15,7 @@ final class IncomingRequest {
   private(set) var body: ByteBuffer?
 
   /// Validates the head with the checks that the decoder leaves to a server.
-  /// - Parameter knownHost: the last host that this connection named, which need not be checked again.
+  /// - Parameter knownHost: the last host that a request named, which need not be checked again.
   init(_ head: HTTPRequestHead, isSecure: Bool, knownHost: inout String) throws(RouteError) {
     guard head.version.major == 1 else { throw .otherProtocol }
     guard head.uri.utf8.count <= HTTPLimits.target else { throw .targetTooLong }

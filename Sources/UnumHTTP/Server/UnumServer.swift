@@ -183,11 +183,6 @@ public final class UnumServer: Service {
           try channel.pipeline.syncOperations.addHandler(ConnectionShedder(table: table.value, limits: limits))
         }
       }
-      .childChannelOption(.allowRemoteHalfClosure, value: true)
-      .childChannelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.read))
-      .childChannelOption(.maxMessagesPerRead, value: 1)
-      .childChannelOption(.writeBufferWaterMark, value: .init(low: HTTPLimits.unsent / 2, high: HTTPLimits.unsent))
-      .childChannelOption(.autoRead, value: false)
       .childChannelInitializer { [self] channel in
         loop.makeCompletedFuture { try setUp(channel, isSecure: isSecure, table.value) }
       }
@@ -200,6 +195,13 @@ public final class UnumServer: Service {
 
   /// Makes a connection's pipeline, with the certificate that is current now.
   private func setUp(_ channel: any Channel, isSecure: Bool, _ table: ConnectionTable) throws {
+    // The bootstrap's `childChannelOption` would cost each connection 40,000 more instructions.
+    guard let options = channel.syncOptions else { throw ChannelError.operationUnsupported }
+    try options.setOption(.allowRemoteHalfClosure, value: true)
+    try options.setOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.read))
+    try options.setOption(.maxMessagesPerRead, value: 1)
+    try options.setOption(.writeBufferWaterMark, value: .init(low: HTTPLimits.unsent / 2, high: HTTPLimits.unsent))
+    try options.setOption(.autoRead, value: false)
     let tls = certificate.withLockedValue { $0?.context }
     let client = Client(
       address: channel.remoteAddress.flatMap { Address($0) }, of: channel.localAddress.flatMap { Address($0) },

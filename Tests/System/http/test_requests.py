@@ -152,6 +152,10 @@ def test_writes_of_many_connections_in_one_turn_keep_their_results_and_their_ord
     assert len(generations) == 100
 
 
+def test_a_bad_host_is_not_remembered_as_a_good_one(node):
+    assert [node.ask("GET /get", host="a b").status for _ in range(2)] == [400, 400]
+
+
 def test_one_body_does_not_become_part_of_the_next(node):
     connection = node.connect().write(request("POST /set/1", body="9") + request("POST /set", body="2") * 2)
     assert [connection.answer().text for _ in range(3)] == ["1", "2", "2"]
