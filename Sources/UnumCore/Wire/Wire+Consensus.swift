@@ -26,12 +26,14 @@
 //   token       a `ForwardingToken`: 8 bytes each of process and expiry; 1 byte of `ConsensusProblem`, or 0
 //   operations  2 bytes, their number; for each 1 byte (bit 2: a condition follows; the rest: what it does), its
 //               arguments, and the condition's stamp
-//                 0 read; 1 set and 2 add, with 8 bytes; 3 set a bit, with 1 byte (its number, plus 128 for on);
-//                 8 set for a time, with 8 bytes of value and 4 of milliseconds; 9 the same, with 8 of what follows
+//                 0 read; 3 set a bit, with 1 byte (its number, plus 128 for on); 16 set and 17 add, with a varint;
+//                 18 set for a time, with a varint and 4 bytes of milliseconds; 19 the same, with a varint that follows
+//                 (1, 2, 8 and 9 stay unused, because builds before 0.1.0 gave them other arguments)
+//   varint      see `Wire+Varint.swift`
 
 extension Wire {
-  /// The most bytes for the operations of one batch: 36 additions. This keeps all consensus datagrams within
-  /// `safePlainSize`, so that consensus works over a path that drops large ones.
+  /// The most bytes for the operations of one batch: 165 additions of 1, or 30 of the largest numbers. This keeps all
+  /// consensus datagrams within `safePlainSize`, so that consensus works over a path that drops large ones.
   package static let batchRoom = 330
 
   static func size(of operation: ConsensusOperation) -> Int {
@@ -39,8 +41,8 @@ extension Wire {
       switch operation.change {
       case nil: 0
       case .setBit: 1
-      case .set, .add: 8
-      case .setTimed(_, _, let then): then == nil ? 12 : 20
+      case .set(let number), .add(let number): size(ofVarint: number)
+      case .setTimed(let value, _, let then): size(ofVarint: value) + 4 + (then.map(size(ofVarint:)) ?? 0)
       }
     return 1 + arguments + (operation.condition.map(size) ?? 0)
   }
@@ -187,15 +189,20 @@ extension WireEncoder {
   private mutating func put(_ change: ConsensusOperation.Change, flags: UInt8) {
     switch change {
     case nil: begin(flags)
-    case .set(let value): begin(flags | 1, UInt64(bitPattern: value))
-    case .add(let amount): begin(flags | 2, UInt64(bitPattern: amount))
+    case .set(let value):
+      begin(flags | 16)
+      put(varint: value)
+    case .add(let amount):
+      begin(flags | 17)
+      put(varint: amount)
     case .setBit(let bit, let isOn):
       begin(flags | 3)
       put(UInt8(bit) | (isOn ? 128 : 0))
     case .setTimed(let value, let duration, let then):
-      begin(flags | (then == nil ? 8 : 9), UInt64(bitPattern: value))
+      begin(flags | (then == nil ? 18 : 19))
+      put(varint: value)
       put(duration.wholeMilliseconds)
-      if let then { put(then) }
+      if let then { put(varint: then) }
     }
   }
 }
@@ -335,14 +342,14 @@ extension WireDecoder {
   private mutating func change(_ number: UInt8) throws(DecodeError) -> ConsensusOperation.Change {
     switch number {
     case 0: return .read
-    case 1: return .set(try integer())
-    case 2: return .add(try integer())
     case 3:
       let byte = try integer(UInt8.self)
       guard byte & 64 == 0 else { throw DecodeError(.malformed) }
       return .setBit(Int(byte & 63), to: byte & 128 != 0)
-    case 8: return .setTimed(try integer(), for: try timerDuration(), then: nil)
-    case 9: return .setTimed(try integer(), for: try timerDuration(), then: try integer(Int64.self))
+    case 16: return .set(try varint())
+    case 17: return .add(try varint())
+    case 18: return .setTimed(try varint(), for: try timerDuration(), then: nil)
+    case 19: return .setTimed(try varint(), for: try timerDuration(), then: try varint())
     default: throw DecodeError(.unsupported)
     }
   }

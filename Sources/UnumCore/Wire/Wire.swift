@@ -54,7 +54,8 @@
 // nodes that name that version as their highest. A cluster can be upgraded node by node.
 //
 // Rejected: a self-describing encoding (a ping with a dozen members takes 1,459 bytes as JSON, and about 400 here) and
-// variable-length integers (an incarnation needs its eight bytes anyway, and fixed offsets are easy to check).
+// variable-length integers outside the voters' operations (an incarnation needs its eight bytes anyway, and fixed
+// offsets are easy to check).
 
 /// The format of a datagram: its limits and its encoder. The decoder is `Wire.decode`.
 package enum Wire {

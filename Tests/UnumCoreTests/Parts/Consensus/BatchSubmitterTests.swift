@@ -31,16 +31,21 @@ import Testing
       [counts.done, counts.overflow, counts.conditionFailed, counts.notApplied, counts.unknown] == [3, 1, 1, 0, 0])
   }
 
-  @Test func `a batch holds no more than fits a small datagram, and the rest follows`() throws {
+  @Test(
+    arguments: [
+      ([1], [1, 165, 34]), ([.min], [1, 30, 30, 30, 30, 30, 30, 19]), ([1000, .max], [1, 46, 46, 46, 46, 15]),
+    ] as [([Int64], [Int])])
+  func `a batch holds no more than fits a small datagram, and the rest follows`(values: [Int64], expected: [Int]) {
     var (voting, state) = (VoterFixture.seated(), state)
-    var effects = (0..<100).flatMap { _ in voting.ask(.add(1)) }
+    var effects = (0..<200).flatMap { voting.ask(.set(values[$0 % values.count])) }
     var sizes: [Int] = []
     while let batch = effects.batches.first {
       sizes.append(batch.operations.count)
       state = state.next(applying: batch)
       effects = voting.hear(.commit(state), from: 1)
     }
-    #expect(sizes == [1, 36, 36, 27] && voting.fixture.node.stamp.value == 145)
+    #expect(sizes == expected)
+    #expect(voting.fixture.node.stamp.generation == VoterFixture.stamp.generation + 200)
   }
 
   @Test func `a commit in which our seat has not moved decides nothing, nor does an old one`() throws {

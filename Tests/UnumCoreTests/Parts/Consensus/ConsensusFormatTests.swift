@@ -26,7 +26,7 @@ import Testing
   /// Each message, and its bytes as the head of `Wire+Consensus.swift` describes them.
   private static let golden: [(message: ConsensusMessage, parts: [[UInt8]])] = {
     let (ballotBytes, stateBytes) = (words(7, 1 << 56 | 9), [1] + words(6, 3, 45, 100, 6, 11, 3, 45))
-    let (forwardingTokenBytes, list) = (words(8, 9) + [3], [[0, 3, 0, 1], words(7), [6], words(-1, 3, 45)])
+    let (forwardingTokenBytes, list) = (words(8, 9) + [3], [[0, 3, 0, 16, 14, 21, 1], words(3, 45)])
     let answerBytes = [[11], words(12, 100, 5, 3, 1 << 56), ballotBytes, [1, 1, 6, 6]]
     var measured = answer
     measured.askedAt = Instant(microseconds: 13)
@@ -103,10 +103,10 @@ import Testing
     #expect(try decode(bytes).get() == .forward(forward))
   }
 
-  @Test func `the longest messages fit a small datagram, even from an IPv6 address and with a disk's state`() throws {
+  @Test func `the longest messages fit a small datagram, even over IPv6, with a timer and a disk's state`() throws {
     let full =
-      Array(repeating: ConsensusOperation(.add(.min), if: VoterFixture.stamp), count: 13)
-      + Array(repeating: ConsensusOperation(.read), count: 5)
+      Array(repeating: ConsensusOperation(.add(.min), if: VoterFixture.stamp), count: 12)
+      + Array(repeating: ConsensusOperation(.read), count: 6)
     #expect(Wire.size(of: full) == Wire.batchRoom)
     let longest: [ConsensusMessage] = [
       .vote(Self.fullest), .accept(Self.ballot, Self.fullest.state), .commit(Self.fullest.state),
@@ -116,11 +116,55 @@ import Testing
     for body in longest + Self.golden.map(\.message) {
       var message = Peer(1).message(.consensus(body))
       message.sender.address = Address(high: 0xFD00 << 48, low: 1, port: 7946)
+      message.stamp.timer = .init(duration: .seconds(1), then: .min)
+      message.timeLeft = .seconds(1)
       (message.sender.durability, message.sender.stored) = (.storing, .init(generation: 1, hash: 2))
       let bytes = Wire.encode(message, cluster: NodeFixture.cluster)
       #expect(bytes.count <= Wire.safePlainSize && bytes.count == Wire.size(of: message), "\(body)")
       #expect(try Wire.decode(bytes, cluster: NodeFixture.cluster) == message)
     }
+  }
+
+  private static func submit(_ changes: [Write.Change]) -> ConsensusMessage {
+    .submit(identity: 100, Batch(id: 11, after: 5, operations: changes.map { ConsensusOperation($0) }))
+  }
+
+  /// The bytes of `submit` with one operation.
+  private static func submit(code: UInt8, _ arguments: [UInt8]) -> [UInt8] {
+    [5] + words(100, 11, 5) + [0, 1, code] + arguments
+  }
+
+  private static let eightFullBytes = [UInt8](repeating: 255, count: 8)
+
+  @Test func `a number takes as few bytes as it needs`() {
+    let forms: [(Int64, [UInt8])] = [
+      (0, [0]), (-1, [1]), (63, [126]), (-64, [127]), (64, [128, 1]), (8192, [128, 128, 1]),
+      (.max, [254] + Self.eightFullBytes + [1]), (.min, [255] + Self.eightFullBytes + [1]),
+    ]
+    for (number, bytes) in forms { #expect(encode(Self.submit([.add(number)])) == Self.submit(code: 17, bytes)) }
+  }
+
+  @Test func `numbers of every length come back, and their size is known in advance`() throws {
+    let powers = (0..<64).map { Int64(1) << $0 }
+    for number in powers.flatMap({ [$0, $0 &- 1, ~$0, ~($0 &- 1)] }) {
+      let message = Self.submit([
+        .set(number), .add(number), .setTimed(number, for: .seconds(1), then: nil),
+        .setTimed(1, for: .seconds(1), then: number),
+      ])
+      #expect(try decode(encode(message)).get() == message)
+      #expect(encode(message).count == Wire.size(of: message))
+    }
+  }
+
+  @Test func `a number that is longer than needed, or too large, is refused`() {
+    let long: [[UInt8]] = [[255, 0], [255, 2], [255, 129, 1]].map { Self.eightFullBytes + $0 }
+    for bytes in long + [[128, 0], [130, 128, 0], [128]] {
+      #expect(refusal(Self.submit(code: 16, bytes)) == .malformed, "\(bytes)")
+    }
+  }
+
+  @Test(arguments: [1, 2, 8, 9]) func `an operation with numbers of fixed size is refused, not misread`(code: UInt8) {
+    #expect(refusal(Self.submit(code: code, Self.words(7, 7, 7))) == .unsupported)
   }
 
   @Test func `a message that is cut short is refused`() {
