@@ -134,7 +134,13 @@ struct Gossip: Equatable, Sendable {
     let records = message.sender.wantsIntroduction ? owed + [context.ownRecord] : owed
     // Direct mail that a newer write has overtaken says nothing about what its sender holds now, and replying would
     // cost a stream of writes half as many datagrams again. But a sender that is further behind gets our stamp at once.
-    let isOvertaken = message.body == .directMail && message.stamp.generation + 2 >= stamp.generation
+    // A voter that takes part in a round gets the stamp with the commit.
+    let isOvertaken =
+      switch message.body {
+      case .directMail: message.stamp.generation + 2 >= stamp.generation
+      case .consensus(.vote), .consensus(.submit): true
+      default: false
+      }
     guard message.stamp < stamp && !isOvertaken || !records.isEmpty, push.allowsReply(at: context.time) else { return }
     // If the sender may be forged, reply with no more bytes than it sent, to prevent amplification.
     let limit = incoming.isOwnWord ? nil : incoming.size

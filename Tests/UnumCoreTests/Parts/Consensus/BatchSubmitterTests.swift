@@ -319,4 +319,20 @@ import Testing
     #expect(
       [5, 6].flatMap { voting.hear(.commit(VoterFixture.state(round: $0)), from: 1) }.consensusReports == [.seated])
   }
+
+  @Test func `an old stamp on a vote or a submit draws no gossip, because the commit brings the new one`() {
+    var voting = VoterFixture.seated()
+    var behind = Peer(2)
+    behind.stamp = .initial
+    let submit = ConsensusMessage.submit(identity: 102, Batch(id: 1, after: 1, operations: []))
+    #expect(voting.hear(.vote(VoterFixture.record(102)), from: behind).sent(.gossip).isEmpty)
+    #expect(voting.hear(submit, from: behind).sent(.gossip).isEmpty)
+    #expect(voting.hear(.tokenWanted, from: behind).sent(.gossip).count == 1)
+  }
+
+  @Test func `a vote that asks for an introduction still gets it`() {
+    var voting = VoterFixture.seated()
+    let vote = Message.Body.consensus(.vote(VoterFixture.record(102)))
+    #expect(voting.fixture.receive(vote, from: Peer(2), wantsIntroduction: true).sent(.gossip).count == 1)
+  }
 }
