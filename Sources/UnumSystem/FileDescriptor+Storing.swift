@@ -35,16 +35,15 @@ extension FileDescriptor {
   package func content(
     limit: Int, from start: Int = 0, substitute: (Int) throws -> ArraySlice<UInt8> = { _ in throw Errno.ioError }
   ) throws -> [UInt8] {
-    // A limit may be a thousand times the file's size, and the allocator would keep a buffer of that size for good.
-    var chunk = [UInt8](repeating: 0, count: min(limit, 16_384))
     var bytes: [UInt8] = []
     while bytes.count < limit {
       do {
-        let taken = try unsafe chunk.withUnsafeMutableBytes {
-          try unsafe read(fromAbsoluteOffset: Int64(start + bytes.count), into: $0)
+        // A limit may be a thousand times the file's size, and the allocator would keep a buffer of that size for good.
+        let chunk = try unsafe [UInt8](unsafeUninitializedCapacity: min(limit - bytes.count, 16_384)) { room, taken in
+          taken = try unsafe read(fromAbsoluteOffset: Int64(start + bytes.count), into: .init(room))
         }
-        guard taken > 0 else { break }
-        bytes += chunk.prefix(min(taken, limit - bytes.count))
+        guard !chunk.isEmpty else { break }
+        if bytes.isEmpty { bytes = chunk } else { bytes += chunk }
       } catch Errno.ioError {
         bytes += try substitute(bytes.count)
       }
