@@ -25,6 +25,8 @@ package struct Node: Equatable, Sendable {
   private(set) var outbox = Outbox()
   /// The latest time to call `handle` again, with `.timePassed` if nothing else happens. It moves with every event.
   package private(set) var nextDeadline: Instant
+  /// Whether the wait for the cluster's value is over. It is stored, because a getter would copy the node's 6 kB.
+  package private(set) var hasFinishedWaiting: Bool
 
   /// Creates a node that has met nobody yet.
   /// - Parameters:
@@ -59,6 +61,7 @@ package struct Node: Equatable, Sendable {
     summaries = SummaryReporter(at: start, settings)
     self.generator = generator
     nextDeadline = start
+    hasFinishedWaiting = lifecycle.gate.isAuthoritative
   }
 
   /// Handles an event and returns what to do about it, in order.
@@ -73,6 +76,7 @@ package struct Node: Equatable, Sendable {
     catchUp()
     if !moreFollow { nextDeadline = runTimers() + context.stalled }
     if context.members.changes != changes { outbox.emit(.publishMembers) }
+    hasFinishedWaiting = lifecycle.gate.isAuthoritative
     return emptyOutbox()
   }
 

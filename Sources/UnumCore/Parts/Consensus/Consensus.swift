@@ -92,7 +92,7 @@ struct Consensus: Equatable, Sendable {
   /// Submits the end of a timed write. Every voter submits it as a conditional write, so only the first is applied, and
   /// none if another write came before.
   mutating func submitEnd(of stamp: Stamp, _ context: Context) {
-    guard voter != nil, !isEndingTimer, let timer = stamp.timer else { return }
+    guard voter.exists, !isEndingTimer, let timer = stamp.timer else { return }
     isEndingTimer = true
     let deadline = context.time + context.settings.consensusTimeout
     add(
@@ -228,7 +228,7 @@ struct Consensus: Equatable, Sendable {
     updateActiveVoters(context)
     var output = ConsensusOutput()
     forwarder?.advance(activeVoters, mayRefuse: settledAt <= now, context, into: &output)
-    if voter != nil { advanceVoter(shown: shown, context, using: &generator, &output, &outbox) }
+    if voter.exists { advanceVoter(shown: shown, context, using: &generator, &output, &outbox) }
     deliver(&output, shown: shown, context, using: &generator, into: &outbox)
     voter?.acceptor.advance(shown: shown, timeLeft: timeLeft, at: now, into: &outbox)
     if problem(shown: shown) == nil { settledAt = min(settledAt, now) }

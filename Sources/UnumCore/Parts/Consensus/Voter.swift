@@ -83,14 +83,14 @@ struct Voter: Equatable, Sendable {
   }
 
   private func mayHaveProposer(_ activeVoters: ActiveVoters) -> Bool {
-    proposer != nil || monitor.mayHaveProposer(in: highest, activeVoters)
+    proposer.exists || monitor.mayHaveProposer(in: highest, activeVoters)
   }
 
   private func answer(to nonce: UInt64, sentAt: Instant, at now: Instant) -> PollAnswer {
     var answer = PollAnswer(
       nonce: nonce, identity: identity, accepted: acceptor.synced.accepted, round: acceptor.synced.state.round,
       highest: highest, disk: acceptor.health(at: now), holdsSeat: holdsSeat && hasSyncedState,
-      isProposing: proposer != nil && monitor.canBeginRound, heard: monitor.heard, impasse: impasse)
+      isProposing: proposer.exists && monitor.canBeginRound, heard: monitor.heard, impasse: impasse)
     answer.askedAt = sentAt
     return answer
   }
@@ -197,7 +197,7 @@ struct Voter: Equatable, Sendable {
   /// The very first ballot waits for all voters, as the bootstrap does. Until then no disk has promised anything, so
   /// each may still be copied.
   private func takeoverTime(_ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool) -> Instant {
-    guard proposer == nil, isAuthoritative, monitor.canBeginRound,
+    guard !proposer.exists, isAuthoritative, monitor.canBeginRound,
       highest.counter > 0 || monitor.heard.count == activeVoters.addresses.count
         || isBootstrapped(activeVoters, shown: shown)
     else { return .distantFuture }
@@ -261,7 +261,7 @@ struct Voter: Equatable, Sendable {
     _ activeVoters: ActiveVoters, shown: Stamp, at now: Instant, using generator: inout Generator,
     into output: inout ConsensusOutput
   ) {
-    guard proposer != nil else { return }
+    guard proposer.exists else { return }
     let hasQuorum = monitor.hasQuorum(of: known, activeVoters)
     switch proposer?.advance(activeVoters, shown: shown, hasQuorum: hasQuorum, at: now, into: &output) {
     case .overtaken: beginBallot(shown: shown, at: now, using: &generator, into: &output)

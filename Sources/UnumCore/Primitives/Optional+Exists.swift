@@ -1,0 +1,5 @@
+// A test for nil, for large values on hot paths: `!= nil` first copies an `Equatable` value.
+
+extension Optional {
+  @inline(__always) var exists: Bool { if case .some = self { true } else { false } }
+}
