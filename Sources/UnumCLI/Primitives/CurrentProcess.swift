@@ -30,6 +30,16 @@ enum CurrentProcess {
     _ = unsafe unsafeBitCast(function, to: (@convention(c) (Int) -> CInt).self)(0)
   }
 
+  /// Lets all threads share one of glibc's arenas, unless the operator has chosen a number. By default there are eight
+  /// for each core, and free memory spreads over them for hours. Call it before the first thread starts.
+  static func limitMemoryArenas() {
+    guard variable("MALLOC_ARENA_MAX") == nil, variable("GLIBC_TUNABLES")?.contains("arena_max") != true,
+      let function = unsafe dlsym(nil, "mallopt")
+    else { return }
+    let arenaMax: CInt = -8  // `M_ARENA_MAX` in malloc.h
+    _ = unsafe unsafeBitCast(function, to: (@convention(c) (CInt, CInt) -> CInt).self)(arenaMax, 1)
+  }
+
   /// The bytes of each argument, beginning with the program's name.
   ///
   /// Swift's runtime locates them relative to `environ`, which fails once a preloaded library has added a variable.

@@ -16,6 +16,7 @@ enum Program {
   private static let data: Int32 = 65
 
   static func main() async {
+    CurrentProcess.limitMemoryArenas()
     CurrentProcess.occupyStandardDescriptors()
     CurrentProcess.ignoreBrokenPipes()
     // The arguments come through /proc. Without it we would ignore all options, such as the tokens.

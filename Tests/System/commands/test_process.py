@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import pathlib
 import pty
 import re
 import resource
@@ -213,3 +214,14 @@ def test_the_share_of_connections_that_one_machine_may_have_is_a_setting(start):
     first.ask("GET /livez")
     [node.connect(machine=3) for _ in range(200)][-1].ask("GET /livez")
     assert first.rest() == b""
+
+
+@pytest.mark.parametrize("variables, has_more", [
+    ({}, False), ({"GLIBC_TUNABLES": "glibc.malloc.tcache_count=7"}, False),
+    ({"MALLOC_ARENA_MAX": "4"}, True), ({"GLIBC_TUNABLES": "glibc.malloc.arena_max=4"}, True)], ids=str)
+def test_all_threads_share_one_memory_arena_unless_the_operator_wants_more(start, variables, has_more):
+    node = start(**variables).writable()
+    # Each further arena reserves an aligned block of 64 MiB, and most of that block stays inaccessible.
+    block, maps = 64 << 20, pathlib.Path(f"/proc/{node.process.pid}/maps").read_text()
+    reserved = [(int(first, 16), int(end, 16)) for first, end in re.findall(r"(?m)^(\w+)-(\w+) ---p", maps)]
+    assert any(end - first > block // 2 for first, end in reserved) == has_more, maps
