@@ -161,6 +161,7 @@ extension Cluster {
     case .forge(let host, let liar): forge(to: host, as: liar)
     case .operate(let host, let change, let expectation, let timeout):
       operate(change, if: expectation, within: timeout, on: host)
+    case .writeTogether(let host, let changes): writeTogether(changes, on: host)
     case .rename(let host, let namesake): rename(host, as: namesake)
     case .powerCut(let next): powerCut = next
     case .forgeVote(let host, let voter): forgeVote(to: host, as: voter)
@@ -210,7 +211,7 @@ extension Cluster {
     case .fillDisk(let host, let isFull): hosts[host].disk?.isFull == !isFull
     case .slowDisk(let host, let delay): hosts[host].syncDelay != delay && (hosts[host].disk != nil || delay == .zero)
     case .pause(let host), .set(let host, _), .awaitCopies(let host, _), .notify(let host, _, _),
-      .askStatus(let host), .setAlarms(let host, _),
+      .askStatus(let host), .setAlarms(let host, _), .writeTogether(let host, _),
       .notifyNearCeiling(let host, _, _), .write(let host, _, _), .operate(let host, _, _, _), .forgeVote(let host, _):
       hosts[host].activity == .running
     case .renumber(let host):
@@ -242,7 +243,7 @@ extension Cluster {
       .loseNames, .slowNames, .misname, .end, .flood, .renumber, .detect, .share:
       true
     case .set, .awaitCopies, .notify, .notifyNearCeiling, .turnClock, .drift, .reset, .forget, .setIdleTimeout, .proxy,
-      .askStatus, .setAlarms, .refuseHTTP, .write,
+      .askStatus, .setAlarms, .refuseHTTP, .write, .writeTogether,
       .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .powerCut, .forgeVote,
       .slowDisk, .mount, .backUp, .restore:
       false

@@ -35,6 +35,12 @@ extension Cluster {
     handle(.operationRequested(ConsensusOperation(change, if: condition), nextRequest(), within: timeout), on: host)
   }
 
+  /// Requests writes as the server does in one turn of its loop: the node's timers run once, after the last.
+  mutating func writeTogether(_ changes: [Write.Change], on host: Int) {
+    for change in changes { handle(.writeRequested(change, nextRequest()), on: host, moreFollow: true) }
+    handle(.timePassed, on: host)
+  }
+
   /// Whether this voter may lose its seat (see `ConsensusRoles`).
   func mayUnseat(_ voter: Int) -> Bool {
     guard let roles, roles.voters.dropFirst().contains(voter) else { return false }

@@ -43,10 +43,10 @@ package struct Trial: Sendable {
     self.faults = faults
   }
 
-  /// The same trial without timed and forced writes, and single bits.
+  /// The same trial without timed and forced writes, single bits, and full batches.
   package var untimed: Trial {
     var trial = self
-    trial.kinds.removeAll { $0 == .timedWrites || $0 == .forcedWrites }
+    trial.kinds.removeAll { [.timedWrites, .forcedWrites, .fullBatches].contains($0) }
     return trial
   }
 

@@ -76,12 +76,15 @@ package struct TrialTotals: Sendable {
     // Where new disks are clones, none is empty, and distant sites make rounds rare. So most trials go without.
     var image = Generator(seed: seed, for: "image")
     var sites = Generator(seed: seed, for: "distant sites")
+    // Full batches are most of the steps of a trial that has them.
+    var batches = Generator(seed: seed, for: "full batches")
     trial.kinds = FaultKind.allCases.filter { kind in
       switch kind {
       case .timedWrites: hasTimers
       case .forcedWrites: false
       case .clonedDisk: image.chance(0.3)
       case .sites: sites.chance(0.3)
+      case .fullBatches: batches.chance(0.25)
       default: shape.chance(share) || !FaultKind.plain.contains(kind)
       }
     }

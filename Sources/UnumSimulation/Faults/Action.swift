@@ -95,6 +95,8 @@ package enum Action: Equatable, Sendable {
 
   /// A client asks for an operation, perhaps with a timeout of its own.
   case operate(Int, ConsensusOperation.Change, if: OperationCondition?, within: Duration? = nil)
+  /// Many clients' writes start in one turn of the host's loop.
+  case writeTogether(Int, [Write.Change])
   /// The host gets a new disk, which is empty or a clone of the machine image; for a voter that is down.
   case wipe(Int)
   /// The host gets an empty directory in place of its disk, or its disk again; for a voter that is down.

@@ -15,7 +15,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
   case writes, notifies, highNotifies, copies, timedWrites, forcedWrites
   // Only with voters.
   case operations, turmoil, powerCut, wipedDisk, duplicateName, forgedVotes, voterPartition, emptyStart, restoredDisk
-  case clonedDisk, sites
+  case clonedDisk, sites, fullBatches
 
   /// The kinds that apply to a cluster without voters.
   package static let plain = Array(allCases.prefix { $0 != .operations })

@@ -61,7 +61,7 @@ package struct Schedule: Sendable {
     case .timedWrites: TimedWriteEpisodes.plan(hasVoters: roles != nil, &episodes)
     case .forcedWrites: TimedWriteEpisodes.planForced(&episodes)
     case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes, .voterPartition, .emptyStart,
-      .restoredDisk, .clonedDisk:
+      .restoredDisk, .clonedDisk, .fullBatches:
       guard let roles else { preconditionFailure("\(kind) needs voters") }
       VoterEpisodes.plan(kind, roles, &episodes)
     }

@@ -14,6 +14,7 @@ enum VoterEpisodes {
       episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
         for _ in 0...episodes.generator.below(3) { episodes.addBurst(around: begin) }
       }
+    case .fullBatches: episodes.plan(every: 4, lasting: 1) { episodes, begin, _ in episodes.addFullBatch(at: begin) }
     case .turmoil: episodes.plan(every: 3, lasting: 1) { $0.addTurmoil(roles, from: $1, to: $2) }
     case .powerCut:
       // The first votes are those of the bootstrap.
@@ -55,7 +56,7 @@ extension EpisodeGenerator {
 
   // MARK: Clients
 
-  /// Adds a few clients at one host, within two rounds of this time. Now and then they are more than a batch holds.
+  /// Adds a few clients at one host, within two rounds of this time. Now and then they are dozens.
   mutating func addBurst(around time: Instant, on host: Int? = nil) {
     let host = host ?? generator.below(hosts)
     for _ in 0...generator.below(generator.chance(0.005) ? 80 : 3) {
@@ -67,6 +68,17 @@ extension EpisodeGenerator {
       let timeout: Duration? = generator.chance(0.2) ? .milliseconds(generator.pick([1, 30, 500, 15_000])) : nil
       add(.operate(host, change, if: condition, within: timeout), at: min(start, end))
     }
+  }
+
+  /// Adds more writes at one host than a batch holds: of small numbers, of large ones, or of both.
+  fileprivate mutating func addFullBatch(at time: Instant) {
+    let (count, shareOfLarge) = generator.pick([(Wire.batchRoom / 2 + 5, 0), (Wire.batchRoom / 9, 1), (80, 0.5)])
+    let changes = (0..<count).map { _ -> Write.Change in
+      guard generator.chance(shareOfLarge) else { return .add(1) }
+      // Nine or ten bytes on the wire. Among so many values, no two sets draw the same (see `ClientHistory`).
+      return .set(Int64(1 << 40 + generator.below(7 << 40)) * Schedule.valueSpacing)
+    }
+    add(.writeTogether(generator.below(hosts), changes), at: time)
   }
 
   // MARK: Faults

@@ -24,6 +24,17 @@ import UnumSimulation
     #expect(tally.takeovers > 50 && tally.reconfigurations > 20 && tally.lost < 8, "\(tally)")
   }
 
+  @Test(arguments: 1...4 as ClosedRange<UInt64>)
+  func `full batches are applied once and in order, although datagrams get lost, come twice or must be small`(
+    seed: UInt64
+  ) {
+    var trial = TrialTotals.trialWithVoters(seed, faults: .seconds(20))
+    trial.kinds = [.fullBatches, .loss, .duplication, .smallPaths]
+    let summary = trial.run()
+    #expect(summary.violation == nil)
+    #expect(summary.tally.done > 50)
+  }
+
   @Test func `seeds give one, three and five voters, other nodes beside them, and other first stamps`() {
     let roles = (1...100).compactMap { TrialTotals.trialWithVoters($0).roles }
     #expect(Set(roles.map(\.voters.count)) == [1, 3, 5])

@@ -62,6 +62,7 @@ extension Action {
       "a client asks n\(host) to \(ConsensusOperation(change).inWords)"
         + (expectation.map { " if \($0.inWords)" } ?? "")
         + (timeout.map { " within \($0.inWords)" } ?? "")
+    case .writeTogether(let host, let changes): "\(changes.count) clients ask n\(host) to write, all at once"
     case .wipe(let host): "n\(host)'s disk is wiped"
     case .mount(let host, let isMounted): "n\(host) has \(isMounted ? "its disk again" : "an empty directory")"
     case .backUp(let host): "n\(host)'s disk is copied"
