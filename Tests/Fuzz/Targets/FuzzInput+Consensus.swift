@@ -63,10 +63,15 @@ extension FuzzInput {
     return ConsensusOperation(changes[Int((bits & 3) | (bits & 8) / 2)], if: condition)
   }
 
-  /// Up to a full batch.
+  /// A few equal operations, or a full batch: of equal ones, or with a number of any length as every other one.
   mutating func operations(near clock: UInt64) -> [ConsensusOperation] {
-    let (count, first) = (below(14), operation(near: clock))
-    return Array(repeating: first, count: min(count, Wire.batchRoom / Wire.size(of: [first])))
+    let (choice, first) = (below(14), operation(near: clock))
+    let second = choice == 13 ? ConsensusOperation(.add((integer() as Int64) >> below(64))) : first
+    var room = Wire.batchRoom
+    return (0..<(choice < 12 ? choice : room)).map { $0.isMultiple(of: 2) ? first : second }.prefix { operation in
+      room -= Wire.size(of: operation)
+      return room >= 0
+    }
   }
 
   mutating func forward(_ forwardingToken: ForwardingToken, near clock: UInt64) -> ForwardedBatch {

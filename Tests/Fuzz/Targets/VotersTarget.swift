@@ -75,16 +75,19 @@ private struct VoterHistory {
   private mutating func step() throws(BrokenRule) {
     switch input.below(16) {
     case 0, 1: try pass(.milliseconds(input.byte()))
-    case 2:
-      requests += 1
-      unanswered.insert(RequestID(requests))
-      try handle(.operationRequested(input.operation(near: now.wall), RequestID(requests)))
+    case 2: try request(input.operation(near: now.wall))
     case 3, 4, 5: try sync()
     case 6, 7, 8, 9, 10: try answer()
     case 11, 12, 13: try hear(anything(), from: members[input.below(members.count)])
     case 14: try hearUnverifiedPeer()
     default: try unusualStep()
     }
+  }
+
+  private mutating func request(_ operation: ConsensusOperation, moreFollow: Bool = false) throws(BrokenRule) {
+    requests += 1
+    unanswered.insert(RequestID(requests))
+    try handle(.operationRequested(operation, RequestID(requests)), moreFollow: moreFollow)
   }
 
   private mutating func unusualStep() throws(BrokenRule) {
@@ -95,6 +98,11 @@ private struct VoterHistory {
       try handle(.storeFailed("no room"))
     case 1: try handle(.leaveRequested)
     case 2, 3: try pass(.seconds(1))
+    case 4:
+      for operation in input.operations(near: now.wall) + input.operations(near: now.wall) {
+        try request(operation, moreFollow: true)
+      }
+      try handle(.timePassed)
     default: silent = input.byte()
     }
   }
