@@ -140,6 +140,8 @@ def test_watchers_have_a_limit_of_their_own_and_a_greedy_machine_makes_way(start
         node.connect(machine=2).send(POLL)
     node.await_watchers(limit)
     for line in "GET /watch", POLL:
+        # First only the head, because the body of a stream that got in would never end.
+        assert node.connect(machine=2).send(line).head().status == 503
         answer = node.ask(line, JSON, machine=2)
         assert answer.problem == (503, "overloaded") and "retry-after" in answer.fields
     assert node.ask("GET /get", machine=2).status == 200
