@@ -2,6 +2,7 @@
 
 import re
 import subprocess
+import sys
 
 import pytest
 
@@ -51,7 +52,7 @@ def test_a_planted_leak_of_each_resource_is_found_in_each_long_lived_process(tmp
     program.chmod(0o755)
     # This cluster has both nodes and commands.
     options = "--clusters", "lock", "--minutes", "0.5", "--seed", "1", "--binary", program
-    soak = subprocess.run([ROOT / "Tests/Soak/run", *options], stdout=subprocess.PIPE, text=True)
+    soak = subprocess.run([sys.executable, ROOT / "Tests/Soak/run", *options], stdout=subprocess.PIPE, text=True)
     print(soak.stdout)
     found = set(re.findall(r"VIOLATION growing: (\w+), (.*) by quarter", soak.stdout))
     assert found == {(name, resource) for name in ("n1", "n2", "holder", "waiter") for resource in LEAST_RISE}

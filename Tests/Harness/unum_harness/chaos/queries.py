@@ -1,10 +1,14 @@
-"""What the judges ask of a node. The node may lie, so a query returns what has the right form, or raises `Unanswered`."""
+"""What the judges ask of a node. The node may lie, so a query returns what has the right form, or raises `Unanswered`.
+
+An address is (IP address, port), or for HTTPS (IP address, port, `SSLContext`).
+"""
 
 import contextlib
 import math
 import re
 import select
 import socket
+import ssl
 
 from unum_harness.client import Client
 
@@ -37,23 +41,41 @@ class Contradiction(Unanswered):
 
 
 class _BoundedSocket(socket.socket):
-    """A socket that fails after `most` bytes, or once `stays()` is false."""
+    """A socket that fails after `left` bytes, or once `stays()` is false."""
 
-    def __init__(self, most=math.inf, stays=None):
-        super().__init__()
-        self.left, self.stays = most, stays
+    left, stays = math.inf, None
+
+    def is_readable(self):
+        return select.select([self], [], [], POLL_INTERVAL)[0]
 
     def recv_into(self, buffer):
         while self.stays:
             if not self.stays():
                 raise ConnectionAbortedError("the client has moved on")
-            if select.select([self], [], [], POLL_INTERVAL)[0]:
+            if self.is_readable():
                 break
         count = super().recv_into(buffer)
         self.left -= count
         if self.left < 0:
             raise ValueError("the answer is too long")
         return count
+
+
+class _BoundedTLSSocket(_BoundedSocket, ssl.SSLSocket):
+    def is_readable(self):
+        return self.pending() or super().is_readable()
+
+
+def _client(host, port, tls=None, most=math.inf, stays=None):
+    def make_socket():
+        made = _BoundedSocket()
+        if tls:
+            tls.sslsocket_class = _BoundedTLSSocket
+            made = tls.wrap_socket(made, server_hostname=host)
+        made.left, made.stays = most, stays
+        return made
+
+    return Client((host, port), make_socket)
 
 
 @contextlib.contextmanager
@@ -70,7 +92,7 @@ def _distrusting(what):
 def ask(address, line, *fields, within=TIMEOUT, most=LONGEST_ANSWER):
     """The answer to a request such as "GET /livez"."""
     with _distrusting(line):
-        return Client(address, lambda: _BoundedSocket(most)).ask(line, "Connection: close", *fields, within=within, host=address[0])
+        return _client(*address, most=most).ask(line, "Connection: close", *fields, within=within, host=address[0])
 
 
 def tag(answer):
@@ -115,7 +137,7 @@ def members(address):
 
 def watch(address, seen, stays):
     """The stamps that a node sends to a watcher that has seen `seen`, until the stream ends or the watcher moves on."""
-    client = Client(address, lambda: _BoundedSocket(stays=stays))
+    client = _client(*address, stays=stays)
     try:
         with _distrusting("GET /watch"):
             events = client.watch("", f"Last-Event-ID: {seen[0]}.{seen[1]}", within=TIMEOUT)
@@ -143,6 +165,12 @@ def after(address, seen, value=None):
             return tuple(tag(answer))
         is_behind = answer.problem == (503, "behind")
     raise (Behind if is_behind else Refused)(said)
+
+
+def serial(address):
+    """The serial number of the certificate that a node serves."""
+    with _distrusting("the handshake"), contextlib.closing(_client(*address).connect(within=TIMEOUT)) as connection:
+        return int(connection.socket.getpeercert()["serialNumber"], 16)
 
 
 def trace(address):
