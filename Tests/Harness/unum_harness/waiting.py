@@ -1,7 +1,10 @@
 """Waiting for a condition, so that nothing sleeps and hopes."""
 
+import collections
 import concurrent.futures
 import contextlib
+import inspect
+import sys
 import threading
 import time
 
@@ -10,13 +13,37 @@ PATIENCE = 20
 
 
 def until(condition, within=PATIENCE, what="the condition", pause=0.05):
-    """Returns the condition's first true result. `what` names the condition in the failure."""
+    """Returns the condition's first true result. A failure names the condition as `what`, and shows what its last try saw."""
     __tracebackhide__ = True
     deadline = time.monotonic() + within
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"not within {within} s: {what}"
+    while time.monotonic() < deadline:
+        if result := condition():
+            return result
         time.sleep(pause)
+    result, seen = _call_and_record(condition)
+    assert result, f"not within {within} s: {what}\n" + "\n".join([*seen, f"the condition gave {result!r}"])
     return result
+
+
+def _call_and_record(condition):
+    """The condition's result, and a line for each of the last Python functions that it has called, with the end of what that returned.
+
+    So `lambda: node.value() == "7"` shows the value, and `lambda: "Ready" in node.log()` the end of the log.
+    """
+    source = inspect.getfile(condition) if hasattr(condition, "__code__") else None
+    calls = collections.deque(maxlen=10)
+
+    def record(frame, event, value):
+        if event == "return" and frame.f_back.f_code.co_filename == source and frame.f_code.co_name.isidentifier():
+            calls.append((frame.f_code.co_name, value))
+
+    before = sys.getprofile()
+    sys.setprofile(record)
+    try:
+        result = condition()
+    finally:
+        sys.setprofile(before)
+    return result, [f"{name}() gave {repr(value)[-1000:]}" for name, value in calls]
 
 
 @contextlib.contextmanager
