@@ -106,7 +106,7 @@ struct NodeRules {
       finishedRound = round
     case .publishMembers, .confirmFresh: break
     case .keepConnections(let members):
-      try expect(members.count <= node.settings.sentinels, "monitors \(members.count) members")
+      try expect(members.count <= node.settings.monitoredMembers, "monitors \(members.count) members")
     case .notify(.peer, _, _), .resolve, .readiness, .report, .store: break
     case .storeVotes: throw BrokenRule("a node without voters stores votes")
     }

@@ -38,7 +38,7 @@ private struct VoterHistory {
     let names = Array(["a", "b", "c", "d", "e"].prefix([3, 3, 5, 1][Int(bits & 3)]))
     var settings = Settings()
     voters = VoterSet(names)
-    (settings.voters, settings.sentinels, settings.startsAlone) = (voters, 0, true)
+    (settings.voters, settings.monitoredMembers, settings.startsAlone) = (voters, 0, true)
     (cluster, synced) = (Hash.of(settings.clusterIdentity), VoterRecord(identity: FuzzInput.disk(0)))
     if bits & 4 == 0 {
       let seats = names.indices.map { Seat(holder: FuzzInput.disk($0), round: 1) }

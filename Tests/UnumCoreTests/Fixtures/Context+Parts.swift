@@ -27,12 +27,12 @@ extension Outbox {
 }
 
 extension ConnectionMonitor {
-  /// Sentinels that have monitored three of five members since the first second.
+  /// A monitor that has had connections to three of five members since the first second.
   static func monitoring() -> ConnectionMonitor {
-    var sentinels = ConnectionMonitor()
+    var monitoredMembers = ConnectionMonitor()
     var outbox = Outbox()
-    sentinels.listChanged(Context.withPeers(5))
-    _ = sentinels.advance(pingsNeeded: 4, Context.withPeers(5, at: .seconds(1)), into: &outbox)
-    return sentinels
+    monitoredMembers.listChanged(Context.withPeers(5))
+    _ = monitoredMembers.advance(pingsNeeded: 4, Context.withPeers(5, at: .seconds(1)), into: &outbox)
+    return monitoredMembers
   }
 }

@@ -92,7 +92,7 @@ struct Harness {
   private func node(_ name: String, _ seeds: [String], starts: UInt64, _ clockError: Int64) -> Node {
     var settings = Settings()
     settings.seeds = seeds
-    settings.sentinels = 0
+    settings.monitoredMembers = 0
     change(&settings)
     let wall = UInt64(max(Int64(NodeFixture.wall) + time + clockError, 1))
     let disk = hosts.first { $0.name == name }?.disk

@@ -90,7 +90,7 @@ struct NodeFixture {
   ) {
     var settings = Settings()
     // Nobody plays the peers' kernels here; see `ConnectionMonitorTests`.
-    settings.sentinels = 0
+    settings.monitoredMembers = 0
     change(&settings)
     let identity = Identity(address: address, name: name, httpPort: 8080)
     let now = Now(monotonic: Instant(microseconds: 0), wall: wall)

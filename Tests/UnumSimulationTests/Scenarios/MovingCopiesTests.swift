@@ -10,7 +10,7 @@ import UnumCore
   private func waiting() -> Cluster {
     var settings = Settings()
     // Otherwise a closed connection gives the old address away at once.
-    settings.sentinels = 0
+    settings.monitoredMembers = 0
     var cluster = Cluster.settled(3, settings)
     cluster.perform(.set(1, 5))
     cluster.perform(.awaitCopies(1, .count(4)))

@@ -125,7 +125,7 @@ package struct Settings: Equatable, Sendable {
 
   /// How many members this node keeps a connection to; 0 for none. With three, detection falls back to probes only if
   /// all three monitors of a killed member end with it, or have just lost their connections to it.
-  package var sentinels = 3
+  package var monitoredMembers = 3
   /// The time between two pings to a member whose port refuses. Four of them decide, or more if datagrams get lost. So
   /// a machine whose port refuses connections may be busy for four times this long without being declared dead.
   package var evidenceInterval: Duration = .milliseconds(10)

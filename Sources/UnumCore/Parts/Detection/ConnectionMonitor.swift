@@ -58,7 +58,7 @@ struct ConnectionMonitor: Equatable, Sendable {
 
   /// Schedules a new choice of members, because the member list changed.
   mutating func listChanged(_ context: Context) {
-    guard context.settings.sentinels > 0, !isStopped else { return }
+    guard context.settings.monitoredMembers > 0, !isStopped else { return }
     if choiceAt == .distantFuture { latestChoice = context.time + ConnectionMonitor.longestChoiceDelay }
     choiceAt = min(latestChoice, context.time + ConnectionMonitor.choiceDelay)
   }
@@ -185,7 +185,7 @@ struct ConnectionMonitor: Equatable, Sendable {
     where context.members[index].isActive && context.members[index].maySoonBeDialled {
       let address = context.members[index].address
       let distance = place(of: address) &- ourPlace
-      let isFull = chosen.count == context.settings.sentinels
+      let isFull = chosen.count == context.settings.monitoredMembers
       guard address != context.ourselves, !isFull || distance < chosen.last?.distance ?? 0 else { continue }
       if isFull { chosen.removeLast() }
       chosen.insert((distance, address), at: chosen.firstIndex { $0.distance > distance } ?? chosen.count)

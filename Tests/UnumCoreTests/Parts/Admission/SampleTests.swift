@@ -234,7 +234,7 @@ import Testing
 
   @Test func `we verify the members that we monitor, and our neighbours, without waiting for their probes`() {
     let others = (1000..<1400).map { Peer($0) }
-    var fixture = NodeFixture.crowded(70) { $0.sentinels = 3 }
+    var fixture = NodeFixture.crowded(70) { $0.monitoredMembers = 3 }
     fixture.node.detector.probe.stop()
     fixture.answering += others
     var effects: [Effect] = []
@@ -259,7 +259,7 @@ import Testing
   }
 
   @Test func `a ghost that is presumed gets a few short pings until it is declared dead`() throws {
-    var fixture = NodeFixture.crowded(70) { $0.sentinels = 3 }
+    var fixture = NodeFixture.crowded(70) { $0.monitoredMembers = 3 }
     fixture.answering += Self.crowd
     fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
     #expect(fixture.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })

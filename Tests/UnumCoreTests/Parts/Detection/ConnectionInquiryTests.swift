@@ -6,19 +6,19 @@ import Testing
 @testable import UnumCore
 
 @Suite struct ConnectionInquiryTests {
-  /// How often the sentinels ping a member before they decide, if its port gives this answer.
+  /// How often the monitor pings a member before it decides, if its port gives this answer.
   private func inquiry(isOpen: Bool?) throws -> (pings: Int, ConnectionMonitor.Decisions) {
-    var sentinels = ConnectionMonitor.monitoring()
-    let member = try #require(sentinels.monitored.first)
-    sentinels.lostConnection(to: member, Context.withPeers(5, at: .seconds(1)))
+    var monitoredMembers = ConnectionMonitor.monitoring()
+    let member = try #require(monitoredMembers.monitored.first)
+    monitoredMembers.lostConnection(to: member, Context.withPeers(5, at: .seconds(1)))
     var pings = 0
     for millisecond in 1000..<3000 {
       var outbox = Outbox()
       let context = Context.withPeers(5, at: .milliseconds(millisecond))
-      let decisions = sentinels.advance(pingsNeeded: 4, context, into: &outbox)
+      let decisions = monitoredMembers.advance(pingsNeeded: 4, context, into: &outbox)
       pings += outbox.sent.count { $0.to == member }
       if outbox.effects.contains(where: { if case .dial = $0 { true } else { false } }), let isOpen {
-        sentinels.portAnswered(member, isOpen: isOpen)
+        monitoredMembers.portAnswered(member, isOpen: isOpen)
       }
       if !decisions.accused.isEmpty || !decisions.silent.isEmpty {
         #expect(decisions.accused + decisions.silent == [member])
@@ -38,30 +38,30 @@ import Testing
   }
 
   @Test func `the last ping to a far member has time for its round trip, and the others do not wait`() throws {
-    var sentinels = ConnectionMonitor.monitoring()
+    var monitoredMembers = ConnectionMonitor.monitoring()
     var context = Context.withPeers(5, at: .seconds(1))
     var outbox = Outbox()
-    let member = try #require(sentinels.monitored.first)
+    let member = try #require(monitoredMembers.monitored.first)
     let index = try #require(context.members.index(of: member))
     context.members.observe(at: index) { for _ in 1...4 { $0.answered(after: .milliseconds(80)) } }
-    sentinels.lostConnection(to: member, context)
-    sentinels.portAnswered(member, isOpen: false)
-    while sentinels.advance(pingsNeeded: 4, context, into: &outbox).accused.isEmpty, outbox.sent.count < 9 {
-      context.now.monotonic = sentinels.deadline
+    monitoredMembers.lostConnection(to: member, context)
+    monitoredMembers.portAnswered(member, isOpen: false)
+    while monitoredMembers.advance(pingsNeeded: 4, context, into: &outbox).accused.isEmpty, outbox.sent.count < 9 {
+      context.now.monotonic = monitoredMembers.deadline
     }
     #expect(outbox.sent.count == 3 && context.time == start + .milliseconds(1120))
   }
 
   @Test func `a member that answers is not asked again`() throws {
-    var sentinels = ConnectionMonitor.monitoring()
+    var monitoredMembers = ConnectionMonitor.monitoring()
     let context = Context.withPeers(5, at: .seconds(1))
-    let member = try #require(sentinels.monitored.last)
-    sentinels.lostConnection(to: member, context)
-    #expect(sentinels.deadline == context.time)
-    sentinels.answered(member)
-    #expect(sentinels.deadline == .distantFuture)
+    let member = try #require(monitoredMembers.monitored.last)
+    monitoredMembers.lostConnection(to: member, context)
+    #expect(monitoredMembers.deadline == context.time)
+    monitoredMembers.answered(member)
+    #expect(monitoredMembers.deadline == .distantFuture)
     // The next notify opens a connection to it again.
-    let next = sentinels.next(at: context.time)
+    let next = monitoredMembers.next(at: context.time)
     #expect(next == member)
   }
 }

@@ -8,7 +8,7 @@ import Testing
   /// A node that has known five peers for two seconds, and monitors three of them.
   private static func fixture(_ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     NodeFixture.settled(5) {
-      $0.sentinels = 3
+      $0.monitoredMembers = 3
       change(&$0)
     }
   }
@@ -63,7 +63,7 @@ import Testing
   }
 
   @Test func `members are posted to as soon as they are monitored, and in turn from then on`() {
-    var fixture = NodeFixture { $0.sentinels = 3 }
+    var fixture = NodeFixture { $0.monitoredMembers = 3 }
     let peers = (1...5).map { Peer($0) }
     var effects = fixture.join(peers)
     effects += fixture.pass(.milliseconds(150))
@@ -81,7 +81,7 @@ import Testing
   }
 
   @Test func `while the list changes all the time, a node chooses once a second`() {
-    var fixture = NodeFixture { $0.sentinels = 3 }
+    var fixture = NodeFixture { $0.monitoredMembers = 3 }
     var choices: [Int] = []
     for millisecond in 0..<2_600 {
       var effects = fixture.pass(.milliseconds(1))
@@ -278,7 +278,7 @@ import Testing
 
   @Test func `a liar with evidence against everybody gets ten connections a second out of a node`() {
     var fixture = NodeFixture {
-      $0.sentinels = 3
+      $0.monitoredMembers = 3
       $0.smallCluster = 101
     }
     let peers = (1...100).map { Peer($0) }
