@@ -111,7 +111,8 @@ import Testing
     #expect(
       ["Task { a() }", "_ = Task.detached(priority: .low) {", "Task<Int, Never> {", "Task(operation: b)"].allSatisfy(
         startsTask))
-    #expect(!startsTask("group.addTask {") && !startsTask("if Task.isCancelled {"))
+    #expect(!startsTask("group.addTask {"))
+    #expect(!startsTask("if Task.isCancelled {"))
     Self.expectNone("Sources", "an unstructured task", where: startsTask)
   }
 
@@ -176,7 +177,8 @@ import Testing
         || code.contains("@unchecked") || code.contains("nonisolated(unsafe)") || code.contains("@preconcurrency")
     }
     #expect(isForced("let a = b!") && isForced("c()!.d") && isForced("try! e()") && isForced("i! != j"))
-    #expect(!isForced("if !f, g != h {") && !isForced("k!=l"))
+    #expect(!isForced("if !f, g != h {"))
+    #expect(!isForced("k!=l"))
     Self.expectNone("Sources", "by force", where: isForced)
   }
 

@@ -113,7 +113,8 @@ private final class FakeVoters: ValueStore, LeaseStore {
       let lease = voters.lease()
       let free = voters.stamp
       #expect(try await lease.take(on: free).stamp.generation == token)
-      #expect(voters.stamp.value != 0 && voters.stamp.timer == Stamp.Timer(duration: .seconds(100), then: 0))
+      #expect(voters.stamp.value != 0)
+      #expect(voters.stamp.timer == Stamp.Timer(duration: .seconds(100), then: 0))
       #expect(try await voters.lease().take(on: free) == (voters.stamp, false))
       await lease.release()
       #expect(voters.stamp == Stamp(generation: token + 1, value: 0))
@@ -175,7 +176,8 @@ private final class FakeVoters: ValueStore, LeaseStore {
     voters.fail(.answerLost(after: .seconds(30)))
     try await lease.renew()
     voters.advance(.seconds(29))
-    #expect(lease.standing() == .mayRun && voters.stamp.generation == 3)
+    #expect(lease.standing() == .mayRun)
+    #expect(voters.stamp.generation == 3)
     voters.advance(.seconds(1))
     #expect(lease.standing() == .mustStop)
   }
@@ -188,13 +190,15 @@ private final class FakeVoters: ValueStore, LeaseStore {
     voters.fail(.refused(.noMajority), .refused(.refused), .arrivesLate)
     try await lease.renew()
     voters.advance(.seconds(50))
-    #expect(lease.standing() == .mayRun && voters.stamp.generation == 3)
+    #expect(lease.standing() == .mayRun)
+    #expect(voters.stamp.generation == 3)
   }
 
   @Test func `an attempt that is confirmed late is renewed before it counts`() async throws {
     voters.fail(.answerLost(after: .seconds(95)))
     let lease = try await held()
-    #expect(lease.standing() == .mayRun && voters.stamp.generation == 3)
+    #expect(lease.standing() == .mayRun)
+    #expect(voters.stamp.generation == 3)
   }
 
   @Test func `a refusal ends an attempt`() async throws {

@@ -167,7 +167,8 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
       #expect(error?.remedy.hasSuffix("or the word none") == true)
       #expect(try words(configuration([:], [variable(setting): text])) == words(configuration()))
       let none = try configuration([setting: "none"], [variable(setting): "a"]).node
-      #expect(none.seeds + none.notifyPeers == [] && none.forgetsMembers == (setting == "join"))
+      #expect(none.seeds + none.notifyPeers == [])
+      #expect(none.forgetsMembers == (setting == "join"))
     }
   }
 
@@ -237,7 +238,8 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
       ("7.-5", 7 as UInt64, -5 as Int64), ("\"7.5\"", 7, 5), ("-5", 0, -5), ("0x10", 0, 16),
     ] {
       let node = try configuration(["voters": "a,b,c", "initial": text]).node
-      #expect(node.initialGeneration == generation && node.initialValue == value)
+      #expect(node.initialGeneration == generation)
+      #expect(node.initialValue == value)
     }
     let timed = try configuration(["voters": "a,b,c", "initial": "7.1.60000.-2"]).node
     #expect(timed.initialTimer == Stamp.Timer(duration: .seconds(60), then: -2))

@@ -44,7 +44,8 @@ import UnumClient
     for (index, write) in writes(of: try client(first.address, second.address)).enumerated() {
       let error = await #expect(throws: StoreError.self) { try await write() }
       #expect(error?.code == .unknown)
-      #expect(first.writes == index + 1 && second.writes == 0)
+      #expect(first.writes == index + 1)
+      #expect(second.writes == 0)
     }
   }
 
@@ -53,7 +54,8 @@ import UnumClient
     let first = try await FakeNode(.problem(503, reason))
     let second = try await FakeNode(.value(5))
     #expect(try await client(first.address, second.address).add(1, ifCurrent: Self.stamp).stamp.value == 5)
-    #expect([first, second].map(\.writes) == [1, 1] && second.requests.last?.contains("If-Match: ") == true)
+    #expect([first, second].map(\.writes) == [1, 1])
+    #expect(second.requests.last?.contains("If-Match: ") == true)
   }
 
   @Test(arguments: [(412, "condition_failed"), (409, "overflow")])
@@ -63,8 +65,10 @@ import UnumClient
     let client = try client(first.address, second.address)
     for write in writes(of: client) {
       let error = await #expect(throws: StoreError.self) { try await write() }
-      #expect(error?.code.rawValue == reason && error?.code.wasWritten == false)
-      #expect(error?.current == Stamp(generation: 9, value: 7) && client.lastSeen == error?.current)
+      #expect(error?.code.rawValue == reason)
+      #expect(error?.code.wasWritten == false)
+      #expect(error?.current == Stamp(generation: 9, value: 7))
+      #expect(client.lastSeen == error?.current)
     }
     #expect(second.requests.isEmpty)
   }

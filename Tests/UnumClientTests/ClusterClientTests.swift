@@ -24,7 +24,8 @@ import UnumClient
     let error = await #expect(throws: StoreError.self) { try await client(FakeNode.nobody, bad.address).read() }
     let text = try #require(error).description
     #expect(text.contains("nobody listens at \(FakeNode.nobody); \(bad.address): ") && text.contains(words), "\(text)")
-    #expect(bad.requests.count == 2 && good.requests.count == 1)
+    #expect(bad.requests.count == 2)
+    #expect(good.requests.count == 1)
   }
 
   @Test(arguments: [
@@ -35,7 +36,9 @@ import UnumClient
     let second = try await FakeNode(.value(5))
     let error = await #expect(throws: StoreError.self) { try await client(first.address, second.address).set(5) }
     #expect(error?.code == .unknown)
-    #expect(first.requests.last?.hasPrefix("POST /set/5?cluster=") == true && first.writes == 1 && second.writes == 0)
+    #expect(first.requests.last?.hasPrefix("POST /set/5?cluster=") == true)
+    #expect(first.writes == 1)
+    #expect(second.writes == 0)
   }
 
   @Test func `a write that certainly was not taken goes to the next node`() async throws {
@@ -61,7 +64,8 @@ import UnumClient
     let good = try await FakeNode(.value(5))
     let client = try client(bad.address, good.address)
     for _ in 1...3 { _ = try await client.read() }
-    #expect(bad.requests.count == 1 && good.requests.count == 3)
+    #expect(bad.requests.count == 1)
+    #expect(good.requests.count == 3)
   }
 
   @Test func `a node that is not ready gets a write only if no other takes it`() async throws {
@@ -123,14 +127,16 @@ import UnumClient
     let draining = try await FakeNode { $0.contains("/readyz") ? .problem(503, "not_ready") : .value(5) }
     let other = try await FakeNode(.value(5))
     try await client(draining.address, other.address).set(5)
-    #expect(draining.writes == 1 && other.requests.isEmpty)
+    #expect(draining.writes == 1)
+    #expect(other.requests.isEmpty)
   }
 
   @Test func `writes in quick succession need no probe each`() async throws {
     let good = try await FakeNode(.value(5))
     let client = try client(good.address, FakeNode.nobody)
     for _ in 1...20 { try await client.set(5) }
-    #expect(good.writes == 20 && good.requests.count < 40)
+    #expect(good.writes == 20)
+    #expect(good.requests.count < 40)
   }
 
   @Test func `one node's recent answer spares no other node its probe`() async throws {
@@ -175,7 +181,8 @@ import UnumClient
       try await client(hung.address, FakeNode.nobody, timeout: .milliseconds(300)).set(5)
     }
     #expect(error?.code == .unavailable)
-    #expect(error?.failures.first?.cause == .silence(.milliseconds(300)) && hung.writes == 0)
+    #expect(error?.failures.first?.cause == .silence(.milliseconds(300)))
+    #expect(hung.writes == 0)
   }
 
   @Test(arguments: [302, 307]) func `no redirect is followed`(status: Int) async throws {
@@ -185,7 +192,8 @@ import UnumClient
     await #expect(throws: StoreError.self) { try await client(proxy.address).read() }
     // A redirected request would be there before this one.
     _ = try await client(target.address).read()
-    #expect(target.requests.count == 1 && proxy.requests.count == 2)
+    #expect(target.requests.count == 1)
+    #expect(proxy.requests.count == 2)
   }
 
   @Test(arguments: [(504, "too_few_copies"), (409, "overwritten")])
@@ -194,8 +202,10 @@ import UnumClient
     let node = try await FakeNode(.problem(status, reason, more: receipt, fields: "ETag: W/\"3.5\"\r\n"))
     let client = try client(node.address)
     let error = await #expect(throws: StoreError.self) { try await client.set(5, waitFor: .count(2)) }
-    #expect(error?.code.rawValue == reason && error?.code.wasWritten == true)
-    #expect(error?.receipt?.copies == 1 && client.lastSeen == Stamp(generation: 3, value: 5))
+    #expect(error?.code.rawValue == reason)
+    #expect(error?.code.wasWritten == true)
+    #expect(error?.receipt?.copies == 1)
+    #expect(client.lastSeen == Stamp(generation: 3, value: 5))
     #expect(node.requests.first?.hasPrefix("POST /set/5?timeout=2000ms&wait=2 ") == true)
   }
 
@@ -222,7 +232,8 @@ import UnumClient
     for call in [{ try await client.read() }, { try await client.set(5).stamp }] as [() async throws -> Stamp] {
       let error = await #expect(throws: StoreError.self) { try await call() }
       #expect(error?.code == .refused)
-      #expect(error?.refusal?.reason == "token_needed" && second.requests.isEmpty)
+      #expect(error?.refusal?.reason == "token_needed")
+      #expect(second.requests.isEmpty)
     }
   }
 
@@ -251,7 +262,8 @@ import UnumClient
     await #expect(throws: NodeError.self) {
       for try await line in try await client(node.address).trace(about: "n 1") { lines.append(line) }
     }
-    #expect(lines == ["a", "b"] && node.requests.first?.hasPrefix("GET /trace?about=n%201&last=60000ms ") == true)
+    #expect(lines == ["a", "b"])
+    #expect(node.requests.first?.hasPrefix("GET /trace?about=n%201&last=60000ms ") == true)
   }
 
   @Test func `a watch reconnects, sends no stamp, and closes its connection when the loop ends`() async throws {
@@ -266,7 +278,8 @@ import UnumClient
     }
     let client = try client(FakeNode.nobody, node.address)
     for try await stamp in client.watch() where stamp.value == 3 { break }
-    #expect(client.lastSeen?.value == 3 && !node.requests.contains { $0.contains("seen=") })
+    #expect(client.lastSeen?.value == 3)
+    #expect(!node.requests.contains { $0.contains("seen=") })
     for await _ in node.closings.prefix(3) {}
   }
 

@@ -69,6 +69,7 @@ import Testing
     #expect(try await client(alone.address, foreign.address).read().value == 9)
     let client = try client(alone.address, foreign.address)
     #expect(try await client.set(9).stamp.value == 9 && foreign.writes == 0)
-    #expect(client.addressInOtherCluster == foreign.address && alone.requests.last?.contains("cluster=a") == true)
+    #expect(client.addressInOtherCluster == foreign.address)
+    #expect(alone.requests.last?.contains("cluster=a") == true)
   }
 }

@@ -78,6 +78,7 @@ import Testing
     let client = try client(alone.address, connected.address)
     client.keep(stamp, of: FakeNode.cluster)
     #expect(try await client.read().value == 5)
-    #expect(connected.requests.count > 2 && !alone.requests.isEmpty)
+    #expect(connected.requests.count > 2)
+    #expect(!alone.requests.isEmpty)
   }
 }

@@ -21,7 +21,8 @@ import UnumClient
   func `a write that is out of range reaches no node`(change: Write.Change) async throws {
     let node = try await FakeNode(.value(5))
     let error = await #expect(throws: StoreError.self) { try await client(node.address).write(Write(change)) }
-    #expect(error?.code == .invalid && node.requests.isEmpty)
+    #expect(error?.code == .invalid)
+    #expect(node.requests.isEmpty)
   }
 
   @Test func `a read has the time left, and the timer goes into seen and the condition`() async throws {
@@ -51,6 +52,8 @@ import UnumClient
     let second = try await FakeNode(.value(5))
     let client = try client(first.address, second.address)
     let error = await #expect(throws: StoreError.self) { try await client.setBit(3, to: true) }
-    #expect(error?.code == .timerRunning && error?.current == Self.stamp && second.writes == 0)
+    #expect(error?.code == .timerRunning)
+    #expect(error?.current == Self.stamp)
+    #expect(second.writes == 0)
   }
 }

@@ -112,7 +112,8 @@ import UnumHTTP
         #expect(store.current == nil)
         end.signal()
         let (stamp, wasUnknown) = try #require(try await first)
-        #expect(stamp == held && !wasUnknown)
+        #expect(stamp == held)
+        #expect(!wasUnknown)
       }
     }
     try await loops.shutdownGracefully()

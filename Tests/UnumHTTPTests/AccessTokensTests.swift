@@ -36,7 +36,10 @@ import UnumText
     let routes = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write " + String(repeating: "w", count: 24)))
     var text = "\((node, routes))\n\(String(reflecting: (node, routes)))\n"
     dump((node, routes), to: &text)
-    #expect(text.contains("AccessToken") && text.contains("ClusterKey"))
-    #expect(!text.contains("119, 119") && !text.contains("- 119") && !text.contains("wwww"))
+    #expect(text.contains("AccessToken"))
+    #expect(text.contains("ClusterKey"))
+    #expect(!text.contains("119, 119"))
+    #expect(!text.contains("- 119"))
+    #expect(!text.contains("wwww"))
   }
 }

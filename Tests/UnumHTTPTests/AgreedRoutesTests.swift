@@ -97,7 +97,8 @@ private struct TestServer {
     #expect(try await one.ask("GET /members").body.contains(/Timer: .*s left, then -1\./))
     #expect(try await one.ask("GET /metrics").has(200, "\nunum_timer_then -1\n"))
     let plain = try await one.ask("POST /set/6", json)
-    #expect(plain.status == 200 && !(plain.head + plain.body).contains(/left|then/.ignoresCase()))
+    #expect(plain.status == 200)
+    #expect(!(plain.head + plain.body).contains(/left|then/.ignoresCase()))
     try await one.stop()
   }
 
@@ -180,7 +181,8 @@ private struct TestServer {
     try await other.waitUntilAgreeing()
     _ = try await voter.ask("POST /add/1", #"If-Match: "9.9""#)
     let members = try await voter.ask("GET /members", json).body
-    #expect(members.contains(/"name":"a","role":"proposer"/) && members.contains(/"name":"d","role":"follower"/))
+    #expect(members.contains(/"name":"a","role":"proposer"/))
+    #expect(members.contains(/"name":"d","role":"follower"/))
     #expect(members.contains(#""problems":[],"proposer":"a""#))
     for one in [voter, other] {
       try await eventually("it knows who votes and proposes") {
@@ -197,7 +199,8 @@ private struct TestServer {
     #expect(page.value("unum_datagrams_total", ["kind": "consensus", "direction": "received"]) ?? 0 > 0)
     let trace = try voter.server.node.trace(last: .seconds(600), about: nil)
     let lines = Array(AnyIterator(trace.nextLines).joined())
-    #expect(lines.contains { $0.text.contains(/^consensus of \d+ bytes from .*: ./) } && trace.finish().isExact)
+    #expect(lines.contains { $0.text.contains(/^consensus of \d+ bytes from .*: ./) })
+    #expect(trace.finish().isExact)
     try await other.stop()
     try await voter.stop()
   }

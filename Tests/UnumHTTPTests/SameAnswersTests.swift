@@ -118,7 +118,9 @@ import UnumText
     try await otherNode.waitUntilReady()
     let mounted = try await answers(atPort: waitFor("the server listens") { port.withLockedValue { $0 } })
     let stream = try await RawAnswer(to: "HEAD /watch", [], body: "", atPort: #require(port.withLockedValue { $0 }))
-    #expect(stream.status == 204 && stream.body.isEmpty && !stream.head.contains("Content-Length"))
+    #expect(stream.status == 204)
+    #expect(stream.body.isEmpty)
+    #expect(!stream.head.contains("Content-Length"))
     for (own, other) in zip(try await answersOfServer(of: node), mounted) { #expect(own == other) }
   }
 

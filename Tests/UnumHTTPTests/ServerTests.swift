@@ -37,7 +37,8 @@ import Unum
   func `members learn the port that the server got`(address: String) async throws {
     let server = server(at: address)
     try await running(server) {
-      #expect(server.node.members.map(\.httpPort) == [server.address?.port] && server.address?.port != 0)
+      #expect(server.node.members.map(\.httpPort) == [server.address?.port])
+      #expect(server.address?.port != 0)
     }
   }
 
@@ -96,7 +97,9 @@ import Unum
   @Test(arguments: [20, 64, 100, 300, 1024, 2000, 4096, 1 << 20])
   func `all connections together leave files for the node`(files: Int) {
     let limits = HTTPLimits(openFiles: files, watchers: 2048, share: nil)
-    #expect(limits.connections >= 1 && limits.share >= 1 && limits.watchers <= 2048)
+    #expect(limits.connections >= 1)
+    #expect(limits.share >= 1)
+    #expect(limits.watchers <= 2048)
     #expect(limits.connections + limits.spare + limits.watchers <= max(files - 32, 2))
   }
 

@@ -88,7 +88,8 @@ private final class Fixture {
     fixture.routes.watchers.cancelAll()
     fixture.publish(1)
     let end = fixture.output()
-    #expect(end.contains("id: 1.5") && end.hasSuffix("\r\n0\r\n\r\n"))
+    #expect(end.contains("id: 1.5"))
+    #expect(end.hasSuffix("\r\n0\r\n\r\n"))
     try fixture.get("/get")
     #expect(fixture.output(after: 61_000).hasSuffix("\r\n\r\n5"))
     #expect(fixture.routes.counts.connections.withLockedValue { $0?.open } == 0)
@@ -104,7 +105,8 @@ private final class Fixture {
     }
     fixture.channel.close(promise: nil)
     _ = fixture.output()
-    #expect(isFreed() && fixture.routes.watchers.count == 0)
+    #expect(isFreed())
+    #expect(fixture.routes.watchers.count == 0)
   }
 
   @Test func `a stream whose token is revoked ends without another value`() throws {

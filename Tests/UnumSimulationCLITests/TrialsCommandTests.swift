@@ -75,7 +75,9 @@ import UnumSimulation
     #expect(lines.first == "0.000001 -- n0 starts")
     #expect(lines.contains { $0.contains("memberChanged") })
     let times = lines.compactMap { line in line.split(separator: " ").first.flatMap { Double($0) } }
-    #expect(times.count > 20 && times.count == lines.count && times == times.sorted())
+    #expect(times.count > 20)
+    #expect(times.count == lines.count)
+    #expect(times == times.sorted())
   }
 
   @Test(arguments: [2, 3, 50])

@@ -19,7 +19,8 @@ import UnumCore
     lines += list.update([fault], at: at(60_000))
     for time: Int64 in [60_001, 60_002] { lines += list.update([], at: at(time)) }
     #expect(lines.map(\.message) == ["Alarm disk_failed: no room. Make room", "Alarm disk_failed has ended"])
-    #expect(lines.map(\.level) == [.critical, .notice] && list.raised.isEmpty)
+    #expect(lines.map(\.level) == [.critical, .notice])
+    #expect(list.raised.isEmpty)
     #expect(lines.last?.loggerLevel == .warning)
     #expect(lines.map { $0.metadata["event"]?.description } == ["alarm_raised", "alarm_ended"])
   }
@@ -30,11 +31,13 @@ import UnumCore
     let fault = Alarm(kind, "facts")
     for (time, faults) in [(0, [fault]), (4_000, []), (5_000, [fault]), (9_999, [fault])] as [(Int64, [Alarm])] {
       let lines = list.update(faults, at: at(time))
-      #expect(lines.isEmpty && list.raised.isEmpty)
+      #expect(lines.isEmpty)
+      #expect(list.raised.isEmpty)
     }
     let changed = Alarm(kind, "other facts")
     let lines = list.update([changed], at: at(10_000))
-    #expect(lines.count == 1 && list.raised == [changed])
+    #expect(lines.count == 1)
+    #expect(list.raised == [changed])
   }
 
   @Test func `an alarm that has just ended needs its five seconds again`() {
@@ -51,7 +54,8 @@ import UnumCore
     let logged = (0...12 as ClosedRange<Int64>).filter {
       !list.update([Alarm(.watchFailing, "\($0)")], at: at($0 * 1000)).isEmpty
     }
-    #expect(logged == [0, 5, 10] && list.raised.map(\.detail) == ["12"])
+    #expect(logged == [0, 5, 10])
+    #expect(list.raised.map(\.detail) == ["12"])
   }
 
   @Test func `an alarm that flaps does not flood the log`() {

@@ -41,7 +41,8 @@ import UnumCore
   {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let first = try open()
-    #expect(first.restored.stamp == .initial && !first.wasTorn)
+    #expect(first.restored.stamp == .initial)
+    #expect(!first.wasTorn)
     let errors = Collected<String?>()
     first.store(stamp, lineage) { errors.add($0) }
     try await eventually("it is stored") { errors.all.count == 1 }

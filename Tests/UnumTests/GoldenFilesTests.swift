@@ -30,13 +30,15 @@ import Testing
     #expect(isSame)
     let disk = try Disk(copy, cluster: settings.clusterIdentity)
     await disk.close(with: nil, within: .seconds(60), on: MultiThreadedEventLoopGroup.singleton.next())
-    #expect(!disk.wasTorn && disk.restored.lineage == lineage)
+    #expect(!disk.wasTorn)
+    #expect(disk.restored.lineage == lineage)
     return disk
   }
 
   @Test func `a directory of the first release keeps its value and its members`() async throws {
     let disk = try await open("plain")
-    #expect(disk.restored.stamp == plain && disk.timeLeft == nil)
+    #expect(disk.restored.stamp == plain)
+    #expect(disk.timeLeft == nil)
     #expect(disk.votes == VoterRecord(identity: disk.votes.identity))
     #expect(disk.lastSeen.map(\.address.description) == ["10.0.0.1:7946", "[fd00::1234]:65535"])
     #expect(disk.lastSeen.map(\.lost) == [nil, 1_795_300_020_000_000])
@@ -44,7 +46,8 @@ import Testing
 
   @Test func `a directory of the first release keeps its timer`() async throws {
     let disk = try await open("timed")
-    #expect(disk.restored.stamp == timed && disk.timeLeft == .milliseconds(61_500))
+    #expect(disk.restored.stamp == timed)
+    #expect(disk.timeLeft == .milliseconds(61_500))
   }
 
   @Test func `a voter's directory of the first release keeps its promise and its vote`() async throws {
@@ -54,7 +57,8 @@ import Testing
       Seat(holder: 0x1111, round: 30, batch: 41, before: Stamp(generation: 16, value: 160)),
       Seat(holder: Seat.vacant, round: 28), Seat(holder: 0x3333, round: 29, batch: 43, before: earlier),
     ]
-    #expect(disk.restored.stamp == timed && disk.votes.identity == 0x1111)
+    #expect(disk.restored.stamp == timed)
+    #expect(disk.votes.identity == 0x1111)
     #expect(disk.votes.promised == Ballot(counter: 9, proposer: 2 << 56 | 5))
     #expect(disk.votes.accepted == Ballot(counter: 8, proposer: 1 << 56 | 6))
     #expect(disk.votes.state == ConsensusState(round: 30, stamp: timed, seats: seats))
@@ -85,7 +89,9 @@ import Testing
     for (name, stamp) in [("untimed", plain), ("timed", timed)] {
       let body = try #require(golden[name[...]])
       let notify = try #require(NotifyKeys(ring, cluster: "unum").decrypt(body))
-      #expect(notify.stamp == stamp && notify.lineage == lineage && notify.notifier == "n1")
+      #expect(notify.stamp == stamp)
+      #expect(notify.lineage == lineage)
+      #expect(notify.notifier == "n1")
       #expect(NotifyBody.decrypt(body, with: ring.first, cluster: Hash.of("unum")) == NotifyBody.encode(notify))
     }
   }

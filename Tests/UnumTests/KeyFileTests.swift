@@ -18,7 +18,9 @@ import UnumText
     let text = "\u{FEFF}# ours\n\n \(Self.texts[0])\t\r\n\(Self.texts[1])\n"
     let keys = try ring(text)
     let first = try ring(Self.texts[0]).first
-    #expect(keys.keys.count == 2 && keys.mode == .require && keys.first == first)
+    #expect(keys.keys.count == 2)
+    #expect(keys.mode == .require)
+    #expect(keys.first == first)
     #expect(try ring(text + "prefer\n").mode == .prefer)
     #expect(try ring(text, mode: .accept).mode == .accept)
     #expect(try ring("require\n" + text.dropFirst(), mode: .accept).mode == .require)
@@ -43,7 +45,8 @@ import UnumText
   @Test func `base64 has one text for each key`() {
     let vectors = ["": "", "f": "Zg==", "fo": "Zm8=", "foo": "Zm9v", "foob": "Zm9vYg==", "foobar": "Zm9vYmFy"]
     for (bytes, text) in vectors {
-      #expect(Base64.text(Array(bytes.utf8)) == text && Base64.bytes(Array(text.utf8)) == Array(bytes.utf8))
+      #expect(Base64.text(Array(bytes.utf8)) == text)
+      #expect(Base64.bytes(Array(text.utf8)) == Array(bytes.utf8))
     }
     for text in ["Zg", "Zg=", "Zh==", "Z===", "====", "Zm9v\n", "Zm9=", "Z=9v", "Zm-v", "=m9v"] {
       #expect(Base64.bytes(Array(text.utf8)) == nil, "\(text)")

@@ -29,7 +29,9 @@ import UnumCore
     for report in Array(repeating: reports[0], count: 1000) + reports.dropFirst() {
       log.write(report, via: nil, isRepetition: false)
     }
-    #expect(lines.all.count < 1000 && lines.contains("is alive") && lines.contains("Overwritten write"))
+    #expect(lines.all.count < 1000)
+    #expect(lines.contains("is alive"))
+    #expect(lines.contains("Overwritten write"))
   }
 
   @Test func `lines that were left out are counted at their own level`() throws {

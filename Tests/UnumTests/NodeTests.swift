@@ -22,7 +22,8 @@ import UnumCore
     var updates = two.node.updates.makeAsyncIterator()
     #expect(await updates.next() == .initial)
     let stamp = try await one.node.set(5).stamp
-    #expect(stamp == Stamp(generation: 1, value: 5) && one.node.current == stamp)
+    #expect(stamp == Stamp(generation: 1, value: 5))
+    #expect(one.node.current == stamp)
     #expect(await updates.next() == stamp)
     #expect(two.node.current == stamp)
     try await eventually("the reader is told who") { log.contains("info NewVal: 5 Gen: 1 Notifier: n1") }
@@ -86,13 +87,16 @@ import UnumCore
   @Test func `a write that waits for copies gets a receipt, or an error that says what was written`() async throws {
     let (one, two) = try await TestNode.pair { $0.size = 3 }
     let receipt = try #require(try await one.node.set(5, waitFor: .majority, timeout: .seconds(60)).receipt)
-    #expect((receipt.copies, receipt.needed, receipt.members) == (2, 2, 3) && two.node.current == receipt.stamp)
+    #expect((receipt.copies, receipt.needed, receipt.members) == (2, 2, 3))
+    #expect(two.node.current == receipt.stamp)
     let error = await #expect(throws: StoreError.self) {
       try await one.node.set(6, waitFor: .count(3), timeout: .milliseconds(50))
     }
     let short = try #require(error?.receipt)
     #expect(error?.code == .tooFewCopies)
-    #expect(short.needed == 3 && one.node.current == short.stamp && short.stamp.value == 6)
+    #expect(short.needed == 3)
+    #expect(one.node.current == short.stamp)
+    #expect(short.stamp.value == 6)
     try await two.stop()
     try await one.stop()
   }
@@ -158,7 +162,10 @@ import UnumCore
   @Test func `a node does nothing until it runs, and a write that comes just before waits for that`() async throws {
     let log = Log()
     let node = UnumNode(configuration: TestNode.configuration("n 1"), logger: log.logger)
-    #expect(node.readiness == .starting && node.members == [] && node.address == nil && log.all == [])
+    #expect(node.readiness == .starting)
+    #expect(node.members == [])
+    #expect(node.address == nil)
+    #expect(log.all == [])
     async let early = node.set(5)
     let group = ServiceGroup(services: [node], logger: Logger(label: "services"))
     async let running: Void = group.run()
@@ -171,7 +178,8 @@ import UnumCore
       ))
     await group.triggerGracefulShutdown()
     try await running
-    #expect(node.readiness == .leaving && log.all.last == "info Stopped")
+    #expect(node.readiness == .leaving)
+    #expect(log.all.last == "info Stopped")
     await #expect(throws: StoreError.notReady(.leaving)) { try await node.set(6) }
     await #expect(throws: UnumNode.StoppedError.self) { try await node.waitUntilReady() }
     await #expect(throws: StartError.self) { try await node.run() }
@@ -184,7 +192,8 @@ import UnumCore
       $0.tuning.joinTimeout = .milliseconds(100)
     }
     for await state in one.node.readinessUpdates where state != .starting {
-      #expect(state == .unready && one.node.readinessReason.contains("has met 1 of the 2 nodes"))
+      #expect(state == .unready)
+      #expect(one.node.readinessReason.contains("has met 1 of the 2 nodes"))
       let readiness = DetailedReadiness.withoutMajority(met: 1, needed: 2)
       await #expect(throws: StoreError.notReady(readiness)) { try await one.node.set(1) }
       await #expect(throws: StoreError.notRead(readiness)) { try await one.node.read() }
@@ -202,7 +211,8 @@ import UnumCore
   @Test func `a port in use is an error for whoever runs the node or waits for it, and names no option`() async throws {
     let first = try await TestNode.start()
     let error = await #expect(throws: StartError.self) { try await TestNode.start { $0.bind = "\(first.address)" } }
-    #expect(error?.cause == .portInUse && error?.settings == [.bind])
+    #expect(error?.cause == .portInUse)
+    #expect(error?.settings == [.bind])
     #expect(
       error?.description
         == "UDP address \(first.address) is in use by another process; stop it or choose another with the setting bind")
@@ -217,7 +227,8 @@ import UnumCore
     ]
     for (setting, change) in cases {
       let error = await #expect(throws: StartError.self) { try await TestNode.start("n1", change) }
-      #expect(error?.cause == .configuration && error?.settings == [setting])
+      #expect(error?.cause == .configuration)
+      #expect(error?.settings == [setting])
     }
   }
 
@@ -255,7 +266,8 @@ import UnumCore
     let keys = try ClusterKeys(text: key)
     let (one, two) = try await TestNode.pair(log: log) { $0.keys = keys }
     #expect(two.node.replaceKeys(with: try ClusterKeys(text: key + "\n" + ClusterKeys.generate())))
-    #expect(log.contains("1 more key is accepted") && !log.contains("warning The new keys open"))
+    #expect(log.contains("1 more key is accepted"))
+    #expect(!log.contains("warning The new keys open"))
     #expect(two.node.replaceKeys(with: try ClusterKeys(text: key, mode: .prefer)))
     #expect(log.contains("warning The new keys open"))
     try await two.stop()
@@ -374,7 +386,8 @@ import UnumCore
     #expect(all.contains { $0.hasPrefix(">> ") && $0.contains("holds 5 of generation 1") }, "\(all)")
     #expect(all.contains { $0.contains("Member: n2") }, "\(all)")
     let about = try lines(of: one.node, about: "n2")
-    #expect(!about.isEmpty && about.allSatisfy { $0.contains("n2") || $0.contains("\(two.address)") })
+    #expect(!about.isEmpty)
+    #expect(about.allSatisfy { $0.contains("n2") || $0.contains("\(two.address)") })
     #expect(try lines(of: one.node, about: "n").isEmpty, "a part of a name is none")
     #expect(one.node.metrics.filter { $0.name == "unum_replays_total" }.map(\.samples[0].value) == [3, 0])
     try await two.stop()

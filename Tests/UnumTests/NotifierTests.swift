@@ -105,7 +105,8 @@ import UnumSystem
         notifier.count(of: .refused) + notifier.count(of: .failed) == attempt
       }
     }
-    #expect(notifier.count(of: .refused) == 1 && events.all.isEmpty)
+    #expect(notifier.count(of: .refused) == 1)
+    #expect(events.all.isEmpty)
     await notifier.close()
   }
 

@@ -17,6 +17,7 @@ import UnumCore
   @Test func `a voter without its seat knows the value, and is not ready`() {
     var state = PublishedState(stamp: .initial)
     state.show(.withoutSeat(.synchronised))
-    #expect(state.knowsValue && !state.readiness.isReady)
+    #expect(state.knowsValue)
+    #expect(!state.readiness.isReady)
   }
 }

@@ -28,7 +28,8 @@ import UnumCore
     #expect(log.contains("(for 1s, then 42)"))
     #expect(one.node.metrics.first { $0.name == "unum_timed_sets_total" }?.samples.first?.text == "1")
     #expect(one.node.history.suffix(2).map(\.origin) == [.application, .timer])
-    #expect(one.node.current == Stamp(generation: 2, value: 42) && one.node.timeLeft == nil)
+    #expect(one.node.current == Stamp(generation: 2, value: 42))
+    #expect(one.node.timeLeft == nil)
     try await one.stop()
   }
 
@@ -51,7 +52,9 @@ import UnumCore
     let log = Log()
     let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
     let left = try #require(one.node.timeLeft)
-    #expect(one.node.current == stamp && left > .seconds(3000) && left <= .seconds(3600))
+    #expect(one.node.current == stamp)
+    #expect(left > .seconds(3000))
+    #expect(left <= .seconds(3600))
     #expect(log.contains("has 1 of generation 7 (for 1d, then 0), with 1h 0m 0s left"))
     try await one.stop()
   }

@@ -62,7 +62,8 @@ import UnumSystem
     try await Loopback.send([100], to: datagrams.localAddress)
     try await channel.setOption(.autoRead, value: true).get()
     try await eventually("the newest arrives") { received.all.last == 100 }
-    #expect(dropped.all.count >= 16 && dropped.all.count + received.all.count == 34)
+    #expect(dropped.all.count >= 16)
+    #expect(dropped.all.count + received.all.count == 34)
     await datagrams.close()
   }
 

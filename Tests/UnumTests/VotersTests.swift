@@ -174,7 +174,8 @@ import UnumCore
           }
         }.flatMap { $0.cause == .data ? $0 : nil }
       }
-      #expect(error.description.contains(advice) && !error.description.contains("rm -f"))
+      #expect(error.description.contains(advice))
+      #expect(!error.description.contains("rm -f"))
     }
     let after = try await waitFor("it starts") { try? await start("a", of: ["a"]) { $0.initialGeneration = 70 } }
     try await waitUntilAgreeing(after)
@@ -191,7 +192,8 @@ import UnumCore
       $0.tuning.joinTimeout = .seconds(1)
     }
     try await eventually("it says why") { log.contains("see the setting cluster, the setting voters") }
-    #expect(!log.contains("setting keys") && a.node.members.count == 1)
+    #expect(!log.contains("setting keys"))
+    #expect(a.node.members.count == 1)
     try await stop(d, a)
   }
 

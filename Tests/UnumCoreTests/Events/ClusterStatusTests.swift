@@ -35,7 +35,9 @@ import Testing
       member(4, .dead), member(5, .left), member(6, .replaced),
     ]
     let count = ValueCount(of: members, size: size)
-    #expect(count.holding == 2 && count.all == all && count.missing == missing)
+    #expect(count.holding == 2)
+    #expect(count.all == all)
+    #expect(count.missing == missing)
     #expect([count.behind, count.unheard, count.dead] == [["n2"], ["n3"], ["n4"]])
   }
 
@@ -53,12 +55,14 @@ import Testing
     #expect(!status(member(1, .alive, .current), member(2, .dead)).isHealthy, "without a size")
     #expect(!status(voter: .noSeat).isHealthy)
     #expect(!status(isReady: false).isHealthy)
-    #expect(!status(stamp: nil).isHealthy && status(stamp: nil).count == nil)
+    #expect(!status(stamp: nil).isHealthy)
+    #expect(status(stamp: nil).count == nil)
   }
 
   @Test func `each alarm is listed once with its members, also in JSON`() throws {
     let status = status(member(1, .alive, .current, alarms: ["cut_off", "alarm_17"]), own: [Alarm(.cutOff, "facts")])
-    #expect(status.alarms.map(\.kind) == [.cutOff, nil] && status.alarms.map(\.detail) == ["facts", nil])
+    #expect(status.alarms.map(\.kind) == [.cutOff, nil])
+    #expect(status.alarms.map(\.detail) == ["facts", nil])
     #expect(status.alarms.map { status.members(with: $0).map(\.name) } == [["n0", "n1"], ["n1"]])
     #expect(try JSONDecoder().decode(ClusterStatus.self, from: JSONEncoder().encode(status)) == status)
   }

@@ -24,7 +24,8 @@ import Testing
       let nonce = pending.ask(Peer(2).address, for: .copy, at: Instant(microseconds: 250 * number))
       // The network may bring the answer twice.
       let counted = (0..<2).map { _ in pending.answered(nonce) }
-      #expect(counted == [true, false] && pending.find(nonce) != nil)
+      #expect(counted == [true, false])
+      #expect(pending.find(nonce) != nil)
     }
     #expect(pending.find(probe) != nil)
   }

@@ -70,7 +70,8 @@ import Testing
     #expect(Address(ipv4: 0x7FFF_FFFF, port: 1).isLoopback)
     #expect(Address(high: 0, low: 1, port: 1).isLoopback)
     #expect(!Address(ipv4: 0x8000_0001, port: 1).isLoopback)
-    #expect(!Address(high: 1, low: 1, port: 1).isLoopback && !Address(high: 0, low: 2, port: 1).isLoopback)
+    #expect(!Address(high: 1, low: 1, port: 1).isLoopback)
+    #expect(!Address(high: 0, low: 2, port: 1).isLoopback)
   }
 
   @Test func `addresses are ordered by their bytes and then by port`() {

@@ -45,7 +45,8 @@ import Testing
           writes += effects.count { if case .answer(_, .done) = $0 { true } else { false } }
         })
       #expect(String(describing: end) == String(describing: fixture.node))
-      #expect(events > 0 && writes > 0)
+      #expect(events > 0)
+      #expect(writes > 0)
     }
   }
 
@@ -64,9 +65,11 @@ import Testing
       return events
     }
     let (short, long) = (events(Self.played(seconds: 720).recorder), events(Self.played(seconds: 1440).recorder))
-    #expect(short > 1000 && long < short * 11 / 10)
+    #expect(short > 1000)
+    #expect(long < short * 11 / 10)
     let small = events(Self.played(seconds: 720, limit: 200_000).recorder)
-    #expect(small > 0 && small < short / 2)
+    #expect(small > 0)
+    #expect(small < short / 2)
     let (fixture, none) = Self.played(seconds: 10, limit: 0)
     #expect(none.replay(since: fixture.now.monotonic - .seconds(5)) { _, _ in } == nil)
   }
@@ -108,6 +111,7 @@ import Testing
   }
 
   @Test func `a recorder without memory is off`() {
-    #expect(!EventRecorder(limit: 0).isOn && EventRecorder(limit: 1).isOn)
+    #expect(!EventRecorder(limit: 0).isOn)
+    #expect(EventRecorder(limit: 1).isOn)
   }
 }

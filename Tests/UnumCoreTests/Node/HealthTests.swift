@@ -17,7 +17,8 @@ import Testing
     fixture.answering.removeLast(5 - active)
     fixture.pass(.seconds(60))
     let health = fixture.node.health
-    #expect(health.readiness == .ready(expected) && health.activeCount == active)
+    #expect(health.readiness == .ready(expected))
+    #expect(health.activeCount == active)
     #expect(health.isCutOff == (expected == .alone))
     #expect(fixture.handle(.setRequested(5, RequestID(1))).answers == [.done(Stamp(generation: 1, value: 5))])
     fixture.join([Peer(9)])
@@ -53,7 +54,8 @@ import Testing
   @Test func `an unset clock is a fault only without voters`() {
     let plain = NodeFixture { $0.released = NodeFixture.wall + 60_000_000 }
     let voting = VoterFixture.seated { $0.released = NodeFixture.wall + 60_000_000 }
-    #expect(plain.node.health.forceObstacle == .beforeRelease && voting.fixture.node.health.forceObstacle == nil)
+    #expect(plain.node.health.forceObstacle == .beforeRelease)
+    #expect(voting.fixture.node.health.forceObstacle == nil)
   }
 
   @Test func `a write is unreplicated until a member is seen to hold it`() {
@@ -83,7 +85,8 @@ import Testing
     var fixture = NodeFixture.settled(1) { $0.hasDisk = true }
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     _ = fixture.handle(.stored)
-    #expect(fixture.node.stamp.value == 5 && fixture.node.replica.unreplicatedWrite == nil)
+    #expect(fixture.node.stamp.value == 5)
+    #expect(fixture.node.replica.unreplicatedWrite == nil)
   }
 
   @Test(arguments: [2, 3]) func `a node with all members of its size needs to reach only those`(size: Int) {

@@ -17,7 +17,8 @@ import Testing
       #expect(effects.reports.first == .stalled(.milliseconds(late)))
       #expect(effects.told(of: Peer(1).address).allSatisfy { $0.state == .alive })
       #expect(fixture.status.members.allSatisfy { $0.status == .alive }, "\(late) ms")
-      #expect(fixture.node.outbox.counters.stalls == 1 && fixture.node.outbox.counters.failedProbes == 0)
+      #expect(fixture.node.outbox.counters.stalls == 1)
+      #expect(fixture.node.outbox.counters.failedProbes == 0)
     }
   }
 

@@ -9,6 +9,8 @@ import Testing
     var histogram = TimeHistogram()
     histogram.add(.zero)
     histogram.add(.seconds(3600))
-    #expect(histogram.counts.first == 1 && histogram.counts.last == 1 && histogram.count == 2)
+    #expect(histogram.counts.first == 1)
+    #expect(histogram.counts.last == 1)
+    #expect(histogram.count == 2)
   }
 }

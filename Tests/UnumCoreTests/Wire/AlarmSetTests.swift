@@ -26,11 +26,14 @@ import Testing
     #expect(fixture.handle(.alarmsChanged(Self.alarms)).isEmpty)
     let raised = try ack(to: Peer(1), &fixture)
     let others = fixture.pass(.seconds(1)).sent
-    #expect(!others.isEmpty && others.allSatisfy { $0.message.alarms?.isEmpty == true })
+    #expect(!others.isEmpty)
+    #expect(others.allSatisfy { $0.message.alarms?.isEmpty == true })
     _ = fixture.handle(.alarmsChanged([]))
     let ended = try ack(to: Peer(1), &fixture)
-    #expect(raised.message.alarms == Self.alarms && raised.message.inWords.hasSuffix("; alarms: no_quorum"))
-    #expect(ended.message.alarms?.isEmpty == true && ended.size == raised.size - 4)
+    #expect(raised.message.alarms == Self.alarms)
+    #expect(raised.message.inWords.hasSuffix("; alarms: no_quorum"))
+    #expect(ended.message.alarms?.isEmpty == true)
+    #expect(ended.size == raised.size - 4)
   }
 
   @Test func `an unverified peer is not told which alarms there are`() throws {
@@ -39,6 +42,8 @@ import Testing
     let before = try ack(to: stranger, &fixture)
     _ = fixture.handle(.alarmsChanged(Self.alarms))
     let after = try ack(to: stranger, &fixture)
-    #expect(before.message.alarms?.isEmpty == true && after.message.alarms == nil && after.size == before.size)
+    #expect(before.message.alarms?.isEmpty == true)
+    #expect(after.message.alarms == nil)
+    #expect(after.size == before.size)
   }
 }

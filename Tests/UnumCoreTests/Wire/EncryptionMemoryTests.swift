@@ -57,7 +57,8 @@ import Testing
     var node = Self.makeEncryption(1, try Self.ring(1))
     let own = try Self.datagram(of: &node)
     let (away, here) = (Self.refusal(of: own, by: &node), Self.refusal(of: own, by: &node, isFromHere: true))
-    #expect(away == .replayed && here == nil)
+    #expect(away == .replayed)
+    #expect(here == nil)
   }
 
   @Test func `a node encrypts with its new key from the change on`() throws {
@@ -65,7 +66,8 @@ import Testing
     var receiver = Self.makeEncryption(2, try Self.ring(1, 2))
     sender.use(try Self.ring(2, 1))
     let refusal = Self.refusal(of: try Self.datagram(of: &sender), by: &receiver)
-    #expect(refusal == nil && receiver.keysInUse.others.map(\.id) == [Self.id(2)])
+    #expect(refusal == nil)
+    #expect(receiver.keysInUse.others.map(\.id) == [Self.id(2)])
   }
 
   @Test func `once a process has answered, what it sent before is refused`() throws {
@@ -91,7 +93,8 @@ import Testing
     for boot in 1...20 as ClosedRange<UInt64> {
       var sender = Self.makeEncryption(boot, try Self.ring(1))
       let refusal = Self.refusal(of: try Self.datagram(of: &sender), by: &receiver)
-      #expect(refusal == nil && (1...4).contains(receiver.keysInUse.others.count))
+      #expect(refusal == nil)
+      #expect((1...4).contains(receiver.keysInUse.others.count))
     }
   }
 }

@@ -179,10 +179,12 @@ import Testing
     }
     var unknown = [UInt8](repeating: 0, count: 84)
     unknown[Wire.kindOffset] = 200
-    #expect(DatagramPreview(unknown)?.kind == nil && DatagramPreview(unknown) != nil)
+    #expect(DatagramPreview(unknown)?.kind == nil)
+    #expect(DatagramPreview(unknown) != nil)
     // One that ends with its sender's address.
     var shortest = [UInt8](repeating: 32, count: Wire.addressOffset + 19)
     shortest[Wire.addressOffset] = 6
-    #expect(DatagramPreview(shortest)?.sender != nil && DatagramPreview(Array(shortest.dropLast()))?.sender == nil)
+    #expect(DatagramPreview(shortest)?.sender != nil)
+    #expect(DatagramPreview(Array(shortest.dropLast()))?.sender == nil)
   }
 }

@@ -23,7 +23,10 @@ import UnumSimulation
     hosts: Int, milliseconds: Double
   ) throws {
     let found = try stream(hosts, perSecond: 50)
-    #expect(found.accepted == 300 && found.lost == 0 && found.overwritten == 0 && found.unfinished == 0)
+    #expect(found.accepted == 300)
+    #expect(found.lost == 0)
+    #expect(found.overwritten == 0)
+    #expect(found.unfinished == 0)
     #expect(found.convergence.percentile(99) < milliseconds, "\(found.convergence)")
   }
 
@@ -65,7 +68,9 @@ import UnumSimulation
     let limit = settings.pushRate + settings.pushBurst + settings.replyRate + settings.replyBurst
     // And fifty for the probes and their answers.
     #expect(found.sent.packets < Double(limit + 50), "\(found.sent.packets)")
-    #expect(found.lost > 0 && found.lost <= found.overwritten + found.unknown && found.unfinished == 0)
+    #expect(found.lost > 0)
+    #expect(found.lost <= found.overwritten + found.unknown)
+    #expect(found.unfinished == 0)
   }
 
   @Test(.enabled(if: ProcessInfo.processInfo.environment["CURVE"] != nil, "It is a measurement; CURVE=1 runs it."))

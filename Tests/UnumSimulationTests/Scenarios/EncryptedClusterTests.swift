@@ -46,7 +46,8 @@ import UnumSimulation
     try cluster.check()
     #expect(Self.refused(cluster, as: .encrypted, .unencrypted, .forged, .replayed) == 0)
     let alarms = cluster.membershipLog.falseAlarms
-    #expect(alarms.suspicions == 0 && alarms.deaths == 0)
+    #expect(alarms.suspicions == 0)
+    #expect(alarms.deaths == 0)
     #expect(Set(cluster.running.map { cluster.stamp(of: $0) }).count == 1)
   }
 
@@ -79,7 +80,8 @@ import UnumSimulation
     cluster.run(for: .seconds(2))
     #expect(Self.refused(cluster, as: .unencrypted) > 0)
     let alarms = cluster.membershipLog.falseAlarms
-    #expect(alarms.suspicions == 0 && alarms.deaths == 0)
+    #expect(alarms.suspicions == 0)
+    #expect(alarms.deaths == 0)
     try cluster.check()
   }
 
@@ -99,11 +101,13 @@ import UnumSimulation
     cluster.perform(.start(2))
     cluster.run(for: .seconds(60))
     #expect(cluster.status(of: 2).readiness == nil)
-    #expect(cluster.stamp(of: 2) == .initial && cluster.stamp(of: 1).value == 77)
+    #expect(cluster.stamp(of: 2) == .initial)
+    #expect(cluster.stamp(of: 1).value == 77)
     // The right key, by SIGHUP.
     cluster.perform(.rekey(2, try Self.ring(1)))
     cluster.run(for: .seconds(20))
-    #expect(cluster.status(of: 2).readiness == .synchronised && cluster.stamp(of: 2).value == 77)
+    #expect(cluster.status(of: 2).readiness == .synchronised)
+    #expect(cluster.stamp(of: 2).value == 77)
     try cluster.check()
   }
 }

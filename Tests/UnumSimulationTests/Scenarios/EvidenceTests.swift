@@ -45,7 +45,8 @@ import UnumSimulation
     for host in 0..<5 { cluster.perform(.setIdleTimeout(host, .seconds(limit))) }
     cluster.run(for: .seconds(300))
     let alarms = cluster.membershipLog.falseAlarms
-    #expect(alarms.suspicions == 0 && alarms.deaths == 0)
+    #expect(alarms.suspicions == 0)
+    #expect(alarms.deaths == 0)
     cluster.perform(.crash(3))
     cluster.run(for: limit > 6 ? .milliseconds(200) : .seconds(3))
     try cluster.check()
@@ -62,7 +63,8 @@ import UnumSimulation
     cluster.perform(.start(3))
     cluster.run(for: .seconds(5))
     try cluster.check()
-    #expect(cluster.membershipLog.trueDeaths == 0 && cluster.isAcquainted)
+    #expect(cluster.membershipLog.trueDeaths == 0)
+    #expect(cluster.isAcquainted)
   }
 
   /// Its connections end and its port refuses while it still answers pings, and only then does it say goodbye.

@@ -45,14 +45,16 @@ import UnumSimulation
     cluster.run(for: .seconds(60))
     let changes = cluster.membershipLog.changes[known...].filter { $0.observer != 3 }
     #expect(changes.allSatisfy { $0.address == old })
-    #expect(changes.count { $0.to == .dead } == 3 && !changes.contains { $0.to == .alive })
+    #expect(changes.count { $0.to == .dead } == 3)
+    #expect(!changes.contains { $0.to == .alive })
     // It knows by now, so it refuses this.
     cluster.perform(.set(3, 8))
     #expect(cluster.stamp(of: 3).value == 7)
     cluster.perform(.detect(3))
     cluster.perform(.set(3, 9))
     let settling = cluster.settle(within: .seconds(2))
-    #expect(settling != nil && cluster.stamp(of: 0) == Stamp(generation: 4, value: 9))
+    #expect(settling != nil)
+    #expect(cluster.stamp(of: 0) == Stamp(generation: 4, value: 9))
   }
 
   @Test func `two nodes that knew each other only through a third meet after it has gone`() throws {

@@ -62,7 +62,8 @@ private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0
     let (seconds, datagrams) = try Self.recover(&cluster, from: "a tenth is killed") { cluster in
       for host in stride(from: 1, to: size, by: 10) { cluster.perform(.crash(host)) }
     }
-    #expect(seconds < 0.65 + 0.003 * Double(size) && datagrams < 7 * size / 10)
+    #expect(seconds < 0.65 + 0.003 * Double(size))
+    #expect(datagrams < 7 * size / 10)
     let alarms = cluster.membershipLog.falseAlarms
     #expect(alarms.deaths == 0)
   }

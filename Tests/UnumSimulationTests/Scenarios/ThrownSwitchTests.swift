@@ -60,8 +60,10 @@ import UnumSimulation
     cluster.perform(.end(FaultID(1)))
     cluster.settle(within: .seconds(60))
     let loser = error > 0 ? 0 : 2
-    #expect(cluster.violation == nil && cluster.losses(of: loser) == 1)
-    #expect(cluster.status(of: loser).overwrittenWrites == 1 && cluster.reportedLosses == (1, 0))
+    #expect(cluster.violation == nil)
+    #expect(cluster.losses(of: loser) == 1)
+    #expect(cluster.status(of: loser).overwrittenWrites == 1)
+    #expect(cluster.reportedLosses == (1, 0))
   }
 
   @Test(arguments: [false, true]) func `the only host that is back takes a forced write`(hasDisks: Bool) {
@@ -72,9 +74,11 @@ import UnumSimulation
     cluster.perform(.start(0))
     cluster.perform(.write(0, .set(1), isForced: true))
     cluster.run(for: .seconds(4))
-    #expect(cluster.stamp(of: 0).value == 1 && cluster.status(of: 0).readiness == .alone)
+    #expect(cluster.stamp(of: 0).value == 1)
+    #expect(cluster.status(of: 0).readiness == .alone)
     for host in 1..<3 { cluster.perform(.start(host)) }
     cluster.settle(within: .seconds(30))
-    #expect(cluster.violation == nil && cluster.stamp(of: 2).value == 1)
+    #expect(cluster.violation == nil)
+    #expect(cluster.stamp(of: 2).value == 1)
   }
 }

@@ -88,6 +88,7 @@ import UnumSimulation
     // Long enough for it to probe each member.
     cluster.run(for: .seconds(60))
     let wrong = (0..<hosts).filter { !cluster.status(of: $0).members.contains { $0.name == "n99" } }
-    #expect(wrong.isEmpty && cluster.violation == nil)
+    #expect(wrong.isEmpty)
+    #expect(cluster.violation == nil)
   }
 }

@@ -28,7 +28,8 @@ import Testing
     }
     fixture.answering = peers.filter(\.lives)
     #expect(fixture.pass(atMost: .seconds(120)) { $0.node.gossip.rumours.count == 0 })
-    #expect(fixture.node.context.members.activeCount == 21 && fixture.node.context.members.count == 221)
+    #expect(fixture.node.context.members.activeCount == 21)
+    #expect(fixture.node.context.members.count == 221)
     var pushed = [Int]()
     var helpers = [Int]()
     for value in 0..<40 {
@@ -69,7 +70,8 @@ import Testing
     let few = Set([3, 4, 5, 1000, 1999].map { Peer($0).address })
     for _ in 0..<50 {
       let chosen = list.random(4, using: &generator) { few.contains($0.address) }
-      #expect(chosen.count == 4 && few.isSuperset(of: chosen))
+      #expect(chosen.count == 4)
+      #expect(few.isSuperset(of: chosen))
     }
   }
 

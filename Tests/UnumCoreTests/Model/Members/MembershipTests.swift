@@ -57,14 +57,20 @@ import Testing
   @Test func `a member's record and observations are read back as they were stored`() {
     let record = Peer(3).record()
     var member = MemberEntry(record: record, since: Instant(microseconds: 5))
-    #expect(member.record == record && member.address == record.address && member.state == .alive)
-    #expect(member.heard == nil && member.stamp == nil && member.roundTrip.estimate == nil && !member.hasAnswered)
+    #expect(member.record == record)
+    #expect(member.address == record.address)
+    #expect(member.state == .alive)
+    #expect(member.heard == nil)
+    #expect(member.stamp == nil)
+    #expect(member.roundTrip.estimate == nil)
+    #expect(!member.hasAnswered)
     let highest = Stamp(generation: 1 << 53, value: .min)
     for (heard, stamp) in [(Int64.min + 1, Stamp.initial), (0, highest), (.max, .initial)] {
       member.forgetStamp()
       member.spoke(at: Instant(microseconds: heard), durability: .inMemory)
       member.showed(stamp)
-      #expect(member.heard == Instant(microseconds: heard) && member.stamp == stamp)
+      #expect(member.heard == Instant(microseconds: heard))
+      #expect(member.stamp == stamp)
     }
     member.showed(highest)
     member.showed(.initial)
@@ -76,7 +82,9 @@ import Testing
       httpPort: .max, accuser: Peer(1).address)
     member.apply(other, at: Instant(microseconds: 6))
     other.accuser = nil
-    #expect(member.record == other && member.isActive && member.since == Instant(microseconds: 6))
+    #expect(member.record == other)
+    #expect(member.isActive)
+    #expect(member.since == Instant(microseconds: 6))
   }
 
   @Test func `a growing list reserves at most an eighth more room than it needs`() {
@@ -180,8 +188,10 @@ import Testing
       if let held { member.showed(held) }
       return Convergence(of: member, against: ours, since: Instant(microseconds: 5))
     }
-    #expect(convergence(ours, heardAt: 4) == .current && convergence(older, heardAt: 6) == .behind)
-    #expect(convergence(older, heardAt: 5) == .unheard && convergence(nil, heardAt: 6) == .unheard)
+    #expect(convergence(ours, heardAt: 4) == .current)
+    #expect(convergence(older, heardAt: 6) == .behind)
+    #expect(convergence(older, heardAt: 5) == .unheard)
+    #expect(convergence(nil, heardAt: 6) == .unheard)
     #expect(convergence(ours, heardAt: 6, .dead) == nil)
   }
 

@@ -42,7 +42,8 @@ import Testing
     var trip = RoundTrip()
     trip.interrupted(at: Instant(microseconds: 1_000_000))
     let counted = (0..<2).map { _ in trip.measured(.seconds(1), at: Instant(microseconds: 1_000_000)) }
-    #expect(counted == [true, false] && trip.estimate != nil)
+    #expect(counted == [true, false])
+    #expect(trip.estimate != nil)
   }
 
   /// Only answers that waited together count once.

@@ -22,7 +22,8 @@ import Testing
     peer.incarnation += 1
     peer.version = SoftwareVersion(0, 2, 0)
     let effects = fixture.receive(from: Peer(2), rumours: [peer.record()])
-    #expect(shown == "0.2.0" && effects.sent(.ping, to: peer.address).isEmpty)
+    #expect(shown == "0.2.0")
+    #expect(effects.sent(.ping, to: peer.address).isEmpty)
   }
 
   @Test(arguments: Record.State.allCases)
@@ -56,6 +57,7 @@ import Testing
     fixture.accuse(peer, by: Peer(2))
     peer.version = SoftwareVersion(0, 2, 0)
     fixture.receive(from: peer, rumours: [peer.record()])
-    #expect(shown == "0.2.0" && fixture.member(peer)?.status == .suspect)
+    #expect(shown == "0.2.0")
+    #expect(fixture.member(peer)?.status == .suspect)
   }
 }

@@ -27,10 +27,14 @@ import Testing
 
   @Test func `a full list evicts its oldest tombstone, but never an active member or this node`() {
     var members = Self.members()
-    #expect(Self.retention(capacity: 5).makeRoom(in: &members) && members.count == 4)
-    #expect(Self.retention(capacity: 4).makeRoom(in: &members) && Self.names(members) == ["p0", "p1", "p2"])
-    #expect(Self.retention(capacity: 3).makeRoom(in: &members) && Self.names(members) == ["p0", "p1"])
-    #expect(!Self.retention(capacity: 2).makeRoom(in: &members) && members.count == 2)
+    #expect(Self.retention(capacity: 5).makeRoom(in: &members))
+    #expect(members.count == 4)
+    #expect(Self.retention(capacity: 4).makeRoom(in: &members))
+    #expect(Self.names(members) == ["p0", "p1", "p2"])
+    #expect(Self.retention(capacity: 3).makeRoom(in: &members))
+    #expect(Self.names(members) == ["p0", "p1"])
+    #expect(!Self.retention(capacity: 2).makeRoom(in: &members))
+    #expect(members.count == 2)
   }
 
   @Test func `each tombstone expires after its own lifetime, and our own record never does`() {

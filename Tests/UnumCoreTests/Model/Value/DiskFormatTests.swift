@@ -68,7 +68,8 @@ import Testing
       let (store, file) = store(records)
       #expect(file.count == DiskFormat.size)
       let (read, isDamaged) = try DiskFormat.reading(file, cluster: DiskFormatTests.cluster)
-      #expect(read.last == store.last && !isDamaged)
+      #expect(read.last == store.last)
+      #expect(!isDamaged)
       #expect(read.last.stamp == (records == 0 ? .initial : stamp(records - 1)))
       #expect(read.last.lineage == (records == 0 ? .unknown : Lineage(recent: UInt64(records), older: 7)))
     }

@@ -44,7 +44,8 @@ import Testing
     let ceiling = GenerationCeiling(wall: fixture.now.wall, released: 0).forUnverifiedPeers
     let above = fixture.handle(.notified(Stamp(generation: ceiling + 1, value: 5), by: "liar", RequestID(1)))
     #expect(above.answers == [.aboveCeiling(ceiling)])
-    #expect(above.published.isEmpty && fixture.status.stamp == .initial)
+    #expect(above.published.isEmpty)
+    #expect(fixture.status.stamp == .initial)
     let highest = Stamp(generation: ceiling, value: 5)
     #expect(fixture.handle(.notified(highest, by: "liar", RequestID(2))).answers == [.done(highest)])
   }

@@ -43,7 +43,8 @@ import Testing
   }
 
   @Test(arguments: ["7", "7.5.1", "7.", ".5"]) func `a stamp in words has exactly two numbers`(text: String) {
-    #expect(Stamp(text: text) == nil && Stamp(text: "7.5") == Stamp(generation: 7, value: 5))
+    #expect(Stamp(text: text) == nil)
+    #expect(Stamp(text: "7.5") == Stamp(generation: 7, value: 5))
   }
 
   @Test func `a stamp describes itself in words`() {

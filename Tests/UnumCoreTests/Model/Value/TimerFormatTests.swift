@@ -58,7 +58,8 @@ import Testing
   @Test func `the largest agreed state with timers survives a datagram`() throws {
     let message = Peer(1).message(.consensus(.commit(largestState)))
     let bytes = Wire.encode(message, cluster: 1)
-    #expect(bytes.count == Wire.size(of: message) && bytes.count <= Wire.safePlainSize)
+    #expect(bytes.count == Wire.size(of: message))
+    #expect(bytes.count <= Wire.safePlainSize)
     #expect(try Wire.decode(bytes, cluster: 1) == message)
   }
 

@@ -39,7 +39,8 @@ import Testing
     #expect(fixture.status.members.count == 2)
     // The node answers at once, with the nonce of its join.
     let notices = effects.sent(.notice)
-    #expect(notices.map(\.to) == [source] && notices.first?.message.nonce == 5)
+    #expect(notices.map(\.to) == [source])
+    #expect(notices.first?.message.nonce == 5)
     #expect(notices.first?.message.body == .notice(.unreachable))
   }
 

@@ -38,13 +38,16 @@ import Testing
 
   @Test func `a short datagram from an unknown address pays only for its answer`() {
     let budget = Self.budget(Self.ping, size: Self.long - 1)
-    #expect(budget.answer == Self.long - 1 && budget.expectedRecord == nil && !budget.paysForPing(after: 0))
+    #expect(budget.answer == Self.long - 1)
+    #expect(budget.expectedRecord == nil)
+    #expect(!budget.paysForPing(after: 0))
   }
 
   @Test func `a short datagram in a member's name reserves a ping to that member, unless it asks who we are`() {
     let budget = Self.budget(Self.ping, size: 200, isListed: true)
     #expect(budget.answer == 200 - Self.barePing)
-    #expect(budget.paysForPing(after: budget.answer) && !budget.paysForPing(after: budget.answer + 1))
+    #expect(budget.paysForPing(after: budget.answer))
+    #expect(!budget.paysForPing(after: budget.answer + 1))
     #expect(Self.budget(Self.ping, size: 200, isListed: true, wantsIntroduction: true).answer == 200)
   }
 }

@@ -23,7 +23,8 @@ import Testing
     fixture.receive(.ack, from: Self.newcomer, nonce: challenge ^ 1, rumours: [Self.newcomer.record()])
     #expect(fixture.member(Self.newcomer) == nil)
     let effects = fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
-    #expect(effects.changes(of: Self.newcomer) == [.alive] && effects.sent(.ping).isEmpty)
+    #expect(effects.changes(of: Self.newcomer) == [.alive])
+    #expect(effects.sent(.ping).isEmpty)
     #expect(fixture.node.recognizes(Self.newcomer.cookie, of: Self.newcomer.address))
     // The second copy of that answer is a race, and no mistake.
     fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
@@ -54,7 +55,8 @@ import Testing
     let bytes = Wire.encode(ack, cluster: NodeFixture.cluster)
     #expect(bytes.count == asked.size)
     let answers = (0..<2).flatMap { _ in fixture.handle(.received(bytes, from: Self.newcomer.address)).sent(.ack) }
-    #expect(answers.map(\.message.nonce) == [77] && answers.map(\.message.rumours) == [[fixture.own]])
+    #expect(answers.map(\.message.nonce) == [77])
+    #expect(answers.map(\.message.rumours) == [[fixture.own]])
     #expect(answers.map(\.to) == [Self.newcomer.address])
   }
 
@@ -64,7 +66,8 @@ import Testing
     var ack = Self.newcomer.message(.ack, nonce: asked.message.nonce, rumours: [Self.newcomer.record()])
     ack.challenge = 0
     let effects = fixture.handle(.received(Wire.encode(ack, cluster: NodeFixture.cluster), from: Self.newcomer.address))
-    #expect(effects.sent(.ack).isEmpty && effects.sent(.ping).map(\.size) == [Wire.introductionSize])
+    #expect(effects.sent(.ack).isEmpty)
+    #expect(effects.sent(.ping).map(\.size) == [Wire.introductionSize])
   }
 
   /// The pages that so many newcomers get, which pull at the same moment.

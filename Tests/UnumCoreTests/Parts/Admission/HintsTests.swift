@@ -198,7 +198,8 @@ import Testing
     var fixture = NodeFixture()
     fixture.join([Peer(1)])
     let told = fixture.receive(from: Peer(1), rumours: [Peer(2).record(.suspect, accuser: Peer(3).address)])
-    #expect(told.sent(.ping, to: Peer(2).address).count == 1 && told.changes(of: Peer(2)) == [])
+    #expect(told.sent(.ping, to: Peer(2).address).count == 1)
+    #expect(told.changes(of: Peer(2)) == [])
   }
 
   @Test func `a hint about a loopback address is dropped and counted`() {

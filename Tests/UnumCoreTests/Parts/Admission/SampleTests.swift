@@ -32,7 +32,8 @@ import Testing
   @Test func `one ping, at random, lists all that a datagram mentions`() {
     let samples = (1...10).flatMap { seed in
       let (fixture, effects) = Self.told(seed: UInt64(seed))
-      #expect(Self.crowd.allSatisfy { fixture.member($0)?.status == .alive } && Self.presumed(fixture).count == 29)
+      #expect(Self.crowd.allSatisfy { fixture.member($0)?.status == .alive })
+      #expect(Self.presumed(fixture).count == 29)
       return Self.toCrowd(effects).filter(\.message.sender.wantsIntroduction).map(\.to)
     }
     #expect(samples.count == 10 && Set(samples).count > 5, "\(samples)")
@@ -84,7 +85,8 @@ import Testing
     ]
     fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() } + doubtful)
     let pinged = fixture.pass(.milliseconds(200)).sent(.ping).map(\.to)
-    #expect(Self.presumed(fixture).count == 29 && doubtful.allSatisfy { pinged.contains($0.address) })
+    #expect(Self.presumed(fixture).count == 29)
+    #expect(doubtful.allSatisfy { pinged.contains($0.address) })
     #expect(
       fixture.member(Peer(2000)) == nil && fixture.member(Peer(2001)) == nil && fixture.member(Peer(5))?.status == .left
     )
@@ -121,9 +123,11 @@ import Testing
     for index in lies.indices { lies[index].httpPort = 6379 }
     fixture.receive(from: Peer(1), rumours: lies)
     let pings = fixture.pass(.seconds(100)).sent(.ping)
-    #expect(Self.presumed(fixture).isEmpty && Self.crowd.allSatisfy { fixture.member($0)?.httpPort == 8080 })
+    #expect(Self.presumed(fixture).isEmpty)
+    #expect(Self.crowd.allSatisfy { fixture.member($0)?.httpPort == 8080 })
     // One for each probe, and the sample.
-    #expect(pings.count <= 252 && pings.count { $0.message.sender.wantsIntroduction } == 30)
+    #expect(pings.count <= 252)
+    #expect(pings.count { $0.message.sender.wantsIntroduction } == 30)
   }
 
   @Test func `a presumed member that verifies us is verified by our challenge`() throws {
@@ -133,7 +137,8 @@ import Testing
     let sent = fixture.receive(
       .ping(target: Peer(0).address), from: peer, nonce: 5, wantsIntroduction: true, padded: size)
     fixture.receive(.ack, from: peer, nonce: try #require(sent.sent.first?.message.challenge), rumours: [peer.record()])
-    #expect(sent.sent.count == 1 && fixture.node.recognizes(peer.cookie, of: peer.address))
+    #expect(sent.sent.count == 1)
+    #expect(fixture.node.recognizes(peer.cookie, of: peer.address))
   }
 
   @Test func `a presumed member is pinged for others four times a second, however often they ask`() throws {
@@ -157,7 +162,8 @@ import Testing
     var ack = peer.message(.ack, nonce: try #require(relayed.sent(.ping).first).message.nonce, rumours: [peer.record()])
     ack.challenge = 77
     let effects = fixture.handle(.received(Wire.encode(ack, cluster: NodeFixture.cluster), from: peer.address))
-    #expect(effects.sent(.ack, to: peer.address).map(\.message.nonce) == [77] && effects.sent(.indirectAck).count == 1)
+    #expect(effects.sent(.ack, to: peer.address).map(\.message.nonce) == [77])
+    #expect(effects.sent(.indirectAck).count == 1)
   }
 
   @Test func `a presumed member whose answer has no room for its record is asked again, with a long ping`() throws {
@@ -176,7 +182,8 @@ import Testing
     let peer = try #require(Self.presumed(fixture).first)
     fixture.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
     fixture.pass(.milliseconds(10))
-    #expect(!Self.presumed(fixture).contains(peer) && fixture.member(peer)?.httpPort == 0)
+    #expect(!Self.presumed(fixture).contains(peer))
+    #expect(fixture.member(peer)?.httpPort == 0)
   }
 
   @Test func `a presumed member that only helpers reach is presumed no longer`() throws {

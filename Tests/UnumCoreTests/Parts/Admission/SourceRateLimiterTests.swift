@@ -30,7 +30,8 @@ import Testing
     var fixture = flooded()
     let asked = sendJoin(&fixture, from: Peer(1)).sent
     #expect(asked.map(\.message.body) == [.ping(target: Peer(1).address)])
-    #expect(asked.map(\.to) == [Peer(1).address] && asked.allSatisfy { $0.size < 200 })
+    #expect(asked.map(\.to) == [Peer(1).address])
+    #expect(asked.allSatisfy { $0.size < 200 })
     let nonce = try #require(asked.first).message.nonce
     fixture.receive(.ack, from: Peer(1), nonce: nonce, rumours: [Peer(1).record()])
     #expect(fixture.member(Peer(1))?.status == .alive)
@@ -50,7 +51,8 @@ import Testing
     fixture.receive(.ack, from: Peer(2), nonce: nonce, rumours: [Peer(2).record()])
     fixture.receive(.ack, from: Peer(1), nonce: nonce &+ 1, rumours: [Peer(1).record()])
     fixture.receive(.gossip, from: Peer(1), nonce: nonce, rumours: [Peer(1).record()])
-    #expect(fixture.status.members.count == 1 && fixture.node.outbox.counters.dropped(.unsolicited) == 2)
+    #expect(fixture.status.members.count == 1)
+    #expect(fixture.node.outbox.counters.dropped(.unsolicited) == 2)
     for (time, isValid) in [(Duration.seconds(4), true), (.seconds(9), false)] {
       var later = fixture
       later.pass(time)
@@ -226,7 +228,9 @@ import Testing
     let made = Set((0..<1000).map { _ in nonces.next() })
     for purpose in 0..<10 as Range<UInt64> {
       let derived = key.derived(for: purpose)
-      #expect(!made.contains(derived.low) && !made.contains(derived.high) && derived.low != derived.high)
+      #expect(!made.contains(derived.low))
+      #expect(!made.contains(derived.high))
+      #expect(derived.low != derived.high)
       #expect(derived != key.derived(for: purpose + 1))
     }
   }

@@ -75,7 +75,8 @@ import Testing
           .join, from: unverifiedPeer, source: Peer(source).address, nonce: 5, rumours: [unverifiedPeer.record()],
           wantsIntroduction: true, padded: Wire.introductionSize)
         effects += fixture.pass(.seconds(2))
-        #expect([effects.sent(.ack).count, effects.sent(.notice).count] == [1, 1] && !effects.sent(.ping).isEmpty)
+        #expect([effects.sent(.ack).count, effects.sent(.notice).count] == [1, 1])
+        #expect(!effects.sent(.ping).isEmpty)
         worst = max(worst, effects.sent.reduce(0) { $0 + $1.size })
       }
     }

@@ -47,7 +47,8 @@ import Testing
     #expect(effects.sent(.ping, to: liar.address).count == 2)
     let notices = Self.notices(effects)
     #expect(notices.map(\.to) == [source])
-    #expect(notices.first?.body == .notice(.unreachable) && notices.first?.nonce == 5)
+    #expect(notices.first?.body == .notice(.unreachable))
+    #expect(notices.first?.nonce == 5)
   }
 
   @Test(arguments: [(10, 190), (450, 0)])
@@ -111,7 +112,8 @@ import Testing
     let ping = try #require(contact.sent(.ping, to: Peer(1).address).first)
     let effects = fixture.receive(
       .ack, from: Peer(1), source: Peer(2).address, nonce: ping.message.nonce, rumours: [Peer(1).record()])
-    #expect(fixture.member(Peer(1))?.status == .alive && Self.notices(effects).isEmpty)
+    #expect(fixture.member(Peer(1))?.status == .alive)
+    #expect(Self.notices(effects).isEmpty)
   }
 
   @Test func `a newcomer that claims the node's own address gets a notice`() throws {
@@ -278,9 +280,11 @@ import Testing
 
   @Test func `when two senders claim one address the first gets the notice, with its last join's nonce`() {
     let told = Self.notices(after: [(Peer(7).address, 1), (Peer(8).address, 2), (Peer(7).address, 3)])
-    #expect(told.map(\.to) == [Peer(7).address] && told.map(\.nonce) == [3])
+    #expect(told.map(\.to) == [Peer(7).address])
+    #expect(told.map(\.nonce) == [3])
     let unmoved = Self.notices(after: [(Peer(7).address, 1), (Peer(8).address, 2)])
-    #expect(unmoved.map(\.to) == [Peer(7).address] && unmoved.map(\.nonce) == [1])
+    #expect(unmoved.map(\.to) == [Peer(7).address])
+    #expect(unmoved.map(\.nonce) == [1])
   }
 
   @Test(arguments: [5, 300, 900]) func `a second ping waits for as long as members' answers take`(roundTrip: Int) {

@@ -15,14 +15,20 @@ import Testing
     let promised = VoterFixture.record(VoterFixture.disk(0), promised: higher)
     let accepted = VoterFixture.record(VoterFixture.disk(0), promised: higher, accepted: higher, next)
     let asked = voting.hear(.prepare(higher), from: 2) + voting.hear(.prepare(higher), from: 2)
-    #expect(asked.storedVotes == [promised] && asked.votes.isEmpty)
+    #expect(asked.storedVotes == [promised])
+    #expect(asked.votes.isEmpty)
     // It comes while the disk is busy, so the first sync says nothing about it.
     let proposed = voting.hear(.accept(higher, next), from: 2)
-    #expect(proposed.storedVotes.isEmpty && proposed.votes.isEmpty && voting.fixture.node.votes == atStart)
+    #expect(proposed.storedVotes.isEmpty)
+    #expect(proposed.votes.isEmpty)
+    #expect(voting.fixture.node.votes == atStart)
     let first = voting.fixture.handle(.stored)
-    #expect(first.votes == [promised] && first.storedVotes == [accepted])
+    #expect(first.votes == [promised])
+    #expect(first.storedVotes == [accepted])
     let second = voting.fixture.handle(.stored)
-    #expect(second.votes == [accepted] && second.messages.map(\.to) == [Peer(2).address] && second.storedVotes.isEmpty)
+    #expect(second.votes == [accepted])
+    #expect(second.messages.map(\.to) == [Peer(2).address])
+    #expect(second.storedVotes.isEmpty)
   }
 
   @Test func `a lower ballot is told the promise, and changes nothing`() {
@@ -31,7 +37,8 @@ import Testing
     #expect(promised.map(\.promised) == [higher])
     for message in [ConsensusMessage.prepare(VoterFixture.ballot), .accept(VoterFixture.ballot, next)] {
       let effects = voting.hear(message, from: 1)
-      #expect(effects.votes == promised && effects.storedVotes.isEmpty)
+      #expect(effects.votes == promised)
+      #expect(effects.storedVotes.isEmpty)
     }
   }
 
@@ -48,7 +55,8 @@ import Testing
   @Test func `a stamp is shown when it is committed, not when it is stored`() {
     var voting = VoterFixture.seated()
     let stored = voting.hear(.accept(VoterFixture.ballot, next), from: 1)
-    #expect(stored.published.isEmpty && stored.sent.allSatisfy { $0.message.stamp == VoterFixture.stamp })
+    #expect(stored.published.isEmpty)
+    #expect(stored.sent.allSatisfy { $0.message.stamp == VoterFixture.stamp })
     #expect(stored.contains(.storeVotes(VoterFixture.record(100, next), VoterFixture.stamp)))
     #expect(voting.hear(.commit(next), from: 1).published == [next.stamp])
   }
@@ -81,7 +89,9 @@ import Testing
     _ = voting.fixture.handle(.storeFailed("no room"))
     #expect(voting.fixture.node.health.diskFailure == "no room")
     let later = voting.fixture.handle(.stored) + voting.hear(.accept(higher, next), from: 2)
-    #expect(later.votes.isEmpty && later.storedVotes.isEmpty && voting.states?.first == .diskFailed)
+    #expect(later.votes.isEmpty)
+    #expect(later.storedVotes.isEmpty)
+    #expect(voting.states?.first == .diskFailed)
     #expect(voting.ask(.add(1)).answers == [.notReady(.notStoring("no room", serving: .synchronised))])
   }
 
@@ -95,11 +105,14 @@ import Testing
     #expect(voting.hear(.poll(nonce: 1), from: 1).pollAnswers.map(\.disk) == [.hung])
     let reason = "no answer for 30 s"
     voting.pass(27_000)
-    #expect(voting.fixture.node.health.diskFailure == reason && voting.states?.first == .diskHung)
+    #expect(voting.fixture.node.health.diskFailure == reason)
+    #expect(voting.states?.first == .diskHung)
     #expect(voting.ask(.add(1)).answers == [.notReady(.notStoring(reason, serving: .synchronised))])
     let late = voting.fixture.handle(.stored)
-    #expect(late.votes.map(\.promised) == [higher] && voting.fixture.node.health.diskFailure == nil)
-    #expect(voting.fixture.node.readinessState == .ready(.synchronised) && voting.states?.first == .voting)
+    #expect(late.votes.map(\.promised) == [higher])
+    #expect(voting.fixture.node.health.diskFailure == nil)
+    #expect(voting.fixture.node.readinessState == .ready(.synchronised))
+    #expect(voting.states?.first == .voting)
     #expect(voting.hear(.accept(higher, next), from: 2).storedVotes.count == 1)
   }
 
@@ -120,7 +133,9 @@ import Testing
     let before = voting.fixture.node.consensus?.voter
     for unverifiedPeer in [Peer(50, named: "p2"), forger] {
       let effects = (everything + [.tokenWanted]).flatMap { voting.hear($0, from: unverifiedPeer) }
-      #expect(effects.messages.isEmpty && effects.storedVotes.isEmpty && effects.published.isEmpty)
+      #expect(effects.messages.isEmpty)
+      #expect(effects.storedVotes.isEmpty)
+      #expect(effects.published.isEmpty)
     }
     #expect(voting.fixture.node.consensus?.voter == before)
   }
@@ -164,7 +179,8 @@ import Testing
     ]
     let before = voting.fixture.node.consensus?.voter
     for message in wrong { voting.hear(message, from: 2) }
-    #expect(voting.fixture.node.consensus?.voter == before && voting.fixture.node.stamp == VoterFixture.stamp)
+    #expect(voting.fixture.node.consensus?.voter == before)
+    #expect(voting.fixture.node.stamp == VoterFixture.stamp)
     #expect(voting.fixture.node.counters.dropped(.stamp) == UInt64(wrong.count))
   }
 
@@ -175,6 +191,7 @@ import Testing
     voting.ask(.add(1))
     let ballot = Ballot(counter: try voting.takeOver().counter, seat: 2, random: 0)
     other.pass(20)
-    #expect(ballot.counter == ceiling + 1 && other.hear(.prepare(ballot), from: 2).votes.map(\.promised) == [ballot])
+    #expect(ballot.counter == ceiling + 1)
+    #expect(other.hear(.prepare(ballot), from: 2).votes.map(\.promised) == [ballot])
   }
 }

@@ -18,7 +18,8 @@ import Testing
     ]
     #expect(waiting.flatMap { $0 }.messages.isEmpty)
     let committed = voting.hear(.commit(first), from: 1)
-    #expect(committed.answers == [.done(first.stamp)] && committed.batches.map(\.after) == [first.round])
+    #expect(committed.answers == [.done(first.stamp)])
+    #expect(committed.batches.map(\.after) == [first.round])
     let (second, full) = (
       first.next(applying: try #require(committed.batches.first)), Stamp(generation: 5, value: .max)
     )
@@ -52,7 +53,9 @@ import Testing
     var voting = VoterFixture.seated()
     let batch = try #require(voting.ask(.add(1)).batches.first)
     let effects = [7, 4].flatMap { voting.hear(.commit(VoterFixture.state(round: $0)), from: 1) } + voting.pass(10)
-    #expect(effects.answers.isEmpty && effects.batches == [batch] && voting.status?.round == 7)
+    #expect(effects.answers.isEmpty)
+    #expect(effects.batches == [batch])
+    #expect(voting.status?.round == 7)
   }
 
   @Test func `if another batch of ours has taken the round, the operations go into a new one`() throws {
@@ -60,7 +63,10 @@ import Testing
     let batch = try #require(voting.ask(.add(1)).batches.first)
     let effects = voting.hear(.commit(state.next(batch: batch.id &+ 2)), from: 1)
     let again = try #require(effects.batches.first)
-    #expect(effects.answers.isEmpty && again.operations == batch.operations && again.id != batch.id && again.after == 6)
+    #expect(effects.answers.isEmpty)
+    #expect(again.operations == batch.operations)
+    #expect(again.id != batch.id)
+    #expect(again.after == 6)
   }
 
   @Test func `a batch whose receipt went with the seat is not tried again`() throws {
@@ -68,7 +74,8 @@ import Testing
     let applied = state.next(applying: try #require(voting.ask(.add(1)).batches.first))
     let reconfigured = applied.next(holder: Seat.vacant, batch: 0).next(batch: 0)
     let effects = voting.hear(.commit(reconfigured), from: 1)
-    #expect(effects.answers == [.unknown(.noSeat)] && (effects + voting.pass(100)).batches.isEmpty)
+    #expect(effects.answers == [.unknown(.noSeat)])
+    #expect((effects + voting.pass(100)).batches.isEmpty)
   }
 
   // MARK: Deadlines
@@ -91,14 +98,16 @@ import Testing
     voting.ask(.add(100), within: .milliseconds(5))
     #expect(voting.pass(5).answers == [.notApplied(.timeout)])
     let second = first.next(applying: try #require(voting.hear(.commit(first), from: 1).batches.first))
-    #expect(voting.pass(10).answers == [.unknown(.timeout)] && voting.pass(20_000).answers.isEmpty)
+    #expect(voting.pass(10).answers == [.unknown(.timeout)])
+    #expect(voting.pass(20_000).answers.isEmpty)
     #expect(voting.hear(.commit(second), from: 1).answers == [.done(Stamp(generation: 4, value: 46))])
   }
 
   @Test func `no client waits longer than two minutes`() {
     var voting = VoterFixture.seated()
     voting.ask(.add(1), within: .seconds(1000))
-    #expect(voting.pass(119_999).answers.isEmpty && voting.pass(1).answers == [.unknown(.timeout)])
+    #expect(voting.pass(119_999).answers.isEmpty)
+    #expect(voting.pass(1).answers == [.unknown(.timeout)])
   }
 
   @Test func `a read that fails is never unknown`() {
@@ -123,7 +132,8 @@ import Testing
     let vacated = voting.hear(.commit(state.next(holder: Seat.vacant, batch: 0)), from: 1)
     #expect(vacated.batches.map(\.after) == [0])
     let effects = voting.ask(.add(1)) + voting.pass(2000)
-    #expect(effects.answers == [.notApplied(.noSeat)] && effects.batches.allSatisfy { $0.after == 0 })
+    #expect(effects.answers == [.notApplied(.noSeat)])
+    #expect(effects.batches.allSatisfy { $0.after == 0 })
   }
 
   @Test func `just after the start, an operation waits for voters that the node has yet to meet`() {
@@ -139,7 +149,8 @@ import Testing
   @Test func `without a majority an operation is refused at once`() {
     var voting = VoterFixture.seated()
     voting.bury(Peer(1), Peer(2))
-    #expect(voting.ask(.add(1)).answers == [.notApplied(.noMajority)] && voting.states == [.voting, .away, .away])
+    #expect(voting.ask(.add(1)).answers == [.notApplied(.noMajority)])
+    #expect(voting.states == [.voting, .away, .away])
     guard case .ready = voting.fixture.node.readinessState else {
       Issue.record("local reads have gone with the majority")
       return
@@ -179,7 +190,8 @@ import Testing
       voting.ask(.add(1))
       return try patience(of: &voting)
     }
-    #expect(waits.allSatisfy { 20 <= $0 && $0 <= 30 } && Set(waits).count > 3)
+    #expect(waits.allSatisfy { 20 <= $0 && $0 <= 30 })
+    #expect(Set(waits).count > 3)
   }
 
   @Test(arguments: [(1000, 3000...3001), (nil, 8000...8001)] as [(Int?, ClosedRange<Int64>)])
@@ -246,9 +258,11 @@ import Testing
       fixture.handle(.operationRequested($1, RequestID(UInt64($0))))
     }
     effects += fixture.pass(.milliseconds(1400))
-    #expect(effects.prepares.isEmpty && effects.answers.isEmpty)
+    #expect(effects.prepares.isEmpty)
+    #expect(effects.answers.isEmpty)
     effects = fixture.pass(.milliseconds(110))
-    #expect(effects.prepares.count == 1 && effects.answers == [.done(VoterFixture.stamp)])
+    #expect(effects.prepares.count == 1)
+    #expect(effects.answers == [.done(VoterFixture.stamp)])
   }
 
   @Test func `an impasse does not count as the time of a round`() throws {

@@ -199,7 +199,8 @@ import Testing
   }
 
   @Test func `a later version's message or operation is refused, and its problem is still a problem`() throws {
-    #expect(refusal([12]) == .unsupported && refusal([5] + Self.words(100, 11, 5) + [0, 1, 10]) == .unsupported)
+    #expect(refusal([12]) == .unsupported)
+    #expect(refusal([5] + Self.words(100, 11, 5) + [0, 1, 10]) == .unsupported)
     let forwardingToken = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .timeout)
     #expect(
       try decode([7] + Self.words(8, 9) + [200, 1, 200, 0] + Self.words(1 << 60)).get()
@@ -233,8 +234,11 @@ import Testing
     let slots = record + record + record
     let file = slots + [UInt8](repeating: 0, count: 65_536 - slots.count) + slots
     let (store, isDamaged) = try DiskFormat.reading(file, cluster: 1)
-    #expect(!isDamaged && store.last.stamp == VoterFixture.stamp && store.last.lineage == Lineage(recent: 5, older: 6))
+    #expect(!isDamaged)
+    #expect(store.last.stamp == VoterFixture.stamp)
+    #expect(store.last.lineage == Lineage(recent: 5, older: 6))
     // Its identity is 0, which must not pass for a vacant seat.
-    #expect(store.last.votes == VoterRecord(identity: 1) && store.image == file)
+    #expect(store.last.votes == VoterRecord(identity: 1))
+    #expect(store.image == file)
   }
 }

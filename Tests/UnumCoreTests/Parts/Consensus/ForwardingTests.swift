@@ -35,22 +35,26 @@ import Testing
     let taken = forward(1, forwardingToken, to: &voting)
     #expect(forward(1, forwardingToken, to: &voting).messages.isEmpty)
     let committed = try commit(taken, on: &state, &voting)
-    #expect(committed.verdicts == [.applied(before: VoterFixture.stamp)] && committed.batches.isEmpty)
+    #expect(committed.verdicts == [.applied(before: VoterFixture.stamp)])
+    #expect(committed.batches.isEmpty)
     // The follower shows the stamp before it answers its client.
     #expect(committed.sent(.consensus).map(\.message.stamp) == [state.stamp])
     voting.pass(3999)
     let again = forward(1, forwardingToken, to: &voting)
-    #expect(again.verdicts == committed.verdicts && again.batches.isEmpty)
+    #expect(again.verdicts == committed.verdicts)
+    #expect(again.batches.isEmpty)
     voting.pass(1)
     let expired = forward(1, forwardingToken, to: &voting)
-    #expect(expired.verdicts == [.unknown(.timeout)] && expired.batches.isEmpty)
+    #expect(expired.verdicts == [.unknown(.timeout)])
+    #expect(expired.batches.isEmpty)
   }
 
   @Test func `a batch with a long timeout gets its verdict after its forwarding token has expired`() throws {
     var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
     let forwardingToken = try forwardingToken(from: &voting)
     let taken = forward(1, forwardingToken, timeout: .seconds(30), to: &voting)
-    #expect(voting.pass(20_000).verdicts.isEmpty && forward(1, forwardingToken, to: &voting).verdicts.isEmpty)
+    #expect(voting.pass(20_000).verdicts.isEmpty)
+    #expect(forward(1, forwardingToken, to: &voting).verdicts.isEmpty)
     try commit(taken, on: &state, &voting)
     #expect(forward(1, forwardingToken, to: &voting).verdicts == [.applied(before: VoterFixture.stamp)])
   }
@@ -70,7 +74,8 @@ import Testing
   {
     var (voting, restarted) = (VoterFixture.seated(seed: 1), VoterFixture.seated(seed: 2))
     let effects = forward(1, try forwardingToken(from: &voting), to: &restarted)
-    #expect(effects.verdicts == [.unknown(.timeout)] && effects.batches.isEmpty)
+    #expect(effects.verdicts == [.unknown(.timeout)])
+    #expect(effects.batches.isEmpty)
   }
 
   @Test func `a forwarding token that would last longer than any of ours is refused`() throws {
@@ -108,7 +113,8 @@ import Testing
     #expect(forward(1, forwardingToken, to: &voting).verdicts == [.notApplied(.timeout)])
     try commit(own, on: &state, &voting)
     let again = forward(1, forwardingToken, to: &voting)
-    #expect(again.verdicts == [.notApplied(.timeout)] && again.batches.isEmpty)
+    #expect(again.verdicts == [.notApplied(.timeout)])
+    #expect(again.batches.isEmpty)
   }
 
   @Test func `a voter that is about to leave honours its forwarding tokens, and gives no more`() throws {
@@ -170,8 +176,10 @@ import Testing
         [1, 2].flatMap { voting.hear(.token(forwardingToken(7), .healthy), from: $0) } + voting.pass(50)
     }
     effects += voting.pass(49)
-    #expect(effects.messages.count > 5 && effects.messages.allSatisfy { $0 == (.forward(forward), Peer(1).address) })
-    #expect(effects.answers.isEmpty && voting.pass(1).answers == [.unknown(.timeout)])
+    #expect(effects.messages.count > 5)
+    #expect(effects.messages.allSatisfy { $0 == (.forward(forward), Peer(1).address) })
+    #expect(effects.answers.isEmpty)
+    #expect(voting.pass(1).answers == [.unknown(.timeout)])
     #expect(voting.pass(1000).forwards.isEmpty)
   }
 
@@ -223,19 +231,24 @@ import Testing
       .token(
         forwardingToken(2, problem: .noMajority), VoterView(states: [.cutOff, .cutOff, .cutOff], proposer: nil)),
       from: 2)
-    #expect(voting.states == isolated.states && voting.status?.proposer == "p1" && voting.status?.problem == nil)
-    #expect(voting.pass(1999).messages.isEmpty && voting.pass(1).messages.count == 3)
+    #expect(voting.states == isolated.states)
+    #expect(voting.status?.proposer == "p1")
+    #expect(voting.status?.problem == nil)
+    #expect(voting.pass(1999).messages.isEmpty)
+    #expect(voting.pass(1).messages.count == 3)
     // Nobody answers any more.
     #expect(voting.pass(500).messages.count == 3)
     voting.pass(2500)
-    #expect(voting.states == [.cutOff, .cutOff, .cutOff] && voting.status?.proposer == nil)
+    #expect(voting.states == [.cutOff, .cutOff, .cutOff])
+    #expect(voting.status?.proposer == nil)
     #expect(voting.ask(.add(1)).answers == [.notApplied(.noMajority)])
   }
 
   @Test func `a follower shows a voter as away as soon as it knows that it is gone`() {
     var voting = VoterFixture(name: "follower")
     voting.hear(.token(forwardingToken(2), .healthy), from: 2)
-    #expect(voting.bury(Peer(1)).messages.count == 2 && voting.states == [.voting, .away, .voting])
+    #expect(voting.bury(Peer(1)).messages.count == 2)
+    #expect(voting.states == [.voting, .away, .voting])
     #expect(voting.status?.proposer == nil)
   }
 
@@ -277,7 +290,8 @@ import Testing
     let effects =
       asked + voting.hear(.token(forwardingToken(1, problem: .notBootstrapped), .healthy), from: 1)
       + voting.pass(2500)
-    #expect(effects.forwards.isEmpty && effects.answers == [.notApplied(.notBootstrapped)])
+    #expect(effects.forwards.isEmpty)
+    #expect(effects.answers == [.notApplied(.notBootstrapped)])
   }
 
   @Test func `an old forwarding token is not used, because its voter may have died since`() throws {

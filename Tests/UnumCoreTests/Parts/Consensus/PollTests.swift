@@ -25,7 +25,8 @@ import Testing
     let second = voting.hear(.pollAnswer(VoterFixture.answer(2, nonce: nonce, state)), from: 2)
     #expect(second.answers == [.done(VoterFixture.stamp)])
     let all = first + second + voting.pass(3000)
-    #expect(all.messages.isEmpty && all.storedVotes.isEmpty)
+    #expect(all.messages.isEmpty)
+    #expect(all.storedVotes.isEmpty)
   }
 
   @Test func `a read does not join a poll that began before it, and an old answer does not count`() throws {
@@ -33,7 +34,8 @@ import Testing
     #expect(voting.ask(.read).polls.isEmpty)
     let first = voting.hear(.pollAnswer(VoterFixture.answer(1, nonce: nonce, state)), from: 1)
     let next = try #require(first.polls.first)
-    #expect(first.answers.count == 1 && next != nonce)
+    #expect(first.answers.count == 1)
+    #expect(next != nonce)
     #expect(voting.hear(.pollAnswer(VoterFixture.answer(2, nonce: nonce, state)), from: 2).answers.isEmpty)
     #expect(voting.hear(.pollAnswer(VoterFixture.answer(2, nonce: next, state)), from: 2).answers.count == 1)
   }
@@ -74,7 +76,8 @@ import Testing
     var (voting, nonce) = try reading(size: 5)
     voting.hear(.pollAnswer(VoterFixture.answer(1, nonce: nonce, VoterFixture.state(size: 5))), from: 1)
     let again = voting.pass(10)
-    #expect(again.polls == [nonce] && again.allLetters.map(\.to) == [2, 3, 4].map { Peer($0).address })
+    #expect(again.polls == [nonce])
+    #expect(again.allLetters.map(\.to) == [2, 3, 4].map { Peer($0).address })
   }
 
   @Test func `the bootstrap answers no read, because it may be unfinished`() throws {
@@ -125,7 +128,8 @@ import Testing
     voting.hear(.accept(VoterFixture.ballot, next), from: 1)
     voting.report(VoterFixture.answer(2, next), from: Peer(2))
     let effects = voting.pass(1100)
-    #expect(effects.published == [next.stamp] && effects.batches.isEmpty)
+    #expect(effects.published == [next.stamp])
+    #expect(effects.batches.isEmpty)
   }
 
   @Test func `a voter that is behind the stamp that it shows asks for a round`() {
@@ -152,14 +156,17 @@ import Testing
     var voting = VoterFixture.seated()
     voting.fixture.pollAnswers = [:]
     voting.pass(3999)
-    #expect(voting.states == [.voting, .voting, .voting] && voting.status?.proposer == "p1")
+    #expect(voting.states == [.voting, .voting, .voting])
+    #expect(voting.status?.proposer == "p1")
     voting.pass(251)
-    #expect(voting.states == [.cutOff, .cutOff, .cutOff] && voting.status?.proposer == nil)
+    #expect(voting.states == [.cutOff, .cutOff, .cutOff])
+    #expect(voting.status?.proposer == nil)
     let refused = voting.ask(.add(1)) + voting.ask(.read)
     #expect(refused.answers == [.notApplied(.noMajority), .notApplied(.noMajority)])
     voting.fixture.pollAnswers[Peer(2).address] = VoterFixture.answer(2)
     voting.pass(252)
-    #expect(voting.states == [.voting, .cutOff, .voting] && voting.status?.problem == nil)
+    #expect(voting.states == [.voting, .cutOff, .voting])
+    #expect(voting.status?.problem == nil)
   }
 
   @Test func `a vote counts as an answer`() {
@@ -182,7 +189,8 @@ import Testing
     // It knows a later round than we do, in which it has got the seat.
     answers[3].round = 6
     voting.report(answers[3], from: Peer(3))
-    #expect(voting.states?[3] == .voting && voting.status?.problem == nil)
+    #expect(voting.states?[3] == .voting)
+    #expect(voting.status?.problem == nil)
   }
 
   @Test(arguments: [DiskHealth.hung, .failed])
@@ -241,6 +249,7 @@ import Testing
     var answer = VoterFixture.answer(1)
     answer.highest = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
     voting.report(answer, from: Peer(1))
-    #expect(voting.status?.proposer == "p1" && voting.ask(.add(1)).proposals.isEmpty)
+    #expect(voting.status?.proposer == "p1")
+    #expect(voting.ask(.add(1)).proposals.isEmpty)
   }
 }

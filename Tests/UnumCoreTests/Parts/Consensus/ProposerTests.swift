@@ -22,16 +22,23 @@ import Testing
     var (voting, ballot) = try preparing()
     let promised = voting.promise(ballot, from: 1)
     let state = try #require(promised.proposals.first)
-    #expect(state.round == 6 && state.stamp == Stamp(generation: 4, value: 46))
-    #expect(promised.storedVotes.map(\.state) == [state] && promised.answers.isEmpty && promised.published.isEmpty)
+    #expect(state.round == 6)
+    #expect(state.stamp == Stamp(generation: 4, value: 46))
+    #expect(promised.storedVotes.map(\.state) == [state])
+    #expect(promised.answers.isEmpty)
+    #expect(promised.published.isEmpty)
     let stored = voting.store(state, in: ballot, from: 2)
     let shown = try #require(stored.firstIndex(of: .publish(state.stamp)))
     #expect(stored[shown...].contains(.answer(RequestID(1), .done(state.stamp))))
-    #expect(stored.commits == [state] && stored.consensusReports == [.proposing(ballot: 4)])
-    #expect(voting.status?.proposer == "p0" && voting.status?.ballot == 4 && voting.status?.round == 6)
+    #expect(stored.commits == [state])
+    #expect(stored.consensusReports == [.proposing(ballot: 4)])
+    #expect(voting.status?.proposer == "p0")
+    #expect(voting.status?.ballot == 4)
+    #expect(voting.status?.round == 6)
     // It keeps its ballot.
     let again = voting.ask(.add(1))
-    #expect(again.prepares.isEmpty && again.proposals.map(\.round) == [7])
+    #expect(again.prepares.isEmpty)
+    #expect(again.proposals.map(\.round) == [7])
   }
 
   @Test func `the proposer's own vote counts only after its own sync`() throws {
@@ -79,18 +86,21 @@ import Testing
     let first = try #require(voting.promise(ballot, from: 1).proposals.first)
     #expect(voting.promise(ballot, from: 2, VoterFixture.state(round: first.round)).commits.isEmpty)
     voting.store(first, in: ballot, from: 1)
-    #expect(voting.ask(.add(1)).proposals.count == 1 && voting.store(first, in: ballot, from: 2).commits.isEmpty)
+    #expect(voting.ask(.add(1)).proposals.count == 1)
+    #expect(voting.store(first, in: ballot, from: 2).commits.isEmpty)
   }
 
   @Test func `a read is not answered from the promises, nor from the proposer's memory`() throws {
     var (voting, ballot) = try preparing(for: .read)
     let uncommitted = VoterFixture.state(round: 6, stamp: Stamp(generation: 4, value: 7))
     let promised = voting.promise(ballot, from: 1, uncommitted)
-    #expect(promised.answers.isEmpty && promised.published.isEmpty)
+    #expect(promised.answers.isEmpty)
+    #expect(promised.published.isEmpty)
     #expect(
       voting.store(try #require(promised.proposals.first), in: ballot, from: 1).answers == [.done(uncommitted.stamp)])
     let again = voting.ask(.read) + voting.ask(.set(1), if: .initial)
-    #expect(again.answers.isEmpty && again.proposals.count == 1)
+    #expect(again.answers.isEmpty)
+    #expect(again.proposals.count == 1)
   }
 
   @Test func `a batch is applied once, however late it comes again`() throws {
@@ -104,7 +114,9 @@ import Testing
       submitted.append(message)
     }
     let again = submitted.flatMap { voting.hear($0, from: 1) }
-    #expect(state.stamp.value == 47 && again.proposals.isEmpty && again.commits == [state])
+    #expect(state.stamp.value == 47)
+    #expect(again.proposals.isEmpty)
+    #expect(again.commits == [state])
   }
 
   @Test func `a proposer asks again until it has its quorum, and stops at a higher ballot`() throws {
@@ -113,14 +125,17 @@ import Testing
     let proposals = voting.promise(ballot, from: 1).proposals
     #expect(voting.pass(10).proposals == proposals)
     let refused = voting.promise(Ballot(counter: 9, seat: 2, random: 0), from: 1)
-    #expect(refused.batches.count == 1 && refused.messages.map(\.to) == [Peer(2).address])
-    #expect(voting.pass(30).proposals.isEmpty && voting.status?.proposer == "p2")
+    #expect(refused.batches.count == 1)
+    #expect(refused.messages.map(\.to) == [Peer(2).address])
+    #expect(voting.pass(30).proposals.isEmpty)
+    #expect(voting.status?.proposer == "p2")
   }
 
   @Test func `two processes with one name begin different ballots`() throws {
     var (one, other) = (VoterFixture(seed: 1), VoterFixture(seed: 2))
     let (first, second) = (try one.takeOver(), try other.takeOver())
-    #expect(first.counter == second.counter && first != second)
+    #expect(first.counter == second.counter)
+    #expect(first != second)
   }
 
   // MARK: Never below what is known
@@ -134,25 +149,30 @@ import Testing
     voting.ask(.add(1))
     let ballot = try voting.takeOver()
     let stuck = voting.promise(ballot, from: 1) + voting.pass(2000)
-    #expect(stuck.proposals.isEmpty && stuck.prepares == [ballot] && voting.status?.problem == .belowKnown)
+    #expect(stuck.proposals.isEmpty)
+    #expect(stuck.prepares == [ballot])
+    #expect(voting.status?.problem == .belowKnown)
     #expect(voting.ask(.add(1)).answers == [.notApplied(.belowKnown)])
     let state = try #require(voting.promise(ballot, from: 2, later).proposals.first)
     voting.store(state, in: ballot, from: 2)
-    #expect(state.stamp == later.stamp && voting.status?.problem == nil)
+    #expect(state.stamp == later.stamp)
+    #expect(voting.status?.problem == nil)
   }
 
   @Test func `a stamp that comes during the promises makes the proposer prepare anew`() throws {
     var (voting, ballot) = try preparing()
     voting.gossip(later.stamp)
     let effects = voting.promise(ballot, from: 1)
-    #expect(effects.proposals.isEmpty && effects.prepares.map(\.counter) == [ballot.counter + 1])
+    #expect(effects.proposals.isEmpty)
+    #expect(effects.prepares.map(\.counter) == [ballot.counter + 1])
     #expect(voting.status?.problem == nil)
   }
 
   @Test func `a proposer that has come to show a later stamp than its own prepares anew`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing()
     let effects = voting.gossip(later.stamp) + voting.ask(.add(1))
-    #expect(effects.proposals.isEmpty && effects.prepares.map(\.counter) == [ballot.counter + 1])
+    #expect(effects.proposals.isEmpty)
+    #expect(effects.prepares.map(\.counter) == [ballot.counter + 1])
   }
 
   @Test func `a batch that knows of a round that the disks have forgotten is applied once`() throws {
@@ -160,7 +180,8 @@ import Testing
     let message = ConsensusMessage.submit(identity: 101, Batch(id: 1, after: 20, operations: [.init(.add(1))]))
     let state = try #require(voting.hear(message, from: 1).proposals.first)
     voting.store(state, in: ballot, from: 1)
-    #expect(state.round == 21 && voting.hear(message, from: 1).proposals.isEmpty)
+    #expect(state.round == 21)
+    #expect(voting.hear(message, from: 1).proposals.isEmpty)
   }
 
   // MARK: Bootstrap
@@ -171,9 +192,11 @@ import Testing
     #expect((voting.promise(ballot, from: 1, .blank) + voting.ask(.add(1))).proposals.isEmpty)
     let bootstrap = VoterFixture.state(round: 1, stamp: .initial)
     #expect(voting.promise(ballot, from: 2, .blank).proposals == [bootstrap])
-    #expect(voting.store(bootstrap, in: ballot, from: 1).commits.isEmpty && voting.status?.problem == .notBootstrapped)
+    #expect(voting.store(bootstrap, in: ballot, from: 1).commits.isEmpty)
+    #expect(voting.status?.problem == .notBootstrapped)
     let stored = voting.store(bootstrap, in: ballot, from: 2)
-    #expect(stored.commits == [bootstrap] && stored.proposals.map(\.stamp) == [Stamp(generation: 1, value: 43)])
+    #expect(stored.commits == [bootstrap])
+    #expect(stored.proposals.map(\.stamp) == [Stamp(generation: 1, value: 43)])
   }
 
   @Test func `a bootstrap that may be unfinished is proposed again as it is, once all its disks have promised`() throws
@@ -192,7 +215,8 @@ import Testing
     voting.gossip(VoterFixture.stamp)
     let ballot = try voting.takeOver()
     let effects = [1, 2].flatMap { voting.promise(ballot, from: $0, .blank) } + voting.pass(2000)
-    #expect(effects.proposals.isEmpty && voting.ask(.add(1)).answers == [.notApplied(.disksLost)])
+    #expect(effects.proposals.isEmpty)
+    #expect(voting.ask(.add(1)).answers == [.notApplied(.disksLost)])
   }
 
   @Test func `one disk under two names bootstraps nothing, nor do two members with one name`() throws {
@@ -214,7 +238,8 @@ import Testing
     var effects = voting.claim(by: Peer(2), disk: newDisk)
     for holders in [[100, 101, 102], [100, 101, Seat.vacant], [100, 101, newDisk]] {
       let state = try #require(effects.proposals.first)
-      #expect(state.holders == holders && state.stamp == VoterFixture.stamp)
+      #expect(state.holders == holders)
+      #expect(state.stamp == VoterFixture.stamp)
       // The old disk has no vote in the last two.
       if holders[2] != 102 { #expect(voting.store(state, in: ballot, from: 2).commits.isEmpty) }
       effects = voting.store(state, in: ballot, from: 1)
@@ -227,7 +252,8 @@ import Testing
     var (voting, ballot, _) = try VoterFixture.proposing()
     let trial = try #require(voting.claim(by: Peer(2), disk: newDisk).proposals.first)
     let effects = voting.store(trial, in: ballot, from: 2)
-    #expect(effects.commits == [trial] && effects.proposals.isEmpty)
+    #expect(effects.commits == [trial])
+    #expect(effects.proposals.isEmpty)
   }
 
   @Test func `a seat is not vacated if those that did without it have gone since`() throws {
@@ -240,7 +266,8 @@ import Testing
     voting.store(trial, in: ballot, from: 3)
     voting.bury(Peer(3))
     let effects = voting.store(trial, in: ballot, from: 4)
-    #expect(effects.commits == [trial] && effects.proposals.isEmpty)
+    #expect(effects.commits == [trial])
+    #expect(effects.proposals.isEmpty)
   }
 
   @Test func `a round that began before the claim does not show that the seat can be spared`() throws {
@@ -280,9 +307,11 @@ import Testing
     var (voting, _, _) = try VoterFixture.proposing()
     let namesake = Peer(20, named: "p2")
     voting.fixture.join([namesake])
-    #expect(voting.claim(by: namesake, disk: newDisk).proposals.isEmpty && voting.status?.duplicated == ["p2"])
+    #expect(voting.claim(by: namesake, disk: newDisk).proposals.isEmpty)
+    #expect(voting.status?.duplicated == ["p2"])
     voting.bury(namesake)
-    #expect(voting.claim(by: namesake, disk: newDisk).proposals.isEmpty && voting.status?.duplicated == [])
+    #expect(voting.claim(by: namesake, disk: newDisk).proposals.isEmpty)
+    #expect(voting.status?.duplicated == [])
   }
 
   /// Nobody could commit such a state, or ever build on it, even if the old disk came back.

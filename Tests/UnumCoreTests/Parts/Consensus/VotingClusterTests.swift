@@ -50,7 +50,9 @@ import Testing
     harness.run(.seconds(1))
     for host in harness.hosts.prefix(3) {
       let effects = harness.log[start...].filter { $0.name == host.name }.map(\.effect)
-      #expect(effects.storedVotes.count == 51 && effects.prepares.isEmpty && host.disk?.stamp.value == 92)
+      #expect(effects.storedVotes.count == 51)
+      #expect(effects.prepares.isEmpty)
+      #expect(host.disk?.stamp.value == 92)
     }
   }
 
@@ -59,7 +61,8 @@ import Testing
     let proposer = try #require(harness["a"].consensusStatus?.proposer)
     harness.crash(proposer)
     let start = harness.time
-    #expect(add(at: proposer == "a" ? "b" : "a", in: &harness).answers == [done(1)] && harness.time - start < 50_000)
+    #expect(add(at: proposer == "a" ? "b" : "a", in: &harness).answers == [done(1)])
+    #expect(harness.time - start < 50_000)
   }
 
   @Test func `a write survives a power cut of all nodes, and is shown without another`() {
@@ -95,7 +98,8 @@ import Testing
     harness.mount(disk, on: "b")
     harness.start("b", seeds: ["f"])
     harness.run(.seconds(5))
-    #expect(add(at: "c", in: &harness).answers == [done(2)] && add(at: "f", in: &harness).answers == [done(3)])
+    #expect(add(at: "c", in: &harness).answers == [done(2)])
+    #expect(add(at: "f", in: &harness).answers == [done(3)])
   }
 
   @Test func `reads at any node cause no sync, nor does a voter's restart`() {
@@ -110,7 +114,8 @@ import Testing
     }
     harness.run(.seconds(5))
     let effects = harness.log[start...].map(\.effect)
-    #expect(effects.answers == Array(repeating: done(1), count: 4) && effects.storedVotes.isEmpty)
+    #expect(effects.answers == Array(repeating: done(1), count: 4))
+    #expect(effects.storedVotes.isEmpty)
   }
 
   @Test func `voters that are cut off from each other are known as such everywhere within ten idle seconds`() {
@@ -125,7 +130,8 @@ import Testing
     harness.link(["b"], ["c"], isCut: true)
     harness.run(.seconds(10))
     for host in harness.hosts {
-      #expect(host.node.consensusStatus?.problem == .noMajority && host.node.consensusStatus?.proposer == nil)
+      #expect(host.node.consensusStatus?.problem == .noMajority)
+      #expect(host.node.consensusStatus?.proposer == nil)
       #expect(
         host.node.consensusStatus?.voters.map(\.state) == [.cutOff, .cutOff, .cutOff]
           && host.node.activeMembers.count == 4)

@@ -30,10 +30,13 @@ import Testing
 
   @Test func `a silent member is accused after three pings if its port refuses, and otherwise probed sooner`() throws {
     let refused = try inquiry(isOpen: false)
-    #expect(refused.pings == 3 && refused.1.accused.count == 1)
+    #expect(refused.pings == 3)
+    #expect(refused.1.accused.count == 1)
     for isOpen in [true, nil] {
       let other = try inquiry(isOpen: isOpen)
-      #expect(other.pings == 5 && other.1.accused.isEmpty && other.1.silent.count == 1)
+      #expect(other.pings == 5)
+      #expect(other.1.accused.isEmpty)
+      #expect(other.1.silent.count == 1)
     }
   }
 
@@ -49,7 +52,8 @@ import Testing
     while monitoredMembers.advance(pingsNeeded: 4, context, into: &outbox).accused.isEmpty, outbox.sent.count < 9 {
       context.now.monotonic = monitoredMembers.deadline
     }
-    #expect(outbox.sent.count == 3 && context.time == start + .milliseconds(1120))
+    #expect(outbox.sent.count == 3)
+    #expect(context.time == start + .milliseconds(1120))
   }
 
   @Test func `a member that answers is not asked again`() throws {

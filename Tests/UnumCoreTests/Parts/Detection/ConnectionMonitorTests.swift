@@ -36,7 +36,8 @@ import Testing
         identity: Identity(address: Peer(own).address, name: "", httpPort: 0), settings: context.settings,
         now: context.now, members: context.members)
       let chosen = ConnectionMonitor.choose(context)
-      #expect(Set(chosen).count == min(3, count - 1) && !chosen.contains(Peer(own).address))
+      #expect(Set(chosen).count == min(3, count - 1))
+      #expect(!chosen.contains(Peer(own).address))
       for address in chosen { monitors[address, default: 0] += 1 }
     }
     #expect(monitors.count == count)
@@ -68,7 +69,8 @@ import Testing
     var effects = fixture.join(peers)
     effects += fixture.pass(.milliseconds(150))
     let monitored = Self.monitored(by: fixture)
-    #expect(monitored.count == 3 && effects.contains(.keepConnections(monitored)))
+    #expect(monitored.count == 3)
+    #expect(effects.contains(.keepConnections(monitored)))
     func posts(_ effects: [Effect]) -> [Address] {
       effects.compactMap { if case .notify(.member(let member, _), _, _) = $0 { member } else { nil } }
     }
@@ -90,7 +92,8 @@ import Testing
         choices.append(millisecond)
       }
     }
-    #expect(choices.count == 2 && choices.allSatisfy { (1_000...1_010).contains($0) || (2_000...2_200).contains($0) })
+    #expect(choices.count == 2)
+    #expect(choices.allSatisfy { (1_000...1_010).contains($0) || (2_000...2_200).contains($0) })
   }
 
   // MARK: When our connection ends
@@ -99,7 +102,8 @@ import Testing
     var fixture = Self.fixture()
     let victim = try Self.victim(of: fixture)
     let effects = fixture.handle(.connectionEnded(victim.address))
-    #expect(effects.sent(.ping, to: victim.address).count == 1 && Self.dials(effects) == [victim.address])
+    #expect(effects.sent(.ping, to: victim.address).count == 1)
+    #expect(Self.dials(effects) == [victim.address])
     // Again, while it is asked.
     #expect(fixture.handle(.connectionEnded(victim.address)).isEmpty)
     #expect(fixture.handle(.portAnswered(victim.address, isOpen: false)).isEmpty)
@@ -119,7 +123,8 @@ import Testing
     #expect(changes.first?.at == 29 && changes.last?.at == 69, "\(changes)")
     // The others hear of it at once, and with the evidence.
     let told = line.filter { $0.at == 29 }.map(\.effect).told(of: victim.address)
-    #expect(told.count >= 3 && told.allSatisfy { $0.hasEvidence && $0.accuser == Peer(0).address })
+    #expect(told.count >= 3)
+    #expect(told.allSatisfy { $0.hasEvidence && $0.accuser == Peer(0).address })
     // Without an answer from any of four pings.
     #expect(
       changes.last?.effect
@@ -176,7 +181,8 @@ import Testing
     var fixture = Self.fixture()
     fixture.answering.removeAll { $0 == Peer(1) }
     let effects = fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
-    #expect(Self.dials(effects) == [Peer(1).address] && effects.sent(.ping, to: Peer(1).address).count == 1)
+    #expect(Self.dials(effects) == [Peer(1).address])
+    #expect(effects.sent(.ping, to: Peer(1).address).count == 1)
     _ = fixture.handle(.portAnswered(Peer(1).address, isOpen: false))
     let line = fixture.timeline(.milliseconds(100))
     #expect(Self.dials(line.map(\.effect)).isEmpty)
@@ -190,7 +196,8 @@ import Testing
     fixture.pass(.milliseconds(5))
     fixture.answering.removeAll { $0 == Peer(1) }
     let effects = fixture.pass(.milliseconds(400))
-    #expect(effects.changes(of: Peer(1)) == [] && effects.sent(.ping, to: Peer(1).address).count <= 10)
+    #expect(effects.changes(of: Peer(1)) == [])
+    #expect(effects.sent(.ping, to: Peer(1).address).count <= 10)
   }
 
   @Test func `a new process is not accused for the port of the one before`() throws {

@@ -86,7 +86,8 @@ import Testing
     #expect(ask(1, for: 1) == .notMember)
     let accepted = (1...100).count { _ in ask(1, for: 2) == nil }
     #expect(accepted == IndirectPings.perMember)
-    #expect(ask(3, for: 2) == nil && ask(1, for: 3) == .flood)
+    #expect(ask(3, for: 2) == nil)
+    #expect(ask(1, for: 3) == .flood)
   }
 
   @Test(arguments: [(60, true), (80, false)])

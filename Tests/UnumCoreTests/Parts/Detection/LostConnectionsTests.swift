@@ -26,6 +26,7 @@ import Testing
     let last = monitoredMembers.next(at: back.time)
     monitoredMembers.lostConnection(to: restless, end)
     let next = monitoredMembers.next(at: end.time)
-    #expect(last == restless && next == restless)
+    #expect(last == restless)
+    #expect(next == restless)
   }
 }

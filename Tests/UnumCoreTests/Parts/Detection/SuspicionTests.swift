@@ -236,14 +236,17 @@ import Testing
       record.httpPort = 9090
       let effects = fixture.receive(from: Peer(3), rumours: [record])
       let held = try #require(fixture.member(peer))
-      #expect(held.status == (state == .alive ? .alive : .suspect) && held.incarnation == record.incarnation)
-      #expect(held.name == "p1" && held.httpPort == 8080)
+      #expect(held.status == (state == .alive ? .alive : .suspect))
+      #expect(held.incarnation == record.incarnation)
+      #expect(held.name == "p1")
+      #expect(held.httpPort == 8080)
       #expect(effects.told(of: peer.address).allSatisfy { $0.name == "p1" && $0.httpPort == 8080 })
       let ping = try #require(effects.sent(.ping, to: peer.address).first { $0.message.sender.wantsIntroduction })
       record.state = .alive
       record.accuser = nil
       fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [record])
-      #expect(fixture.member(peer)?.name == "next" && fixture.member(peer)?.httpPort == 9090)
+      #expect(fixture.member(peer)?.name == "next")
+      #expect(fixture.member(peer)?.httpPort == 9090)
     }
   }
 
@@ -257,7 +260,8 @@ import Testing
     fixture.receive(from: Peer(3), rumours: [record])
     let held = fixture.member(Peer(1))
     #expect(held?.status == (state == .left ? .left : .suspect))
-    #expect(held?.name == "p1" && held?.httpPort == 8080)
+    #expect(held?.name == "p1")
+    #expect(held?.httpPort == 8080)
   }
 
   /// The fourth missed ping decides once the shortest suspicion of 500 ms is over, and before that only the eighth.

@@ -65,7 +65,8 @@ import Testing
     fixture.answering.append(Self.suspect)
     fixture.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
     let (pings, death) = Self.watch(&fixture, for: .seconds(4))
-    #expect(death == nil && zip(pings, pings.dropFirst()).allSatisfy { $1 - $0 >= 402 })
+    #expect(death == nil)
+    #expect(zip(pings, pings.dropFirst()).allSatisfy { $1 - $0 >= 402 })
   }
 
   @Test func `once a suspect has answered, no later verdict makes one lost ping a death`() {
@@ -92,7 +93,8 @@ import Testing
     #expect(fixture.pass(atMost: .seconds(1)) { $0.node.detector.suspicions[Self.suspect.address]?.unanswered == 1 })
     #expect(fixture.member(Self.suspect)?.status == .suspect)
     let effects = fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)]) + fixture.pass(.milliseconds(150))
-    #expect(effects.changes(of: Self.suspect) == [.dead] && effects.sent(.ping, to: Self.suspect.address).isEmpty)
+    #expect(effects.changes(of: Self.suspect) == [.dead])
+    #expect(effects.sent(.ping, to: Self.suspect.address).isEmpty)
   }
 
   @Test func `a bystander leaves the port to the witnesses`() throws {

@@ -141,7 +141,8 @@ import Testing
     let news = [Peer(50).record(), Peer(51).record()]
     let page = fixture.receive(.page(more: true), from: Peer(2), nonce: nonce, digest: 1, rumours: news)
     let effects = fixture.introduce([Peer(50)], after: page)
-    #expect(fixture.member(Peer(50))?.status == .alive && fixture.member(Peer(51)) == nil)
+    #expect(fixture.member(Peer(50))?.status == .alive)
+    #expect(fixture.member(Peer(51)) == nil)
     let next = try #require(effects.sent(.pull).first)
     #expect(next.to == Peer(2).address)
     guard case .pull(let after, _) = next.message.body else { return }
@@ -174,7 +175,8 @@ import Testing
     var peer = Peer(2)
     peer.stamp = stamp
     fixture.receive(.page(more: false), from: peer, nonce: nonce, digest: 1, rumours: rumours)
-    #expect(fixture.node.stamp == stamp && fixture.node.gossip.antiEntropy.pull == nil)
+    #expect(fixture.node.stamp == stamp)
+    #expect(fixture.node.gossip.antiEntropy.pull == nil)
     return fixture.node.gossip.antiEntropy.notBefore - fixture.node.context.time
   }
 
@@ -229,7 +231,8 @@ import Testing
       let nonce = try #require(pull).message.nonce
       fixture.receive(.page(more: false), from: Peer(2), nonce: nonce, rumours: [Peer(50).record(state)])
       fixture.receive(from: Peer(2), rumours: [Peer(51).record(state)])
-      #expect(fixture.member(Peer(50)) == nil && fixture.member(Peer(51)) == nil)
+      #expect(fixture.member(Peer(50)) == nil)
+      #expect(fixture.member(Peer(51)) == nil)
     }
   }
 
@@ -255,7 +258,8 @@ import Testing
     fixture.receive(from: Peer(3), rumours: [Peer(3).record(.left)])
     fixture.meet([Peer(8)], toldBy: Peer(1))
     #expect(fixture.member(Peer(2)) == nil)
-    #expect(fixture.member(Peer(8))?.status == .alive && fixture.member(Peer(3))?.status == .left)
+    #expect(fixture.member(Peer(8))?.status == .alive)
+    #expect(fixture.member(Peer(3))?.status == .left)
   }
 
   @Test func `a page that always says more does not keep us pulling`() {
@@ -308,7 +312,8 @@ import Testing
         from: peer, isEqual: false, isOnRequest: false, at: start, settings)
       let second = antiEntropy.isTimeToPull(
         from: peer, isEqual: false, isOnRequest: isOnRequest, at: at, settings)
-      #expect(!first && second == isTime)
+      #expect(!first)
+      #expect(second == isTime)
     }
   }
 
@@ -349,7 +354,8 @@ import Testing
       let checksum = Checksum.crc32c(bytes[...])
       bytes += [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: checksum >> $0) }
       let page = fixture.handle(.received(bytes, from: Peer(1).address)).sent(.page)
-      #expect(page.count == 1 && page.allSatisfy { $0.size <= Wire.maximumPlainSize && $0.size > 1_000 })
+      #expect(page.count == 1)
+      #expect(page.allSatisfy { $0.size <= Wire.maximumPlainSize && $0.size > 1_000 })
     }
   }
 

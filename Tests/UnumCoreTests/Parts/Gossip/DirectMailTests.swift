@@ -37,10 +37,12 @@ import Testing
   @Test func `a write goes to all members at once, marked as direct mail`() {
     var fixture = Self.fixture()
     let sent = Self.write(7, to: &fixture)
-    #expect(Set(sent.map(\.to)) == Set(Self.others.map(\.address)) && sent.count == 8)
+    #expect(Set(sent.map(\.to)) == Set(Self.others.map(\.address)))
+    #expect(sent.count == 8)
     #expect(sent.allSatisfy { $0.message.body == .directMail && $0.message.stamp.value == 7 })
     let repeats = fixture.pass(.milliseconds(300))
-    #expect(repeats.sent(.gossip).count == 8 && repeats.sent(.directMail).isEmpty)
+    #expect(repeats.sent(.gossip).count == 8)
+    #expect(repeats.sent(.directMail).isEmpty)
   }
 
   /// Nobody would repeat to it what the next write of a stream replaces.
@@ -86,7 +88,8 @@ import Testing
     var fixture = Self.fixture()
     let notified = Event.notified(Stamp(generation: 3, value: 4), by: "a client", RequestID(1))
     let effects = fixture.handle(notified)
-    #expect(effects.sent(.gossip).count == 4 && effects.sent(.directMail).isEmpty)
+    #expect(effects.sent(.gossip).count == 4)
+    #expect(effects.sent(.directMail).isEmpty)
   }
 
   /// Otherwise a busy cluster would switch to fan-out, and get even busier.
@@ -127,7 +130,8 @@ import Testing
     lossy.pass(.seconds(1))
     var large = Self.fixture { $0.smallCluster = 7 }
     for sent in [Self.write(7, to: &lossy), Self.write(7, to: &large)] {
-      #expect(sent.count == 4 && sent.allSatisfy { $0.message.body == .gossip })
+      #expect(sent.count == 4)
+      #expect(sent.allSatisfy { $0.message.body == .gossip })
     }
   }
 
@@ -146,7 +150,8 @@ import Testing
     var fixture = Self.fixture { $0.pushBurst = $0.pushReserve + 12 }
     #expect(Self.write(7, to: &fixture).count == 8)
     fixture.pass(.milliseconds(1))
-    #expect(Self.write(8, to: &fixture).count == 4 && fixture.pass(.milliseconds(300)).sent(.directMail).isEmpty)
+    #expect(Self.write(8, to: &fixture).count == 4)
+    #expect(fixture.pass(.milliseconds(300)).sent(.directMail).isEmpty)
   }
 
   @Test func `members that already hold the write get no mail`() {
@@ -158,7 +163,8 @@ import Testing
     peer.stamp = fixture.status.stamp
     _ = fixture.receive(from: peer)
     let sent = fixture.pass(.milliseconds(1)).sent(.directMail)
-    #expect(sent.count == 7 && !sent.contains { $0.to == peer.address })
+    #expect(sent.count == 7)
+    #expect(!sent.contains { $0.to == peer.address })
   }
 
   /// Direct mail until the limit is nearly used up, and then fan-out, which needs less.

@@ -16,7 +16,8 @@ import Testing
     #expect(line.count == 12)
     #expect(Set(line.map(\.at)).count == 3)
     #expect(line.allSatisfy { $0.stamp == Stamp(generation: 1, value: 7) })
-    #expect(line.count { $0.target == .peer(0) } == 3 && line.count { $0.target == .peer(1) } == 3)
+    #expect(line.count { $0.target == .peer(0) } == 3)
+    #expect(line.count { $0.target == .peer(1) } == 3)
     for case .member(let address, let http) in line.map(\.target) { #expect(http == address.with(port: 8080)) }
   }
 

@@ -44,7 +44,8 @@ import Testing
     }
     // Another peer may be on another path.
     let other = try Self.nextPull(&fixture, within: 201)
-    #expect(other.size == 1184 && other.to != pull.to)
+    #expect(other.size == 1184)
+    #expect(other.to != pull.to)
   }
 
   @Test func `once a small pull is answered, pulls stay small for a minute and then grow again`() throws {
@@ -84,11 +85,13 @@ import Testing
     effects += fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 9)
     effects += fixture.pass(.seconds(2))
     let sizes = { (kind: Message.Kind) in effects.sent(kind).map(\.size) }
-    #expect(sizes(.ping).contains { $0 > 450 } && sizes(.ack).contains { $0 > 450 })
+    #expect(sizes(.ping).contains { $0 > 450 })
+    #expect(sizes(.ack).contains { $0 > 450 })
     for kind in Message.Kind.allCases where ![.gossip, .pull, .page].contains(kind) {
       #expect(sizes(kind).allSatisfy { $0 <= 500 }, "\(kind)")
     }
-    #expect(sizes(.gossip).contains { $0 > 1_100 } && sizes(.gossip).allSatisfy { $0 <= 1_184 })
+    #expect(sizes(.gossip).contains { $0 > 1_100 })
+    #expect(sizes(.gossip).allSatisfy { $0 <= 1_184 })
   }
 
   @Test func `gossip is small when large pages do not arrive`() throws {

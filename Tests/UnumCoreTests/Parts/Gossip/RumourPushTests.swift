@@ -89,13 +89,16 @@ import Testing
     var fixture = Self.fixture(10)
     var effects: [Effect] = []
     for number in 20..<30 { effects += fixture.join([Peer(number)]) + fixture.pass(.milliseconds(500)) }
-    #expect(effects.sent(.gossip).count == 12 && !effects.told(of: Peer(29).address).isEmpty)
+    #expect(effects.sent(.gossip).count == 12)
+    #expect(!effects.told(of: Peer(29).address).isEmpty)
   }
 
   @Test func `in a large cluster a newcomer is announced only if it comes alone`() {
     var fixture = Self.fixture(70)
     let effects = fixture.join([Peer(200), Peer(201)]) + fixture.pass(.seconds(1))
-    #expect(effects.changes(of: Peer(201)) == [.alive] && effects.told(of: Peer(201).address).isEmpty)
-    #expect(effects.sent(.gossip).count == 4 && !effects.told(of: Peer(200).address).isEmpty)
+    #expect(effects.changes(of: Peer(201)) == [.alive])
+    #expect(effects.told(of: Peer(201).address).isEmpty)
+    #expect(effects.sent(.gossip).count == 4)
+    #expect(!effects.told(of: Peer(200).address).isEmpty)
   }
 }

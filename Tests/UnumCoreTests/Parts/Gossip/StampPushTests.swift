@@ -115,7 +115,8 @@ import Testing
     var peer = Self.others[0]
     peer.stamp = Stamp(generation: 5, value: 1)
     let pushed = fixture.receive(from: peer).sent(.gossip).map(\.to)
-    #expect(pushed.count == 4 && !pushed.contains(peer.address))
+    #expect(pushed.count == 4)
+    #expect(!pushed.contains(peer.address))
   }
 
   @Test func `a newer stamp ends the repeats of the one before, and its first round waits for no repeat`() {

@@ -14,7 +14,8 @@ import Testing
     #expect(book.count == 64)
     #expect(book.gone.map(\.address) == (41...100).map { Peer($0).address })
     book.add(Peer(50).address, at: at(20_000), Self.settings)
-    #expect(book.gone.last?.address == Peer(50).address && book.count == 64)
+    #expect(book.gone.last?.address == Peer(50).address)
+    #expect(book.count == 64)
     book.remove(Peer(50).address)
     #expect(book.count == 63)
     var full = AddressBook(seeds: 64, at: at(0))
@@ -264,7 +265,8 @@ import Testing
     returned.cookie += 1_000
     fixture.join([returned])
     fixture.pass(.seconds(3))
-    #expect(fixture.member(returned)?.status == .alive && fixture.node.lifecycle.book.gone.isEmpty)
+    #expect(fixture.member(returned)?.status == .alive)
+    #expect(fixture.node.lifecycle.book.gone.isEmpty)
   }
 
   /// A node that joins again knows only Peer(1)'s address, and hears of it from a member. Peer(1) never answers.

@@ -24,7 +24,8 @@ import Testing
     harness.run(.seconds(10))
     harness.start("c", seeds: ["x"])
     harness.run(.seconds(20))
-    #expect(harness["a"].activeMembers.count == 6 && Set(warnings(harness)) == [Harness.address("c")])
+    #expect(harness["a"].activeMembers.count == 6)
+    #expect(Set(warnings(harness)) == [Harness.address("c")])
   }
 
   @Test(arguments: [(2, false), (9, true)])
@@ -61,6 +62,7 @@ import Testing
     harness.run(.seconds(15))
     harness.start("e", seeds: ["a"])
     harness.run(.seconds(10))
-    #expect(harness["a"].activeMembers.count == 5 && warnings(harness).isEmpty)
+    #expect(harness["a"].activeMembers.count == 5)
+    #expect(warnings(harness).isEmpty)
   }
 }

@@ -91,9 +91,11 @@ import Testing
     Self.receive(Self.otherVersion, on: &restored, seconds: 2)
     #expect(restored.node.readinessState == .starting)
     Self.receive(Self.otherVersion, on: &restored, seconds: 1)
-    #expect(restored.node.readinessState == .ready(.alone) && restored.node.stamp == kept)
+    #expect(restored.node.readinessState == .ready(.alone))
+    #expect(restored.node.stamp == kept)
     Self.receive(Self.otherVersion, on: &notified, seconds: 5)
-    #expect(notified.node.readinessState.refusesWrites && notified.node.stamp == kept)
+    #expect(notified.node.readinessState.refusesWrites)
+    #expect(notified.node.stamp == kept)
   }
 
   @Test func `only seeds hold a node back, and the operator can turn that off`() {
@@ -299,11 +301,13 @@ import Testing
     harness.start("b", seeds: ["a"])
     harness.run(.seconds(60))
     let sent = harness.log.filter { if case .send = $0.effect { true } else { false } }
-    #expect(sent.count { $0.name == "b" } < 100 && sent.count { $0.name == "a" } < 100)
+    #expect(sent.count { $0.name == "b" } < 100)
+    #expect(sent.count { $0.name == "a" } < 100)
     let headers = sent.filter {
       if case .send(let bytes, _) = $0.effect { bytes.count == Wire.foreignAnswerSize } else { false }
     }
-    #expect(!headers.isEmpty && headers.allSatisfy { $0.name == "a" })
+    #expect(!headers.isEmpty)
+    #expect(headers.allSatisfy { $0.name == "a" })
   }
 
   private static func datagrams(_ effects: [Effect], to address: Address) -> [[UInt8]] {

@@ -217,7 +217,8 @@ import Testing
     notified.pass(.seconds(5))
     let effects = notified.handle(.notified(Stamp(generation: 1, value: 7), by: "it", RequestID(1)))
     // A notify is no substitute: whoever posts it may be out of reach for our writes.
-    #expect(Self.readiness(effects) == [] && notified.node.readinessState == .withoutMajority(met: 1, needed: 2))
+    #expect(Self.readiness(effects) == [])
+    #expect(notified.node.readinessState == .withoutMajority(met: 1, needed: 2))
   }
 
   @Test func `a ready node says what its value is worth at present, and reports only the first time`() {
@@ -226,7 +227,8 @@ import Testing
     fixture.answering = []
     effects += fixture.pass(.seconds(20))
     let said = effects.compactMap { if case .readiness(let state) = $0 { state } else { nil } }
-    #expect(said == [.ready(.synchronised), .ready(.alone)] && Self.readiness(effects) == [])
+    #expect(said == [.ready(.synchronised), .ready(.alone)])
+    #expect(Self.readiness(effects) == [])
     #expect(fixture.status.readiness == .alone)
   }
 
@@ -263,7 +265,8 @@ import Testing
       #expect(fixture.pass(.milliseconds(3_999)).answers.isEmpty)
       #expect(fixture.pass(.milliseconds(1)).answers == [.notReady(.starting)])
     }
-    #expect(fixture.join([Peer(1)]).answers.isEmpty && fixture.node.stamp == .initial)
+    #expect(fixture.join([Peer(1)]).answers.isEmpty)
+    #expect(fixture.node.stamp == .initial)
   }
 
   @Test func `writes beyond the waiting limit are told to retry`() {

@@ -57,7 +57,8 @@ import Testing
   @Test func `one look-up never sends more than a few datagrams, however many addresses it gives`() {
     var fixture = NodeFixture { $0.seeds = ["service"] }
     let joining = contacts(fixture.handle(.resolved(seed: 0, addresses(1...500), failure: nil)))
-    #expect(joining.count == 16 && Set(joining).count == 16)
+    #expect(joining.count == 16)
+    #expect(Set(joining).count == 16)
     fixture.join([Peer(900)])
     let joined = contacts(fixture.handle(.resolved(seed: 0, addresses(1...500), failure: nil)))
     // Many have not had a turn yet.
@@ -70,7 +71,8 @@ import Testing
     _ = fixture.handle(.resolved(seed: 0, addresses(1...250), failure: nil))
     _ = fixture.handle(.resolved(seed: 1, [Peer(800).address], failure: nil))
     let tried = contacts(fixture.pass(.seconds(1)))
-    #expect(tried.count >= 160 && tried.count { $0 == Peer(800).address } <= 2)
+    #expect(tried.count >= 160)
+    #expect(tried.count { $0 == Peer(800).address } <= 2)
   }
 
   @Test func `all addresses of a name are tried soon after the start, and then a few at a time`() {

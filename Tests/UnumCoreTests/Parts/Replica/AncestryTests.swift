@@ -76,6 +76,7 @@ import Testing
     let write = StampWithLineage(Stamp(generation: 2, value: 1), Lineage(recent: .max, older: .max))
     var ancestry = Ancestry(of: .initial)
     ancestry.follow(write)
-    #expect(ancestry.contains(write.stamp) == true && ancestry.contains(.initial) == false)
+    #expect(ancestry.contains(write.stamp) == true)
+    #expect(ancestry.contains(.initial) == false)
   }
 }

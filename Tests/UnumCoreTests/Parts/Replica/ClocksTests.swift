@@ -35,7 +35,8 @@ import Testing
     #expect(effects.contains(.retract(Stamp(generation: 1, value: 666))))
     #expect(effects.reports.contains(.stampGivenUp(lie, for: Stamp(generation: 1, value: 666))))
     #expect(effects.answers == [.done(Stamp(generation: 2, value: 5))])
-    #expect(fixture.status.stamp == Stamp(generation: 2, value: 5) && fixture.status.retractions == 1)
+    #expect(fixture.status.stamp == Stamp(generation: 2, value: 5))
+    #expect(fixture.status.retractions == 1)
     #expect(!fixture.pass(.seconds(10)).reports.contains(where: isGivenUp))
   }
 
@@ -72,10 +73,12 @@ import Testing
     _ = fixture.handle(.timePassed)
     #expect(fixture.node.stamp == right.stamp)
     let effects = fixture.pass(.milliseconds(20))
-    #expect(effects.sent.allSatisfy { $0.message.stamp == right.stamp } && !effects.sent.isEmpty)
+    #expect(effects.sent.allSatisfy { $0.message.stamp == right.stamp })
+    #expect(!effects.sent.isEmpty)
     // The node now drops the other's stamp, and reports whose clock is off.
     #expect(differences(fixture.receive(from: wrong)).count == 1)
-    #expect(fixture.node.stamp == right.stamp && fixture.node.outbox.counters.dropped(.stamp) == 1)
+    #expect(fixture.node.stamp == right.stamp)
+    #expect(fixture.node.outbox.counters.dropped(.stamp) == 1)
     #expect(fixture.member(wrong)?.convergence != .current)
   }
 
@@ -108,7 +111,8 @@ import Testing
     #expect(fixture.node.stamp == right.stamp)
     right.stamp = Stamp(generation: 7, value: 71)
     fixture.receive(from: right)
-    #expect(fixture.node.stamp == right.stamp && fixture.status.overwrittenWrites == 0)
+    #expect(fixture.node.stamp == right.stamp)
+    #expect(fixture.status.overwrittenWrites == 0)
   }
 
   /// It uses the release date in place of its clock, and once reported the difference as a month.
@@ -118,7 +122,8 @@ import Testing
     var member = one
     member.incarnation += 30 * Self.day
     let differences = differences(fixture.join([member]))
-    #expect(!differences.isEmpty && differences.allSatisfy { (329...330).contains($0.microseconds / 86_400_000_000) })
+    #expect(!differences.isEmpty)
+    #expect(differences.allSatisfy { (329...330).contains($0.microseconds / 86_400_000_000) })
   }
 
   @Test(arguments: [1, 2] as [UInt64])

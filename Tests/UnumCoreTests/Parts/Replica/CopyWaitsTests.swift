@@ -27,7 +27,9 @@ import Testing
   @Test(arguments: [(CopyGoal.majority, 3), (.all, 5), (.count(2), 2), (.count(1), 1)])
   func `a client learns when enough members hold its write`(goal: CopyGoal, needed: Int) throws {
     let receipt = try #require(write(goal, answering: 4).receipts.first)
-    #expect(receipt.outcome == .copied && receipt.needed == needed && receipt.copies >= needed)
+    #expect(receipt.outcome == .copied)
+    #expect(receipt.needed == needed)
+    #expect(receipt.copies >= needed)
     #expect(
       receipt.stamp == stamp(1, 5) && receipt.isSuperseded == false && receipt.members == 5 && receipt.onDisk == 0)
     #expect(receipt.waited < .milliseconds(20))
@@ -45,7 +47,8 @@ import Testing
     var effects = fixture.handle(.copiesWanted(stamp(1, 5), .majority, within: .milliseconds(10), RequestID(2)))
     effects += fixture.pass(.milliseconds(20))
     let receipt = try #require(receipts(effects).first)
-    #expect(receipt.members == max(size, active) && receipt.needed == needed)
+    #expect(receipt.members == max(size, active))
+    #expect(receipt.needed == needed)
   }
 
   @Test func `a node reports that the size is too small when it is exceeded`() {
@@ -61,7 +64,8 @@ import Testing
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     _ = fixture.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
     let receipt = try #require(receipts(fixture.pass(.seconds(1))).first)
-    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 3)
+    #expect(receipt.outcome == .tooFewCopies)
+    #expect(receipt.copies == 3)
   }
 
   /// The next round would come 8 ms later, and unanswered pings have a limit.
@@ -121,7 +125,8 @@ import Testing
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     let effects = fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
     let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
-    #expect(receipt.outcome == .copied && receipt.behind == ["p3"])
+    #expect(receipt.outcome == .copied)
+    #expect(receipt.behind == ["p3"])
   }
 
   @Test func `a node that restarts at a new address does not count twice`() throws {
@@ -130,8 +135,10 @@ import Testing
     var effects = fixture.join([Peer(9)])
     effects += fixture.handle(.copiesWanted(stamp(1, 5), .count(3), within: .milliseconds(100), RequestID(3)))
     let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
-    #expect(fixture.member(Peer(1))?.convergence == .current && fixture.member(Peer(9))?.convergence == .current)
-    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2)
+    #expect(fixture.member(Peer(1))?.convergence == .current)
+    #expect(fixture.member(Peer(9))?.convergence == .current)
+    #expect(receipt.outcome == .tooFewCopies)
+    #expect(receipt.copies == 2)
   }
 
   @Test func `a join takes no copies away`() throws {
@@ -205,7 +212,10 @@ import Testing
     #expect(receipts.isEmpty)
     receipts = self.receipts(fixture.pass(.milliseconds(500)))
     let receipt = try #require(receipts.first)
-    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2 && receipt.needed == 3 && receipt.behind.count == 3)
+    #expect(receipt.outcome == .tooFewCopies)
+    #expect(receipt.copies == 2)
+    #expect(receipt.needed == 3)
+    #expect(receipt.behind.count == 3)
     #expect(receipt.waited == .milliseconds(500))
   }
 
@@ -222,7 +232,8 @@ import Testing
     var (receipts, fixture) = write(.all, answering: 1, for: .seconds(300))
     #expect(receipts.isEmpty)
     receipts = self.receipts(fixture.handle(.copiesUnwanted(RequestID(2))))
-    #expect(receipts.count == 1 && fixture.node.replica.copies.isEmpty)
+    #expect(receipts.count == 1)
+    #expect(fixture.node.replica.copies.isEmpty)
     #expect(fixture.handle(.copiesUnwanted(RequestID(2))).answers.isEmpty)
   }
 
@@ -235,7 +246,9 @@ import Testing
     let effects = fixture.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
     #expect(receipts(effects).isEmpty)
     let receipt = try #require(receipts(fixture.pass(.seconds(1))).first)
-    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 1 && receipt.needed == 3)
+    #expect(receipt.outcome == .tooFewCopies)
+    #expect(receipt.copies == 1)
+    #expect(receipt.needed == 3)
   }
 
   @Test func `a thousand clients cost as many pings as one`() {
@@ -251,7 +264,9 @@ import Testing
       return effects.sent.count { $0.message.body.kind == .ping }
     }
     let one = pings(1)
-    #expect(one >= 4 && one < 200 && pings(1000) == one)
+    #expect(one >= 4)
+    #expect(one < 200)
+    #expect(pings(1000) == one)
   }
 
   @Test func `the number of waiting clients is limited`() {
@@ -296,7 +311,9 @@ import Testing
       effects += fixture.pass(.milliseconds(50))
     }
     let receipt = try #require(receipts(effects).first)
-    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2 && receipt.onDisk == 1)
+    #expect(receipt.outcome == .tooFewCopies)
+    #expect(receipt.copies == 2)
+    #expect(receipt.onDisk == 1)
   }
 
   /// A client may wait for five minutes.
@@ -365,6 +382,7 @@ import Testing
       _ = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: peer.address))
     }
     let receipt = try #require(receipts(fixture.pass(.seconds(3))).first)
-    #expect(receipt.copies == 1 && receipt.onDisk == 0)
+    #expect(receipt.copies == 1)
+    #expect(receipt.onDisk == 0)
   }
 }

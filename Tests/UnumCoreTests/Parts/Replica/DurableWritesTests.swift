@@ -16,12 +16,16 @@ import Testing
     var fixture = fixture()
     let asked = fixture.handle(.setRequested(5, RequestID(1)))
     #expect(stored(asked) == [stamp(1, 5)])
-    #expect(asked.answers.isEmpty && asked.published.isEmpty && asked.sent.isEmpty)
+    #expect(asked.answers.isEmpty)
+    #expect(asked.published.isEmpty)
+    #expect(asked.sent.isEmpty)
     let meanwhile = fixture.pass(.seconds(1))
-    #expect(meanwhile.published.isEmpty && meanwhile.sent.allSatisfy { $0.message.stamp == .initial })
+    #expect(meanwhile.published.isEmpty)
+    #expect(meanwhile.sent.allSatisfy { $0.message.stamp == .initial })
     #expect(fixture.node.stamp == .initial)
     let done = fixture.handle(.stored)
-    #expect(done.published == [stamp(1, 5)] && done.answers == [.done(stamp(1, 5))])
+    #expect(done.published == [stamp(1, 5)])
+    #expect(done.answers == [.done(stamp(1, 5))])
     #expect(done.sent.contains { $0.message.stamp == stamp(1, 5) && $0.message.sender.durability == .stored })
   }
 
@@ -32,17 +36,21 @@ import Testing
       #expect(stored(fixture.handle(.setRequested(value, RequestID(UInt64(value))))).isEmpty)
     }
     let first = fixture.handle(.stored)
-    #expect(first.answers == [.done(stamp(1, 1))] && stored(first) == [stamp(5, 5)])
+    #expect(first.answers == [.done(stamp(1, 1))])
+    #expect(stored(first) == [stamp(5, 5)])
     let second = fixture.handle(.stored)
     #expect(second.answers == (2...5).map { .done(stamp($0, Int64($0))) })
-    #expect(second.published == [stamp(5, 5)] && stored(second).isEmpty)
+    #expect(second.published == [stamp(5, 5)])
+    #expect(stored(second).isEmpty)
     #expect(fixture.status.sets == 5)
   }
 
   @Test func `a stamp from another node is published at once, and stored soon`() {
     var fixture = fixture()
     let brought = fixture.handle(.notified(stamp(3, 9), by: "it", RequestID(1)))
-    #expect(brought.published == [stamp(3, 9)] && brought.answers.count == 1 && stored(brought) == [stamp(3, 9)])
+    #expect(brought.published == [stamp(3, 9)])
+    #expect(brought.answers.count == 1)
+    #expect(stored(brought) == [stamp(3, 9)])
     #expect(brought.sent.allSatisfy { $0.message.sender.durability == .storing })
     #expect(stored(fixture.handle(.notified(stamp(4, 9), by: "it", RequestID(2)))).isEmpty, "one at a time")
     #expect(stored(fixture.handle(.stored)) == [stamp(4, 9)])
@@ -55,8 +63,11 @@ import Testing
     #expect(winner.published == [stamp(1, 8)])
     #expect(fixture.status.overwrittenWrites == 0, "the disk may still refuse it")
     let done = fixture.handle(.stored)
-    #expect(done.reports == [.writeOverwritten(stamp(1, 5), by: stamp(1, 8))] && fixture.status.overwrittenWrites == 1)
-    #expect(done.answers == [.done(stamp(1, 5))] && done.published.isEmpty && stored(done) == [stamp(1, 8)])
+    #expect(done.reports == [.writeOverwritten(stamp(1, 5), by: stamp(1, 8))])
+    #expect(fixture.status.overwrittenWrites == 1)
+    #expect(done.answers == [.done(stamp(1, 5))])
+    #expect(done.published.isEmpty)
+    #expect(stored(done) == [stamp(1, 8)])
     #expect(fixture.node.stamp == stamp(1, 8))
   }
 
@@ -67,7 +78,8 @@ import Testing
     _ = fixture.handle(.setRequested(7, RequestID(3)))
     #expect(fixture.handle(.stored).answers == [.done(stamp(1, 5))])
     let done = fixture.handle(.stored)
-    #expect(done.answers == [.done(stamp(101, 7))] && done.published == [stamp(101, 7)])
+    #expect(done.answers == [.done(stamp(101, 7))])
+    #expect(done.published == [stamp(101, 7)])
   }
 
   @Test func `a write wins over a smaller one that came meanwhile`() {
@@ -75,7 +87,8 @@ import Testing
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     #expect(fixture.handle(.notified(stamp(1, 3), by: "it", RequestID(2))).published == [stamp(1, 3)])
     #expect(fixture.handle(.stored).published == [stamp(1, 5)])
-    #expect(fixture.status.overwrittenWrites == 0 && fixture.status.unknownWrites == 0)
+    #expect(fixture.status.overwrittenWrites == 0)
+    #expect(fixture.status.unknownWrites == 0)
   }
 
   /// A write that nobody sees yet is on top of the earlier ones, and keeps them unless it fails itself.
@@ -108,12 +121,15 @@ import Testing
     for request in 1...3 as ClosedRange<UInt64> { _ = fixture.handle(.setRequested(5, RequestID(request))) }
     let failed = fixture.handle(.storeFailed("Input/output error"))
     #expect(failed.answers == Array(repeating: .notStored("Input/output error"), count: 3))
-    #expect(failed.published.isEmpty && fixture.node.stamp == .initial)
+    #expect(failed.published.isEmpty)
+    #expect(fixture.node.stamp == .initial)
     #expect(fixture.node.readinessState == .notStoring("Input/output error", serving: .synchronised))
-    #expect(fixture.status.sets == 0 && fixture.status.overwrittenWrites == 0)
+    #expect(fixture.status.sets == 0)
+    #expect(fixture.status.overwrittenWrites == 0)
     #expect(fixture.handle(.setRequested(6, RequestID(4))).answers == [.notStored("Input/output error")])
     let brought = fixture.handle(.notified(stamp(3, 9), by: "it", RequestID(5)))
-    #expect(brought.published == [stamp(3, 9)] && stored(brought).isEmpty)
+    #expect(brought.published == [stamp(3, 9)])
+    #expect(stored(brought).isEmpty)
     #expect(brought.sent.contains { $0.message.stamp == stamp(3, 9) })
   }
 
@@ -134,7 +150,9 @@ import Testing
     #expect(fixture.pass(.seconds(2)).answers == [.notStored("no answer for 30 s")])
     #expect(fixture.node.health.diskFailure == "no answer for 30 s")
     let late = fixture.handle(.stored)
-    #expect(late.published.isEmpty && late.answers.isEmpty && fixture.node.health.diskFailure == nil)
+    #expect(late.published.isEmpty)
+    #expect(late.answers.isEmpty)
+    #expect(fixture.node.health.diskFailure == nil)
     #expect(fixture.node.readinessState == .ready(.synchronised))
     #expect(
       fixture.handle(.setRequested(4, RequestID(2))).contains {

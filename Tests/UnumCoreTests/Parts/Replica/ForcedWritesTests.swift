@@ -164,7 +164,8 @@ import Testing
     #expect(force(in: &fixture).answers == [])
     var effects = fixture.pass(fixture.node.settings.firstStampTimeout)
     if hasDisk {
-      #expect(effects.answers == [] && !fixture.node.hasFinishedWaiting)
+      #expect(effects.answers == [])
+      #expect(!fixture.node.hasFinishedWaiting)
       effects = fixture.handle(.stored)
     }
     #expect(effects.answers == [.done(Stamp(generation: clock(fixture), value: 1))])

@@ -43,7 +43,8 @@ import Testing
       let later = (1...5).reduce(own.latest) { write, _ in write.next(9) }
       own.hear(later.stamp, later.lineage)
     }
-    #expect(own.ownWrites.unknown == 0 && own.ancestry.contains(Stamp(generation: 30, value: 1)) == nil)
+    #expect(own.ownWrites.unknown == 0)
+    #expect(own.ancestry.contains(Stamp(generation: 30, value: 1)) == nil)
     #expect(own.hear(Stamp(generation: own.stamp.generation + 1, value: 9)) == Losses(unknown: 30))
   }
 
@@ -56,8 +57,10 @@ import Testing
     var own = register(3, of: 1)
     let branch = register(2, of: 5, onTopOf: own)
     #expect(own.hear(register(3, of: 9)) == Losses(overwritten: stamps(1...3, 1)))
-    #expect(own.hear(branch) == Losses() && own.hear(register(50, of: 9)) == Losses())
-    #expect(own.ownWrites.overwritten == 3 && own.ownWrites.unknown == 0)
+    #expect(own.hear(branch) == Losses())
+    #expect(own.hear(register(50, of: 9)) == Losses())
+    #expect(own.ownWrites.overwritten == 3)
+    #expect(own.ownWrites.unknown == 0)
   }
 
   @Test func `two nodes that write one value in one generation lose nothing by it`() {
@@ -138,6 +141,7 @@ import Testing
       unknown += family.reduce(0) { $0 + $1.register.ownWrites.unknown }
     }
     #expect(mistakes.isEmpty, "\(mistakes.prefix(5))")
-    #expect(overwritten > 10_000 && unknown > 1_000)
+    #expect(overwritten > 10_000)
+    #expect(unknown > 1_000)
   }
 }

@@ -34,11 +34,13 @@ extension Register {
     var register = Register(after: [7])
     let (first, stamp) = (register.stamp, Stamp(generation: 2, value: 0))
     register.hear(stamp)
-    #expect(register.lineage == .unknown && register.ancestry.contains(first) == nil)
+    #expect(register.lineage == .unknown)
+    #expect(register.ancestry.contains(first) == nil)
     let lineage = Lineage.unknown.child(of: first)
     register.hear(stamp, lineage)
     register.hear(stamp, .unknown)
-    #expect(register.lineage == lineage && register.ancestry.contains(first) == true)
+    #expect(register.lineage == lineage)
+    #expect(register.ancestry.contains(first) == true)
   }
 
   @Test func `the time of the last change is set when a stamp is adopted, not when it arrives again`() {
@@ -52,10 +54,12 @@ extension Register {
     let kept = Stamp(generation: 7, value: 70)
     var fixture = NodeFixture(restored: kept)
     let older = fixture.handle(.notified(Stamp(generation: 3, value: 9), by: "it", RequestID(1)))
-    #expect(older.published.isEmpty && fixture.node.stamp == kept)
+    #expect(older.published.isEmpty)
+    #expect(fixture.node.stamp == kept)
     // A write waits as on any new node: others may hold a newer stamp.
     #expect((fixture.handle(.setRequested(5, RequestID(2))) + fixture.pass(.milliseconds(1499))).answers.isEmpty)
     #expect(fixture.pass(.milliseconds(1)).answers == [.done(Stamp(generation: 8, value: 5))])
-    #expect(fixture.status.overwrittenWrites == 0 && fixture.status.unknownWrites == 0)
+    #expect(fixture.status.overwrittenWrites == 0)
+    #expect(fixture.status.unknownWrites == 0)
   }
 }

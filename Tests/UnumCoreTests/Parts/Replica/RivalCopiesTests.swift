@@ -30,7 +30,8 @@ import Testing
   @Test(arguments: [0, 1, 8]) func `a client learns at once that a rival took its write's place`(later: Int) {
     var fixture = Self.waiting()
     let effects = fixture.hear(Self.rival.followed(by: later))
-    #expect(effects.results == [.overwritten] && effects.receipts.map(\.copies) == [0])
+    #expect(effects.results == [.overwritten])
+    #expect(effects.receipts.map(\.copies) == [0])
   }
 
   @Test func `another member's write on top of ours is a copy`() {
@@ -42,7 +43,8 @@ import Testing
   func `a client learns at once if no lineage can tell what became of its write`(base: StampWithLineage) {
     var fixture = Self.waiting()
     let effects = fixture.hear(base.followed(by: 9))
-    #expect(effects.results == [.unknown] && effects.receipts.map(\.copies) == [0])
+    #expect(effects.results == [.unknown])
+    #expect(effects.receipts.map(\.copies) == [0])
   }
 
   @Test(arguments: [(Self.ours, Receipt.Outcome.copied), (Self.rival, .overwritten)], [1, 8])
@@ -70,7 +72,8 @@ import Testing
     var late = fixture
     #expect(late.pass(.milliseconds(100)).results == [.tooFewCopies])
     let effects = fixture.hear(shown, hasDisk ? .stored : .inMemory)
-    #expect(effects.results == [.copied] && effects.receipts.map(\.onDisk) == [hasDisk ? 2 : 0])
+    #expect(effects.results == [.copied])
+    #expect(effects.receipts.map(\.onDisk) == [hasDisk ? 2 : 0])
   }
 
   @Test func `our own disk is no copy while it holds a greater rival`() {

@@ -19,18 +19,22 @@ import Testing
     var fixture = Self.quiet(3)
     fixture.answering[1].alarms = Self.cutOff
     let effects = fixture.ask()
-    #expect(effects.pinged == fixture.answering.map(\.address) && effects.rounds == [1])
+    #expect(effects.pinged == fixture.answering.map(\.address))
+    #expect(effects.rounds == [1])
     #expect(fixture.polled.map(\.convergence) == [nil, .current, .current, .current])
     #expect(fixture.polled.map(\.alarms) == [[], [], ["cut_off"], []])
     let later = fixture.pass(.seconds(10))
-    #expect(later.pinged.isEmpty && later.rounds.isEmpty)
+    #expect(later.pinged.isEmpty)
+    #expect(later.rounds.isEmpty)
     #expect(fixture.node.replica.poller.deadline == .distantFuture)
   }
 
   @Test func `clients share a round`() {
     var fixture = Self.quiet(3)
     let effects = (1...100).flatMap { _ in fixture.handle(.statusRequested) } + fixture.pass(.seconds(3))
-    #expect(effects.pinged.count == 3 && effects.rounds == [1] && fixture.node.wantedStatusRound == 1)
+    #expect(effects.pinged.count == 3)
+    #expect(effects.rounds == [1])
+    #expect(fixture.node.wantedStatusRound == 1)
   }
 
   @Test func `a client that asks in a loop costs a member one ping a second, and sees an alarm end`() {
@@ -59,7 +63,8 @@ import Testing
     #expect(fixture.handle(.statusRequested).pinged.count == 64)
     #expect(fixture.pass(.seconds(1)).pinged.count == 400)
     let rest = fixture.pass(.milliseconds(100))
-    #expect(rest.pinged.count == 36 && rest.rounds == [1])
+    #expect(rest.pinged.count == 36)
+    #expect(rest.rounds == [1])
   }
 
   @Test func `the rate limit also holds if each request follows a write`() {
@@ -84,7 +89,9 @@ import Testing
     fixture.ask(thenWait: .seconds(1))
     fixture.answering.removeLast()
     let effects = fixture.ask(thenWait: .milliseconds(1_499))
-    #expect(effects.sent(.ping, to: Peer(2).address).count == 6 && effects.pinged.count == 7 && effects.rounds.isEmpty)
+    #expect(effects.sent(.ping, to: Peer(2).address).count == 6)
+    #expect(effects.pinged.count == 7)
+    #expect(effects.rounds.isEmpty)
     #expect(fixture.pass(.milliseconds(1)).rounds == [2])
     #expect(fixture.member(Peer(2))?.convergence == .current && fixture.polled[2].convergence == .unheard)
   }
@@ -169,9 +176,11 @@ import Testing
     var fixture = Self.quiet(2)
     _ = fixture.handle(.statusRequested)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
-    #expect(fixture.ask().rounds == [1] && fixture.node.wantedStatusRound == 2)
+    #expect(fixture.ask().rounds == [1])
+    #expect(fixture.node.wantedStatusRound == 2)
     let first = fixture.node.polledStatus(of: .initial, at: fixture.now)
-    #expect(first.stamp == .initial && first.convergence.current == 2)
+    #expect(first.stamp == .initial)
+    #expect(first.convergence.current == 2)
     #expect(fixture.pass(.seconds(1)).rounds == [2])
     #expect(fixture.polled.map(\.convergence) == [nil, .current, .current])
   }
