@@ -146,6 +146,7 @@ def link(products, name, objects, output, is_fuzzer=False):
     # A program's main function has another name in a debug build, so that tests can be linked with it.
     module = {"unum": "UnumCLI", "unum-sim": "UnumSimulationCLI"}.get(name)
     options = ["-Xlinker", f"--defsym=main={module}_main"] if module else []
-    options += ["-sanitize=fuzzer"] * is_fuzzer
+    if is_fuzzer:
+        options.append("-sanitize=fuzzer")
     # The cryptography has files in C++.
     run(["swiftc", "-emit-executable", "-o", str(output), *options, f"@{files}", "-lstdc++"])

@@ -21,7 +21,9 @@ def parse_metrics(text):
 def request(line, *fields, body="", host="localhost", version="1.1"):
     """The bytes of a request such as "GET /get". Fields that are None are left out."""
     lines = [f"{line} HTTP/{version}", f"Host: {host}", *filter(None, fields)]
-    return "\r\n".join(lines + [f"Content-Length: {len(body)}"] * bool(body) + ["", body]).encode()
+    if body:
+        lines.append(f"Content-Length: {len(body)}")
+    return "\r\n".join([*lines, "", body]).encode()
 
 
 @dataclasses.dataclass

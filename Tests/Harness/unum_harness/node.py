@@ -26,8 +26,9 @@ class Node(Client):
         for option, file, text in ("--token-file", "tokens", tokens), ("--key-file", "keys", keys):
             if text:
                 self.options += [option, write_secret(self.directory / file, text)]
-        self.options += ["--data", self.directory / "data"] * disk
-        self.limit = ["prlimit", f"--nofile={files}"] * bool(files)
+        if disk:
+            self.options += ["--data", self.directory / "data"]
+        self.limit = ["prlimit", f"--nofile={files}"] if files else []
 
     def start(self, wrapper=(), wait=True, keep_log=False, **changes):
         """Starts a process in place of one that may still run, and waits until it answers.

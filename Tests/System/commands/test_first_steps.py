@@ -87,6 +87,6 @@ def test_an_error_names_the_part_of_the_path_that_is_wrong(tmp_path, line, words
     (tmp_path / "file").touch()
     (tmp_path / "shut").mkdir(0o600)
     (tmp_path / "fixed").mkdir(0o500)
-    ordinary = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] * (os.geteuid() == 0)
+    ordinary = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
     done = unum(line, tmp_path, ordinary, BIND_ADDR="127.0.0.1:0", HTTP_ADDR="127.0.0.1:0")
     assert done.returncode != 0 and words in done.stderr, done.stderr

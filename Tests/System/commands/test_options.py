@@ -151,6 +151,6 @@ COMPLETIONS = {
 
 @pytest.mark.parametrize("name", SHELLS)
 def test_a_shell_completes(name):
-    command = [tool(name), *["--no-config"] * (name == "fish"), "-c", SHELLS[name], PROGRAM, *COMPLETIONS]
+    command = [tool(name), *(["--no-config"] if name == "fish" else []), "-c", SHELLS[name], PROGRAM, *COMPLETIONS]
     done = subprocess.run(command, env=ENVIRONMENT | {"HOME": "/nonexistent", "TERM": "dumb"}, capture_output=True, text=True, timeout=120)
     assert [word.rstrip("/") for word in done.stdout.splitlines()] == list(COMPLETIONS.values()), done.stderr

@@ -83,7 +83,7 @@ def test_the_command_runs_at_the_start_and_for_each_other_value_after_the_file_h
 @pytest.mark.parametrize("script", [None, 'echo "$UNUM_VALUE [$UNUM_PREVIOUS] $(cat value)"'], ids=["output", "file and command"])
 @pytest.mark.parametrize("bit, on", [(3, 8), (63, -2**63)])
 def test_a_watch_of_one_bit_sees_0_or_1_and_only_when_that_bit_changes(node, watch, tmp_path, script, bit, on):
-    one = watch("--bit", str(bit), *["--file", "value"] * bool(script), script=script)
+    one = watch("--bit", str(bit), *(["--file", "value"] if script else []), script=script)
     assert one.line() == ("0 [] 0" if script else "0")
     for value, line in (2, None), (on + 2, "1 [0] 1"), (on + 1, None), (1, "0 [1] 0"):
         write_and_give_time(node, value)

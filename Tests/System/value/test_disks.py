@@ -15,7 +15,7 @@ from unum_harness.tools.strace import FOR_EVER, attached, strace, syncs_take
 from unum_harness.waiting import meanwhile, until
 
 # Root may do anything, except without these.
-ORDINARY = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] * (os.geteuid() == 0)
+ORDINARY = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
 
 
 @pytest.fixture

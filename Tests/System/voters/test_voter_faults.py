@@ -68,7 +68,8 @@ def test_a_voter_that_loses_any_one_block_of_its_file_issues_no_number_twice(sta
 def test_clones_of_a_directory_that_never_voted_count_as_empty_disks(loopback, tmp_path, is_configured):
     unique = secrets.token_hex(8)
     cluster = loopback.voters(names="", CLUSTER_NAME=unique)
-    image = loopback.start(*["--voters", "a,b,c", "--cluster", unique] * is_configured, name="builder", disk=True)
+    options = ["--voters", "a,b,c", "--cluster", unique] if is_configured else []
+    image = loopback.start(*options, name="builder", disk=True)
     until(lambda: "Data: " in image.log())
     image.kill()
 
