@@ -246,7 +246,7 @@ extension UnumNode {
   /// Whether ``current`` is nil, given a reading of ``heldStamp``. Takes no lock after a write.
   private func lacksValue(holding stamp: Stamp) -> Bool {
     guard stamp.generation <= configuration.initialGeneration else { return false }
-    guard !configuration.seeds.isEmpty || configuration.size ?? 1 > 1 else {
+    guard !configuration.seeds.isEmpty || (configuration.size ?? 1) > 1 else {
       return configuration.dataDirectory != nil && !hasBegun
     }
     guard !knowsValue else { return false }

@@ -149,7 +149,7 @@ struct WatchStateMachine {
   mutating func nextEvent(at now: ContinuousClock.Instant) throws(StoreError) -> ValueWatch.Event? {
     if hasFailedAtStart, !retriesAtStart {
       let failures = sources.compactMap(\.failure)
-      throw failures.first { $0.refusal?.status ?? 500 < 500 }.map { .refused($0) } ?? .unavailable(failures)
+      throw failures.first { ($0.refusal?.status ?? 500) < 500 }.map { .refused($0) } ?? .unavailable(failures)
     }
     if cluster == nil {
       let first = sources.first { $0.head != nil || ($0.failure == nil && now - began < EndpointResolver.precedence) }

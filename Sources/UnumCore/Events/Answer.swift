@@ -33,7 +33,7 @@ package enum Answer: Equatable, Sendable {
 extension ConsensusOperation {
   /// Applies the operation to the stamp. Each write raises the generation by one.
   package func apply(to stamp: inout Stamp) -> Answer {
-    guard condition ?? stamp == stamp else { return .conditionFailed(stamp) }
+    if let condition, condition != stamp { return .conditionFailed(stamp) }
     guard let change else { return .done(stamp) }
     guard stamp.generation < Stamp.maximumGeneration else { return .overflow(stamp) }
     do {

@@ -120,7 +120,7 @@ final class ConnectionTable {
 
   /// Whether there is no room, and the machine at this address has more than its share.
   func isOverShare(by address: Address?) -> Bool {
-    ordinary >= limits.connections && machines[Client.machine(at: address)]?.connections ?? 0 > limits.share
+    ordinary >= limits.connections && (machines[Client.machine(at: address)]?.connections ?? 0) > limits.share
   }
 
   func countRefusal() { routes.counts.connections.withLockedValue { $0?.refused += 1 } }

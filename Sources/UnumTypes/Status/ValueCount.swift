@@ -26,7 +26,7 @@ public struct ValueCount: Codable, Equatable, Sendable {
     unheard = active.filter { $0.convergence == .unheard }.map(\.name)
     holding = active.count - behind.count - unheard.count
     let absent = members.filter { $0.status == .dead || $0.timeGone != nil }
-      .sorted { $0.timeGone ?? .zero < $1.timeGone ?? .zero }
+      .sorted { ($0.timeGone ?? .zero) < ($1.timeGone ?? .zero) }
     dead = absent.filter { $0.status == .dead }.map(\.name)
     gone = active.count < all ? absent.map(\.name) : []
     missing = max(all - active.count - dead.count, 0)

@@ -101,7 +101,7 @@ struct Consensus: Equatable, Sendable {
   }
 
   private func hasRoom(_ context: Context) -> Bool {
-    voter?.pendingCount ?? forwarder?.pending.count ?? 0 < context.settings.maximumWaitingWrites
+    (voter?.pendingCount ?? forwarder?.pending.count ?? 0) < context.settings.maximumWaitingWrites
   }
 
   private mutating func add(_ group: OperationGroup, _ context: Context) {

@@ -41,7 +41,7 @@ struct QuorumMonitor: Equatable, Sendable {
   /// Forgets old answers, and those of voters that are no longer members.
   mutating func expire(_ activeVoters: ActiveVoters, at now: Instant) {
     for seat in entries.indices
-    where activeVoters.addresses[seat].isEmpty || entries[seat]?.until ?? .distantFuture <= now {
+    where activeVoters.addresses[seat].isEmpty || (entries[seat]?.until ?? .distantFuture) <= now {
       entries[seat] = nil
     }
   }
@@ -58,7 +58,7 @@ struct QuorumMonitor: Equatable, Sendable {
   var canBeginRound: Bool { entries.count { $0?.answer.disk == .working } >= majority }
 
   /// Whether any voter has got past the bootstrap.
-  var hasSeenBootstrapped: Bool { entries.contains { $0?.answer.round ?? 0 > 1 } }
+  var hasSeenBootstrapped: Bool { entries.contains { ($0?.answer.round ?? 0) > 1 } }
 
   /// Whether any voter has accepted something later than this record has.
   func hasSeenNewer(than record: VoterRecord) -> Bool {

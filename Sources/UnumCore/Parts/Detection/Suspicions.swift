@@ -121,7 +121,7 @@ struct Suspicions: Equatable, Sendable {
   mutating func dispute(_ address: Address) { table[address]?.isDisputed = true }
 
   /// Whether this member is suspect, and has missed our last ping.
-  func isSilent(_ address: Address) -> Bool { table[address]?.unanswered ?? 0 > 0 }
+  func isSilent(_ address: Address) -> Bool { (table[address]?.unanswered ?? 0) > 0 }
 
   /// Records the evidence against a suspect, if the accuser in this record has any.
   mutating func heardOfEvidence(in record: Record, _ context: Context) {

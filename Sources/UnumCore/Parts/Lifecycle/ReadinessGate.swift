@@ -77,7 +77,7 @@ struct ReadinessGate: Equatable, Sendable {
         return until == nil ? .withoutMajority(met: metCount(context), needed: needed) : .starting
       }
       // We may lose a majority again before the wait is over.
-      if context.settings.size ?? 1 > 1 { return .starting }
+      if (context.settings.size ?? 1) > 1 { return .starting }
     }
     return context.settings.seeds.isEmpty ? nil : .starting
   }
