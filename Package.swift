@@ -45,7 +45,7 @@ let fuzzed: [Target.Dependency] = ["Unum", "UnumCLI", "UnumCore", "UnumHTTP", "U
 
 let package = Package(
   name: "unum",
-  // Only macOS has versions to name. This one has `Span`; nobody has tried Unum there yet.
+  // Only macOS has versions to name. This one has `Span`. The libraries are untried there; the program needs Linux.
   platforms: [.macOS("26.0")],
   products: [
     .executable(name: "unum", targets: ["UnumCLI"]),

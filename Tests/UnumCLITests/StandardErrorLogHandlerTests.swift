@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import NIOCore
 import NIOPosix
@@ -7,12 +8,6 @@ import Testing
 import Unum
 
 @testable import UnumCLI
-
-#if canImport(Glibc)
-  import Glibc
-#else
-  import Darwin
-#endif
 
 @Suite(.ownThreads) struct StandardErrorLogHandlerTests {
   /// A pipe that nobody reads until the test does.

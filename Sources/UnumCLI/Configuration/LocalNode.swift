@@ -1,16 +1,11 @@
 // The nodes that the package's units run on this machine, as their files in /etc/default describe them. A client
 // command finds a node's port and secrets there, so that the cluster's name is all that it needs.
 
+import FoundationEssentials
 import SystemPackage
 import Unum
 import UnumHTTP
 import UnumSystem
-
-#if canImport(FoundationEssentials)
-  import FoundationEssentials
-#else
-  import Foundation
-#endif
 
 struct LocalNode {
   static let directory = "/etc/default"

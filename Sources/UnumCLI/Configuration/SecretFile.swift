@@ -1,15 +1,10 @@
 // Files of tokens, keys and certificates, and the checks of type, permissions and size on every read.
 
+import FoundationEssentials
 import SystemPackage
 import Unum
 import UnumHTTP
 import UnumSystem
-
-#if canImport(FoundationEssentials)
-  import FoundationEssentials
-#else
-  import Foundation
-#endif
 
 struct SecretFile: Equatable, Sendable {
   enum Kind: String, Sendable {

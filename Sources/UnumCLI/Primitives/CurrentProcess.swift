@@ -1,18 +1,9 @@
 // The arguments, environment, descriptors, signals and limits of this process.
 
+import FoundationEssentials
+import Glibc
 import SystemPackage
 import UnumSystem
-
-#if canImport(FoundationEssentials)
-  import FoundationEssentials
-#else
-  import Foundation
-#endif
-#if canImport(Glibc)
-  import Glibc
-#else
-  import Darwin
-#endif
 
 enum CurrentProcess {
   static func variable(_ name: String) -> String? {
@@ -123,7 +114,7 @@ enum CurrentProcess {
   /// Raises the soft limit on open files to the hard one, and returns the new limit. The usual soft limit of 1,024 only
   /// protects programs that call `select`, and connections alone may reach it.
   static func raiseOpenFiles() -> Int {
-    changeOpenFilesLimit { max($0.rlim_cur, min($0.rlim_max, mostOpenFiles)) }
+    changeOpenFilesLimit { $0.rlim_max }
     return Int(clamping: openFilesLimit)
   }
 
@@ -147,20 +138,7 @@ enum CurrentProcess {
     _ = unsafe setrlimit(openFiles, &limit)
   }
 
-  #if canImport(Glibc)
-    private static let openFiles = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
-  #else
-    private static let openFiles = RLIMIT_NOFILE
-  #endif
-
-  /// The kernel's own limit on open files. Darwin has one even if the hard limit is unlimited.
-  private static var mostOpenFiles: rlim_t {
-    #if canImport(Darwin)
-      rlim_t(OPEN_MAX)
-    #else
-      .max
-    #endif
-  }
+  private static let openFiles = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
 
   /// The default soft limit on Linux.
   private static let usualOpenFiles: rlim_t = 1024

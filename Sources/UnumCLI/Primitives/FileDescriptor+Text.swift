@@ -1,13 +1,8 @@
 // Writes text to files, pipes and terminals with plain `write` calls. `print` to a pipe is buffered until the process
 // ends, and the C library's `stderr` is a global variable that Swift's concurrency rules reject.
 
+import Glibc
 import SystemPackage
-
-#if canImport(Glibc)
-  import Glibc
-#else
-  import Darwin
-#endif
 
 extension FileDescriptor {
   /// Whether this descriptor has the device and inode in `name`, which has the format of `JOURNAL_STREAM`. That

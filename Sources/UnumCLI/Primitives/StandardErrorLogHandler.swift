@@ -5,16 +5,11 @@
 // is logged before the next line that fits. swift-log's own stream handler writes on the caller's thread, and
 // O_NONBLOCK would affect every other process on the same terminal.
 
+import FoundationEssentials
 import Logging
 import SystemPackage
 import Unum
 import UnumText
-
-#if canImport(FoundationEssentials)
-  import FoundationEssentials
-#else
-  import Foundation
-#endif
 
 struct StandardErrorLogHandler: LogHandler {
   var logLevel: Logger.Level = .info

@@ -3,11 +3,7 @@
 // Ctrl-Z has no lasting effect. A stopped supervisor could not end its command in time, and a stopped command would
 // hold the lock while nobody can type.
 
-#if canImport(Glibc)
-  import Glibc
-#else
-  import Darwin
-#endif
+import Glibc
 
 struct JobControl {
   /// How often to poll for stopped processes. No signal reports a stopped grandchild, and users do not notice 100 ms.

@@ -4,15 +4,10 @@
 // swift-subprocess cannot do that: it closes all descriptors but three, passes the variables through Swift's strings,
 // and starts the child from a thread whose priority is not the caller's.
 
+import Glibc
 import NIOConcurrencyHelpers
 import NIOPosix
 import SystemPackage
-
-#if canImport(Glibc)
-  import Glibc
-#else
-  import Darwin
-#endif
 
 final class ProcessSpawner: Sendable {
   enum Termination: Equatable, Sendable {

@@ -1,13 +1,7 @@
 // What Linux's /proc says about other processes.
 
-#if canImport(FoundationEssentials)
-  import FoundationEssentials
-#else
-  import Foundation
-#endif
-#if canImport(Glibc)
-  import Glibc
-#endif
+import FoundationEssentials
+import Glibc
 
 /// A process that has not ended. Its description is its name and its ID, such as `sleep (72)`.
 struct ProcessStatus: CustomStringConvertible {

@@ -5,13 +5,8 @@
 // runs. Only a run that ends by itself may leave a daemon, which is a child of ours in a session of its own. Under a
 // lock that needs `--keep-daemons`, because an exit status cannot tell a daemon from a job whose `su` was killed.
 
+import Glibc
 import NIOConcurrencyHelpers
-
-#if canImport(Glibc)
-  import Glibc
-#else
-  import Darwin
-#endif
 
 /// A run's description names its processes, such as `sh (71), sleep (72)`.
 final class Run: Sendable, CustomStringConvertible {

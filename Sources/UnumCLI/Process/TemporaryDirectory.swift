@@ -1,17 +1,10 @@
 // A private directory in `TMPDIR` or `/tmp` that lasts as long as one command, for the disks of `unum local`.
 
+import FoundationEssentials
+import Glibc
 import SystemPackage
 import Unum
 import UnumSystem
-
-#if canImport(FoundationEssentials)
-  import FoundationEssentials
-#else
-  import Foundation
-#endif
-#if canImport(Glibc)
-  import Glibc
-#endif
 
 struct TemporaryDirectory: Sendable {
   let path: FilePath

@@ -7,17 +7,12 @@
 // An error is reported once for each cause, and the next poll tries again. The command does not wait for that: a full
 // disk is a likely time to need it.
 
+import Glibc
 import Logging
 import NIOConcurrencyHelpers
 import SystemPackage
 import Unum
 import UnumSystem
-
-#if canImport(Glibc)
-  import Glibc
-#else
-  import Darwin
-#endif
 
 final class ValueFile: Sendable {
   private struct State {

@@ -5,14 +5,9 @@
 // process together with its children. Both are shells, which start in a millisecond and are not hit by `pkill unum`.
 // Linux's parent-death signal would reach the command but not its children.
 
+import Glibc
 import NIOConcurrencyHelpers
 import SystemPackage
-
-#if canImport(Glibc)
-  import Glibc
-#else
-  import Darwin
-#endif
 
 final class Watchdog: Sendable {
   /// `watchdog.sh` without its comments, which `ps` would show and `pkill -f` would match.
