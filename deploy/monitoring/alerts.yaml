@@ -99,7 +99,7 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $value }} members have held an older value than {{ $labels.instance }} for a minute"
-          description: "Writes usually arrive within milliseconds. Look for lost datagrams, or another --initial."
+          description: "Writes usually arrive within milliseconds. Check for lost datagrams, or another --initial."
       - alert: UnumWritesOverwritten
         expr: increase(unum_overwritten_writes_total[10m]) > 0
         annotations:
@@ -130,7 +130,7 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} has nearly all of its HTTP connections open"
-          description: "Soon it closes the oldest silent ones to make room. Look for a client that leaks connections."
+          description: "Soon it closes the oldest silent ones to make room. Check for a client that leaks connections."
       - alert: UnumDiskSlow
         expr: rate(unum_disk_fsync_seconds_sum[5m]) / rate(unum_disk_fsync_seconds_count[5m]) > 0.05
         for: 5m

@@ -164,7 +164,7 @@ tests:
           - exp_labels: {instance: a, copy: behind}
             exp_annotations:
               summary: "1 members have held an older value than a for a minute"
-              description: "Writes usually arrive within milliseconds. Look for lost datagrams, or another --initial."
+              description: "Writes usually arrive within milliseconds. Check for lost datagrams, or another --initial."
       - {eval_time: 8m, alertname: UnumCopiesBehind, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -228,7 +228,7 @@ tests:
             exp_annotations:
               summary: "a has nearly all of its HTTP connections open"
               description: >-
-                Soon it closes the oldest silent ones to make room. Look for a client that leaks
+                Soon it closes the oldest silent ones to make room. Check for a client that leaks
                 connections.
       - {eval_time: 8m, alertname: UnumConnectionsNearLimit, exp_alerts: []}
   - interval: 1m

@@ -1,6 +1,6 @@
 // The standing faults of a node. A kind's bit on the wire is the position of its case, so add cases only at the end.
 
-/// A standing fault of one node that an operator must mend. It ends by itself when its cause is gone.
+/// A standing fault of one node that an operator must fix. It ends by itself when its cause is gone.
 public struct Alarm: Codable, Equatable, Sendable {
   /// The alarms of this release.
   @nonexhaustive public enum Kind: CaseIterable, Sendable {
@@ -135,10 +135,10 @@ extension Alarm.Kind {
     case .watchFailing:
       (
         "watch_failing", .zero, .warning,
-        "Mend the command or the file of that watch. Its node's own status names it, and its log says why"
+        "Fix the command or the file of that watch. Its node's own status names it, and its log says why"
       )
     case .secretsRefused:
-      ("secrets_refused", .zero, .warning, "Mend the file; the node's log says what is wrong with it")
+      ("secrets_refused", .zero, .warning, "Fix the file; the node's log says what is wrong with it")
     case .certificateExpiring:
       ("certificate_expiring", .zero, .warning, "Renew the certificate's files, which the node takes without a restart")
     case .keyChangeUnfinished:
