@@ -14,8 +14,9 @@ struct ClientOptions: ParsableArguments {
 
   static let statuses = """
     An address is host, host:port, :port, or an http or https URL. A node connected to its cluster is preferred. Default: \
-    UNUM_ADDR, else the node of --cluster that /etc/default describes, with its secrets, else 127.0.0.1:8080. \
-    UNUM_SECRETS_DIR stands in for --secrets-dir, UNUM_TOKEN_FILE for --token-file, and UNUM_CA_FILE for --ca-file.
+    UNUM_ADDR, else the local node with its secrets, as /etc/default or the node's own variables describe it, else \
+    127.0.0.1:8080. UNUM_SECRETS_DIR stands in for --secrets-dir, UNUM_TOKEN_FILE for --token-file, and \
+    UNUM_CA_FILE for --ca-file.
 
     The exit status is 0 on success, 1 if a node refuses or is not ready, 2 if no node answers, and 64 if the command \
     itself is wrong.

@@ -7,6 +7,8 @@ import UnumClient
 /// A client, and the files that its token and its certificates come from.
 struct ClientSetup: Sendable {
   let client: ClusterClient
+  /// The cluster's name, if it is known before a node answers.
+  let cluster: String?
   private let files: [FileReloader]
   /// Why the client may ask the wrong node.
   private(set) var warning: String?
@@ -15,19 +17,22 @@ struct ClientSetup: Sendable {
     // A node's secrets go only to that node's cluster, and never to an address that the user names.
     let isLocal = ClusterClient.named(given).isEmpty
     let node = isLocal ? trust.localNode : nil
-    client = try Self.client(of: try node.map { ["\(try $0.address())"] } ?? given, cluster: trust.cluster)
+    cluster = trust.cluster ?? node?.knownCluster
+    client = try Self.client(of: try node.map { ["\(try $0.address())"] } ?? given, cluster: cluster)
     files = try trust.load(into: client, defaultsOf: node)
-    if isLocal, trust.cluster != nil, node == nil, let cause = LocalNode.unreadableFile {
+    if isLocal, node == nil, let cause = LocalNode.unreadableFile {
       warning = "warning: \(cause), so the default port is asked, without that node's token"
     }
   }
 
   /// A client without secrets, of the nodes that the user names, or else of the default port.
-  static func client(of given: [String], cluster: String?) throws -> ClusterClient {
+  static func client(of given: [String], cluster: String?, timeout: Duration? = nil) throws -> ClusterClient {
     let named = ClusterClient.named(given)
     let addresses = named.isEmpty ? ["127.0.0.1"] : named
+    var configuration = ClusterClient.Configuration(addresses: addresses, cluster: cluster)
+    if let timeout { configuration.timeout = timeout }
     do {
-      return try ClusterClient(.init(addresses: addresses, cluster: cluster))
+      return try ClusterClient(configuration)
     } catch let error as StoreError {
       throw ConfigurationError(
         given: given.isEmpty ? "UNUM_ADDR" : "address", problem: error.description,

@@ -25,8 +25,8 @@ struct TrustOptions: ParsableArguments {
     completion: .file())
   private var caFile: String?
 
-  /// This machine's node of the cluster that `--cluster` names.
-  var localNode: LocalNode? { cluster.flatMap { name in LocalNode.all.first { $0.cluster == name } } }
+  /// The node to ask if no address is given.
+  var localNode: LocalNode? { LocalNode.find(cluster: cluster) }
 
   /// Refuses an ambiguous write: this machine runs several clusters, and the default port reaches only one of them.
   func requireOneCluster(given addresses: [String]) throws(ConfigurationError) {

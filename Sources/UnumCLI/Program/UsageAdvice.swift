@@ -38,7 +38,7 @@ enum UsageAdvice {
   private static let typoEdits = 2
 
   private static func replacement(for word: String, in command: String) -> String? {
-    let isClient = !["serve", "local", "health", "keygen"].contains(command)
+    let isClient = !["serve", "local", "keygen"].contains(command)
     return switch word {
     case "token" where isClient || command == "serve", "tokens" where isClient || command == "serve":
       "--token-file <file>"
@@ -55,7 +55,6 @@ enum UsageAdvice {
       "--http :<port> for clients (\(DefaultPort.http)), --bind :<port> for gossip (\(DefaultPort.gossip)), or "
         + "--join <host> for members to join"
     case "local": "--http-port <port>, the HTTP port of the first node"
-    case "health": Setting.named("http").usage
     case "keygen": nil
     default: "an argument such as 127.0.0.1:\(DefaultPort.http) to name a node"
     }

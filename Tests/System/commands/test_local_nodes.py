@@ -1,4 +1,4 @@
-"""On a node's own machine, `--cluster` finds the node's port and secrets in the units' files under /etc/default."""
+"""A command without an address finds its node, the cluster's name and the secrets in the node's variables or in /etc/default."""
 
 import re
 
@@ -50,6 +50,45 @@ def test_the_name_is_all_that_any_command_needs(clusters, spawn):
     assert ask(clusters, "get --cluster shop --etag").stdout == "0.0\n"
 
 
+@pytest.mark.parametrize("variables", [
+    {}, {"HTTP_ADDR": ":8081", "SECRETS_DIR": "/run/rollout"},
+    {"HTTP_ADDR": "[::]:8081", "TOKEN_FILE": "/run/rollout/tokens", "CLUSTER_NAME": "rollout"}])
+def test_a_bare_command_asks_the_node_of_its_variables_or_else_of_the_only_file(clusters, variables):
+    clusters.run("rm /etc/default/unum@rollout" if variables else "rm /etc/default/unum")
+    assert ask(clusters, "get", **variables).stdout == "10\n"
+    for line in "add 1", "set 0", "lock -- /run/unum get", "members", "history", "trace", "status", "health", "health --voter h1":
+        done = ask(clusters, line, **variables)
+        assert done.returncode == 0, done
+    assert ask(clusters, "get --etag --secrets-dir /run/shop :8080").stdout == "0.0\n"
+
+
+def test_the_file_of_a_named_cluster_wins_over_a_nodes_variables(clusters):
+    """unum-watch@rollout has such a mix of two nodes' variables."""
+    variables = {"CLUSTER_NAME": "rollout", "HTTP_ADDR": ":8099", "SECRETS_DIR": "/run/shop"}
+    assert ask(clusters, "get --cluster rollout", **variables).stdout == "10\n"
+    assert ask(clusters, "health --cluster rollout", **variables).returncode == 0
+
+
+def test_the_name_comes_from_the_same_place_as_the_port(host):
+    host.start("--cluster", "demo", "--size", "1").writable()
+    host.run("cat > /etc/default/unum", "#CLUSTER_NAME=shop\n ; HTTP_ADDR=:1\n")
+    assert ask(host, "set 1").stdout == "1\n"
+    assert "demo" in ask(host, "set 2", CLUSTER_NAME="shop").stderr
+    host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
+    assert "demo" in ask(host, "set 3").stderr
+    assert ask(host, "get --cluster demo", CLUSTER_NAME="shop", HTTP_ADDR=":8099").stdout == "1\n"
+    assert ask(host, "get", CLUSTER_NAME="shop", UNUM_ADDR=":8080").stdout == "1\n"
+
+
+def test_health_takes_the_usual_addresses_and_needs_no_secrets(clusters):
+    for address in ":8081", "10.0.0.1", "http://10.0.0.1:8081":
+        assert ask(clusters, f"health {address}", HTTP_ADDR=":8099").returncode == 0
+    assert ask(clusters, "health :8099").returncode == 1
+    assert ask(clusters, "health", UNUM_ADDR=":8099").returncode == 0
+    for file in "/missing", "/run/rollout/tokens":
+        assert ask(clusters, "health", TOKEN_FILE=file).returncode == 0
+
+
 def test_options_and_variables_win_and_a_named_address_gets_no_local_token(clusters):
     for option, variables in [
             ("--secrets-dir /run/shop", {}), ("--token-file /run/shop/tokens", {}),
@@ -58,7 +97,6 @@ def test_options_and_variables_win_and_a_named_address_gets_no_local_token(clust
     assert "wants a token" in complaint(ask(clusters, "get --cluster rollout :8081"), 1)
     assert "wants a token" in complaint(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8081"), 1)
     assert ":8099" in complaint(ask(clusters, "get --cluster rollout", UNUM_ADDR=":8099"), 2)
-    assert ask(clusters, "health --cluster rollout", HTTP_ADDR=":8099").returncode == 1
     clusters.run("echo TOKEN_FILE=/run/shop/tokens >> /etc/default/unum@rollout")
     assert "does not know this token" in complaint(ask(clusters, "get --cluster rollout"), 1)
 
@@ -118,3 +156,9 @@ def test_the_history_trusts_other_members_by_the_nodes_certificates_and_broken_o
     until(lambda: "written by 127.0.0.1" in unum("history --cluster unum", before=near.enter).stdout)
     (tmp_path / "secrets/ca.crt").write_text("broken")
     assert unum("set 6 --cluster unum", before=near.enter).stdout == "6\n"
+
+
+def test_the_packages_empty_file_does_not_hide_a_node_that_variables_describe(host):
+    host.run("echo '#CLUSTER_NAME=unum' > /etc/default/unum")
+    host.start("--http", ":8081", port=8081)
+    assert ask(host, "get --cluster unum", HTTP_ADDR=":8081").stdout == "42\n"

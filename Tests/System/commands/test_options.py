@@ -31,7 +31,7 @@ TWICE = "given more than once; give it only once"
     ("watch --bit 64", "--bit 64: not a bit; give a number from 0 to 63"), ("watch --bit=-1", "not a bit"),
     ("add x", "as in unum add 5"), ("set 5 --if 5", "--if 5: not a stamp"), ("get --etag --json", "--etag or --json"),
     ("add 1 --etag --json", "--etag or --json"), ("add 1 --timeout 3m", "from 1ms to 2m"), ("set 1 --timeout 0", "--timeout 0: "),
-    ("get --timeout 1s", "add --linearizable"), ("health 127.0.0.1", "only for --voter"), ("--name a --voters a,b,c", "--data"),
+    ("get --timeout 1s", "add --linearizable"), ("health :1 --http :2", "given too"), ("--name a --voters a,b,c", "--data"),
     ("local --voters a,b,c", "give 1, 3 or 5"), ("local --voters 2", "give 1, 3 or 5"), ("local --voters 3 --voters 1", TWICE),
     ("local --nodes 2 --voters 3", "more voters than nodes"), ("--name a --voters a,b,a", "--voters")])
 def test_a_wrong_option_is_one_line_that_says_what_to_do(line, words):

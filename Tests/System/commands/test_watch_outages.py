@@ -124,6 +124,19 @@ def test_at_a_new_port_it_does_not_go_back_for_a_node_that_is_cut_off(host, spaw
     assert file.read_text() == "1\n"
 
 
+def test_it_takes_a_new_name_from_the_units_file_only_until_its_first_value(host, spawn, file):
+    host.run("echo CLUSTER_NAME=typo > /etc/default/unum")
+    node = host.start("--cluster", "shop")
+    watch = spawn(f"watch --file {file}", host.enter)
+    until(lambda: "shop" in watch.output())
+    host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
+    until(lambda: file.read_text() == "42\n")
+    host.start("--cluster", "shop", "--initial", "1", "--bind", ":7947", "--http", ":8081", port=8081).write(2)
+    host.run("cd /etc/default; echo CLUSTER_NAME=other > unum; echo HTTP_ADDR=:8081 > unum@shop")
+    node.kill()
+    until(lambda: file.read_text() == "2\n")
+
+
 def test_it_keeps_to_its_cluster(host, spawn, file):
     node = host.start("--cluster", "staging")
     watch = spawn(f"watch --file {file}", host.enter)

@@ -15,8 +15,8 @@ struct HealthCommand: AsyncParsableCommand {
     abstract: "Ask whether the local node, or a voter, is ready.",
     discussion: """
       Prints one line, and the node's alarms if you may read. The exit status is 0 if the node is ready, even with \
-      alarms, and 1 if it is not or does not answer. With --cluster and no --http, it finds the node's port in \
-      /etc/default.
+      alarms, and 1 if it is not or does not answer. It takes addresses and finds the local node as unum get does, \
+      but ignores UNUM_ADDR.
 
       With --voter it is 0 only if that voter is ready, holds its seat, and reaches a quorum. The voter itself is \
       asked. Any node can say where it is, but with a token and without TLS, give its own address. Addresses and \
@@ -31,23 +31,25 @@ struct HealthCommand: AsyncParsableCommand {
   @Option(help: ArgumentHelp("Check that the voter with this name holds its seat.", valueName: "name"))
   var voter: String?
   @Argument(
-    help: ArgumentHelp("With --voter: nodes to ask, in place of the one on this machine.", valueName: "address"),
+    help: ArgumentHelp("Nodes to ask, in place of the local one.", valueName: "address"),
     completion: .nothing)
   var addresses: [String] = []
   @OptionGroup var trust: TrustOptions
 
   func run() async throws {
-    if let address = addresses.first, voter == nil || http != nil {
-      throw ConfigurationError(
-        given: address, problem: "addresses are only for --voter, in place of --http",
-        remedy: voter == nil ? "name the node on this machine with --http <ip:port>" : "give one or the other")
+    var asked = addresses
+    if let http {
+      guard addresses.isEmpty else {
+        throw ConfigurationError(
+          given: "--http \(http)", problem: "an address is given too", remedy: "give one or the other")
+      }
+      let address = try OptionSources(flags: ["http": http]).localHTTPAddress()
+      asked = ["\(address)"]
     }
-    if let voter { try await checkSeat(of: voter) } else { try await checkReadiness() }
+    if let voter { try await checkSeat(of: voter, at: asked) } else { try await checkReadiness(at: asked) }
   }
 
-  private func checkSeat(of name: String) async throws {
-    let usesHTTPAddress = http != nil || hasHTTPAddress && ClusterClient.named(addresses).isEmpty
-    let asked = usesHTTPAddress ? ["\(try target())"] : addresses
+  private func checkSeat(of name: String, at asked: [String]) async throws {
     try await ClusterClient.run(asked, trust: trust) { client in
       let problem = try await VoterHealthCheck(name: name, client: client).problem()
       HealthCommand.say(problem.map { "not voting: \($0)" } ?? "voting: \(UntrustedText.name(name)) holds its seat")
@@ -55,14 +57,19 @@ struct HealthCommand: AsyncParsableCommand {
     }
   }
 
-  private func checkReadiness() async throws {
-    let target = try target()
+  private func checkReadiness(at asked: [String]) async throws {
+    let node = asked.isEmpty ? trust.localNode : nil
+    let local = try node?.address() ?? OptionSources().localHTTPAddress()
     do {
-      var configuration = ClusterClient.Configuration(addresses: ["\(target)"], cluster: trust.cluster)
-      configuration.timeout = HealthCommand.timeLimit
-      let client = try ClusterClient(configuration)
-      try trust.loadIfTyped(into: client)
-      if try await report(on: client) { return }
+      let client = try ClientSetup.client(
+        of: asked.isEmpty ? ["\(local)"] : asked, cluster: trust.cluster ?? node?.knownCluster,
+        timeout: HealthCommand.timeLimit)
+      // The local node tells its readiness without secrets, so a broken file must not fail the check.
+      if addresses.isEmpty { try trust.loadIfTyped(into: client) } else { _ = try trust.load(into: client) }
+      if try await report(on: client, node: node) { return }
+    } catch is ExitCode {
+      // The reason has been printed. Docker reserves the status 2.
+      throw ExitCode.failure
     } catch let error as ConfigurationError {
       throw error
     } catch {
@@ -72,27 +79,25 @@ struct HealthCommand: AsyncParsableCommand {
   }
 
   /// Prints the node's readiness and its alarms, and returns whether it is ready.
-  private func report(on client: ClusterClient) async throws -> Bool {
+  private func report(on client: ClusterClient, node: LocalNode?) async throws -> Bool {
     let deadline = ContinuousClock.now + HealthCommand.timeLimit
     do {
       HealthCommand.say(try await client.readiness())
-      await sayAlarms(of: client, until: deadline)
+      await sayAlarms(of: client, node: node, until: deadline)
       return true
     } catch {
       guard error.code.isRetryable else { throw error }
       // The node's own message already begins with "not ready".
       for failure in error.failures { HealthCommand.say(failure.refusal?.detail ?? "not ready: \(failure)") }
-      if error.failures.contains(where: \.isFromNode) { await sayAlarms(of: client, until: deadline) }
+      if error.failures.contains(where: \.isFromNode) { await sayAlarms(of: client, node: node, until: deadline) }
       return false
     }
   }
 
   /// Prints the alarms, if the node tells them in time. They decide nothing, so any failure here is ignored.
-  private func sayAlarms(of client: ClusterClient, until deadline: ContinuousClock.Instant) async {
+  private func sayAlarms(of client: ClusterClient, node: LocalNode?, until deadline: ContinuousClock.Instant) async {
     // With UNUM_ADDR, the variables' token is meant for other nodes.
-    if !client.hasToken, ClusterClient.named([]).isEmpty {
-      _ = try? trust.load(into: client, defaultsOf: hasHTTPAddress ? nil : trust.localNode)
-    }
+    if !client.hasToken, ClusterClient.named([]).isEmpty { _ = try? trust.load(into: client, defaultsOf: node) }
     for alarm in (try? await client.localStatus(within: deadline - .now).alarms) ?? [] {
       Terminal.say(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))
     }
@@ -102,12 +107,4 @@ struct HealthCommand: AsyncParsableCommand {
 
   /// The time for all requests: below the 3 s after which Docker kills its check. An answer takes a millisecond.
   private static let timeLimit: Duration = .seconds(2)
-
-  /// The address that `--http` or its variable gives, or else that of this machine's node of the cluster.
-  private func target() throws -> Address {
-    if !hasHTTPAddress, let node = trust.localNode { return try node.address() }
-    return try OptionSources.ofProcess(["http": http]).localHTTPAddress()
-  }
-
-  private var hasHTTPAddress: Bool { OptionSources.ofProcess(["http": http]).given(.named("http")) != nil }
 }

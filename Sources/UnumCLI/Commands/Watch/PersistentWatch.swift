@@ -15,6 +15,8 @@ final class PersistentWatch: Sendable {
   let name: String?
   private let addresses: [String]
   private let trust: TrustOptions
+  /// The cluster whose values the watch has passed on. It keeps to that one, whatever the units' files say later.
+  private let followedCluster = NIOLockedValueBox<String?>(nil)
   private let outage = NIOLockedValueBox<String?>(nil)
   private let setupProblem = NIOLockedValueBox<String?>(nil)
 
@@ -44,15 +46,20 @@ final class PersistentWatch: Sendable {
     }
   }
 
-  /// Waits until the watch fails, and a new process would use other addresses or files.
+  /// Waits until the watch fails, and a new process would use other addresses or files, or at first another name.
   private func replacement(for setup: ClientSetup?) async throws -> ClientSetup {
     while true {
       try await Task.sleep(for: Self.searchInterval)
-      if problem != nil, let found = search(), found.sources != setup?.sources { return found }
+      guard problem != nil, let found = search() else { continue }
+      let hasFollowed = followedCluster.withLockedValue { $0 != nil }
+      if found.sources != setup?.sources { return found }
+      if !hasFollowed, found.cluster != setup?.cluster { return found }
     }
   }
 
   private func search() -> ClientSetup? {
+    var trust = self.trust
+    if trust.cluster == nil { trust.cluster = followedCluster.withLockedValue { $0 } }
     do {
       let setup = try ClientSetup(addresses, trust: trust)
       report(setup.warning)
@@ -82,7 +89,9 @@ final class PersistentWatch: Sendable {
         outage.withLockedValue { $0 = nil }
         report(nil)
       }
-      if case .value(let stamp) = event { await take(stamp) }
+      guard case .value(let stamp) = event else { continue }
+      followedCluster.withLockedValue { $0 = client.cluster }
+      await take(stamp)
     }
   }
 }
