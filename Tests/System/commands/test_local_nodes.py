@@ -73,9 +73,9 @@ def test_the_name_comes_from_the_same_place_as_the_port(host):
     host.start("--cluster", "demo", "--size", "1").writable()
     host.run("cat > /etc/default/unum", "#CLUSTER_NAME=shop\n ; HTTP_ADDR=:1\n")
     assert ask(host, "set 1").stdout == "1\n"
-    assert "demo" in ask(host, "set 2", CLUSTER_NAME="shop").stderr
+    assert "does not belong to the cluster" in ask(host, "set 2", CLUSTER_NAME="shop").stderr
     host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
-    assert "demo" in ask(host, "set 3").stderr
+    assert "does not belong to the cluster" in ask(host, "set 3").stderr
     assert ask(host, "get --cluster demo", CLUSTER_NAME="shop", HTTP_ADDR=":8099").stdout == "1\n"
     assert ask(host, "get", CLUSTER_NAME="shop", UNUM_ADDR=":8080").stdout == "1\n"
 

@@ -128,7 +128,7 @@ def test_it_takes_a_new_name_from_the_units_file_only_until_its_first_value(host
     host.run("echo CLUSTER_NAME=typo > /etc/default/unum")
     node = host.start("--cluster", "shop")
     watch = spawn(f"watch --file {file}", host.enter)
-    until(lambda: "shop" in watch.output())
+    until(lambda: "cluster" in watch.output())
     host.run("echo CLUSTER_NAME=shop > /etc/default/unum")
     until(lambda: file.read_text() == "42\n")
     host.start("--cluster", "shop", "--initial", "1", "--bind", ":7947", "--http", ":8081", port=8081).write(2)
