@@ -60,7 +60,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
 
   /// The others describe their default in words, or may be given only together with another option.
   @Test(
-    arguments: Set(Setting.all.map(\.name)).subtracting(["advertise", "name", "encrypt", "connections-per-client"])
+    arguments: Set(Setting.all.map(\.name)).subtracting(["advertise", "name", "connections-per-client"])
       .sorted())
   func `the default that the help names is the one that applies`(name: String) throws {
     let text = Setting.named(name).defaultText
@@ -73,7 +73,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
       let all = try configuration(flags, ["SECRETS_DIR": "d/"])
       return [all.secrets.keys, all.secrets.tokens, all.certificate.chain, all.certificate.key].map { $0?.path }
     }
-    #expect(try paths(["encrypt": "prefer"]) == ["d/keys", "d/tokens", nil, nil])
+    #expect(try paths([:]) == ["d/keys", "d/tokens", nil, nil])
     #expect(try paths(["https": ":1"]) == ["d/keys", "d/tokens", "d/tls.crt", "d/tls.key"])
     #expect(try paths(["https": ":1", "key-file": "k", "tls-cert-file": "c"]) == ["k", "d/tokens", "c", "d/tls.key"])
     #expect(try paths(["https": ":1", "token-file": "t", "tls-key-file": "p"]) == ["d/keys", "t", "d/tls.crt", "p"])
@@ -273,12 +273,8 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   /// As `KEY_FILE=$(unum keygen)` does. The error goes to a log.
   @Test func `a secret in place of the name of its file is not repeated`() throws {
     for secret in ["OZvDVQRogmjAmWsRQpxVGldDmUnb2vnmxafTZ8rHgJ8=", "/ZvDVQRogmjAmWsRQpxVGldDmUnb2vnmxafTZ8rHgJ8="] {
-      let error = #expect(throws: ConfigurationError.self) { try configuration(["encrypt": secret]) }
-      #expect(error?.description.hasPrefix("--encrypt …: ") == true)
       #expect(try configuration([:], ["KEY_FILE": secret]).secrets.keys?.given == "KEY_FILE=…")
     }
-    let lonely = #expect(throws: ConfigurationError.self) { try configuration(["encrypt": "require"]) }
-    #expect(lonely?.problem == "there are no keys")
     #expect(try configuration(["key-file": "/run/secrets/keys"]).secrets.keys?.given == "--key-file /run/secrets/keys")
   }
 }

@@ -10,7 +10,7 @@
   /// majority.
   case dataDirectory, forgetsMembers, startsAlone
   /// The keys that encrypt datagrams, and whether plain datagrams are accepted too.
-  case keys, mode
+  case keys
   /// The addresses of the HTTP server, without and with TLS.
   case address, secureAddress
   /// Who may use the routes.

@@ -30,8 +30,8 @@ struct SecretFile: Equatable, Sendable {
       do { return try AccessTokens(text: text) } catch { throw blame(error) }
     }
 
-    func keys(mode: EncryptionMode) throws(ConfigurationError) -> ClusterKeys {
-      do { return try ClusterKeys(text: text, mode: mode) } catch { throw blame(error) }
+    func keys() throws(ConfigurationError) -> ClusterKeys {
+      do { return try ClusterKeys(text: text) } catch { throw blame(error) }
     }
 
     private func blame(_ error: SecretError) -> ConfigurationError {
@@ -90,10 +90,9 @@ struct SecretFile: Equatable, Sendable {
   }
 }
 
-/// The options that name a node's secret files, and its encryption mode.
+/// The options that name a node's secret files.
 struct SecretSettings: Sendable {
   var directory: SecretsDirectory?
   var tokens: SecretFile?
   var keys: SecretFile?
-  var encryption = EncryptionMode.require
 }

@@ -103,16 +103,6 @@ extension Setting {
       "key-file", .file, variable: "KEY_FILE", default: "none", mayGetSecret: true,
       help: "Gossip encryption keys, one per line; the first encrypts, all decrypt."
     ) { $0.secrets.keys = try $1.file(of: .keys) },
-    Setting(
-      "encrypt", .choice("mode", of: EncryptionMode.self), variable: "ENCRYPT", default: "require", mayGetSecret: true,
-      help: "require, prefer or accept encryption; for rolling out the first key."
-    ) { configuration, given in
-      configuration.secrets.encryption = try given.choice(of: EncryptionMode.self)
-      // Settings are applied in the order of this list, so the file of keys is known by now.
-      guard configuration.secrets.keys == nil else { return }
-      throw given.error(
-        "there are no keys", remedy: "name a file of them with --key-file (KEY_FILE), or leave this out")
-    },
   ]
 
   static let tls: [Setting] = [

@@ -89,7 +89,6 @@ struct Setting: Sendable {
     case .dataDirectory: named("data")
     case .startsAlone: named("alone")
     case .keys: named("key-file")
-    case .mode: named("encrypt")
     case .tokens: named("token-file")
     case .opensNotify: named("open-notify")
     case .allowedHosts: named("allowed-host")

@@ -149,8 +149,6 @@ struct AlarmFormatter {
   private func keyChange(_ ring: KeyRing<ClusterKey>) -> Alarm? {
     guard ring.keys.count > 1 || ring.mode != .require else { return nil }
     let accepted = ring.keys.map { "key \($0.id)" } + (ring.mode == .require ? [] : ["plain datagrams"])
-    return alarm(
-      .keyChangeUnfinished, "this node accepts \(accepted.joined(separator: " and "))",
-      about: ring.mode == .require ? [.keys] : [.keys, .mode])
+    return alarm(.keyChangeUnfinished, "this node accepts \(accepted.joined(separator: " and "))", about: [.keys])
   }
 }

@@ -68,8 +68,7 @@ extension IncompatiblePeer {
   var settings: [ConfigurationKey] {
     switch why {
     case .cluster: [.cluster, .voters, .initialValue]
-    case .otherKey: [.keys]
-    case .noKey: [.mode]
+    case .otherKey, .noKey: [.keys]
     case .version, .heldBack: []
     }
   }

@@ -10,16 +10,14 @@ struct NodeSecrets {
   private let tokens: SecretFile.Content?
   private let keys: SecretFile.Content?
   private let certificate: [SecretFile.Content]?
-  private let encryption: EncryptionMode
 
   /// Reads the files that the configuration names, and puts their secrets into it.
   init(loadingInto configuration: inout ServeConfiguration) throws(ConfigurationError) {
-    encryption = configuration.secrets.encryption
     tokens = try configuration.secrets.tokens?.read()
     keys = try configuration.secrets.keys?.read()
     certificate = try configuration.certificate.read()
     configuration.server.routes.tokens = try tokens?.tokens()
-    configuration.node.keys = try keys?.keys(mode: encryption)
+    configuration.node.keys = try keys?.keys()
     configuration.server.certificate = try certificate.map(CertificateFiles.parse)
   }
 
@@ -41,8 +39,8 @@ struct NodeSecrets {
       }
     }
     let keys = keys.map {
-      FileReloader("keys", inUse: [$0]) { [encryption] new throws(ConfigurationError) in
-        _ = server.node.replaceKeys(with: try new[0].keys(mode: encryption))
+      FileReloader("keys", inUse: [$0]) { new throws(ConfigurationError) in
+        _ = server.node.replaceKeys(with: try new[0].keys())
       }
     }
     let certificate = certificate.map {
