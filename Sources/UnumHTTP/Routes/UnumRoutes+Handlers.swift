@@ -173,7 +173,7 @@ extension UnumRoutes {
   /// Answers `/get`: at once, or when the value changes.
   private func get(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     // Most reads need none of the steps below, whose closures would double their allocations.
-    if request.target.parameters.isEmpty, let stamp = node.current { return try read(stamp, for: request) }
+    if request.target.parameters.isEmpty, let stamp = node.current { return read(stamp, for: request) }
     let after = try request.stamp("after")
     let wait = try request.time("wait", in: WaitTime.withoutVoters)
     guard after != nil || wait == nil else {
@@ -182,7 +182,7 @@ extension UnumRoutes {
     return try catchUp(for: request) { [self] agreed throws(RouteError) in
       try withStamp(agreed) { [self] stamp throws(RouteError) in
         if let after { return try poll(request, after: after, for: wait ?? .zero) }
-        return try read(stamp, for: request)
+        return read(stamp, for: request)
       }
     }
   }
@@ -203,11 +203,8 @@ extension UnumRoutes {
     }
   }
 
-  private func read(_ stamp: Stamp, for request: RouteRequest) throws(RouteError) -> ResponseOrWait {
+  private func read(_ stamp: Stamp, for request: RouteRequest) -> ResponseOrWait {
     let tags = request.fields["if-none-match"]
-    if let time = request.fields["prefer"].flatMap(WaitTime.preferred), let known = tags.flatMap({ Stamp(text: $0) }) {
-      return try poll(request, after: known, for: time)
-    }
     // The weak comparison of RFC 9110 (section 8.8.3.2). Our tags hold no commas.
     let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains {
       $0 == "*" || Stamp(text: String($0)) == stamp

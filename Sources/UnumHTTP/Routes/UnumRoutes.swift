@@ -221,7 +221,7 @@ extension UnumRoutes {
     if request.isEncryptedNotify { return onlyStatus(response.status, to: request) }
     if case .OPTIONS = request.method { response.fields.add("Allow", request.allowedMethods) }
     response.fields.add(browsers.grants(for: request))
-    let hasWaited = response.stream != nil || request["wait"] != nil || request.fields["prefer"] != nil
+    let hasWaited = response.stream != nil || request["wait"] != nil
     return finished(response, of: request.route, after: hasWaited ? nil : .sinceBoot - request.began)
   }
 

@@ -1,6 +1,6 @@
 import UnumCore
 
-/// The times that the routes take in `?wait=`, `?timeout=`, `?last=` and `Prefer: wait=`.
+/// The times that the routes take in `?wait=`, `?timeout=` and `?last=`.
 package enum WaitTime {
   /// The longest wait: more than proxies allow by default (a minute), but short enough that abandoned waits end.
   package static let longest: Duration = .seconds(300)
@@ -12,16 +12,4 @@ package enum WaitTime {
   static let forSeen: Duration = .milliseconds(500)
   /// How far back a trace may reach: a node remembers ten minutes.
   package static let ofTrace = Duration.milliseconds(1)...Duration.seconds(600)
-
-  /// The `wait` among the preferences of a request (RFC 7240, section 4.3), which is in seconds.
-  static func preferred(_ preferences: String) -> Duration? {
-    for preference in preferences.split(whereSeparator: { $0 == "," || $0 == ";" }) {
-      let words = preference.split(separator: "=").map { $0.filter { $0 != " " && $0 != "\t" && $0 != "\"" } }
-      guard words.count == 2, words[0].lowercased() == "wait", let seconds = Int(countText: String(words[1])) else {
-        continue
-      }
-      return min(.seconds(seconds), longest)
-    }
-    return nil
-  }
 }

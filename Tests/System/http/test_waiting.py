@@ -69,12 +69,10 @@ def test_a_client_that_has_the_stamp_is_told_so(node, spelling):
     assert (answer.status, answer.stamp) == (304, stamp)
 
 
-@pytest.mark.parametrize("query, fields", [
-    *((f"?after={spelling}&wait=60s".replace('"', "%22"), []) for spelling in SPELLINGS),
-    *(("", [f"If-None-Match: {spelling}", "Prefer: wait=60"]) for spelling in SPELLINGS[1:])], ids=str)
-def test_a_poll_is_answered_at_the_change_and_its_connection_goes_on(start, query, fields):
+@pytest.mark.parametrize("spelling", SPELLINGS)
+def test_a_poll_is_answered_at_the_change_and_its_connection_goes_on(start, spelling):
     node = start()
-    connection = node.connect().send("GET /get" + query.format("0.42"), *(field.format("0.42") for field in fields))
+    connection = node.connect().send(f"GET /get?after={spelling}&wait=60s".format("0.42").replace('"', "%22"))
     connection.send("GET /livez")
     until(lambda: node.metrics()["unum_http_watchers"] == 1, within=5)
     notify(node, "3.7")
@@ -91,8 +89,12 @@ def test_a_poll_without_news_ends_with_204_and_never_sends_its_client_back(node)
 
 def test_a_poll_with_a_condition_ends_with_304(node):
     begun = time.monotonic()
-    assert node.ask("GET /get", f'If-None-Match: "{node.stamp()}"', "Prefer: wait=1").status == 304
+    assert node.ask(f"GET /get?after={node.stamp()}&wait=1s", f'If-None-Match: "{node.stamp()}"').status == 304
     assert time.monotonic() - begun >= 0.99
+
+
+def test_a_prefer_header_does_not_make_a_read_wait(node):
+    assert node.ask("GET /get", f'If-None-Match: "{node.stamp()}"', "Prefer: wait=300").status == 304
 
 
 def test_a_stream_begins_with_the_present_value_and_has_each_change(node):

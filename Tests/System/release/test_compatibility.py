@@ -48,7 +48,7 @@ MORE_METRICS = """timer_left_seconds timer_then voters voters_active voter_state
     disk_fsync_seconds certificate_expiry_timestamp_seconds""".split()
 ROUTES = {
     "/": "GET cluster format",
-    "/get": "GET If-None-Match Prefer after cluster format linearizable seen timeout wait",
+    "/get": "GET If-None-Match after cluster format linearizable seen timeout wait",
     "/set/{value}": "GET POST PUT If-Match cluster for force format seen then timeout wait",
     "/set": "POST PUT If-Match cluster for force format seen then timeout wait",
     "/set/bit-{bit}/{state}": "GET POST PUT If-Match cluster force format seen timeout wait",
