@@ -113,7 +113,7 @@ extension ConnectionStateMachine.Event {
     ]
   }
 
-  /// What each event does, a minute after the state began: the actions, and the state in which the machine then waits.
+  /// What each event does, 75 s after the state began: the actions, and the state in which the machine then waits.
   /// With any other event, a state does what it does without one.
   private static let transitions: [String: [String: String]] = [
     "idle": [
@@ -189,7 +189,7 @@ extension ConnectionStateMachine.Event {
     }
   }
 
-  @Test(arguments: [("idle", 60), ("receiving", 10), ("flushing", 60), ("lingering", 2)])
+  @Test(arguments: [("idle", 75), ("receiving", 10), ("flushing", 60), ("lingering", 2)])
   func `a state times out after its seconds, and not before`(state: String, seconds: Int) {
     var connection = Connection.inState(state)
     connection.sweep = seconds - 1

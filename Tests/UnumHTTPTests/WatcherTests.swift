@@ -91,7 +91,7 @@ private final class Fixture {
     #expect(end.contains("id: 1.5"))
     #expect(end.hasSuffix("\r\n0\r\n\r\n"))
     try fixture.get("/get")
-    #expect(fixture.output(after: 61_000).hasSuffix("\r\n\r\n5"))
+    #expect(fixture.output(after: 76_000).hasSuffix("\r\n\r\n5"))
     #expect(fixture.routes.counts.connections.withLockedValue { $0?.open } == 0)
   }
 

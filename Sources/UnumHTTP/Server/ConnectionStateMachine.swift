@@ -364,7 +364,8 @@ struct ConnectionStateMachine {
     case (.unfinished, _):
       if sweep - since >= HTTPLimits.requestSeconds { return handle(.requestFailed(.tooSlow), at: sweep) }
     case (.answered, _): if sweep - since >= HTTPLimits.lingerSeconds { enter(.aborted, at: sweep) }
-    case (.idle, _), (.blocked, _): if sweep - since >= HTTPLimits.idleSeconds { enter(.aborted, at: sweep) }
+    case (.blocked, _): if sweep - since >= HTTPLimits.blockedSeconds { enter(.aborted, at: sweep) }
+    case (.idle, _): if sweep - since >= HTTPLimits.idleSeconds { enter(.aborted, at: sweep) }
     }
     return nil
   }

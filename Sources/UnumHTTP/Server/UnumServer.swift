@@ -179,7 +179,7 @@ public final class UnumServer: Service {
       .serverChannelInitializer { [limits] channel in
         channel.eventLoop.makeCompletedFuture {
           // A stream's heartbeats fit into the socket's buffer, so only the kernel sees that the client's host is gone.
-          _ = channel.withSocket { SocketCalls.setUserTimeout(.seconds(HTTPLimits.idleSeconds), on: $0) }
+          _ = channel.withSocket { SocketCalls.setUserTimeout(.seconds(HTTPLimits.blockedSeconds), on: $0) }
           try channel.pipeline.syncOperations.addHandler(ConnectionShedder(table: table.value, limits: limits))
         }
       }

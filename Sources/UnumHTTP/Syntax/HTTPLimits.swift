@@ -31,9 +31,12 @@ package struct HTTPLimits: Sendable {
   /// Seconds within which a request must have arrived in full. Slow radio links need two. An attacker who drips bytes
   /// can hold each connection for this long.
   static let requestSeconds = 10
-  /// Seconds after which a silent connection is closed. Notifies come every two seconds, and monitors every 15 to 60. A
-  /// shorter time makes them reconnect; a longer one keeps the connections of clients that are gone.
-  static let idleSeconds = 60
+  /// Seconds after which an idle connection is closed. Common balancers and our client reuse one for 60 s, and must
+  /// close first, or a request may fail. A longer time keeps the connections of clients that are gone.
+  static let idleSeconds = 75
+  /// Seconds after which we close a connection whose client reads or acknowledges nothing. Until then, a watch that is
+  /// gone counts as running. A shorter time ends streams during a brief outage.
+  static let blockedSeconds = 60
   /// Seconds between a stream's heartbeats, which keep proxies from closing the connection and reveal a dead one. httpx
   /// gives up after five seconds, and we promise four.
   static let heartbeatSeconds = 3
