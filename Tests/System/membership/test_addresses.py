@@ -167,7 +167,7 @@ def test_a_node_joins_a_late_seed_through_a_firewall_that_opens_only_its_own_por
     seed_host, host = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
     host.drop("udp dport != 7946")
     node = host.start("--join", "10.0.0.1")
-    until(lambda: "no seed has answered" in node.log())
+    until(lambda: "no seed has answered (10.0.0.1 at port 7946)" in node.log())
     seed = seed_host.start()
     until(lambda: len(seed.alive()) == len(node.alive()) == 2)
 

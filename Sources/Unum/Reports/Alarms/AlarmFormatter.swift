@@ -113,8 +113,12 @@ struct AlarmFormatter {
 
   /// The clause for silent seeds. It names two likely causes: a name that does not resolve, and an HTTP port.
   var silentSeeds: String {
-    let list = seeds.enumerated().map { index, seed in
-      UntrustedText.host(seed) + (unresolved[index].map { " does not resolve: \(UntrustedText.host($0))" } ?? "")
+    let list = seeds.enumerated().map { index, seed -> String in
+      let name = UntrustedText.host(seed)
+      if let failure = unresolved[index] { return "\(name) does not resolve: \(UntrustedText.host(failure))" }
+      // A seed without a port is asked at the default one, whichever port this node has bound.
+      let lacksPort = HostPort(seed, defaultPort: 0)?.port == 0
+      return lacksPort ? "\(name) at port \(DefaultPort.gossip)" : name
     }
     // `unum local` serves up to a hundred nodes on the ports from the default HTTP port up.
     let http = seeds.lazy.compactMap { HostPort($0, defaultPort: DefaultPort.gossip)?.port }
