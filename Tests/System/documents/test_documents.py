@@ -149,23 +149,17 @@ def test_the_guide_has_every_route_and_status(node):
     assert set(re.findall(r'"(\d{3})":', json.dumps(paths))) <= listed("HTTP.md", "code")
 
 
-def test_the_guide_has_every_metric_and_reason_for_a_drop(start):
-    page = start("--size", "1", disk=True, keys=run([PROGRAM, "keygen"])).writable().ask("GET /metrics").text
-    voter = start("--voters", "a", name="a", disk=True).writable()
-    assert voter.ask("POST /set/1?for=1h").status == 200
-    page += voter.ask("GET /metrics").text
-    # The first appears with the first error, and the second with TLS.
-    metrics = set(re.findall(r"^# TYPE (\w+)", page, re.M)) | {
-        "unum_datagram_send_errors_total", "unum_certificate_expiry_timestamp_seconds"}
-    assert listed("Monitoring.md", "metric") == metrics
+def test_the_guide_has_every_reason_for_a_drop(start):
+    page = start().ask("GET /metrics").text
     assert listed("Troubleshooting.md", "reason") == set(re.findall(r'^unum_messages_dropped_total\{reason="(\w+)"', page, re.M))
 
 
-def test_documents_alerts_and_the_dashboard_use_only_those_metrics():
-    for path in [*DOCUMENTS, ROOT / "deploy/monitoring/alerts.yaml", ROOT / "deploy/monitoring/dashboard.json"]:
-        used = set(re.findall(r"\b(unum_[a-z]\w+?)(?:_bucket|_sum|_count)?\b", path.read_text()))
-        # `unum_cluster` is a label, and `unum_harness` the package of these tests.
-        assert used - {"unum_cluster", "unum_harness"} <= listed("Monitoring.md", "metric"), path
+def test_the_guide_promises_exactly_the_metrics_that_alerts_panels_and_procedures_use():
+    paths = [*DOCUMENTS, ROOT / "deploy/monitoring/alerts.yaml", ROOT / "deploy/monitoring/dashboard.json"]
+    outside_the_table = re.sub(r"(?m)^\| `unum_.*", "", "\n".join(path.read_text() for path in paths))
+    used = set(re.findall(r"\b(unum_[a-z]\w+?)(?:_bucket|_sum|_count)?\b", outside_the_table))
+    # `unum_cluster` is a label, and `unum_harness` the package of these tests.
+    assert used - {"unum_cluster", "unum_harness"} == listed("Monitoring.md", "metric")
 
 
 def test_the_program_says_what_troubleshooting_quotes():

@@ -1,12 +1,13 @@
 """The names that releases have promised: metrics, routes, commands, options and variables.
 
-Dashboards and scripts know them. The lists may grow, but a name leaves them only as the guide's page on compatibility allows.
+Dashboards and scripts know them. The lists equal what the program has, so each new name is promised on purpose. A name leaves them
+only as the guide's page on compatibility allows.
 """
 
 import re
 
-from unum_harness.certificates import tls_options
 from unum_harness.commands import unum
+from unum_harness.project import ROOT
 from unum_harness.waiting import until
 
 
@@ -21,20 +22,14 @@ def histogram(name):
 
 # What every node has.
 SERIES = [
-    *"""value generation sets_total overwritten_writes_total unknown_writes_total replaced_writes_total values_discarded_total
-    members_clock_ahead probe_failures_total suspicions_total deaths_total refutations_total advertised_address_failures_total
-    stalls_total member_syncs_total local_health ready
-    datagram_receive_errors_total datagram_rebinds_total timed_sets_total
-    seed_lookup_failures_total http_connections http_connections_limit http_watchers http_watchers_limit
-    http_connections_refused_total log_lines_dropped_total""".split(),
+    *"""value generation sets_total timed_sets_total overwritten_writes_total unknown_writes_total members_clock_ahead
+    suspicions_total deaths_total local_health ready http_connections http_connections_limit http_watchers""".split(),
     *labelled("alarm", "alarm", """disk_failed no_quorum no_seat address_unreachable send_refused cut_off seed_incompatible cannot_force
         disk_degraded watch_missing duplicate_voter initial_values_differ gossip_blocked
         watch_failing secrets_refused certificate_expiring key_change_unfinished"""),
     *labelled("cluster_info", "unum_cluster", "unum"),
     *labelled("members", "status", "alive suspect dead left replaced"),
     *labelled("members_convergence", "copy", "current behind unheard"),
-    *labelled("datagram_bytes_total", "direction", "sent received"),
-    *labelled("notifies_sent_total", "outcome", "delivered rejected refused failed dropped"),
     *labelled("replays_total", "outcome", "exact different"),
     *labelled("messages_dropped_total", "reason", """oversized malformed corrupted version unsupported cluster encrypted address incarnation
         stamp notify flood unsolicited not_member full unencrypted forged replayed"""),
@@ -42,10 +37,9 @@ SERIES = [
       for kind in "ping ack misdirected join ping_req indirect_ack nack gossip pull page notice direct_mail".split()),
     *histogram("round_trip_seconds"), *histogram("write_propagation_seconds"),
 ]
-# What a voter with a key and a certificate has besides, during a timed write.
-MORE_METRICS = """timer_left_seconds timer_then voters voters_active voter_state is_proposer consensus_ballot
-    consensus_round consensus_operations_total members_keys members_versions http_requests_total http_request_seconds
-    disk_fsync_seconds certificate_expiry_timestamp_seconds""".split()
+# The metrics that need a size, voters, a disk or a request, with their labels.
+MORE_METRICS = {"cluster_size": set(), "voter_state": {"voter", "state"}, "disk_fsync_seconds": {"le"},
+                "http_request_seconds": {"route", "le"}}
 ROUTES = {
     "/": "GET cluster format",
     "/get": "GET If-None-Match after cluster format linearizable seen timeout wait",
@@ -56,9 +50,11 @@ ROUTES = {
     "/add": "POST If-Match cluster format seen timeout wait",
     "/notify/{value}/{generation}": "GET POST cluster for format lineage notifier then",
     "/notify": "POST cluster format",
+    "/check/{value}": "GET cluster else format",
+    "/check/bit-{bit}/{state}": "GET cluster else format",
     "/status": "GET cluster format",
     "/members": "GET all cluster format",
-    "/watch": "GET Last-Event-ID after cluster flags format log members name seen state",
+    "/watch": "GET Last-Event-ID after cluster failing flags format log members name seen state",
     "/livez": "GET cluster format",
     "/readyz": "GET cluster format",
     "/metrics": "GET cluster format",
@@ -78,47 +74,57 @@ OPTIONS = {
         token-file open-notify key-file https tls-cert-file tls-key-file connections-per-client watchers expect-watch drain
         log-level log-format report-interval trace-from trace-memory""",
     "local": "nodes voters http-port log-level log-format",
-    "get": "linearizable timeout etag hex binary bits json secrets-dir token-file ca-file",
-    "set": "for then force bit if wait timeout etag json secrets-dir token-file ca-file",
-    "add": "if wait timeout etag json secrets-dir token-file ca-file",
-    "watch": "bit name json secrets-dir token-file ca-file file timeout exec",
-    "lock": "for no-wait timeout secrets-dir token-file ca-file",
-    "members": "all json secrets-dir token-file ca-file",
-    "history": "json secrets-dir token-file ca-file",
-    "trace": "last about json secrets-dir token-file ca-file",
+    "get": "linearizable timeout etag hex binary bits json cluster secrets-dir token-file ca-file",
+    "set": "for then force bit if wait timeout etag json cluster secrets-dir token-file ca-file",
+    "add": "if wait timeout etag json cluster secrets-dir token-file ca-file",
+    "watch": "bit name json cluster secrets-dir token-file ca-file file timeout exec",
+    "lock": "for no-wait timeout at-least keep-daemons quiet cluster secrets-dir token-file ca-file",
+    "members": "all json cluster secrets-dir token-file ca-file",
+    "history": "json cluster secrets-dir token-file ca-file",
+    "trace": "last about json cluster secrets-dir token-file ca-file",
     "keygen": "",
-    "status": "json secrets-dir token-file ca-file",
-    "health": "http voter secrets-dir token-file ca-file",
+    "status": "json cluster secrets-dir token-file ca-file",
+    "health": "http voter cluster secrets-dir token-file ca-file",
 }
 
 
+def metric_of(series):
+    return re.match(r"(?:unum_)?(\w+?)(?:_bucket|_sum|_count)?\b", series)[1]
+
+
 def test_metrics_have_their_published_names(node):
-    assert {f"unum_{name}" for name in SERIES} - node.metrics().keys() == set()
+    table = "".join(re.findall(r"(?m)^\| `unum_[^|]+", (ROOT / "deploy/docs/Monitoring.md").read_text()))
+    common = set(map(metric_of, SERIES))
+    assert set(re.findall(r"unum_(\w+)", table)) == common | MORE_METRICS.keys()
+    assert {series for series in node.metrics() if metric_of(series) in common} == {f"unum_{name}" for name in SERIES}
 
 
-def test_the_metrics_of_voters_disks_keys_and_tls_have_their_published_names(start, tmp_path):
-    voter = start("--voters", "a", "--https", "127.0.0.1:0", *tls_options(tmp_path), name="a", disk=True, keys=unum("keygen").stdout)
-    assert voter.writable().ask("POST /set/1?for=1h").status == 200
-    assert set(MORE_METRICS) - set(re.findall(r"^# TYPE unum_(\w+)", voter.ask("GET /metrics").text, re.M)) == set()
+def test_the_metrics_of_voters_disks_and_requests_have_their_published_labels(start):
+    voter = start("--voters", "a", "--size", "1", name="a", disk=True)
+    assert voter.writable().ask("POST /set/1").status == 200
+    labels = {}
+    for series in voter.metrics():
+        labels.setdefault(metric_of(series), set()).update(re.findall(r'(\w+)="', series))
+    assert {name: labels.get(name) for name in MORE_METRICS} == MORE_METRICS
 
 
 def test_routes_have_their_published_methods_and_parameters(node):
     description = node.ask("GET /openapi.json").json
-    for path, promised in ROUTES.items():
-        route = description["paths"][path]
-        operations = [operation for method, operation in route.items() if method != "parameters"]
-        parameters = [parameter for part in [route, *operations] if isinstance(part, dict) for parameter in part.get("parameters", [])]
-        shared = description["components"]["parameters"]
-        names = {(shared[it["$ref"].split("/")[-1]] if "$ref" in it else it)["name"] for it in parameters}
-        assert set(promised.split()) - names - {method.upper() for method in route} == set(), path
+    shared = description["components"]["parameters"]
+    assert description["paths"].keys() == ROUTES.keys()
+    for path, route in description["paths"].items():
+        operations = {method.upper(): operation for method, operation in route.items() if method != "parameters"}
+        parameters = [parameter for part in [route, *operations.values()] for parameter in part.get("parameters", [])]
+        resolved = [shared[it["$ref"].split("/")[-1]] if "$ref" in it else it for it in parameters]
+        assert {it["name"] for it in resolved if it["in"] != "path"} | operations.keys() == set(ROUTES[path].split()), path
 
 
 def test_commands_have_their_published_options_and_variables():
+    assert set(re.findall(r"(?m)^  ([a-z]+) ", unum("help").stdout)) == OPTIONS.keys()
     helps = {command: unum(["help", command]).stdout for command in OPTIONS}
     for command, promised in OPTIONS.items():
-        assert f"USAGE: unum {command}" in helps[command]
-        assert set(promised.split()) - set(re.findall(r"^  (?:-\w, )?--([\w-]+)", helps[command], re.M)) == set(), command
-    assert set(VARIABLES) - set(re.findall(r"[A-Z_]+", "".join(helps.values()))) == set()
+        assert set(re.findall(r"(?m)^  (?:-\w, )?--([\w-]+)", helps[command])) == {*promised.split(), "help", "version"}, command
+    assert set(re.findall(r"UNUM_[A-Z_]+|(?<=\[)[A-Z_]+(?=;)", "".join(helps.values()))) == set(VARIABLES)
 
 
 def test_each_members_version_is_in_the_table_the_json_the_page_and_a_metric(start):
