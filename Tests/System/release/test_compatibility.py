@@ -32,7 +32,7 @@ SERIES = [
     *labelled("members_convergence", "copy", "current behind unheard"),
     *labelled("replays_total", "outcome", "exact different"),
     *labelled("messages_dropped_total", "reason", """oversized malformed corrupted version unsupported cluster encrypted address incarnation
-        stamp notify flood unsolicited not_member full unencrypted forged replayed"""),
+        stamp notify flood unsolicited not_member full unencrypted forged replayed stale"""),
     *(f'datagrams_total{{kind="{kind}",direction="{direction}"}}' for direction in ("sent", "received")
       for kind in "ping ack misdirected join ping_req indirect_ack nack gossip pull page notice direct_mail".split()),
     *histogram("round_trip_seconds"), *histogram("write_propagation_seconds"),
