@@ -94,6 +94,33 @@ extension [HistoryEntry] {
     #expect(HistoryEntry.merged(ours.list + theirs.list).brief == ["100.1 alice +0", "200.0 bob +0", "300.1 alice +0"])
   }
 
+  @Test(arguments: ["a", "b"]) func `an earlier repetition names its writer only if it came from that node`(
+    node: String
+  ) {
+    var (ours, theirs) = (History(), History())
+    for write in ["100.1", "300.1", "400.1"] { ours.write(write, as: "alice", isForced: true) }
+    theirs.write("200.0", as: "bob", isForced: true)
+    for stamp in ["300.1", "400.1"] { theirs.hear(stamp) }
+    let merged = HistoryEntry.merged(ours.entries(of: node) + theirs.entries(of: "c"))
+    let expected = node == "b" ? "300.1 alice +1" : "300.1 notifier +1"
+    #expect(merged.brief[2] == expected)
+  }
+
+  @Test func `a timed repetition by an unknown writer is credited to nobody`() {
+    var history = History()
+    history.write("2.1.1000.0", as: "alice")
+    history.hear("4.1.1000.0")
+    #expect(HistoryEntry.merged(history.list).brief == ["2.1.1000.0 alice +0", "4.1.1000.0 notifier +0"])
+  }
+
+  @Test func `a notify keeps its token whatever the clocks say, and gets no repetitions of others`() {
+    var (ours, theirs) = (History(), History())
+    ours.add(Stamp(generation: 1, value: 5), from: .notifier("x", via: (nil, "alice")), at: 9_000_000)
+    ours.hear("2.5")
+    theirs.hear("1.5")
+    #expect(HistoryEntry.merged(ours.list + theirs.entries(of: "c")).brief == ["1.5 alice +0", "2.5 notifier +0"])
+  }
+
   @Test func `the losses of a run neither displace older outcomes nor change restored ones`() {
     var earlier = History()
     earlier.write("1.1")

@@ -186,8 +186,8 @@ def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logg
     tokens = one.directory / "tokens"
     entries = json.loads(unum(["history", "--json", "--token-file", tokens, one.url]).stdout)["entries"][2:]
     assert [(entry["stamp"]["generation"], entry["token"], entry.get("repeated_until", {}).get("generation")) for entry in entries] == [
-        (2, "alice@ops", 10), (12, "root", 14), (16, "root", None)]
-    assert "as alice@ops  repeated 4 times until 2" in unum(["history", "--token-file", tokens, one.url]).stdout
+        (2, "alice@ops", 6), (8, "alice@ops", 10), (12, "root", 14), (16, "root", None)]
+    assert "as alice@ops  repeated 2 times until 2" in unum(["history", "--token-file", tokens, one.url]).stdout
     until(lambda: "NewVal: 1 Gen: 16" in one.log())
     assert re.findall(r"(?i)(debug|info).* NewVal: 1 ", one.log()) == ["info", *["debug"] * 4, "info", "debug", "info"]
 

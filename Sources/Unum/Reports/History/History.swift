@@ -35,7 +35,10 @@ package struct History: Sendable {
       switch (self, other) {
       case (.client(let one), .client(let other)):
         one.address?.with(port: 0) == other.address?.with(port: 0) && one.token == other.token
-      case (.application, .application), (.notifier, .notifier): true
+      case (.notifier(_, let one), .notifier(_, let other)):
+        one?.token == other?.token
+          && (one?.token == nil || one?.address?.with(port: 0) == other?.address?.with(port: 0))
+      case (.application, .application): true
       default: false
       }
     }

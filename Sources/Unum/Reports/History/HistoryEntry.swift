@@ -95,6 +95,9 @@ public struct HistoryEntry: Codable, Sendable {
   /// Whether the entry's node accepted the value as a write.
   public var isWrite: Bool { origin == .client || origin == .application }
 
+  /// Whether the entry is a write, or a notify that came with a named token.
+  private var knowsWriter: Bool { isWrite || token != nil }
+
   var latest: Repetition { repeatedUntil ?? Repetition(count: 0, generation: stamp.generation, time: time) }
 
   /// The stamp of the last repetition, or else the entry's own.
@@ -102,13 +105,15 @@ public struct HistoryEntry: Codable, Sendable {
 
   func beginsOrEnds(with other: Stamp) -> Bool { other == stamp || other == lastStamp }
 
-  /// Merges the entries of several nodes: every write, and for each other stamp the first node that held it. The result
-  /// is in the order of the stamps, which decides which write wins, and not in that of the clocks, which may differ.
+  /// Merges the entries of several nodes: every write, and for each other stamp an entry that knows its writer, or else
+  /// the first. The result is in the order of the stamps, which decides which write wins; the clocks may differ.
   package static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
-    let order = { (entry: HistoryEntry) in (entry.stamp, entry.isWrite ? 0 : 1, entry.time, entry.node) }
+    let order = { (entry: HistoryEntry) -> (Stamp, Int, Int, String, String) in
+      (entry.stamp, entry.isWrite ? 0 : 1, entry.knowsWriter ? 0 : 1, entry.time, entry.node)
+    }
     var runs: [[HistoryEntry]] = []
     let stamps = Set(entries.map(\.stamp))
-    for entry in entries.flatMap({ $0.split(around: stamps) }).sorted(by: { order($0) < order($1) }) {
+    for entry in entries.flatMap({ $0.split(around: stamps, among: entries) }).sorted(by: { order($0) < order($1) }) {
       if runs.last?.last?.stamp.hasSameContent(as: entry.stamp) != true { runs.append([]) }
       runs[runs.count - 1].append(entry)
     }
@@ -127,18 +132,33 @@ public struct HistoryEntry: Codable, Sendable {
     return marked
   }
 
-  /// Separates the last repetition if another value came before it, as on the other side of a partition. That
-  /// repetition has then changed the value.
-  private func split(around stamps: Set<Stamp>) -> [HistoryEntry] {
+  /// Splits the repetitions off if another value came in between, as on the other side of a partition. One of them has
+  /// then changed the value. The second part begins with the first that we can prove, or else with the last.
+  private func split(around stamps: Set<Stamp>, among entries: [HistoryEntry]) -> [HistoryEntry] {
     guard repeatedUntil != nil,
-      stamps.contains(where: { stamp < $0 && $0 < lastStamp && !$0.hasSameContent(as: stamp) })
+      let other = stamps.filter({ spans($0) && !$0.hasSameContent(as: stamp) }).max()
     else { return [self] }
     var first = self
     (first.repeatedUntil, first.outcome, first.overwrittenBy) = (nil, nil, nil)
     var last = lastRepetition
+    if isWrite, let copy = firstCopy(after: other, among: entries) { (last.stamp, last.time) = (copy.stamp, copy.time) }
     last.extend(to: self, count: max(latest.count, 1) - 1)
     return [first, last]
   }
+
+  /// Another node's entry for one of these repetitions, whose stamps are not recorded. A stamp is one of them if it
+  /// came from this entry's node, and no other entry of that node can stand for it.
+  private func firstCopy(after other: Stamp, among entries: [HistoryEntry]) -> HistoryEntry? {
+    let same = entries.filter { $0.stamp.hasSameContent(as: stamp) }
+    let rivals = same.filter { $0.node == node && $0.stamp != stamp }
+    let sent = same.filter { $0.origin == .notifier && $0.from == node }
+    let copies = sent.filter { copy in
+      other < copy.stamp && copy.stamp < lastStamp && !rivals.contains(where: { $0.spans(copy.stamp) })
+    }
+    return copies.min { ($0.stamp, $0.time) < ($1.stamp, $1.time) }
+  }
+
+  private func spans(_ other: Stamp) -> Bool { stamp <= other && other <= lastStamp }
 
   private var lastRepetition: HistoryEntry {
     var last = self
@@ -159,11 +179,10 @@ public struct HistoryEntry: Codable, Sendable {
         kept.append(entry)
       }
     }
-    // Other nodes may know of repetitions that no writer's node has told us about. We credit them to the last
-    // writer only if they are timed, because only its holder renews a lock.
+    // Other nodes may know of repetitions that no writer's node has told us about. Anybody may have made those.
     for entry in run where entry.origin == .notifier && kept.allSatisfy({ $0.lastStamp < entry.lastStamp }) {
       let last = kept.count - 1
-      if entry.stamp.timer == nil, kept[last].isWrite {
+      if kept[last].knowsWriter {
         kept.append(entry.lastRepetition)
       } else {
         kept[last].extend(to: entry, count: max(kept[last].latest.count &+ 1, entry.latest.count))
@@ -172,16 +191,16 @@ public struct HistoryEntry: Codable, Sendable {
     return kept
   }
 
-  /// Whether both are writes by one writer. A lock's holder may change nodes; other writes keep theirs.
+  /// Whether both are writes by one writer. The node counts, because 127.0.0.1 is another machine on each.
   private func repeatsWrite(of earlier: HistoryEntry) -> Bool {
     let hasSameWriter = (origin, from, token, forced) == (earlier.origin, earlier.from, earlier.token, earlier.forced)
     let isKept = outcome == nil && earlier.outcome == nil
-    return isWrite && hasSameWriter && isKept && (stamp.timer != nil || node == earlier.node)
+    return isWrite && hasSameWriter && isKept && node == earlier.node
   }
 
   /// Whether this entry, which is not a write, only shows that a node held the same value as the earlier one.
   private func addsNothing(to earlier: HistoryEntry) -> Bool {
-    let isSecondHand = origin == .notifier || origin == .disk
+    let isSecondHand = origin == .notifier && !knowsWriter || origin == .disk
     return stamp == earlier.stamp
       || isSecondHand && earlier.origin != .initial && (forced == nil || earlier.forced == true)
   }
