@@ -179,6 +179,7 @@ extension [HistoryEntry] {
     #expect(history.list.map(\.changedBit) == [nil, 40, 40, 63, 1, 0, nil])
     let table = HistoryEntry.table(history.list)
     for words in ["1099511627776 (bit 40 on)", " 0 (bit 40 off)", "(bit 63 on)"] { #expect(table.contains(words)) }
+    #expect(!table.contains("(bit 0 on)"))
   }
 }
 

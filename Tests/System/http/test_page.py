@@ -398,7 +398,7 @@ def test_the_page_shows_who_wrote_to_an_admin(start, browse):
     page["token"].send_keys(TOKEN, Keys.ENTER)
     until(lambda: "written by 127.0.0.1 as alice" in page["entries"].text)
     node.ask("POST /notify/43/1?notifier=%3Cb%3Ex", BEARER)
-    until(lambda: re.search(r"43 \(bit 0 on\) brought by <b>x.*\n.* 42 written by .* overwritten by 1.43\n", page["entries"].text))
+    until(lambda: re.search(r"43 brought by <b>x.*\n.* 42 written by .* overwritten by 1.43\n", page["entries"].text))
 
 
 def test_the_page_forgets_a_token_that_needs_tls_and_says_so(network, browse, tmp_path):

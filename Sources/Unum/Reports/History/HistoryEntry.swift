@@ -241,8 +241,12 @@ public struct HistoryEntry: Codable, Sendable {
     return Table.aligned([["TIME", "GENERATION", "VALUE", "NODE", "ORIGIN", "OUTCOME"]] + rows)
   }
 
+  /// The value. It names the changed bit only if the old or the new value has more than three digits, as the page does.
   private var valueInWords: String {
-    stamp.valueInWords + (changedBit.map { " (bit \($0) \((stamp.value >> $0) & 1 == 1 ? "on" : "off"))" } ?? "")
+    guard let bit = changedBit else { return stamp.valueInWords }
+    let mask: Int64 = 1 << bit
+    guard max(stamp.value.magnitude, (stamp.value ^ mask).magnitude) > 999 else { return stamp.valueInWords }
+    return "\(stamp.valueInWords) (bit \(bit) \(stamp.value & mask == 0 ? "off" : "on"))"
   }
 
   private var outcomeInWords: String {

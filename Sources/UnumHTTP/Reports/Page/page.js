@@ -421,7 +421,8 @@ function historyRow(entry) {
   const { text, timer } = entry.stamp;
   const value = timer ? `${text} (for ${timeText(timer.for_ms).replace(/( 0\w)+$/, "")}, then ${timer.then_text})` : text;
   const { changed_bit: bit, repeated_until: last } = entry;
-  const change = bit === undefined ? "" : ` (bit ${bit} ${BigInt(text) >> BigInt(bit) & 1n ? "on" : "off"})`;
+  const isHardToRead = bit !== undefined && [text, BigInt(text) ^ 1n << BigInt(bit)].some(number => /\d{4}/.test(number));
+  const change = isHardToRead ? ` (bit ${bit} ${BigInt(text) >> BigInt(bit) & 1n ? "on" : "off"})` : "";
   const repeated = last && `repeated ${last.count === 1 ? "once" : `${last.count} times`} until ${new Date(last.time).toLocaleString()}`;
   const outcome = entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome;
   const element = document.createElement("tr");
