@@ -278,6 +278,8 @@ extension Agent {
       }
       log.write(accepted: written.stamp, from: writer, isRepetition: isRepetition)
       if written.stamp.timer != nil { timedWrites.withLockedValue { $0 += 1 } }
+    } else if case .failure(let error) = result, error.code == .unknown, case .client(let sender)? = client.writer {
+      log.writeLimited(LogFormatter.writeUndecided, by: sender)
     }
     client.completion(result)
   }

@@ -3,6 +3,7 @@
 import datetime
 import json
 import re
+import signal
 
 import pytest
 
@@ -174,6 +175,22 @@ def test_with_voters_each_write_is_logged_with_its_client(start):
     for machine in 5, 6, 7:
         follower.ask("POST /add/1", machine=machine)
         until(lambda: f"client=127.0.0.{machine}" in follower.log())
+
+
+def test_the_log_names_who_sent_a_write_with_an_unknown_outcome(start):
+    voter = start("--voters", "a", name="a", disk=True).writable()
+    follower = start("--voters", "a", "--join", voter.address, tokens=TOKENS)
+
+    def write_while_the_voter_stalls():
+        follower.writable(ADMIN)
+        voter.process.send_signal(signal.SIGSTOP)
+        try:
+            return follower.ask("POST /set/1", ALICE, machine=7).status
+        finally:
+            voter.process.send_signal(signal.SIGCONT)
+
+    until(lambda: write_while_the_voter_stalls() == 504)
+    until(lambda: "may still take effect client=127.0.0.7 token_name=alice@ops" in follower.log().replace('"', ""))
 
 
 def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logged_at_debug_level(start):

@@ -13,6 +13,11 @@ package struct LogFormatter: Sendable {
 
   package init(seeds: [String]) { self.seeds = seeds }
 
+  /// The line that names the sender of a write with an unknown outcome. If it takes effect later, it has no writer.
+  static let writeUndecided = LogLine(
+    .event(.info), "The outcome of a client's write is unknown; it may still take effect"
+  ).event("write_undecided")
+
   /// The line for a write accepted here. `isNew` is false if the log has the value already, as it may with voters.
   package static func written(_ stamp: Stamp, isNew: Bool = true) -> LogLine {
     guard isNew else { return LogLine(.info, "Written here: \(stamp.inWords)").event("write_confirmed", stamp) }

@@ -60,8 +60,8 @@ final class NodeLog: Sendable {
   }
 
   /// Logs a line, unless there are too many of its kind.
-  func writeLimited(_ line: LogLine) {
-    if limits.withLockedValue({ $0.admit(line.kind, level: line.level, at: .sinceBoot) }) { write(line) }
+  func writeLimited(_ line: LogLine, by writer: History.Client? = nil) {
+    if limits.withLockedValue({ $0.admit(line.kind, level: line.level, at: .sinceBoot) }) { write(line, by: writer) }
   }
 
   /// Logs a write that this node accepted, unless there are too many.
