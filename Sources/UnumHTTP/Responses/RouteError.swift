@@ -52,6 +52,10 @@ struct RouteError: Error, Sendable {
     "There is no such path here; the paths are "
       + Route.allCases.map(\.specification).map { $0.path + ($0.arguments ?? "") }.joined(separator: ", ") + ".")
 
+  /// The error for a request without a token, where a token would have to come over TLS.
+  static let tokenNeedsTLS = RouteError(
+    .forbidden, "tls_needed", "This needs a token, and from other machines this node takes tokens only over https://.")
+
   /// The error for a token in cleartext. The token is already exposed, but the refusal gets the client fixed.
   static let tokenInClear = RouteError(
     .forbidden, "tls_needed",

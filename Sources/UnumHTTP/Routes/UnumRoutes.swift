@@ -277,6 +277,8 @@ extension UnumRoutes {
     {
       return
     }
+    // A 401 would invite the client to send its token in clear. Members' notifies carry none, and rely on the 401.
+    if request.client.avoidsTLS, request.route != .notify { throw .tokenNeedsTLS }
     throw access.withLockedValue { $0 }
       .problem(
         for: request.specification.rights, request.fields.values("authorization"), hasKeys: node.notifyKeys != nil)

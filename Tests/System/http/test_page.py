@@ -406,8 +406,9 @@ def test_the_page_forgets_a_token_that_needs_tls_and_says_so(network, browse, tm
     network.join("10.0.0.2/24")
     page = browse("http://10.0.0.1:8080")
     until(page["token"].is_displayed)
-    page["token"].send_keys(TOKEN, Keys.ENTER)
     until(lambda: "https://" in page["access"].text)
+    page["token"].send_keys(TOKEN, Keys.ENTER)
+    until(lambda: "was not encrypted" in page["access"].text)
     assert page["token"].is_displayed() and page.execute_script("return sessionStorage.length") == 0
 
 

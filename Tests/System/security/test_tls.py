@@ -352,3 +352,14 @@ def test_the_history_asks_other_members_over_tls_even_if_the_first_is_asked_in_c
     command = f"UNUM_TOKEN_FILE={tokens} UNUM_CA_FILE={tmp_path}/root.pem {PROGRAM}"
     far.run(f"{command} set 5")
     until(lambda: "written by 127.0.0.1 as alice" in near.run(f"{command} history"))
+
+
+def test_the_history_sends_no_token_to_the_plain_port_of_a_member_with_tls(network, tmp_path):
+    tokens = write_secret(tmp_path / "tokens", f"admin {TOKEN}")
+    far, near = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
+    far.start("--https", "0.0.0.0", *tls_options(tmp_path), "--token-file", tokens)
+    node = near.start("--token-file", tokens, "--join", "10.0.0.1")
+    until(lambda: len(node.alive()) == 2)
+    said = near.run(f"! UNUM_TOKEN_FILE={tokens} {PROGRAM} history 2>&1")
+    assert "only over https://" in said
+    assert "was not encrypted" not in said

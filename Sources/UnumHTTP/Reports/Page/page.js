@@ -21,15 +21,17 @@ async function ask(path, options = {}) {
   const headers = { Accept: "application/json", ...options.headers, ...token && { Authorization: `Bearer ${token}` } };
   // Without a deadline, a browser that has no free connection would queue a write and send it at any later time.
   const answer = await fetch(base + path, { signal: AbortSignal.timeout(longestSilence), ...options, headers });
-  if (answer.status === 401 || answer.status === 403 && token) askForToken(token, await answer.clone().json().catch(() => ({})));
+  if (answer.status === 401 || answer.status === 403) askForToken(token, answer.status, await answer.clone().json().catch(() => ({})));
   return answer;
 }
 
-function askForToken(refused, { reason, detail }) {
+function askForToken(refused, status, { reason, detail }) {
+  if (status === 403 && !refused && reason !== "tls_needed") return;
   // The user may have entered another one since the request.
   if (refused !== sessionStorage.getItem("token")) return;
   byId("access").hidden = false;
   if (refused) byId("refusal").textContent = `The token was refused. ${detail ?? ""}`;
+  else if (reason === "tls_needed") byId("refusal").textContent ||= detail;
   // A token that is unknown here, or needs TLS, must not cross the network again with each retry.
   if (reason === "token_needed" || reason === "tls_needed") sessionStorage.removeItem("token");
 }
