@@ -129,9 +129,9 @@ struct TrustOptions: ParsableArguments {
 
 extension ClusterClient {
   fileprivate func useToken(in content: SecretFile.Content) throws(ConfigurationError) {
-    let token = try content.tokens().strongest
+    let tokens = try content.tokens()
     do {
-      try replaceToken(with: token)
+      try replaceToken(with: tokens.strongest, isShared: tokens.isShared)
     } catch {
       throw ConfigurationError(given: content.file.given, problem: "\(error)", remedy: "make another token")
     }

@@ -73,7 +73,7 @@ public final class ClusterClient: ValueStore, Service {
   /// The event loop of the connections and their timers.
   package let loop: any EventLoop
   private let connections: ConnectionPool
-  private let credentials: NIOLockedValueBox<(token: String?, authorities: [NIOSSLCertificate]?)>
+  private let credentials: NIOLockedValueBox<(token: String?, isShared: Bool, authorities: [NIOSSLCertificate]?)>
   private let names: NIOLockedValueBox<(ours: String?, addressOfOther: String?)>
   let seen = NIOLockedValueBox(SeenStamp())
   private let hasRun = NIOLockedValueBox(false)
@@ -100,7 +100,7 @@ public final class ClusterClient: ValueStore, Service {
     connections = ConnectionPool(configuration.http, on: eventLoopGroup)
     resolver = EndpointResolver(given, connections: connections, on: loop)
     selector = NodeSelector(among: resolver, logger: logger)
-    credentials = NIOLockedValueBox((nil, nil))
+    credentials = NIOLockedValueBox((nil, false, nil))
     self.logger = logger
     try replaceToken(with: configuration.token)
     try replaceAuthorities(with: configuration.authorities)
@@ -156,11 +156,14 @@ public final class ClusterClient: ValueStore, Service {
 
   /// Replaces the token for all later requests, including those of a watch that reconnects.
   /// - Throws: `invalid` if the token is not printable ASCII without spaces. The client then keeps its old token.
-  public func replaceToken(with token: String?) throws(StoreError) {
+  public func replaceToken(with token: String?) throws(StoreError) { try replaceToken(with: token, isShared: false) }
+
+  /// Replaces the token. `isShared` says that it comes from a file of several writers, and may be somebody else's.
+  package func replaceToken(with token: String?, isShared: Bool) throws(StoreError) {
     guard token?.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) ?? true else {
       throw .invalid("the token has a space or a character outside ASCII")
     }
-    credentials.withLockedValue { $0.token = token }
+    credentials.withLockedValue { ($0.token, $0.isShared) = (token, isShared) }
   }
 
   /// Replaces the trusted CA certificates for all later requests; nil trusts the system's. Open streams continue.
@@ -428,7 +431,8 @@ public final class ClusterClient: ValueStore, Service {
     }
     var request = request
     request.query["cluster"] = request.query["cluster"] ?? cluster
-    let (token, authorities) = credentials.withLockedValue { $0 }
+    let (token, isShared, authorities) = credentials.withLockedValue { $0 }
+    request.hasSharedToken = isShared
     let connectTime = request.handshakeTime ?? self.connectTime
     let exchange = Exchange(node, request, connectTime: connectTime, time: time, take: take) { [names] failure in
       if failure?.isInOtherCluster == true { names.withLockedValue { $0.addressOfOther = node.name } }

@@ -25,6 +25,8 @@ struct ClientRequest: Sendable {
   /// Whether the timeout and the size limit apply to each line, and not to the whole answer.
   var isStream = false
   var closesConnection = false
+  /// Whether the token may be somebody else's, so that the history should not use its name.
+  var hasSharedToken = false
   /// The time to connect with TLS, if the request's own timeout should begin only after that.
   var handshakeTime: Duration?
   /// The most bytes of an answer: enough for 10,000 members with the longest names and all alarms.
@@ -101,6 +103,7 @@ final class Exchange: HTTPClientResponseDelegate {
   func start(token: String?, with client: ConnectionPool.Client, on loop: any EventLoop) -> @Sendable () -> Void {
     var fields: HTTPHeaders = ["Accept": request.accept]
     if let token { fields.add(name: "Authorization", value: "Bearer \(token)") }
+    if request.isWrite, request.hasSharedToken { fields.add(name: "Unum-Shared-Token", value: "true") }
     if request.closesConnection { fields.add(name: "Connection", value: "close") }
     if let condition = request.condition { fields.add(name: "If-Match", value: "\"\(condition.text)\"") }
     do {

@@ -52,6 +52,9 @@ public struct AccessTokens: Sendable {
     return String(decoding: best?.bytes ?? [], as: UTF8.self)
   }
 
+  /// Whether several names may write, so that `strongest` may be somebody else's. Having no name counts as one.
+  package var isShared: Bool { Set(all.filter { $0.scope != .read }.map(\.name)).count > 1 }
+
   private static let remedy = "write a scope (read, write or admin), a token and perhaps a name on each line"
 
   package static func tokens(in text: [UInt8]) throws(SecretError) -> [AccessToken] {

@@ -45,6 +45,14 @@ final class RouteRequest: Sendable {
 
   subscript(name: String) -> String? { parameters.first { $0.name == name }?.value }
 
+  /// Whether the client is on the node's machine, and is not a proxy that says that it forwards the request.
+  var isFromThisMachine: Bool {
+    let isForwarded = fields.all.contains { name, _ in
+      ["forwarded", "via", "x-real-ip"].contains { name.matches($0) } || name.matches("x-forwarded-", asPrefix: true)
+    }
+    return client.isLocal && !isForwarded
+  }
+
   /// Whether the client wants the page: every browser accepts `text/html` when it opens an address.
   var wantsPage: Bool {
     route == .summary && self["format"] == nil && ResponseFormat.names(["text/html"], in: fields["accept"])

@@ -295,10 +295,7 @@ extension UnumRoutes {
   /// Answers `/trace`, by default only on the node's machine, because traces show all messages. A local proxy connects
   /// from loopback for everybody, but usually adds a header that says so.
   private func trace(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
-    let isForwarded = request.fields.all.contains { name, _ in
-      ["forwarded", "via", "x-real-ip"].contains { name.matches($0) } || name.matches("x-forwarded-", asPrefix: true)
-    }
-    guard configuration.showsTraces || request.client.isLocal && !isForwarded else {
+    guard configuration.showsTraces || request.isFromThisMachine else {
       throw RouteError(
         .forbidden, "forbidden",
         "Only this node's own machine may ask for traces, and not through a proxy, unless any machine is allowed to.",

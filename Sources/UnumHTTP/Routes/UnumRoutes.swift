@@ -288,6 +288,11 @@ extension UnumRoutes {
   func writer(of request: RouteRequest) -> History.Client {
     let authorization = request.fields.values("authorization")
     let name = authorization.isEmpty ? nil : access.withLockedValue { $0.nameOfToken(in: authorization) }
+    // A local command may have picked somebody else's line from the node's file. `admin` is nobody's name. Clients on
+    // other machines are not believed, or a stolen token could hide its name.
+    if let name, request.fields["unum-shared-token"] == "true", name != "admin", request.isFromThisMachine {
+      return (request.client.address, "a shared file")
+    }
     return (request.client.address, name)
   }
 }

@@ -81,6 +81,23 @@ def test_the_history_names_the_client_and_its_token_whichever_way_a_write_takes(
     assert [node.ask("GET /history", token).status for token in (None, ALICE)] == [401, 403]
 
 
+def test_a_command_that_picks_its_token_from_a_shared_file_names_nobody(start, tmp_path):
+    node = start(tokens=f"{TOKENS}admin {'y' * 24} admin\n").writable(ADMIN)
+    files = {"a shared file": TOKENS, "root": f"read {'r' * 24} reader\nadmin {'x' * 24} root",
+             "admin": f"admin {'y' * 24} admin\n{TOKENS}"}
+    for value, (name, text) in enumerate(files.items()):
+        assert unum(["set", str(value), "--token-file", write_secret(tmp_path / f"file{value}", text), node.url]).returncode == 0
+        assert history(node, "token")[-1][1] == name
+
+
+def test_a_client_on_another_machine_cannot_hide_its_name(network):
+    node = network.host("10.0.0.1/24").start(tokens=TOKENS).writable(ADMIN)
+    curl = f"{tool('curl')} -fsS -H '{ALICE}' -H 'Unum-Shared-Token: true'"
+    network.host("10.0.0.2/24").run(f"{curl} 10.0.0.1:8080/set/1")
+    node.host.run(f"{curl} -H 'X-Forwarded-For: 10.0.0.2' 127.0.0.1:8080/set/2")
+    assert [name for _, name in history(node, "token")[-2:]] == ["alice@ops"] * 2
+
+
 def test_the_history_keeps_the_last_500_and_says_which_writes_are_lost_or_may_be(start):
     node = start().writable()
     node.write_often(600)
