@@ -64,12 +64,12 @@ final class ProcessSpawner: Sendable {
   /// - Throws: only if the command has not started.
   func run(
     _ command: ExternalCommand, in placement: Placement, adding variables: [String: String] = [:],
-    started: @escaping @Sendable (Int32) -> Void
+    telling watchdog: Watchdog? = nil, started: @escaping @Sendable (Int32) -> Void
   ) async throws(Errno) -> Termination {
     try await onThread { [self] in
       let child = Result { () throws(Errno) in try spawn(command.words, in: placement, adding: variables) }
       if case .success(let child) = child { started(child) }
-      return child.map(Self.wait)
+      return child.map { Self.wait(for: $0, telling: watchdog) }
     }.get()
   }
 
@@ -96,21 +96,33 @@ final class ProcessSpawner: Sendable {
   }
 
   /// Reaps the orphans that we have adopted, once no command runs. They would stay zombies.
-  func reapOrphans() {
+  func reapOrphans(telling watchdog: Watchdog? = nil) {
     guard !isReapingDue.exchange(true) else { return }
     thread.submit { [isReapingDue] _ in
       isReapingDue.withLockedValue { $0 = false }
-      while waitpid(-1, nil, WNOHANG) > 0 {}
+      while Self.reapNext(options: WNOHANG, telling: watchdog) != nil {}
     }
   }
 
   /// Waits for this child, and reaps orphans meanwhile.
-  private static func wait(for child: Int32) -> Termination {
-    var status: Int32 = 0
-    while case let ended = unsafe waitpid(-1, &status, 0), ended != child {
-      precondition(ended > 0 || errno == EINTR, "another thread took the status")
+  private static func wait(for child: Int32, telling watchdog: Watchdog?) -> Termination {
+    while let ended = reapNext(options: 0, telling: watchdog) {
+      if ended.child == child { return ended.termination }
     }
-    return Termination(waitStatus: status)
+    preconditionFailure("another thread took the status")
+  }
+
+  /// Reaps a child that has ended; nil if there is none. The watchdog is told first, while the ID is still taken.
+  private static func reapNext(options: Int32, telling watchdog: Watchdog?) -> (child: Int32, termination: Termination)?
+  {
+    var info = unsafe siginfo_t()
+    while unsafe waitid(P_ALL, 0, &info, WEXITED | WNOWAIT | options) < 0 { guard errno == EINTR else { return nil } }
+    let child = unsafe info._sifields._sigchld.si_pid
+    guard child > 0 else { return nil }
+    watchdog?.forget(child)
+    var status: Int32 = 0
+    guard unsafe waitpid(child, &status, 0) == child else { return nil }
+    return (child, Termination(waitStatus: status))
   }
 
   private func spawn(_ words: [[UInt8]], in placement: Placement, adding variables: [String: String]) throws(Errno)

@@ -56,7 +56,14 @@ final class Run: Sendable, CustomStringConvertible {
 
   func commandStarted(_ process: Int32) {
     state.withLockedValue { $0.command = process }
-    watchdog?.follow([process])
+    watchdog?.follow { [process] }
+  }
+
+  /// Tells the watchdog our children in the run. It cannot rely on its marker, which a process title overwrites.
+  func updateWatchdog() {
+    watchdog?.follow {
+      ProcessStatus.children(of: getpid()).compactMap(ProcessStatus.init).filter(belongs).map(\.identifier)
+    }
   }
 
   func commandEnded(_ termination: ProcessSpawner.Termination) {
@@ -133,9 +140,9 @@ final class Run: Sendable, CustomStringConvertible {
   /// watchdog which are left.
   func poll() -> Bool {
     let members = members.map(\.identifier)
-    ProcessSpawner.shared.reapOrphans()
+    ProcessSpawner.shared.reapOrphans(telling: watchdog)
     if state.withLockedValue({ $0.ending }) == .killed { for member in members { kill(member, SIGKILL) } }
-    watchdog?.follow(members)
+    if !members.isEmpty { updateWatchdog() }
     return members.isEmpty
   }
 

@@ -63,8 +63,9 @@ final class Supervisor: Sendable {
     }()
     // This has an effect only if the command could not be started.
     defer { started.succeed(false) }
-    let termination = try await ProcessSpawner.shared.run(command, in: run.placement, adding: variables) {
-      [self] process in
+    let termination = try await ProcessSpawner.shared.run(
+      command, in: run.placement, adding: variables, telling: run.watchdog
+    ) { [self] process in
       run.commandStarted(process)
       state.withLockedValue { $0.phase = .running(process: process) }
       started.succeed(true)

@@ -22,7 +22,7 @@ final class Watchdog: Sendable {
   private let processID: Int32
   private let pipe: FileDescriptor
   /// The processes that the watchdog was last told of; nil once it is dismissed.
-  private let known = NIOLockedValueBox<[Int32]?>([])
+  private let known = NIOLockedValueBox<Set<Int32>?>([])
 
   init() async throws {
     let (input, output) = (try FileDescriptor.pipe(), try FileDescriptor.pipe())
@@ -44,12 +44,23 @@ final class Watchdog: Sendable {
   /// Whether the watchdog and its parent still run; somebody may have killed one.
   var isAlive: Bool { ProcessStatus(processID)?.parent == groupID }
 
-  /// Tells the watchdog the processes of the run, from which it finds the others.
-  func follow(_ processes: [Int32]) {
+  /// Tells the watchdog of children of ours, from which it finds the run's other processes. They are listed under the
+  /// lock that `forget` takes, so that none is reaped between the listing and the telling.
+  func follow(_ children: () -> [Int32]) {
+    update { known in known.union(children()) }
+  }
+
+  /// Takes back a child that has ended. Call it before reaping the child, whose ID may then go to another process.
+  func forget(_ child: Int32) {
+    // If many children end at once, one line takes them all back.
+    update { known in known.contains(child) ? known.filter { $0 != child && ProcessStatus($0) != nil } : known }
+  }
+
+  private func update(_ change: (Set<Int32>) -> Set<Int32>) {
     known.withLockedValue { known in
-      guard known != nil, known != processes else { return }
-      known = processes
-      try? pipe.put(processes.map(String.init).joined(separator: " ") + "\n")
+      guard let old = known, case let new = change(old), new != old else { return }
+      known = new
+      try? pipe.put(new.sorted().map { "\($0)" }.joined(separator: " ") + "\n")
     }
   }
 

@@ -229,6 +229,30 @@ def test_a_killed_supervisor_takes_orphans_in_other_sessions_along_but_no_other_
     os.kill(spared, signal.SIGKILL)
 
 
+def test_the_watchdog_is_told_of_daemons_without_the_marker_and_of_their_end(lock):
+    holder = lock(f"echo $$; read go; echo $(env -i {DAEMON}) $(env -i {DAEMON}); read end")
+    command = int(holder.stdout.readline())
+    (watchdog,) = children_of(os.getpgid(command))
+    # While the watchdog is stopped, the test reads its pipe. It then puts the last line back.
+    os.kill(watchdog, signal.SIGSTOP)
+    try:
+        until(lambda: "(stopped)" in pathlib.Path(f"/proc/{watchdog}/status").read_text())
+        with open(f"/proc/{watchdog}/fd/0", "r+b", buffering=0) as pipe:
+            def line_with(*processes):
+                line = pipe.readline() if select.select([pipe], [], [], 0)[0] else b""
+                return set(map(int, line.split())) == set(processes) and line
+
+            print(file=holder.stdin, flush=True)
+            daemon, ended = map(int, holder.stdout.readline().split())
+            until(lambda: line_with(command, daemon, ended))
+            os.kill(ended, signal.SIGKILL)
+            pipe.write(b"\n" + until(lambda: line_with(command, daemon)))
+    finally:
+        os.kill(watchdog, signal.SIGCONT)
+    holder.kill()
+    until(lambda: not is_running(daemon))
+
+
 def test_a_client_does_not_warn_of_the_variables_that_its_lock_has_set(voter):
     done = unum(f"lock {voter.url} -- {PROGRAM} get {voter.url}")
     assert (done.returncode, done.stderr) == (0, "")

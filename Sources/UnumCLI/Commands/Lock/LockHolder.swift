@@ -49,6 +49,7 @@ final class LockHolder: Sendable {
     let outcome = await withDiscardingTaskGroup { tasks in
       tasks.addTask { try? await self.lease.keep() }
       tasks.addTask { try? await self.forward(signals) }
+      tasks.addTask { try? await self.keepWatchdogUpdated() }
       tasks.addTask { try? await terminal?.lendWhenNeeded(to: self.run, stoppingFor: self.checkInterval) }
       defer { tasks.cancelAll() }
       let outcome = await runCommand(token: token)
@@ -70,6 +71,14 @@ final class LockHolder: Sendable {
     guard case .ended = outcome, isLost.withLockedValue({ $0 }) else { return outcome }
     Terminal.printError("lost the lock, and ended \(command.name): \(lease.causeOfLoss)")
     return .failed(status: LockCommand.Status.lost)
+  }
+
+  /// Polls, because the kernel does not tell us when we adopt an orphan. Each check reads a few files in /proc.
+  private func keepWatchdogUpdated() async throws {
+    while true {
+      try await Task.sleep(for: .seconds(1))
+      run.updateWatchdog()
+    }
   }
 
   private func runCommand(token: UInt64) async -> Outcome {
