@@ -3,6 +3,7 @@ another one hangs. No write may happen twice."""
 
 import concurrent.futures
 import contextlib
+import re
 import shutil
 import signal
 import socket
@@ -74,6 +75,17 @@ def test_a_client_stays_with_one_node_and_reaches_only_what_is_for_clients(clien
     assert said(client.get("/get")) == (200, "7")
 
 
+def test_every_route_reaches_a_node_unless_it_is_closed_on_purpose(client, nodes):
+    refused = {}
+    for route, methods in nodes[0].ask("GET /openapi.json").json["paths"].items():
+        for method in methods.keys() - {"parameters"}:
+            with client.stream(method, re.sub(r"\{\w+\}", "1", route.replace("{state}", "on"))) as answer:
+                # Only nginx's own errors have this type.
+                if answer.is_error and answer.headers["Content-Type"] == "text/html":
+                    refused[route] = answer.status_code
+    assert refused == dict.fromkeys(["/notify", "/notify/{value}/{generation}", "/history", "/trace"], 404)
+
+
 def test_streams_and_long_polls_pass(client):
     with httpx_sse.connect_sse(client, "GET", "/watch") as stream:
         values = (event.json()["text"] for event in stream.iter_sse() if event.data)
@@ -104,8 +116,8 @@ def test_a_write_whose_node_is_killed_while_it_waits_for_copies_is_not_repeated(
     assert (answer.result().status_code, witness.ask("GET /get").numbers) == (504, stamp)
 
 
-@both_methods
-def test_a_write_that_gets_no_answer_is_not_repeated(client, nodes, method):
+@pytest.mark.parametrize("method, path", [("GET", "/set/12"), ("POST", "/set/12"), ("POST", "/add/12")])
+def test_a_write_that_gets_no_answer_is_not_repeated(client, nodes, method, path):
     # Such a write leaves no time to kill its node. So we take the node's place, read the write and hang up.
     node, request = serving(client, nodes), b""
     node.kill()
@@ -114,9 +126,9 @@ def test_a_write_that_gets_no_answer_is_not_repeated(client, nodes, method):
         server.settimeout(20)
         server.bind(("", 8080))
         server.listen()
-        answer = pool.submit(client.request, method, "/set/12")
+        answer = pool.submit(client.request, method, path)
         # The other nodes connect, too, and some of them say nothing.
-        while b" /set/12 " not in request:
+        while f" {path} ".encode() not in request:
             with server.accept()[0] as connection, contextlib.suppress(OSError):
                 connection.settimeout(0.2)
                 request = connection.recv(1 << 16)

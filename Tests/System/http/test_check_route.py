@@ -37,7 +37,7 @@ def test_it_needs_the_right_to_read(start):
 
 
 @pytest.mark.parametrize("server, closed", [("nginx", "403"), ("caddy", "503")])
-def test_a_proxy_serves_its_site_only_while_the_value_is_0(network, tmp_path, server, closed):
+def test_a_proxy_serves_its_site_only_while_the_value_is_0_and_opens_no_route(network, tmp_path, server, closed):
     lines = re.search(rf"(?s)```{server}\n(.*?)```", (ROOT / "deploy/docs/HTTP.md").read_text())[1]
     node = network.host("10.0.0.1/24").start("--initial", "0")
     # Operators put in a name, which the node does not know as its own.
@@ -50,13 +50,17 @@ def test_a_proxy_serves_its_site_only_while_the_value_is_0(network, tmp_path, se
         (tmp_path / "Caddyfile").write_text(f"{{\nadmin off\n}}\n:80 {{\nroot * {tmp_path}\n{lines}file_server\n}}\n")
         node.host.spawn([tool("caddy"), "run", "--config", tmp_path / "Caddyfile"], {"HOME": tmp_path})
 
-    def status():
+    def status(path="/page?for=me"):
         """A browser's request, with a query and fields that are not meant for the node."""
         fields = "-H 'Host: shop.example' -A Mozilla/5.0 -H 'Sec-Fetch-Site: cross-site' -u user:password"
         fields += " -H 'Accept: text/html' -H 'Accept-Language: en' -H 'Sec-Fetch-Mode: navigate' -H 'Origin: https://other.example'"
-        return node.host.run(f"curl -s -o /dev/null -w '%{{http_code}}' {fields} '127.0.0.1/page?for=me' || true")
+        return node.host.run(f"curl -s -o /dev/null -w '%{{http_code}}' {fields} '127.0.0.1{path}' || true")
 
     until(lambda: status() == "200")
+    (tmp_path / "index.html").write_text("Home.")
+    assert node.host.run("curl -s 127.0.0.1/") == "Home."
+    for route in node.ask("GET /openapi.json").json["paths"].keys() - {"/"}:
+        assert status(re.sub(r"\{\w+\}", "1", route)) == "404", route
     for value, expected in (1, closed), (0, "200"):
         until(lambda: node.write(value))
         assert status() == expected
