@@ -1,4 +1,4 @@
-"""The image, and the documents' commands for Docker and compose. They use the ports 8080 to 8084 of this machine."""
+"""The image, and the documents' commands for Docker and compose. They use the ports 8080 to 8084 and 8090 to 8094 of this machine."""
 
 import json
 import os
@@ -18,6 +18,7 @@ from unum_harness.waiting import until
 pytestmark = pytest.mark.usefixtures("image")
 
 NODES = [Client(("127.0.0.1", port)) for port in range(8080, 8085)]
+WITH_VOTERS = [Client(("127.0.0.1", port)) for port in range(8090, 8095)]
 
 
 def await_members(nodes, count):
@@ -125,10 +126,10 @@ def test_compose_keeps_the_value_when_all_containers_are_killed_and_replaced_by_
 
 def test_compose_with_voters_counts_on_after_all_containers_are_killed(compose):
     files = "--file deploy/compose/compose.yaml --file deploy/compose/compose.voters.yaml"
-    for first in 42, 42 + len(NODES):
+    for first in 0, len(WITH_VOTERS):
         compose("up --detach --no-build --wait --wait-timeout 120", files)
-        until(lambda: all(node.try_ask("GET /get?linearizable").brief == (200, str(first)) for node in NODES))
-        assert [int(node.ask("POST /add/1").text) for node in NODES] == [first + 1 + index for index in range(len(NODES))]
+        until(lambda: all(node.try_ask("GET /get?linearizable").brief == (200, str(first)) for node in WITH_VOTERS))
+        assert [int(node.ask("POST /add/1").text) for node in WITH_VOTERS] == [first + 1 + index for index in range(len(WITH_VOTERS))]
         compose("kill")
 
 

@@ -33,6 +33,8 @@ class Objects(dict):
         self.pod = self.set["template"]["spec"]
         (self.container,) = self.pod["containers"]
         self.mounts = {mount["name"]: mount for mount in self.container["volumeMounts"]}
+        # Kubernetes rejects these, although its schema allows them.
+        assert not [one for one in self.container["env"] if "value" in one and "valueFrom" in one]
         # Each variable's text, or the path of the field if only Kubernetes knows the value.
         self.variables = {one["name"]: one.get("value") or one["valueFrom"]["fieldRef"]["fieldPath"] for one in self.container["env"]}
 
@@ -118,7 +120,17 @@ def test_the_overlay_of_the_document_works(build, base):
     assert built.container["image"] == base.container["image"].replace("unum", overlay["images"][0]["newName"])
     assert built.set["replicas"] == overlay["replicas"][0]["count"]
     # The patch adds a variable, keeps the size true, and takes none away.
-    assert built.variables == base.variables | {"LOG_FORMAT": "json", "CLUSTER_SIZE": str(built.set["replicas"])}
+    assert built.variables == base.variables | {"LOG_FORMAT": "json", "CLUSTER_NAME": "shop", "CLUSTER_SIZE": str(built.set["replicas"])}
+    # The service's names follow the namespace, whatever the cluster is called.
+    assert "unum.a-namespace.svc" in environment(built, "unum-0", "10.0.0.1")["ALLOWED_HOSTS"].split(",")
+
+
+def environment(objects, pod, address):
+    """A pod's variables, as the kubelet fills them in. A value may name only the variables before it."""
+    fields, filled = {"metadata.name": pod, "metadata.namespace": "a-namespace", "status.podIP": address}, {}
+    for name, value in objects.variables.items():
+        filled[name] = re.sub(r"\$\((\w+)\)", lambda match: filled[match[1]], fields.get(value, value))
+    return filled
 
 
 def start_pod(host, address, objects):
@@ -131,10 +143,7 @@ def start_pod(host, address, objects):
             (place / name).chmod(volume["secret"]["defaultMode"])
             (place.parent / name).symlink_to(f"..data/{name}")
     (root / objects.mounts["data"]["mountPath"][1:]).mkdir(parents=True)
-    fields = {"metadata.name": host.name, "metadata.namespace": "a-namespace", "status.podIP": address}
-    own = {name: f"{root}{value}" if value[0] == "/" else fields.get(value, value) for name, value in objects.variables.items()}
-    # A value may name the variables before it.
-    own = {name: re.sub(r"\$\((\w+)\)", lambda match: own[match[1]], value) for name, value in own.items()}
+    own = {name: f"{root}{value}" if value[0] == "/" else value for name, value in environment(objects, host.name, address).items()}
     # As in an overlay with two replicas: two of five would never be ready.
     return host.start(**own | {"CLUSTER_SIZE": "2"})
 
@@ -171,10 +180,27 @@ def test_each_node_of_compose_knows_the_size_gets_the_keys_and_has_a_volume_of_i
     assert yaml.safe_load((DEPLOY / "compose/compose.encrypted.yaml").read_text())["services"].keys() == nodes.keys()
 
 
-def test_each_node_of_compose_gets_the_same_voters_and_those_have_volumes(services):
-    variant = yaml.safe_load((DEPLOY / "compose/compose.voters.yaml").read_text())["services"]
-    assert variant.keys() == {name for name, service in services.items() if service["image"] == "unum"}
-    (voters,) = {service["environment"]["VOTERS"] for service in variant.values()}
+@pytest.fixture
+def with_voters():
+    """The services of both files, as Compose merges them. This needs no engine."""
+    files = "--file compose.yaml --file compose.voters.yaml"
+    return yaml.safe_load(run(f"{tool('docker')} compose {files} --profile monitoring config", cwd=DEPLOY / "compose"))["services"]
+
+
+def test_voters_start_with_a_free_lock(build, with_voters):
+    assert build(VOTERS).variables["INITIAL_VALUE"] == "0"
+    assert {service["environment"]["INITIAL_VALUE"] for service in with_voters.values() if service["image"] == "unum"} == {"0"}
+
+
+def test_the_voters_of_compose_have_local_ports_of_their_own(services, with_voters):
+    taken = {port.split(":")[1] for service in services.values() for port in service.get("ports", [])}
+    ports = [port for service in with_voters.values() for port in service.get("ports", [])]
+    assert len({port["published"] for port in ports} - taken) == len(ports) == len(taken)
+    assert {port["host_ip"] for port in ports} == {"127.0.0.1"}
+
+
+def test_each_node_of_compose_gets_the_same_voters_and_those_have_volumes(services, with_voters):
+    (voters,) = {service["environment"]["VOTERS"] for service in with_voters.values() if service["image"] == "unum"}
     assert set(voters.split(",")) <= {service.get("hostname") for service in services.values() if service.get("volumes")}
 
 

@@ -84,6 +84,12 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            # For the variables below. They have a plain `value`, so that an overlay can set another: Kubernetes
+            # rejects a variable that has both `value` and `valueFrom`.
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
             - name: CLUSTER_ADDR
               value: unum-peers
             # The number of replicas. A majority is more than half of this.
@@ -92,14 +98,12 @@ spec:
             # A new pod may get the address of one that is gone. When a node tries a lost member's address and finds a
             # node of another cluster there, only different names keep the two clusters from merging.
             - name: CLUSTER_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.namespace
+              value: $(POD_NAMESPACE)
             # A node answers browsers only for host names that it knows, and treats some other programs as browsers
-            # (Deno, and apps on Apple's systems). These are the service's names. `unum.$(CLUSTER_NAME)` is left out,
+            # (Deno, and apps on Apple's systems). These are the service's names. `unum.$(POD_NAMESPACE)` is left out,
             # because it may be somebody's domain.
             - name: ALLOWED_HOSTS
-              value: "unum,unum.$(CLUSTER_NAME).svc,unum.$(CLUSTER_NAME).svc.cluster.local"
+              value: "unum,unum.$(POD_NAMESPACE).svc,unum.$(POD_NAMESPACE).svc.cluster.local"
             - name: DATA_DIR
               value: /data
             # Both families: a pod's address may be of either.

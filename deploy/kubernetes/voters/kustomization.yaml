@@ -28,3 +28,5 @@ patches:
                 env:
                   - {name: VOTERS, value: "unum-0,unum-1,unum-2"}
                   - {name: CLUSTER_SIZE, value: "3"}
+                  # A lock is free at 0. With the default, 42, `unum lock` would wait for ever.
+                  - {name: INITIAL_VALUE, value: "0"}

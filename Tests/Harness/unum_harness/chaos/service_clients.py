@@ -173,10 +173,10 @@ class ValueClients(Clients):
 
 
 class CounterClients(Clients):
-    """They add, compare and set, and read, in a cluster with voters."""
+    """They add, compare and set, and read, in a cluster with voters that starts at 0."""
 
     def _start(self):
-        self.clients = voters.Clients(self.service, self.report, self.namespace.name)
+        self.clients = voters.Clients(self.service, self.report, self.namespace.name, first=(0, 0))
         self.clients.start()
 
     def _stop(self):

@@ -95,8 +95,8 @@ class VoterEpisodes(Faults):
 class Clients:
     """They add, compare and set, and read, and enter every request in the ledger."""
 
-    def __init__(self, engine, report, seed):
-        self.engine, self.report, self.entries = engine, report, []
+    def __init__(self, engine, report, seed, first=FIRST):
+        self.engine, self.report, self.first, self.entries = engine, report, first, []
         # For each node, when its last acknowledged write began.
         self.written = [0.0] * engine.count
         self.has_phases = False
@@ -115,7 +115,7 @@ class Clients:
             thread.join()
 
     def _work(self, node, rng):
-        known, pause = FIRST, 0
+        known, pause = self.first, 0
         while not self.ends.wait(pause):
             kind = self._next_kind(rng, known)
             entry = self.ask(node, kind, *_arguments(rng, kind, known))
@@ -167,7 +167,7 @@ class Clients:
             self.report.violation("refused", said)
             return UNKNOWN, None
         # An add or a swap raises both the generation and the value by one. `Tests/Histories` checks the values of other writes.
-        if not self.has_phases and tag != (tag[0], FIRST[1] + tag[0]):
+        if not self.has_phases and tag != (tag[0], self.first[1] + tag[0]):
             self.report.violation("invented", said)
         return DONE if status == 200 else MISMATCH, tag
 
