@@ -63,7 +63,7 @@ groups:
         for: 45s
         annotations:
           summary: "{{ $labels.instance }} has the alarm {{ $labels.alarm }}"
-          description: "Ask that node with unum status, or see deploy/docs/Troubleshooting.md."
+          description: "Ask that node with unum status, or see /usr/share/doc/unum/deploy/docs/Troubleshooting.md."
       - alert: UnumMembersDiffer
         # A node that lists fewer members than Prometheus can scrape of its cluster is in a partition.
         # Comparing the nodes' lists with each other would miss a partition into two halves, whose lists are equally
@@ -93,7 +93,8 @@ groups:
         for: 1m
         annotations:
           summary: "Voter {{ $labels.voter }} of {{ $labels.unum_cluster }} cannot vote: {{ $labels.state }}"
-          description: "At least one node sees it so. deploy/docs/Voters.md says what to do for each state."
+          description:
+            "At least one node sees it so. /usr/share/doc/unum/deploy/docs/Voters.md says what to do."
       - alert: UnumCopiesBehind
         expr: unum_members_convergence{copy="behind"} > 0
         for: 1m
@@ -124,7 +125,8 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} datagrams a second: {{ $labels.reason }}"
-          description: "A non-member, a faulty peer, or another version. See deploy/docs/Troubleshooting.md."
+          description:
+            "A non-member, faulty peer or other version. See /usr/share/doc/unum/deploy/docs/Troubleshooting.md."
       - alert: UnumConnectionsNearLimit
         expr: unum_http_connections > 0.9 * unum_http_connections_limit
         for: 1m

@@ -119,11 +119,11 @@ tests:
           - exp_labels: {instance: a, alarm: no_quorum}
             exp_annotations:
               summary: "a has the alarm no_quorum"
-              description: "Ask that node with unum status, or see deploy/docs/Troubleshooting.md."
+              description: "Ask that node with unum status, or see /usr/share/doc/unum/deploy/docs/Troubleshooting.md."
           - exp_labels: {instance: b, alarm: of_a_later_release}
             exp_annotations:
               summary: "b has the alarm of_a_later_release"
-              description: "Ask that node with unum status, or see deploy/docs/Troubleshooting.md."
+              description: "Ask that node with unum status, or see /usr/share/doc/unum/deploy/docs/Troubleshooting.md."
       - {eval_time: 3m, alertname: UnumAlarm, exp_alerts: []}
   # Two nodes lose each other. Other clusters are fine: in the same job, and with the same name elsewhere.
   - interval: 1m
@@ -214,7 +214,8 @@ tests:
           - exp_labels: {instance: a, reason: flood}
             exp_annotations:
               summary: "a refuses 10 datagrams a second: flood"
-              description: "A non-member, a faulty peer, or another version. See deploy/docs/Troubleshooting.md."
+              description:
+                "A non-member, faulty peer or other version. See /usr/share/doc/unum/deploy/docs/Troubleshooting.md."
       - {eval_time: 25m, alertname: UnumDatagramsRefused, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -288,7 +289,8 @@ tests:
           - exp_labels: {unum_cluster: shop, voter: b, state: disk_hung}
             exp_annotations:
               summary: "Voter b of shop cannot vote: disk_hung"
-              description: "At least one node sees it so. deploy/docs/Voters.md says what to do for each state."
+              description:
+                "At least one node sees it so. /usr/share/doc/unum/deploy/docs/Voters.md says what to do."
       - {eval_time: 8m, alertname: UnumVoterCannotVote, exp_alerts: []}
   - interval: 1m
     input_series:

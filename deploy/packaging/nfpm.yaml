@@ -25,6 +25,7 @@ contents:
   - {src: files/share/doc/unum/unum.default, dst: /etc/default/unum, type: config}
   - {src: files/share/doc/unum/LICENSE, dst: /usr/share/doc/unum/copyright}
   - {src: files/share/doc/unum/NOTICES.txt, dst: /usr/share/doc/unum/}
+  - {src: files/share/doc/unum/deploy, dst: /usr/share/doc/unum/deploy, type: tree}
   - {src: unum.1.gz, dst: /usr/share/man/man1/}
   - {src: files/share/bash-completion/completions/unum, dst: /usr/share/bash-completion/completions/}
   - {src: files/share/fish/vendor_completions.d/unum.fish, dst: /usr/share/fish/vendor_completions.d/}

@@ -65,7 +65,8 @@ public struct Alarm: Codable, Equatable, Sendable {
   }
 
   /// The page that remedies name for a recovery, whose steps are too many for a line, and unsafe if some are left out.
-  package static let runbooks = "deploy/docs/Runbooks.md"
+  /// This is its path in the Debian package, which ends with its path in the repository.
+  package static let runbooks = "/usr/share/doc/unum/deploy/docs/Runbooks.md"
 
   /// The name and the facts, as in `Alarm cut_off: 2 of 5 members are active`.
   package var headline: String { "Alarm \(name)" + (detail.map { ": \($0)" } ?? "") }

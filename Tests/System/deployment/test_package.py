@@ -78,6 +78,14 @@ def test_the_files_have_checksums_and_the_very_program_of_the_image(made, tmp_pa
     assert re.fullmatch(r"libc6 \(>= 2\.3[45]\), libgcc-s1 \(>= [\d.]+\), libstdc\+\+6 \(>= 1[12]\), zlib1g, systemd .*", depends)
 
 
+def test_the_package_has_the_guide_where_remedies_and_alerts_say(made, tmp_path):
+    run(f"dpkg-deb --extract {made}/*.deb . && tar -xf {made}/*.tar.gz", cwd=tmp_path)
+    for copy in "usr", "unum-*":
+        run(f"diff -r {GUIDE} {copy}/share/doc/unum/deploy/docs", cwd=tmp_path)
+    named = run(["grep", "-aohE", r"[a-z/]*deploy/docs/\w+\.md", PROGRAM, ROOT / "deploy/monitoring/alerts.yaml"]).split()
+    assert [page for page in named if not (tmp_path / page.lstrip("/")).exists()] == []
+
+
 def test_lintian_finds_no_error(made):
     # Swift's HTTP client brings a copy of zlib, which we cannot replace.
     run([tool("lintian"), "--fail-on", "error", "--suppress-tags", "embedded-library", *made.glob("*.deb")])
