@@ -308,3 +308,21 @@ def test_a_client_writes_at_each_step_of_turning_tls_on(start_cluster):
             assert "only over https" in client.output(f"{write} 9 node1") and client.run(f"{write} 9 node2 node3") == "9"
         client.run(f"{write} {number} --ca-file setup/secrets/ca.crt https://node{{3,2,1}}:8443")
     assert first.succeeds(check.line)
+
+
+@pytest.mark.release
+@each_unit
+def test_a_retired_host_keeps_no_secret_and_the_others_are_healthy_without_it(start_cluster):
+    *others, retired = start_cluster()
+    retire, shrink, (check,) = blocks(PAGE, "Retire a host")
+    retired.run("unum set 7 --wait all --cluster shop")
+    retired.type(retire)
+    for host in others:
+        host.type(shrink)
+    assert retired.output("systemctl is-enabled $unit") == "disabled"
+    assert retired.output("systemctl is-active $unit") == "inactive"
+    assert not retired.succeeds("ls /etc/$unit/*")
+    assert not retired.succeeds("ls /var/lib/$unit/value")
+    for host in others:
+        until(lambda: host.succeeds(check.line), 40, pause=0.5)
+        host.await_value(7)
