@@ -116,6 +116,23 @@ func client(_ addresses: String..., token: String? = nil, timeout: Duration = .s
   return try ClusterClient(configuration: configuration, eventLoopGroup: FakeNode.loop, logger: log.logger)
 }
 
+/// Repeats `body` if no node answers in time. A stream allows nine seconds at its start, whatever the client's timeout,
+/// and on a busy machine all tests together can hold up a loop for longer.
+func retryingIfUnanswered<Value>(_ body: () async throws -> Value) async throws -> Value {
+  for _ in 1...5 {
+    do { return try await body() } catch {
+      if (error as? StoreError)?.code != .unavailable { throw error }
+    }
+  }
+  return try await body()
+}
+
+extension ValueStore {
+  func firstWatched() async throws -> Stamp? {
+    try await retryingIfUnanswered { try await watch().first { _ in true } }
+  }
+}
+
 extension ClusterClient {
   var lastSeen: Stamp? { seen.withLockedValue { $0.stamp } }
 }

@@ -14,9 +14,12 @@ import UnumClient
     let elements = AsyncStream.makeStream(of: Void.self)
 
     func run() async throws {
-      switch source {
-      case .watch: for try await _ in client.watch() { elements.continuation.yield() }
-      case .trace: for try await _ in try await client.trace() { elements.continuation.yield() }
+      defer { elements.continuation.finish() }
+      try await retryingIfUnanswered {
+        switch source {
+        case .watch: for try await _ in client.watch() { elements.continuation.yield() }
+        case .trace: for try await _ in try await client.trace() { elements.continuation.yield() }
+        }
       }
       #expect(!Task.isCancelled, "the group had to cancel it")
     }

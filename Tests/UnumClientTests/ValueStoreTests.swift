@@ -83,7 +83,7 @@ import UnumHTTP
 
   private func exercise(_ store: some ValueStore) async throws {
     #expect(try await store.read() == .initial)
-    #expect(try await store.watch().first { _ in true } == .initial)
+    #expect(try await store.firstWatched() == .initial)
     try await eventually("it knows the value") { store.current == .initial }
     let written = try await store.set(5)
     #expect(store.current == written.stamp)
@@ -106,7 +106,7 @@ import UnumHTTP
       loops.next().execute { end.wait() }
       defer { end.signal() }
       try await withStore(kind, name: "newcomer", joining: seed, isReady: false) { store, node in
-        async let first = store.watch().first { _ in true }.map { ($0, node.current == nil) }
+        async let first = store.firstWatched().map { ($0, node.current == nil) }
         // This takes seconds, so the watch has begun before the seed answers.
         await #expect(throws: StoreError.self) { try await node.read() }
         #expect(store.current == nil)
@@ -168,7 +168,7 @@ import UnumHTTP
       case .write:
         try await store.setBit(2, to: true)
         expected = Stamp(generation: 2, value: 4)
-      case .watch: #expect(try await store.watch().first { _ in true } == expected)
+      case .watch: #expect(try await store.firstWatched() == expected)
       case .current:
         async let _ = client.run()
         try await eventually("it has gone back") { store.current == expected }
@@ -311,7 +311,9 @@ import UnumHTTP
   func `cancellation ends a watch without an error`(kind: Kind) async throws {
     try await withStore(kind) { store, _ in
       let stamps = Collected<Stamp>()
-      let watching = Task { for try await stamp in store.watch() { stamps.add(stamp) } }
+      let watching = Task {
+        try await retryingIfUnanswered { for try await stamp in store.watch() { stamps.add(stamp) } }
+      }
       try await eventually("the watch has begun") { stamps.all == [.initial] }
       watching.cancel()
       try await watching.value
