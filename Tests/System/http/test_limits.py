@@ -60,12 +60,12 @@ def test_a_request_must_arrive_within_ten_seconds_however_it_drips(start):
     assert busy.ask("GET /get").text == idle.ask("GET /get").text == poll.answer().text == next(stream)["data"]["text"] == "5"
 
 
-def test_a_connection_is_closed_silently_after_a_minute_of_silence(start):
+def test_a_connection_is_closed_silently_after_75_seconds_of_silence(start):
     node = start()
-    unused, used, poll = node.connect(), node.connect(within=70), node.connect().send(POLL)
+    unused, used, poll = node.connect(), node.connect(within=90), node.connect().send(POLL)
     used.ask("GET /get")
     begun = time.monotonic()
-    assert used.rest() == b"" and time.monotonic() - begun > 58 and unused.rest() == b""
+    assert used.rest() == b"" and time.monotonic() - begun > 73 and unused.rest() == b""
     assert not has_input(poll)
 
 
