@@ -114,8 +114,8 @@ extension TrustOptions {
     }
     let names = cluster == nil && !hasToken ? LocalNode.all.filter { $0.tokens != nil }.map(\.cluster) : []
     if !names.isEmpty {
-      return
-        "the node wants a token; give --token-file, or on its machine only --cluster \(names.joined(separator: " or "))"
+      let choice = names.joined(separator: " or ")
+      return "the node wants a token; give --token-file, or for a local node give --cluster \(choice) and no address"
     }
     return hasToken
       ? "the node does not know this token; use one from the node's own file of tokens"

@@ -327,7 +327,7 @@ def test_commands_verify_the_authority_and_the_name(secure, tmp_path):
         text = complaint(unum(["get", url, *trust]), 2)
         assert "is not trusted" in text and "--ca-file" in text
     for words, arguments in {
-            "does not use TLS": [root, url, "192.0.2.1"], "(No such file": ["/missing", url],
+            "without TLS": [root, url, "192.0.2.1"], "(No such file": ["/missing", url],
             "no certificate": [tmp_path / "key.pem", url]}.items():
         assert words in complaint(unum(["get", "--ca-file", *arguments]), USAGE)
 

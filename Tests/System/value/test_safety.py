@@ -114,8 +114,8 @@ def test_with_a_certificate_from_any_source_no_token_goes_to_another_machine_in_
     (tmp_path / "ca.crt").write_text(Certificate("localhost").chain)
     write_secret(tmp_path / "tokens", f"admin {'x' * 24}")
     for options, variables in [("--ca-file ca.crt", {}), ("--secrets-dir .", {}), ("", {"UNUM_CA_FILE": "ca.crt"})]:
-        assert "does not use TLS" in complaint(unum(f"get {options} 192.0.2.1", tmp_path, UNUM_TOKEN_FILE="tokens", **variables), 64)
-    assert "does not use TLS" in complaint(unum("health --http 192.0.2.1:8080 --token-file tokens --ca-file ca.crt", tmp_path), 64)
+        assert "without TLS" in complaint(unum(f"get {options} 192.0.2.1", tmp_path, UNUM_TOKEN_FILE="tokens", **variables), 64)
+    assert "without TLS" in complaint(unum("health --http 192.0.2.1:8080 --token-file tokens --ca-file ca.crt", tmp_path), 64)
 
 
 def test_on_a_nodes_machine_every_command_works_with_its_secrets_and_no_address(network, tmp_path):
