@@ -289,16 +289,20 @@ def test_after_a_leak_the_checks_pass_only_when_the_old_token_and_key_work_nowhe
     assert [host.run("unum get --cluster $cluster") for host in hosts] == ["5"] * 3
 
 
+def make_certificates(hosts):
+    (prepare,) = blocks(GUIDE / "Production.md", "Prepare once")
+    hosts[0].run("mkdir -p setup/secrets")
+    hosts[0].type([command for command in prepare if command.line.startswith("openssl")])
+    for host in hosts[1:]:
+        hosts[0].copy("setup", host)
+
+
 @pytest.mark.release
 @each_unit
 def test_a_client_writes_at_each_step_of_turning_tls_on(start_cluster):
     first, _, client = hosts = start_cluster()
     turn_on, (check,) = blocks(PAGE, "Turn TLS on")
-    (prepare,) = blocks(GUIDE / "Production.md", "Prepare once")
-    first.run("mkdir -p setup/secrets")
-    first.type([command for command in prepare if command.line.startswith("openssl")])
-    for host in hosts[1:]:
-        first.copy("setup", host)
+    make_certificates(hosts)
     write = "unum set --wait all --token-file secrets/tokens"
     for number, host in enumerate(hosts, 1):
         assert not first.succeeds(check.line)
@@ -326,3 +330,29 @@ def test_a_retired_host_keeps_no_secret_and_the_others_are_healthy_without_it(st
     for host in others:
         until(lambda: host.succeeds(check.line), 40, pause=0.5)
         host.await_value(7)
+
+
+@pytest.mark.release
+@each_unit
+def test_hosts_trust_each_other_at_each_step_to_a_new_ca_and_at_last_not_the_old_certificate(start_cluster):
+    first, *_ = hosts = start_cluster()
+    turn_on, (ask_all,) = blocks(PAGE, "Turn TLS on")
+    steps, (check,), remove_old = blocks(PAGE, "Replace the CA")
+    make_certificates(hosts)
+    for host in hosts:
+        host.type(turn_on)
+    await_healthy(hosts)
+    first.run("cp /etc/$unit/tls.crt old.crt")
+    trusts_old = "openssl verify -CAfile /etc/$unit/ca.crt old.crt"
+    first.run(trusts_old)
+
+    make_certificates(hosts)
+    assert not first.succeeds(check.line)
+    for step in steps:
+        for host in hosts:
+            host.type([step])
+            first.run(ask_all.line)
+    until(lambda: first.succeeds(check.line), pause=0.5)
+    first.type(remove_old)
+    first.run(ask_all.line)
+    assert not first.succeeds(trusts_old)
