@@ -359,7 +359,8 @@ def test_the_guide_leads_to_a_switch_that_survives_reboots_a_restore_more_cluste
     _, certify = (command.line for command in prepare if command.line.startswith("openssl"))
     run(f"{grow} setup/variables; sed -i 's/node3/& node4/' setup/site.conf", cwd=folder)
     run(certify.replace("DNS:node3", "DNS:node3,DNS:node4"), cwd=folder)
-    (folder / "setup/secrets/tokens").write_text(hosts[0].run("cat /etc/unum/tokens"))
+    for name in "tokens", "keys":
+        (folder / "setup/secrets" / name).write_text(hosts[0].run(f"cat /etc/unum/{name}"))
     copy_setup(folder, fourth := add_host(4))
     type_on([fourth], start + switch)
     try_switch(fourth, 4)
