@@ -51,6 +51,10 @@ def test_a_node_does_not_start_with_the_removed_variable_for_encryption():
     assert "ENCRYPT: it was removed; leave it out: --key-file" in done.stderr
 
 
+def test_a_node_starts_if_the_removed_variable_for_encryption_is_empty(start):
+    assert start(ENCRYPT="").stamp() == "0.42"
+
+
 def test_a_removed_variable_of_clients_says_what_took_its_place():
     assert re.search(r"UNUM_SESSION is ignored: it was removed; .*\?seen=", unum("keygen", UNUM_SESSION="a").stderr)
 

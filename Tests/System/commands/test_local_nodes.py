@@ -69,6 +69,17 @@ def test_the_file_of_a_named_cluster_wins_over_a_nodes_variables(clusters):
     assert ask(clusters, "health --cluster rollout", **variables).returncode == 0
 
 
+def test_the_only_file_is_not_used_for_a_cluster_with_another_name(host):
+    host.start("--cluster", "demo")
+    host.run("echo HTTP_ADDR=:8099 > /etc/default/unum@rollout")
+    assert ask(host, "get --cluster demo").stdout == "42\n"
+
+
+def test_a_bare_command_takes_the_token_if_that_is_the_nodes_only_variable(host):
+    node = host.start(tokens=f"read {'r' * 24}")
+    assert ask(host, "get", TOKEN_FILE=str(node.directory / "tokens")).stdout == "42\n"
+
+
 def test_the_name_comes_from_the_same_place_as_the_port(host):
     host.start("--cluster", "demo", "--size", "1").writable()
     host.run("cat > /etc/default/unum", "#CLUSTER_NAME=shop\n ; HTTP_ADDR=:1\n")

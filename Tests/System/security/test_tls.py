@@ -303,6 +303,14 @@ def test_a_token_from_another_machine_counts_only_over_tls(network, tmp_path):
     until(lambda: "Anyone who can reach HTTPS at 0.0.0.0:8443" in without_tokens.log())
 
 
+def test_without_a_token_only_a_notify_gets_401_at_the_plain_port(network, tmp_path):
+    """Members rely on that status."""
+    network.host("10.0.0.1/24").start("--https", "0.0.0.0", *tls_options(tmp_path), tokens=f"write {TOKEN}")
+    other = network.host("10.0.0.2/24")
+    curl = f"{tool('curl')} -sS -o /dev/null -w '%{{http_code}}'"
+    assert [other.run(f"{curl} 10.0.0.1:8080/{path}") for path in ("notify/5/5", "set/5")] == ["401", "403"]
+
+
 def test_every_command_that_takes_addresses_speaks_tls(secure, tmp_path):
     node = secure().writable()
     trust = ["--ca-file", tmp_path / "root.pem", f"https://localhost:{node.secure_port}"]

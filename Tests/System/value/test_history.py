@@ -90,6 +90,19 @@ def test_a_command_that_picks_its_token_from_a_shared_file_names_nobody(start, t
         assert history(node, "token")[-1][1] == name
 
 
+def test_a_file_with_one_named_and_one_nameless_writer_is_shared(start):
+    node = start(tokens=f"write {'n' * 24}\nadmin {'x' * 24} root\n").writable(ADMIN)
+    assert unum(["set", "1", "--token-file", node.directory / "tokens", node.url]).returncode == 0
+    assert history(node, "token")[-1] == ("2.1", "a shared file")
+
+
+def test_a_changed_bit_is_named_only_if_the_old_or_the_new_value_has_four_digits(start):
+    node = start().writable()
+    for value in 998, 999, 992, 1000, 992:
+        node.write(value)
+    assert re.findall(r"\d+ \(bit .*?\)", node.ask("GET /history").text) == ["1000 (bit 3 on)", "992 (bit 3 off)"]
+
+
 def test_a_client_on_another_machine_cannot_hide_its_name(network):
     node = network.host("10.0.0.1/24").start(tokens=TOKENS).writable(ADMIN)
     curl = f"{tool('curl')} -fsS -H '{ALICE}' -H 'Unum-Shared-Token: true'"
@@ -143,6 +156,19 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     # Whoever names an https address does not want the token to go anywhere else in clear.
     done = unum(["history", three.url, "https://127.0.0.1:9"], **variables)
     assert done.returncode == 1 and "written by" not in done.stdout and "what n1 knows: add its address" in done.stderr
+
+
+def test_a_write_between_the_repetitions_of_another_writer_keeps_its_own_name(start):
+    # One side of a partition repeats 42. The other side writes 0, and then hears of root's repetition.
+    one, two = start(tokens=TOKENS).writable(ALICE), start(tokens=TOKENS).writable(NAMELESS)
+    for token in ALICE, ADMIN, ALICE:
+        assert one.ask("POST /set/42", token).status == 200
+    for path in "set/0", "notify/42/3?notifier=n1":
+        assert two.ask(f"POST /{path}", NAMELESS).status == 200
+    three = start("--join", f"{one.address},{two.address}", tokens=TOKENS)
+    until(lambda: len(three.alive()) == 3)
+    entries = json.loads(unum(["history", "--json", "--token-file", one.directory / "tokens", three.url]).stdout)["entries"]
+    assert brief(entries, "token")[-3:] == [("2.0", None), ("3.42", "root"), ("4.42", "alice@ops")]
 
 
 def test_the_command_names_a_dead_member_until_it_runs_again(start):
@@ -208,6 +234,15 @@ def test_the_log_names_who_sent_a_write_with_an_unknown_outcome(start):
 
     until(lambda: write_while_the_voter_stalls() == 504)
     until(lambda: "may still take effect client=127.0.0.7 token_name=alice@ops" in follower.log().replace('"', ""))
+
+
+def test_the_log_does_not_say_that_a_refused_write_may_take_effect(start):
+    voter = start("--voters", "a", name="a", disk=True).writable()
+    assert voter.ask("POST /set/1", 'If-Match: "0.7"', machine=7).status == 412
+    # The log is in order, so a line about the refusal would come before that of this write.
+    voter.ask("POST /set/2", machine=8)
+    until(lambda: "client=127.0.0.8" in voter.log())
+    assert "may still take effect client=127.0.0.7" not in voter.log()
 
 
 def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logged_at_debug_level(start):
