@@ -31,6 +31,7 @@ spec:
           command: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait"]
         - name: unum
           image: unum:0.1.0
+          imagePullPolicy: IfNotPresent
           args: [--cluster, shop, --join, shop-peers, --initial, "0"]
           # A pod is ready only while all of its containers are.
           readinessProbe:

@@ -23,6 +23,7 @@ spec:
         # With this restart policy it is a sidecar: it starts before the application, and stops after it.
         - name: unum
           image: unum:0.1.0
+          imagePullPolicy: IfNotPresent
           restartPolicy: Always
           args: [watch, "unum:80", --file, /run/unum/value]
           volumeMounts:
