@@ -52,11 +52,12 @@ def detect(nodes, death=logged_death, vanish=False):
         # The logs give the times. Polling more often would take processor time that the nodes need.
         time.sleep(1)
         until(lambda: min(deaths()) > start, 60, f"all log that {victim.name} is dead", pause=1)
-        yield max(deaths()) - start
+        seconds = max(deaths()) - start
         set_link(victim.host, "up")
         lan.start([victim], among=nodes)
         # A restart is news. The next crash must meet a cluster at rest, at a random moment of the period.
         time.sleep(random.uniform(2, 3))
+        yield seconds
 
 
 def restarts(nodes):
