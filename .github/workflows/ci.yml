@@ -28,7 +28,7 @@ jobs:
       matrix:
         list: ${{ fromJSON(github.event_name == 'schedule' && '["", "release", "nightly", "platforms"]' || '[""]') }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@v4
         with:
