@@ -66,7 +66,8 @@ extension Cluster {
     for number in 0..<count { perform(.start(number)) }
     for number in 0..<count {
       let address = hosts[number].address
-      nodes[number].preload(members, cookies: hosts.indices.map { nodes[$0].cookie(for: address) })
+      let cookies = hosts.indices.map { nodes.read($0) { $0.cookie(for: address) } }
+      nodes[number].preload(members, cookies: cookies)
       invariants.acquaint(number, at: address, with: records)
     }
   }
