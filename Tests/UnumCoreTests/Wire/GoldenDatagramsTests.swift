@@ -167,13 +167,14 @@ import Testing
 
   @Test func `a peek agrees with the decoder, and finds nothing in a datagram that is too short`() {
     for (name, message) in Self.messages {
-      for isAuthoritative in [true, false] {
+      for (isAuthoritative, sender) in [(true, Self.v4), (false, Self.v6)] {
         var message = message
+        message.sender.address = sender
         message.sender.isAuthoritative = isAuthoritative
         let bytes = Wire.encode(message, cluster: 1)
         let peek = DatagramPreview(bytes)
         #expect(peek?.kind == message.body.kind && peek?.isAuthoritative == isAuthoritative, "\(name)")
-        #expect(peek?.incarnation == message.sender.incarnation)
+        #expect(peek?.incarnation == message.sender.incarnation && peek?.sender == sender)
         #expect(DatagramPreview(Array(bytes.prefix(20))) == nil)
       }
     }

@@ -287,11 +287,13 @@ import Testing
     #expect((60...90).contains(try patience(of: &voting)))
   }
 
-  @Test(arguments: [(1000, 60...90), (31_000, 20...30)] as [(Int, ClosedRange<Int64>)])
-  func `a slow batch counts for half a minute, although quick ones follow`(pause: Int, wait: ClosedRange<Int64>) throws
-  {
+  @Test(
+    arguments: [(1, 500, 60...90), (1, 16_000, 20...30), (10, 16_000, 60...90)] as [(Int, Int, ClosedRange<Int64>)])
+  func `a slow batch counts for half a minute after the last one that took over half as long`(
+    second: Int, pause: Int, wait: ClosedRange<Int64>
+  ) throws {
     var (voting, last) = (VoterFixture.seated(), state)
-    for (before, taken) in [(0, 15), (pause, 1)] {
+    for (before, taken) in [(0, 15), (pause, second), (pause, 1)] {
       voting.pass(before)
       last = last.next(applying: try #require(voting.ask(.add(1)).batches.last))
       voting.pass(taken)

@@ -301,6 +301,18 @@ import Testing
     #expect(voting.ask(.add(1)).tokenQuestions.count == 3)
   }
 
+  @Test(arguments: [(1999, false), (2000, true)])
+  func `a busy follower chooses its voter anew after two seconds`(elapsed: Int, choosesAnew: Bool) throws {
+    var voting = VoterFixture(name: "follower")
+    voting.ask(.add(1), within: .seconds(30))
+    let forward = try #require(voting.hear(.token(forwardingToken(1), .healthy), from: 1).forwards.first)
+    voting.pass(elapsed)
+    voting.ask(.add(1))
+    let effects = voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
+    #expect(effects.forwards.isEmpty == choosesAnew)
+    #expect(effects.tokenQuestions.count == (choosesAnew ? 3 : 0))
+  }
+
   @Test func `a late answer to an earlier question does not choose the voter`() throws {
     var voting = VoterFixture(name: "follower")
     let first = try #require(voting.ask(.add(1)).tokenQuestions.first)

@@ -131,6 +131,12 @@ import Testing
     #expect(voting.status?.proposer == "p2")
   }
 
+  @Test func `the wait before a resend doubles, up to a quarter of a second`() throws {
+    var (voting, _) = try preparing()
+    let times = (1...900).filter { _ in !voting.pass(1).prepares.isEmpty }
+    #expect(times == [10, 30, 70, 150, 310, 560, 810])
+  }
+
   @Test func `two processes with one name begin different ballots`() throws {
     var (one, other) = (VoterFixture(seed: 1), VoterFixture(seed: 2))
     let (first, second) = (try one.takeOver(), try other.takeOver())

@@ -44,6 +44,15 @@ import Testing
     #expect(monitors.values.allSatisfy { $0 == min(3, count - 1) }, "\(monitors.values)")
   }
 
+  @Test(arguments: [(.sampled, true), (.seconded, true), (.indirect, false)] as [(MemberEntry.Verification, Bool)])
+  func `a presumed member is monitored, but not one that only helpers reach`(
+    verification: MemberEntry.Verification, isChosen: Bool
+  ) {
+    var context = Context.withPeers(1)
+    _ = context.members.insert(MemberEntry(record: Peer(2).record(), since: context.time, verification: verification))
+    #expect(ConnectionMonitor.choose(context).contains(Peer(2).address) == isChosen)
+  }
+
   @Test func `a member that goes changes the choice of its own monitors only`() {
     let before = Context.withPeers(49)
     let after = Context.withPeers(48)

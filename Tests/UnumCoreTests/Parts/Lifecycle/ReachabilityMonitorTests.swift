@@ -53,6 +53,13 @@ import Testing
     #expect(fixture.node.health.addressComplaint == AddressComplaint(why: .unreachable, by: Peer(2).address))
   }
 
+  @Test func `a notice from another process that advertises our address counts once too`() {
+    var fixture = Self.fixture()
+    let nonce = fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0].message.nonce
+    for _ in 0..<3 { fixture.receive(.notice(.taken), from: Peer(0), source: Peer(2).address, nonce: nonce) }
+    #expect(fixture.status.counters.addressNotices == 1)
+  }
+
   @Test func `a node that no member reaches says so within three seconds, and does not take it back`() {
     var fixture = Self.fixture()
     let line = Self.refused(&fixture, for: .seconds(600))
