@@ -288,7 +288,7 @@ import Testing
   }
 
   @Test(
-    arguments: [(1, 500, 60...90), (1, 16_000, 20...30), (10, 16_000, 60...90)] as [(Int, Int, ClosedRange<Int64>)])
+    arguments: [(1, 500, 60...90), (1, 15_500, 20...30), (10, 15_500, 60...90)] as [(Int, Int, ClosedRange<Int64>)])
   func `a slow batch counts for half a minute after the last one that took over half as long`(
     second: Int, pause: Int, wait: ClosedRange<Int64>
   ) throws {
