@@ -67,17 +67,22 @@ def image():
     return "unum"
 
 
-@pytest.fixture
-def program_image(request, tmp_path):
-    """The name of an image with the program under test. For a program that the Dockerfile has not built, this compiles nothing."""
+@pytest.fixture(scope="session")
+def program_image(request, tmp_path_factory):
+    """The name of an image with the program under test.
+
+    A program that the Dockerfile has not built takes the place of its stage `build`. So nothing is compiled, and the image still has
+    the settings that users get.
+    """
     if IMAGE_FILES.exists():
         return request.getfixturevalue("image")
-    if subprocess.run([tool("docker"), "version"], capture_output=True).returncode != 0:
-        pytest.skip("there is no container engine; .ci/engine brings one")
-    (files := tmp_path / "image").mkdir()
+    if any(subprocess.run([tool("docker"), *part, "version"], capture_output=True).returncode for part in ([], ["buildx"])):
+        pytest.skip("there is no container engine with BuildKit; .ci/engine brings one")
+    (files := tmp_path_factory.mktemp("build") / "image").mkdir()
     run(f"""install -D {PROGRAM} usr/bin/unum; install -d -o 10001 data
         ldd {PROGRAM} | grep -o '/[^ ]*' | xargs cp --dereference --parents --target-directory .
-        tar -c . | docker import --change 'USER 10001' --change 'ENTRYPOINT ["unum"]' - unum:debug; rm -r ./*""", cwd=files)
+        tar -c -C .. image | docker import - unum:debug-files; rm -r ./*""", cwd=files)
+    run("docker build --build-context build=docker-image://unum:debug-files --tag unum:debug .")
     return "unum:debug"
 
 

@@ -8,6 +8,7 @@ import re
 
 import pytest
 
+from unum_harness.chaos.engines.docker import DockerEngine
 from unum_harness.commands import run
 from unum_harness.project import PLANTED_BUGS, PROGRAM, ROOT
 from unum_harness.tools import clock
@@ -33,6 +34,18 @@ def chaos(tmp_path, monkeypatch):
 def test_the_program_sees_its_arguments_under_a_wrong_clock(tmp_path):
     environment = clock.variables(LD_PRELOAD=clock.copy_library(tmp_path / "library.so"), FAKETIME="+3600s")
     assert run([PROGRAM, "--version"], env=environment) == run([PROGRAM, "--version"])
+
+
+def test_a_paused_container_stays_paused_when_it_is_told_to_read_its_keys(program_image, tmp_path):
+    engine = DockerEngine(1, program_image, tmp_path)
+    try:
+        engine.up()
+        engine.pause(0)
+        engine.hang_up(0)
+        # This fails if the container runs, as with an image without STOPSIGNAL: see findings/docker-signal-resumes-pause.sh.
+        engine.resume(0)
+    finally:
+        engine.down()
 
 
 @pytest.mark.alone
