@@ -166,6 +166,16 @@ import Testing
     }
   }
 
+  @Test func `a new stream ends a warning only after its first value`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 1, .alone)
+    #expect(try watcher.events(for: 9) == [.value(stamp(1)), .warning(.cutOff)])
+    try watcher.view.take(.head(NodeHeaders(state: .ready, cluster: "one")), from: watcher.nodes[1])
+    #expect(try watcher.events() == [])
+    try watcher.send(1, "value", #"{"generation":2,"value":5}"#)
+    #expect(try watcher.events() == [.value(stamp(2)), .recovered])
+  }
+
   @Test func `each episode of trouble has one warning, and a short one has none`() throws {
     var watcher = try Watcher()
     try watcher.open(0, 1)

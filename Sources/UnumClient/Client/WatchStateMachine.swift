@@ -79,6 +79,9 @@ struct WatchStateMachine {
 
   private func isGood(_ source: Source) -> Bool { source.head?.state == .ready && source.head?.cluster == cluster }
 
+  /// Whether a connected node has sent its stamp, which may come later than the stream's headers.
+  private var hasConnectedStamp: Bool { sources.contains { isGood($0) && $0.stamp != nil } }
+
   private func place(of node: Endpoint) -> Int? { sources.firstIndex { $0.node.name == node.name } }
 
   /// Takes a part of a node's stream, and throws if the stream should end.
@@ -156,7 +159,7 @@ struct WatchStateMachine {
       cluster = first?.head?.cluster
     }
     let ours = sources.filter { $0.head != nil && $0.head?.cluster == cluster }
-    let seemsLost = areBehind(ours) && ours.contains { isGood($0) && $0.stamp != nil }
+    let seemsLost = areBehind(ours) && hasConnectedStamp
     lostSince = seemsLost ? lostSince ?? now : nil
     if now - (lostSince ?? now) < Self.warningDelay {
       for place in sources.indices { sources[place].hasConfirmed = false }
@@ -226,7 +229,7 @@ struct WatchStateMachine {
   private mutating func report(_ warning: ValueWatch.Warning?, at now: ContinuousClock.Instant) -> ValueWatch.Event? {
     guard let warning else {
       problem = nil
-      return sources.contains { $0.stamp != nil } && exchange(&hasWarned, with: false) ? .recovered : nil
+      return hasConnectedStamp && exchange(&hasWarned, with: false) ? .recovered : nil
     }
     if problem?.warning.isSameKind(with: warning) != true { problem = (warning, now, []) }
     guard let (_, since, said) = problem, !said.isSuperset(of: warning.causes),

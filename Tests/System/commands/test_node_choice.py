@@ -49,7 +49,7 @@ def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, 
     until(lambda: watched().endswith("6\n") and "cut off" in moved())
     assert "cut off" not in watched()
     client.names({"moving": ADDRESSES})
-    until(lambda: moved().endswith("\n6\n"))
+    until(lambda: moved().endswith("\n6\nunum: the watch follows the cluster again\n"))
 
 
 def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, spawn):
