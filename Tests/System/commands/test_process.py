@@ -53,7 +53,9 @@ def test_a_node_that_drains_serves_on_until_a_second_signal(start):
 
 
 def test_a_drain_may_last_longer_than_a_stop_without_it(start):
-    node, begun = start("--drain", "7"), time.monotonic()
+    node = start("--drain", "7")
+    until(node.is_ready)
+    begun = time.monotonic()
     assert node.stop() == 0 and time.monotonic() - begun >= 7
     assert "Leaving: not ready any more, but serving for another 7 s\n" in node.log()
 
