@@ -144,10 +144,14 @@ def test_a_rolling_restart_leaves_no_write_without_its_answer(network, tmp_path,
         with lock:
             statuses[status] += 1
 
+    def are_all_in_use():
+        """nginx takes a restarted node back after ten seconds, and a pool only when its own node stops."""
+        return statuses[200] > 100 if balancer == "a pool" else all(node.metrics()["unum_sets_total"] > 100 for node in nodes)
+
     until(lambda: PooledClient(addresses).write() == 200)
     with meanwhile(*[functools.partial(write, PooledClient(addresses)) for _ in range(32)], pause=0.01):
         for node in nodes:
-            until(lambda: node.metrics()["unum_sets_total"] > 20 or balancer == "a pool" and statuses[200] > 100)
+            until(are_all_in_use, within=60)
             assert node.stop() == 0
             until(node.start().is_ready)
     assert set(statuses) == {200}, statuses
