@@ -70,7 +70,7 @@ def test_a_client_stays_with_one_node_and_reaches_only_what_is_for_clients(clien
     del client.headers["Authorization"]
     refusal = client.post("/set/6")
     assert (refusal.status_code, refusal.headers["WWW-Authenticate"]) == (401, 'Bearer realm="unum"')
-    # All nodes answer 503, because a client that may only read cannot bring this stamp. nginx must not leave them out for it.
+    # All nodes answer 503, because they are behind this stamp. nginx must not leave them out for it.
     assert client.get("/get?seen=1000000.1").status_code == 503
     assert said(client.get("/get")) == (200, "7")
 
