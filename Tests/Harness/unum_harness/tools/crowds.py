@@ -7,6 +7,7 @@ import socket
 from unum_harness.client import request
 from unum_harness.commands import run
 from unum_harness.project import IS_SHIPPED
+from unum_harness.waiting import PATIENCE
 
 # The connections that a node accepts above its limit, so that probes get through.
 SPARE = 64
@@ -43,8 +44,10 @@ def peak_with_all_connections_in_use(node, kind, connect):
             with contextlib.suppress(OSError):
                 connection.socket.recv(1)
                 socket.socket.shutdown(connection.socket, socket.SHUT_WR)
-    # The node reads its connections in turn, so it has read the others by the time that it answers this.
-    assert node.ask(FLAG, *PADDING, body=" " * 65_536).status in (200, 503)
+    # The node reads its connections in turn, so it has read the others by the time that it answers this. That takes the shipped
+    # program a second or two. A debug build needs nine on an idle machine, so there this request may miss its own deadline.
+    status = node.ask(FLAG, *PADDING, body=" " * 65_536, within=PATIENCE if IS_SHIPPED else 120).status
+    assert status in (200, 503) or status == 408 and not IS_SHIPPED, status
     assert node.ask("POST /notify/5/5").status == 200
     assert all(any(event.get("id") == "5.5" for event in stream.events()) for stream in streams)
     return charged_mebibytes(node.process, port=streams[0].socket.getpeername()[1])
