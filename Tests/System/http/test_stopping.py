@@ -88,6 +88,8 @@ HAPROXY = """
 defaults
   mode http
   timeout connect 5s
+  # Without this, a check fails if its answer takes longer than the interval.
+  timeout check 5s
   timeout client 30s
   timeout server 30s
   option redispatch
