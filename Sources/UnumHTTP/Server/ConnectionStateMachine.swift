@@ -18,7 +18,8 @@ enum ServerPhase: Comparable, CaseIterable {
   case draining
   /// Streams and long polls end, and no new connection is made.
   case stopping
-  /// Requests that were on their way have arrived, so the listeners close, and idle connections that had an answer.
+  /// Requests that were on their way have arrived, so idle connections that had an answer close. A listener closes
+  /// once its accept queue is empty.
   case finishing
 }
 

@@ -55,6 +55,8 @@ final class ConnectionTable {
   /// The gap between sweeps that counts as a stall: the loop stood still for at least a second, and few clients give up
   /// sooner. It takes about as long to read the backlog afterwards.
   private static let stall: Duration = .seconds(2)
+  /// How often a stop checks whether an accept queue is empty. The stop takes at most this much longer for it.
+  private static let queueCheckInterval: TimeAmount = .milliseconds(10)
 
   init(
     routes: UnumRoutes, limits: HTTPLimits, loop: any EventLoop, jobs: AsyncThrowingStream<Job, any Error>.Continuation
@@ -143,7 +145,7 @@ final class ConnectionTable {
     unsubscribed[ObjectIdentifier(connection)] = nil
     share.connections -= 1
     if share.connections == 0 { machines[Client.machine(at: connection.client.address)] = nil }
-    if phase == .finishing, connections.isEmpty { jobs.finish() }
+    finishIfClosed()
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
@@ -210,7 +212,7 @@ extension ConnectionTable {
     guard phase == .serving else { return listener.close(promise: nil) }
     listeners.append(listener)
     listener.closeFuture.assumeIsolated().whenComplete { [self] _ in
-      if phase != .finishing { jobs.finish(throwing: ChannelError.alreadyClosed) }
+      if phase == .finishing { finishIfClosed() } else { jobs.finish(throwing: ChannelError.alreadyClosed) }
     }
   }
 
@@ -219,15 +221,27 @@ extension ConnectionTable {
     self.phase = phase
     for listener in listeners {
       if phase == .stopping { listener.withSocket(SocketCalls.ignoreNewConnections) }
-      if phase == .finishing { listener.close(promise: nil) }
+      if phase == .finishing { closeWhenEmpty(listener) }
     }
     for connection in Array(connections.values) { connection.guard.handle(.serverEntered(phase)) }
-    if phase == .finishing, connections.isEmpty { jobs.finish() }
+    finishIfClosed()
+  }
+
+  /// Closes a listener once its accept queue is empty, because the close would reset the connections that a busy node
+  /// has not yet accepted.
+  private func closeWhenEmpty(_ listener: any Channel) {
+    guard listener.withSocket(SocketCalls.hasQueuedConnections) == true else { return listener.close(promise: nil) }
+    loop.assumeIsolated().scheduleTask(in: Self.queueCheckInterval) { self.closeWhenEmpty(listener) }
+  }
+
+  private func finishIfClosed() {
+    if phase == .finishing, connections.isEmpty, !listeners.contains(where: \.isActive) { jobs.finish() }
   }
 
   /// Ends all connections. A write that waits for copies gets its receipt so far, and any other request an error.
   func closeAll() {
     enter(.finishing)
+    for listener in listeners { listener.close(promise: nil) }
     for connection in Array(connections.values) {
       connection.guard.client.endAllWaits()
       connection.guard.handle(.aborted(.stopped))

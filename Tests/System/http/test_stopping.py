@@ -6,6 +6,7 @@ import functools
 import http.client
 import itertools
 import random
+import resource
 import select
 import shutil
 import socket
@@ -36,9 +37,23 @@ def test_a_connection_that_was_accepted_before_the_stop_gets_its_first_answer(st
     new, used = node.connect(), node.connect()
     assert used.ask("GET /get").status == 200
     node.process.terminate()
-    # This close shows that the node has stopped listening, and only finishes what has begun.
+    # This close shows that the node now only finishes what has begun.
     assert used.rest() == b""
     assert new.ask("POST /set/5").brief == (200, "5")
+
+
+def test_a_write_that_still_waits_in_the_accept_queue_gets_its_answer(start):
+    node = start().writable()
+    used = node.connect()
+    assert used.ask("GET /get").status == 200
+    # Without descriptors the node accepts nothing, like one that is too busy.
+    limits = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+    write = node.connect().send("POST /set/5")
+    node.process.terminate()
+    assert used.rest() == b""
+    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
+    assert write.answer().brief == (200, "5")
 
 
 def test_a_write_gets_its_copies_during_the_stop(start):

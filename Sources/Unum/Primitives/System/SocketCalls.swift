@@ -22,6 +22,12 @@ package enum SocketCalls {
     return isNone ? nil : bytes
   }
 
+  /// Whether connections wait in a listening socket's accept queue.
+  package static func hasQueuedConnections(on socket: CInt) -> Bool {
+    var request = pollfd(fd: socket, events: Int16(POLLIN), revents: 0)
+    return unsafe poll(&request, 1, 0) > 0
+  }
+
   /// Makes a listening socket ignore new connections, while those that have begun can still be accepted.
   ///
   /// Closing a listener resets the connections in its queue, whose clients may have sent a write already. An ignored
