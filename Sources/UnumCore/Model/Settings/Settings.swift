@@ -43,7 +43,13 @@ package struct Settings: Equatable, Sendable {
   package static let longestConsensusTimeout: Duration = .seconds(120)
   /// The timeout for the disk: longer than storage networks need to fail over, and longer than clients wait. With less,
   /// a short outage of shared storage would make all nodes unready at once.
-  static let diskTimeout: Duration = .seconds(30)
+  package var diskTimeout: Duration = .seconds(30)
+  /// How long a sync may take before the disk stops counting towards a quorum. With less, clients that would wait for
+  /// slow disks would be refused; with more, the other voters would not know within ten seconds.
+  package var maximumSyncTime: Duration = .seconds(8)
+  /// How long a voter's answer counts: several polls, so that loss or a busy machine makes no client fail. With more,
+  /// an operator would wait longer than ten seconds to see an outage at a node that does not vote.
+  package var quorumWindow: Duration = .seconds(4)
 
   /// The seeds as configured, in order; only their count matters here. Their addresses arrive as `Event.resolved`.
   package var seeds: [String] = []

@@ -21,11 +21,15 @@ struct Acceptor: Equatable, Sendable {
   /// When a disk that has not answered counts as hung.
   private var diskDeadline = Instant.distantFuture
   private var hasFailed = false
+  private let maximumSyncTime: Duration
+  private let diskTimeout: Duration
 
-  init(_ record: VoterRecord, shown: Stamp) {
+  init(_ record: VoterRecord, shown: Stamp, _ settings: Settings) {
     synced = record
     self.record = record
     stamp = shown
+    maximumSyncTime = settings.maximumSyncTime
+    diskTimeout = settings.diskTimeout
   }
 
   mutating func prepare(_ ballot: Ballot, from seat: Int, into output: inout ConsensusOutput) {
@@ -49,13 +53,13 @@ struct Acceptor: Equatable, Sendable {
 
   func health(at now: Instant) -> DiskHealth {
     if hasFailed { return .failed }
-    return inFlight != nil && now - storingSince >= Acceptor.longestSync ? .hung : .working
+    return inFlight != nil && now - storingSince >= maximumSyncTime ? .hung : .working
   }
 
   /// When a round that began at `start` should have ended, given our own disk's speed. A batch may have to wait for the
   /// previous round and for a stored stamp, and the other disks may be a little slower.
   func expectedRoundEnd(startedAt start: Instant) -> Instant {
-    inFlight == nil ? start + lastSyncTime * 4 : storingSince + Acceptor.longestSync
+    inFlight == nil ? start + lastSyncTime * 4 : storingSince + maximumSyncTime
   }
 
   var deadline: Instant { inFlight == nil ? storeAt : diskDeadline }
@@ -78,7 +82,7 @@ struct Acceptor: Equatable, Sendable {
     stamp = shown
     storeAt = .distantFuture
     storingSince = now
-    diskDeadline = now + Settings.diskTimeout
+    diskDeadline = now + diskTimeout
     outbox.emit(.storeVotes(record, shown, timeLeft: timeLeft))
   }
 
@@ -88,7 +92,7 @@ struct Acceptor: Equatable, Sendable {
   mutating func stored(at now: Instant, into output: inout ConsensusOutput) {
     guard let stored = inFlight else { return }
     synced = stored
-    lastSyncTime = min(now - storingSince, Acceptor.longestSync)
+    lastSyncTime = min(now - storingSince, maximumSyncTime)
     inFlight = nil
     diskDeadline = .distantFuture
     for seat in owed { output.send(.vote(synced), to: seat) }
@@ -103,9 +107,6 @@ struct Acceptor: Equatable, Sendable {
     diskDeadline = .distantFuture
   }
 
-  /// How long a sync may take before the disk stops counting towards a quorum. With less, clients that would wait for
-  /// slow disks would be refused; with more, the other voters would not know within ten seconds.
-  private static let longestSync: Duration = .seconds(8)
   /// How long a new shown stamp waits to share the next round's sync. It is short, because a restarted voter shows its
   /// stored stamp until it hears from another. A client that writes in a loop always starts the next round sooner.
   private static let stampDelay: Duration = .milliseconds(100)

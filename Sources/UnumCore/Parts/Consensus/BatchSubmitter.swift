@@ -137,8 +137,9 @@ struct BatchSubmitter: Equatable, Sendable {
   private static let memory: Duration = .seconds(30)
   /// The cap on `slowest`, so that a hung proposer delays a takeover by a third of a second at most.
   private static let longestDelay: Duration = .milliseconds(50)
-  /// The longest takeover timeout: a new ballot may take four syncs, each of which may take `Settings.diskTimeout`.
-  private static let longestTimeout = Settings.diskTimeout * 4
+  /// The longest takeover timeout: a new ballot may take four syncs, each of which may take the usual 30 s of
+  /// `Settings.diskTimeout`.
+  private static let longestTimeout: Duration = .seconds(120)
   /// The longest timeout if nobody proposes: two round trips around the world, to hear of another voter's takeover.
   private static let timeoutWithoutProposer: Duration = .seconds(1)
   /// The longest wait before a resend, so that several tries fit into a client's deadline.

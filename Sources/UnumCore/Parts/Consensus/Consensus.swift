@@ -37,7 +37,7 @@ struct Consensus: Equatable, Sendable {
       return
     }
     guard let votes else { preconditionFailure("a voter has a disk") }
-    voter = Voter(seat: seat, of: voters, votes, shown: shown, at: context.time, using: &generator)
+    voter = Voter(seat: seat, of: voters, votes, shown: shown, at: context.time, context.settings, using: &generator)
   }
 
   private func problem(shown: Stamp) -> ConsensusProblem? {

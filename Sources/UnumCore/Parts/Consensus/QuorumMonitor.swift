@@ -12,11 +12,14 @@ struct QuorumMonitor: Equatable, Sendable {
 
   private let ownSeat: Int
   private let majority: Int
+  /// How long an answer counts.
+  private let window: Duration
   /// The last answer of each seat; nil if the seat has not answered lately.
   private var entries: [Entry?]
 
-  init(ownSeat: Int, _ voters: VoterSet) {
+  init(ownSeat: Int, _ voters: VoterSet, window: Duration) {
     self.ownSeat = ownSeat
+    self.window = window
     majority = voters.majority
     entries = voters.names.map { _ in nil }
   }
@@ -30,12 +33,12 @@ struct QuorumMonitor: Equatable, Sendable {
     }
     var distance = entries[seat]?.distance ?? Distance()
     distance.addRoundTrip(sentAt: answer.askedAt, answeredAt: now)
-    entries[seat] = Entry(answer: answer, until: now + QuorumMonitor.window, distance: distance)
+    entries[seat] = Entry(answer: answer, until: now + window, distance: distance)
   }
 
   /// Keeps the seat's last answer from expiring, if the vote is from the same disk.
   mutating func renewAnswer(after vote: VoterRecord, from seat: Int, at now: Instant) {
-    if entries[seat]?.answer.identity == vote.identity { entries[seat]?.until = now + QuorumMonitor.window }
+    if entries[seat]?.answer.identity == vote.identity { entries[seat]?.until = now + window }
   }
 
   /// Forgets old answers, and those of voters that are no longer members.
@@ -140,7 +143,4 @@ struct QuorumMonitor: Equatable, Sendable {
 
   /// The least gain that justifies a takeover. Distances within one site differ by less, even on busy machines.
   private static let margin: Duration = .milliseconds(5)
-  /// How long an answer counts: several polls, so that loss or a busy machine makes no client fail. With more, an
-  /// operator would wait longer than ten seconds to see an outage at a node that does not vote.
-  static let window: Duration = .seconds(4)
 }

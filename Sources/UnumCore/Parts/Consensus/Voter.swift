@@ -19,15 +19,15 @@ struct Voter: Equatable, Sendable {
   private var mayPreemptAt: Instant
 
   init(
-    seat: Int, of voters: VoterSet, _ record: VoterRecord, shown: Stamp, at now: Instant,
+    seat: Int, of voters: VoterSet, _ record: VoterRecord, shown: Stamp, at now: Instant, _ settings: Settings,
     using generator: inout Generator
   ) {
     self.seat = seat
-    acceptor = Acceptor(record, shown: shown)
+    acceptor = Acceptor(record, shown: shown, settings)
     deduplicator = ForwardDeduplicator(process: generator.next())
     submitter = BatchSubmitter(seat: seat, identity: record.identity)
     poller = VoterPoller(nonce: generator.next(), at: now)
-    monitor = QuorumMonitor(ownSeat: seat, voters)
+    monitor = QuorumMonitor(ownSeat: seat, voters, window: settings.quorumWindow)
     highest = record.promised
     mayPreemptAt = now
     wasSeated = record.state.round > 1 && record.state.holder(of: seat) == record.identity

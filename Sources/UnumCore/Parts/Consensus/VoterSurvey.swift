@@ -83,8 +83,10 @@ struct VoterSurvey: Equatable, Sendable {
     max(.seconds(2), .milliseconds(20) * context.members.activeCount)
   }
 
-  /// When a new report expires: after two more should have come.
-  private static func expiry(_ context: Context) -> Instant { context.time + interval(context) * 5 / 2 }
+  /// When a new report expires: after two more should have come, and no sooner than an answer to a poll.
+  private static func expiry(_ context: Context) -> Instant {
+    context.time + max(interval(context) * 5 / 2, context.settings.quorumWindow)
+  }
 
   /// The most reports that we keep: five voters, and some that have their names by mistake.
   private static let capacity = 16

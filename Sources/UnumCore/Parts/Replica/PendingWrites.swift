@@ -20,6 +20,7 @@ struct PendingWrites: Equatable, Sendable {
   /// The writes that wait for the disk.
   private var stamped: [Waiting<StampWithLineage>] = []
   let hasDisk: Bool
+  private let diskTimeout: Duration
   /// The error that the disk has reported, if any.
   private(set) var error: String?
   /// Whether we have given up waiting for a sync that may still end.
@@ -34,15 +35,19 @@ struct PendingWrites: Equatable, Sendable {
   /// When we refuse the writes that wait for the cluster's stamp.
   private(set) var earlyDeadline = Instant.distantFuture
 
-  init(hasDisk: Bool, stored: Stamp) {
+  init(hasDisk: Bool, diskTimeout: Duration, stored: Stamp) {
     self.hasDisk = hasDisk
+    self.diskTimeout = diskTimeout
     self.stored = stored
   }
 
   var count: Int { early.count + stamped.count }
 
   /// Why nothing can be stored now; nil if the disk works.
-  var failure: String? { error ?? (isHung ? PendingWrites.silence : nil) }
+  var failure: String? { error ?? (isHung ? silence : nil) }
+
+  /// The failure reason after `diskTimeout`.
+  var silence: String { "no answer for \(diskTimeout.microseconds / 1_000_000) s" }
 
   /// Whether any write waits for the cluster's stamp.
   var awaitFirstStamp: Bool { !early.isEmpty }
@@ -73,7 +78,7 @@ struct PendingWrites: Equatable, Sendable {
     guard hasDisk, failure == nil, inFlight == nil, latest != stored || isStale else { return false }
     isStale = false
     inFlight = latest
-    diskDeadline = now + Settings.diskTimeout
+    diskDeadline = now + diskTimeout
     return true
   }
 
@@ -122,6 +127,4 @@ struct PendingWrites: Equatable, Sendable {
   /// How long a write waits for the cluster's stamp: longer than a start takes, unless look-ups hang. With more, writes
   /// would take effect after their clients have given up.
   private static let earlyTimeout: Duration = .seconds(4)
-  /// The failure reason after `Settings.diskTimeout`.
-  static var silence: String { "no answer for \(Settings.diskTimeout.microseconds / 1_000_000) s" }
 }

@@ -27,7 +27,7 @@ package struct Replica: Equatable, Sendable {
 
   init(_ restored: StampWithLineage, timeLeft: Duration? = nil, hasDisk: Bool, at now: Instant, _ settings: Settings) {
     register = Register(restored, isAgreed: settings.voters != nil, at: now)
-    writes = PendingWrites(hasDisk: hasDisk, stored: restored.stamp)
+    writes = PendingWrites(hasDisk: hasDisk, diskTimeout: settings.diskTimeout, stored: restored.stamp)
     skew = SkewReporter(at: now)
     processStart = now
     countdown = restored.stamp.timer.map { TimedWriteCountdown(timeLeft ?? $0.duration, at: now, processStart: now) }
@@ -161,7 +161,7 @@ package struct Replica: Equatable, Sendable {
 
   /// Refuses writes until the disk answers, because it has been silent for `Settings.diskTimeout`.
   mutating func storeHangs(into outbox: inout Outbox) {
-    if writes.failure == nil { refuse(writes.gaveUpWaiting(), because: PendingWrites.silence, into: &outbox) }
+    if writes.failure == nil { refuse(writes.gaveUpWaiting(), because: writes.silence, into: &outbox) }
   }
 
   private mutating func refuse(_ requests: [RequestID], because reason: String, into outbox: inout Outbox) {

@@ -89,7 +89,7 @@ private final class ReplayedVoter {
     seats = 0..<words.number()
     let record = words.record()
     activeVoters = ActiveVoters(VoterSet(seats.map { "p\($0)" }))
-    acceptor = Acceptor(record, shown: .initial)
+    acceptor = Acceptor(record, shown: .initial, Settings())
     submitter = BatchSubmitter(seat: seat, identity: record.identity)
   }
 

@@ -146,7 +146,7 @@ import Testing
   @Test func `a disk that hangs counts as failed until it answers, and the write that it had stays refused`() {
     var fixture = fixture()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
-    #expect(fixture.pass(Settings.diskTimeout - .seconds(1)).answers.isEmpty)
+    #expect(fixture.pass(Settings().diskTimeout - .seconds(1)).answers.isEmpty)
     #expect(fixture.pass(.seconds(2)).answers == [.notStored("no answer for 30 s")])
     #expect(fixture.node.health.diskFailure == "no answer for 30 s")
     let late = fixture.handle(.stored)
