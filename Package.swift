@@ -128,8 +128,9 @@ let package = Package(
       path: "Tests/Benchmarks/Operations", swiftSettings: strict),
     // It has no tests, but as a test target it stays out of other builds.
     .testTarget(name: "TestHelpers", dependencies: [locks, logging], swiftSettings: strict),
-    .testTarget(name: "SourceTests", swiftSettings: strict),
-    .testTarget(name: "UnumCoreTests", dependencies: ["UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
+    .testTarget(name: "SourceTests", dependencies: ["TestHelpers"], swiftSettings: strict),
+    .testTarget(
+      name: "UnumCoreTests", dependencies: ["TestHelpers", "UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
     .testTarget(
       name: "UnumSimulationTests", dependencies: ["TestHelpers", "Unum", "UnumCore", "UnumSimulation"],
       swiftSettings: strict),
@@ -166,7 +167,7 @@ let package = Package(
       ],
       swiftSettings: strict),
     .testTarget(
-      name: "FuzzTests", dependencies: fuzzed, path: "Tests/Fuzz",
+      name: "FuzzTests", dependencies: fuzzed + ["TestHelpers"], path: "Tests/Fuzz",
       exclude: ["Corpus", "dictionary", "link", "run"], swiftSettings: strict),
   ],
   swiftLanguageModes: [.v6]

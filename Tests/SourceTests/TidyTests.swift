@@ -1,5 +1,6 @@
 // Rules for the sources of all targets that their text is enough to check.
 
+import TestHelpers
 import Testing
 
 #if canImport(FoundationEssentials)
@@ -15,12 +16,12 @@ import Testing
     var lines: [Substring]
   }
 
-  static let root = #filePath.components(separatedBy: "/Tests/")[0]
-
   static func files(in folder: String) -> [File] {
-    let names = (try? FileManager.default.subpathsOfDirectory(atPath: "\(root)/\(folder)")) ?? []
+    let names = (try? FileManager.default.subpathsOfDirectory(atPath: "\(repositoryRoot)/\(folder)")) ?? []
     return names.filter { $0.hasSuffix(".swift") }.sorted().compactMap { name in
-      guard let text = try? String(contentsOfFile: "\(root)/\(folder)/\(name)", encoding: .utf8) else { return nil }
+      guard let text = try? String(contentsOfFile: "\(repositoryRoot)/\(folder)/\(name)", encoding: .utf8) else {
+        return nil
+      }
       return File(path: "\(folder)/\(name)", lines: text.split(separator: "\n", omittingEmptySubsequences: false))
     }
   }

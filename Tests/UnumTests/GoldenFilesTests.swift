@@ -10,7 +10,7 @@ import Testing
 @testable import UnumCore
 
 @Suite(.ownThreads) struct GoldenFilesTests {
-  private static let folder = #filePath.components(separatedBy: "/Tests/")[0] + "/Tests/Golden"
+  private static let folder = repositoryRoot + "/Tests/Golden"
   private let plain = Stamp(generation: 17, value: -2)
   private let timed = Stamp(generation: 17, value: -2, timer: .init(duration: .seconds(1800), then: -7))
   private let lineage = Lineage(recent: 0x4142_4344_4546_4748, older: 0x5152_5354_5556_5758)

@@ -184,7 +184,7 @@ extension [HistoryEntry] {
 }
 
 @Suite(.ownThreads) struct HistoryFileTests {
-  private static let golden = #filePath.components(separatedBy: "/Tests/")[0] + "/Tests/Golden/0.1.0/plain"
+  private static let golden = repositoryRoot + "/Tests/Golden/0.1.0/plain"
   private let directory = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)")
   private var path: URL { directory.appendingPathComponent("history") }
 

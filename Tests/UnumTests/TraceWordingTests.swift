@@ -1,6 +1,7 @@
 // A value without a description of its own is printed as Swift code. So these tests put every case of the enums that a
 // trace shows into words, and compare their samples with the sources, so that a new case cannot be forgotten.
 
+import TestHelpers
 import Testing
 import Unum
 import UnumCore
@@ -150,8 +151,7 @@ private var messages: [Message] {
     "Wire/ConsensusMessage",
   ])
   func `the samples have every case that the core declares`(file: String) throws {
-    let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../..")
-    let source = try String(contentsOf: root.appending(path: "Sources/UnumCore/\(file).swift"), encoding: .utf8)
+    let source = try String(contentsOfFile: "\(repositoryRoot)/Sources/UnumCore/\(file).swift", encoding: .utf8)
     var type: Substring = ""
     var declared: Set<String> = []
     for line in source.split(separator: "\n") {

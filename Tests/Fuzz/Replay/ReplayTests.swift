@@ -1,5 +1,6 @@
 // Every test run feeds the corpus to the fuzzer's entry functions, so that bugs once found stay fixed.
 
+import TestHelpers
 import Testing
 
 #if canImport(FoundationEssentials)
@@ -9,7 +10,7 @@ import Testing
 #endif
 
 @Suite struct ReplayTests {
-  private static let corpus = #filePath.components(separatedBy: "/Replay/")[0] + "/Corpus"
+  private static let corpus = repositoryRoot + "/Tests/Fuzz/Corpus"
 
   @Test(arguments: FuzzTarget.allCases)
   func `every input of the corpus keeps the rules`(target: FuzzTarget) throws {

@@ -2,6 +2,7 @@
 //
 // `REWRITE=1 swift test --filter Transcript` rewrites them to what happens now.
 
+import TestHelpers
 import Testing
 
 #if canImport(FoundationEssentials)

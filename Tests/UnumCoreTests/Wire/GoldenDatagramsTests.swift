@@ -2,6 +2,7 @@
 // change: every later version must read the same meaning from them.
 
 import Foundation
+import TestHelpers
 import Testing
 
 @testable import UnumCore

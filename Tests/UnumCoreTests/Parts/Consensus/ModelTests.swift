@@ -2,6 +2,7 @@
 // decided, and the core's roles must decide the same. The recording is made anew each time, so it cannot be stale.
 
 import Foundation
+import TestHelpers
 import Testing
 
 @testable import UnumCore
