@@ -171,6 +171,16 @@ import Testing
     }
   }
 
+  @Test(arguments: [
+    ("#filePath", ["RepositoryRoot"]),
+    ("processInfo.environment", ["FuzzTarget+LibFuzzer", "ModelTests", "TestVariable"]),
+  ])
+  func `only these files of the tests ask for their path or the environment`(code: String, allowed: [String]) {
+    let users = Self.files(in: "Tests").filter { file in file.lines.contains { $0.contains(code) } }
+    let names = users.map { URL(filePath: $0.path).deletingPathExtension().lastPathComponent }
+    #expect(Set(names) == Set(allowed + ["TidyTests"]))
+  }
+
   @Test func `nothing in the sources unwraps by force or hides from the checker`() {
     let isForced = { (code: String) in
       // The first condition is quick, and the expression is not.

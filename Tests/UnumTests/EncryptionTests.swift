@@ -136,14 +136,15 @@ final class EncryptedNode {
     #expect(receiver.dropReason(of: encrypted + Array(repeating: 0, count: 1200)) == .oversized)
   }
 
-  /// `ENCRYPTION_TRIES=10000000 swift test -c release -Xswiftc -enable-testing --filter EncryptionTests` tries more.
+  /// `UNUM_ENCRYPTION_TRIES=10000000 swift test -c release -Xswiftc -enable-testing --filter EncryptionTests`
+  /// tries more.
   @Test func `random bytes never pass as an encrypted datagram`() throws {
     let sender = EncryptedNode(try EncryptionFixtures.ring(1))
     let receiver = EncryptedNode(try EncryptionFixtures.ring(1), boot: 2)
     let encrypted = try sender.send()
     #expect(receiver.dropReason(of: encrypted) == nil)
     var generator = Generator(seed: 1)
-    for _ in 0..<(ProcessInfo.processInfo.environment["ENCRYPTION_TRIES"].flatMap(Int.init) ?? 100_000) {
+    for _ in 0..<(TestVariable.text("UNUM_ENCRYPTION_TRIES").flatMap(Int.init) ?? 100_000) {
       // With the name of the key, which everybody can see, and a member's boot id.
       var bytes = Array(encrypted[..<[10, 18, 34, 46][generator.below(4)]])
       while bytes.count < 20 + generator.below(200) { bytes.append(UInt8(generator.below(256))) }

@@ -45,7 +45,7 @@ def test_lint_checks_a_current_build_for_warnings():
 
 
 SWIFT_TESTS = "run_tests printf '%s\\n' '✔ Test run with 1 tests passed' "
-LONG = SWIFT_TESTS + """'➜ Suite A skipped: "It takes long; LONG=1 runs it."'"""
+LONG = SWIFT_TESTS + """'➜ Suite A skipped: "It takes long; UNUM_LONG=1 runs it."'"""
 
 
 @pytest.mark.parametrize("command", [

@@ -1,6 +1,6 @@
 // Scenarios with every effect written beside its command, so that a change of behaviour shows as a diff to review.
 //
-// `REWRITE=1 swift test --filter Transcript` rewrites them to what happens now.
+// `UNUM_REWRITE=1 swift test --filter Transcript` rewrites them to what happens now.
 
 import TestHelpers
 import Testing
@@ -21,7 +21,7 @@ import Testing
     let path = "\(Self.folder)/\(name)"
     let expected = try String(contentsOfFile: path, encoding: .utf8)
     let actual = Transcript.rewritten(expected)
-    if ProcessInfo.processInfo.environment["REWRITE"] != nil {
+    if TestVariable.isOn("UNUM_REWRITE") {
       try actual.write(toFile: path, atomically: true, encoding: .utf8)
     } else if actual != expected {
       let lines = actual.split(separator: "\n", omittingEmptySubsequences: false)

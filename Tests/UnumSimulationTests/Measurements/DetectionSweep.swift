@@ -1,16 +1,17 @@
 // The trade-off between quick detection, false alarms, and packets: one setting at a time around the defaults.
 //
-// `Tests/Benchmarks/detection` runs this and keeps its lines as CSV; without `DETECTION` in the environment it does
+// `Tests/Benchmarks/detection` runs this and keeps its lines as CSV; without `UNUM_DETECTION` in the environment it does
 // nothing. It is not a test: it expects only that the rules of the protocol hold throughout.
 
 import Foundation
+import TestHelpers
 import Testing
 import UnumCore
 import UnumSimulation
 
-private let isWanted = ProcessInfo.processInfo.environment["DETECTION"] != nil
+private let isWanted = TestVariable.isOn("UNUM_DETECTION")
 
-@Suite(.enabled(if: isWanted, "It is a measurement; DETECTION=1 runs it."), .simulationThreads)
+@Suite(.enabled(if: isWanted, "It is a measurement; UNUM_DETECTION=1 runs it."), .simulationThreads)
 struct DetectionSweep {
   /// One changed setting, and its value.
   private struct Variant {

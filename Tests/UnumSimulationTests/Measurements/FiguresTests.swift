@@ -1,5 +1,5 @@
-// Figures of the protocol, printed and held to bounds. Every test run has a few; a release build with `FIGURES=1` has
-// many: `FIGURES=1 swift test -c release -Xswiftc -enable-testing --filter FiguresTests`.
+// Figures of the protocol, printed and held to bounds. Every test run has a few; a release build with `UNUM_FIGURES=1`
+// has many: `UNUM_FIGURES=1 swift test -c release -Xswiftc -enable-testing --filter FiguresTests`.
 
 import Foundation
 import Testing

@@ -2,28 +2,29 @@
 //
 // Every test run compares eight nodes with 128 and a thousand. This runs the whole curve, in release:
 //
-//     FIGURES=1 swift test -c release -Xswiftc -enable-testing --filter ScaleTests
+//     UNUM_FIGURES=1 swift test -c release -Xswiftc -enable-testing --filter ScaleTests
 //
-// and further sizes by `SCALE`, ten thousand nodes among them:
+// and further sizes by `UNUM_SCALE`, ten thousand nodes among them:
 //
-//     SCALE=10000 swift test -c release -Xswiftc -enable-testing --filter ScaleTests
+//     UNUM_SCALE=10000 swift test -c release -Xswiftc -enable-testing --filter ScaleTests
 //
-// `JOIN=1000,2000` adds sizes at which all start at once. Each node lists each other one, in 104 bytes and 24 more for
-// its turn to be probed, so ten thousand take 13.3 GB of memory; `Tests/Benchmarks/README.md` has some of what
-// it printed. Counts are held to bounds. Times of the machine are printed only: they are the machine's as much as the
+// `UNUM_JOIN=1000,2000` adds sizes at which all start at once. Each node lists each other one, in 104 bytes and 24 more
+// for its turn to be probed, so ten thousand take 13.3 GB of memory; `Tests/Benchmarks/README.md` has some of what it
+// printed. Counts are held to bounds. Times of the machine are printed only: they are the machine's as much as the
 // code's.
 
 import Foundation
+import TestHelpers
 import Testing
 import UnumCore
 import UnumSimulation
 
 /// The sizes in an environment variable.
 private func named(in variable: String) -> [Int] {
-  ProcessInfo.processInfo.environment[variable]?.split(separator: ",").compactMap { Int($0) } ?? []
+  TestVariable.text(variable)?.split(separator: ",").compactMap { Int($0) } ?? []
 }
 
-private let sizes = (isFull ? [8, 32, 128, 512, 1000] : [8, 128, 1000]) + named(in: "SCALE")
+private let sizes = (isFull ? [8, 32, 128, 512, 1000] : [8, 128, 1000]) + named(in: "UNUM_SCALE")
 
 /// Resident memory of this process in bytes; 0 if the system does not say.
 private func residentMemory() -> Double {
@@ -150,7 +151,7 @@ private func residentMemory() -> Double {
   @Test func `all start at once and find each other, as fast as a seed admits newcomers`() throws {
     let table = Table()
     table.row("hosts", "seeds", "join of all s", "took s")
-    for hosts in (isFull ? [8, 50, 128, 512, 1000] : [8, 50]) + named(in: "JOIN") {
+    for hosts in (isFull ? [8, 50, 128, 512, 1000] : [8, 50]) + named(in: "UNUM_JOIN") {
       for seeds in [1, 10] where seeds < hosts {
         let wall = ContinuousClock.now
         let (time, settings) = try ScaleTests.joinOfAll(hosts, seeds: seeds)

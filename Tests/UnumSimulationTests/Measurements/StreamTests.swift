@@ -1,9 +1,10 @@
 // Writes in a stream: how many are lost, how long they take, and what they cost.
 //
 // The budget of pushes was chosen from a curve (`Tests/Benchmarks/results/streams.csv`). This prints it,
-// in some minutes of one core: `CURVE=1 swift test -c release -Xswiftc -enable-testing --filter StreamTests`.
+// in some minutes of one core: `UNUM_CURVE=1 swift test -c release -Xswiftc -enable-testing --filter StreamTests`.
 
 import Foundation
+import TestHelpers
 import Testing
 import UnumCore
 import UnumSimulation
@@ -73,7 +74,7 @@ import UnumSimulation
     #expect(found.unfinished == 0)
   }
 
-  @Test(.enabled(if: ProcessInfo.processInfo.environment["CURVE"] != nil, "It is a measurement; CURVE=1 runs it."))
+  @Test(.enabled(if: TestVariable.isOn("UNUM_CURVE"), "It is a measurement; UNUM_CURVE=1 runs it."))
   func `the curve of rate, size, loss and bytes`() throws {
     print(
       "direct mail,fanout,neighbours,pushes a second,nodes,loss,writes a second,lost,median ms,99 % ms,packets,bytes")

@@ -5,15 +5,16 @@
 // honest run in 16,000 exceeds. The seeds are fixed, so a run that passed passes again. Where the protocol differs from
 // the paper's on purpose, the test has both expectations.
 //
-// Every `swift test` has a few runs. `FIGURES=1 swift test -c release -Xswiftc -enable-testing --filter SwimTests` has
-// many.
+// Every `swift test` has a few runs. `UNUM_FIGURES=1 swift test -c release -Xswiftc -enable-testing --filter SwimTests`
+// has many.
 
 import Foundation
+import TestHelpers
 import Testing
 import UnumCore
 import UnumSimulation
 
-let isFull = ProcessInfo.processInfo.environment["FIGURES"] != nil
+let isFull = TestVariable.isOn("UNUM_FIGURES")
 
 /// The paper's settings, as far as possible: one direct ping, one round of helpers, only the shuffled list, no local
 /// health, and nothing else that would reveal a failure.

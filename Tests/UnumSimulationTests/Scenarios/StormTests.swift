@@ -1,14 +1,15 @@
 // Hundreds of nodes that share two cores: whatever happens, nobody is buried, and the cluster calms down.
 //
-// The rules `loadIsBounded` and `stormsEnd` judge each run. `LONG=1 STORM=2000` plays the same at other sizes, with a
-// core for every hundred nodes.
+// The rules `loadIsBounded` and `stormsEnd` judge each run. `UNUM_LONG=1 UNUM_STORM=2000` plays the same at other
+// sizes, with a core for every hundred nodes.
 
 import Foundation
+import TestHelpers
 import Testing
 import UnumCore
 import UnumSimulation
 
-private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0) } ?? 200
+private let size = TestVariable.text("UNUM_STORM").flatMap { Int($0) } ?? 200
 
 @Suite(.long, .simulationThreads, .serialized) struct StormTests {
   private static let processor = Action.share(FaultID(1), CPUModel(cores: size / 100), among: Array(0..<size))

@@ -1,18 +1,19 @@
-// Seeded runs. Every test run has a few, and `unum-sim trials` runs thousands. `SEED=n` repeats one and prints it (with
-// `DETAIL=1`, all of it).
+// Seeded runs. Every test run has a few, and `unum-sim trials` runs thousands. `UNUM_SEED=n` repeats one and prints it
+// (with `UNUM_DETAIL=1`, all of it).
 
 import Foundation
+import TestHelpers
 import Testing
 import Unum
 import UnumCore
 import UnumSimulation
 
 /// The seed to replay, if one is given.
-let replayed = ProcessInfo.processInfo.environment["SEED"].flatMap(UInt64.init)
+let replayed = TestVariable.text("UNUM_SEED").flatMap(UInt64.init)
 
 /// The seeds of the widest trials.
 let sweep: [UInt64] = {
-  let bounds = ProcessInfo.processInfo.environment["SWEEP"]?.split(separator: "-").compactMap { UInt64($0) } ?? []
+  let bounds = TestVariable.text("UNUM_SWEEP")?.split(separator: "-").compactMap { UInt64($0) } ?? []
   return bounds.count == 2 ? Array(bounds[0]...max(bounds[0], bounds[1])) : Array(1...5)
 }()
 
@@ -20,7 +21,7 @@ let sweep: [UInt64] = {
 func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocation) {
   let outcome = trial.run()
   guard outcome.violation != nil || replayed != nil else { return }
-  let isFull = ProcessInfo.processInfo.environment["DETAIL"] != nil
+  let isFull = TestVariable.isOn("UNUM_DETAIL")
   let told = trial.run(tracing: Trace.Options(isWhole: isFull, log: inWords))
   let lines = replayed == nil ? told.trace.lines.suffix(40) : told.trace.lines[...]
   print(lines.joined(separator: "\n"))
@@ -38,7 +39,7 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
 }
 
 @Suite(.simulationThreads) struct TrialTests {
-  /// `SWEEP=1-1000` runs that range, with every kind of fault and three to twenty hosts.
+  /// `UNUM_SWEEP=1-1000` runs that range, with every kind of fault and three to twenty hosts.
   @Test(arguments: replayed.map { [$0] } ?? sweep)
   func `a cluster comes together after everything at once`(seed: UInt64) {
     expectHolds(TrialTotals.trial(seed))

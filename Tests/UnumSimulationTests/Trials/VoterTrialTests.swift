@@ -1,4 +1,4 @@
-// Seeded runs with voters. `SEED=n` repeats one and prints it.
+// Seeded runs with voters. `UNUM_SEED=n` repeats one and prints it.
 
 import Testing
 import UnumCore

@@ -1,8 +1,8 @@
 // Every tunable constant of the protocol, with its reason. Only the simulation and the tests need to change them.
 //
 // The figures are for LAN round trips, from the simulation (`Tests/Benchmarks/results/detection.csv`, and
-// `FIGURES=1 swift test -c release --filter FiguresTests`). A probe's times are multiplied by the local health and by a
-// factor from the measured round trips, so that a slow network widens them without configuration.
+// `UNUM_FIGURES=1 swift test -c release --filter FiguresTests`). A probe's times are multiplied by the local health and
+// by a factor from the measured round trips, so that a slow network widens them without configuration.
 //
 // With all defaults, every node lists a crashed member as dead after 1.19 to 1.24 s in the median and 1.8 to 2.0 s in
 // 99 %, at 5, 20 and 50 nodes, without loss and at 20 %. An idle node sends 683 bytes a second in 5 packets (headers

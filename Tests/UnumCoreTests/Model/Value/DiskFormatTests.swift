@@ -5,6 +5,7 @@
 
 import Dispatch
 import Foundation
+import TestHelpers
 import Testing
 
 @testable import UnumCore
@@ -213,7 +214,7 @@ import Testing
   }
 
   private func draw() -> String? {
-    let count = ProcessInfo.processInfo.environment["UNUM_IMAGES"].flatMap(Int.init) ?? 5000
+    let count = TestVariable.text("UNUM_IMAGES").flatMap(Int.init) ?? 5000
     var generator = Generator(seed: 15)
     for image in 0..<count {
       let (before, file) = store(image % 4)
