@@ -1,6 +1,7 @@
 // Requests that go to several nodes side by side, and the choice of a cluster.
 
 import NIOConcurrencyHelpers
+import TestHelpers
 import Testing
 
 @testable import UnumClient
@@ -34,6 +35,35 @@ import Testing
     #expect([next(at: 11_499), next(at: 11_500)] == [nil, "b:8080"])
     #expect(schedule.pause(among: nodes + nodes) == .milliseconds(500))
     #expect(HedgeSchedule(interval: .milliseconds(100)).pause(among: nodes) == .milliseconds(50))
+  }
+
+  @Test func `a node with thirteen open attempts gets the next only when one ends, and holds up no other node`() throws
+  {
+    let silent = try Endpoint("silent")
+    let other = try Endpoint("other")
+    var schedule = HedgeSchedule(interval: .seconds(1))
+    var now = ContinuousClock.now
+    func askedInAMinute(among nodes: [Endpoint]) -> [String] {
+      (0..<60).compactMap { _ in
+        now += .seconds(1)
+        return schedule.next(among: nodes, at: now)?.host
+      }
+    }
+    #expect(askedInAMinute(among: [silent]).count == 13)
+    #expect(askedInAMinute(among: [silent, other]) == Array(repeating: "other", count: 13))
+    schedule.record(StoreError(.timeout, ""), of: silent)
+    #expect(askedInAMinute(among: [silent, other]) == ["silent"])
+  }
+
+  /// That is more than a whole lease leaves open, and more than the eight that the HTTP client pools for one host.
+  @Test func `an attempt gets a new connection beside twelve dead ones`() async throws {
+    let requests = Collected<String>()
+    let node = try await FakeNode { request in
+      requests.add(request)
+      return requests.all.count <= 12 ? .hold("") : .value(5)
+    }
+    #expect(try await read(with: client(node.address)).value == 5)
+    #expect(node.requests.count == 13)
   }
 
   @Test func `a slow request stays open until another succeeds, whose node is then asked first`() async throws {

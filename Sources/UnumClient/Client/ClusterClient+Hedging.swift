@@ -21,7 +21,8 @@ extension ClusterClient {
   /// Several nodes may get the request, so it must be a read, or a write whose copies all have the same condition.
   /// - Parameters:
   ///   - interval: all nodes are asked within this time, and within 2 s. A slow node is asked again after this time,
-  ///     and one that has failed after this time or 1 s, whichever is less.
+  ///     and one that has failed after this time or 1 s, whichever is less. A node with too many open attempts is asked
+  ///     again only when one of them has ended.
   ///   - attempt: asks one node. It is cancelled once another attempt has succeeded.
   ///   - onFailure: gets the nodes' last errors as one, and whether every node has failed. It throws to give up.
   /// - Returns: the result of the first attempt that succeeds.

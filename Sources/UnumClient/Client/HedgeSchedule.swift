@@ -11,6 +11,10 @@ struct HedgeSchedule {
   private static let longestRound: Duration = .seconds(2)
   /// The pause before a node that has failed is asked again, as for a watch.
   private static let longestPause: Duration = .seconds(1)
+  /// The limit for one node. Without a limit, a slow event loop opens ever more connections, and never gets to read a
+  /// response. With a lower one, dead connections could hold up `unum lock`: a renewal makes 10 attempts in a whole
+  /// lease, and taking a long lock makes 13 before the first one times out.
+  private static let maximumOpenAttempts = 13
 
   let interval: Duration
   private var attempts: [String: Attempts] = [:]
@@ -27,16 +31,26 @@ struct HedgeSchedule {
   /// The first node that has not been asked, or else the most overdue one; nil if none is due.
   mutating func next(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
     let usable = nodes.filter { $0.lookup != .pending }
-    let due = usable.compactMap { node in
-      attempts[node.name].map {
-        (node: node, time: $0.latest + ($0.open > 0 ? interval : min(interval, Self.longestPause)))
-      }
-    }
-    let again = due.filter { $0.time <= now }.min { $0.time < $1.time }?.node
-    guard let node = usable.first(where: { attempts[$0.name] == nil }) ?? again else { return nil }
+    let unasked = usable.first { attempts[$0.name] == nil }
+    guard let node = unasked ?? mostOverdue(among: usable, at: now) else { return nil }
     attempts[node.name, default: Attempts(latest: now)].latest = now
     attempts[node.name]?.open += 1
     return node
+  }
+
+  private func mostOverdue(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
+    var due: [(node: Endpoint, time: ContinuousClock.Instant)] = []
+    for node in nodes {
+      if let time = dueTime(of: node), time <= now { due.append((node, time)) }
+    }
+    return due.min { $0.time < $1.time }?.node
+  }
+
+  /// When to ask a node again; nil if one of its attempts must end first.
+  private func dueTime(of node: Endpoint) -> ContinuousClock.Instant? {
+    guard let earlier = attempts[node.name], earlier.open < Self.maximumOpenAttempts else { return nil }
+    let pause = earlier.open > 0 ? interval : min(interval, Self.longestPause)
+    return earlier.latest + pause
   }
 
   mutating func record(_ error: StoreError, of node: Endpoint) {
