@@ -78,6 +78,11 @@ final class Exchange: HTTPClientResponseDelegate {
     var size = 0
   }
 
+  /// The errors of the HTTP client's own connect timeout. On a busy machine, it may fire before ours.
+  private static let connectTimeouts: [HTTPClientError] = [
+    .connectTimeout, .tlsHandshakeTimeout, .getConnectionFromPoolTimeout,
+  ]
+
   private let node: Endpoint
   private let request: ClientRequest
   private let connectTime: Duration
@@ -123,10 +128,13 @@ final class Exchange: HTTPClientResponseDelegate {
     }
   }
 
+  /// How long the request may wait for its connection.
+  private var timeToSend: Duration { request.handshakeTime ?? min(time, connectTime) }
+
   private func checkTime(of task: HTTPClient.Task<Void>) {
     let (isOver, isSent, since) = state.withLockedValue { ($0.isOver, $0.isSent, $0.since) }
     guard !isOver else { return }
-    let allowed = isSent ? time : request.handshakeTime ?? min(time, connectTime)
+    let allowed = isSent ? time : timeToSend
     let deadline = since + TimeAmount(allowed)
     guard deadline > .now() else { return abort(task, NodeError(node, .silence(allowed))) }
     // The deadline comes closer if a handshake ends early.
@@ -147,10 +155,17 @@ final class Exchange: HTTPClientResponseDelegate {
     }
     guard !wasOver else { return }
     state.withLockedValue { $0.timer.take() }?.cancel()
-    var failure = error.map { NodeError(node, $0) }
+    var failure = error.map(nodeError)
     failure?.wasSent = isSent
     if !isAnswered { failure?.addHint(about: node) }
     end(failure)
+  }
+
+  private func nodeError(for error: any Error) -> NodeError {
+    if let error = error as? HTTPClientError, Self.connectTimeouts.contains(error) {
+      return NodeError(node, .silence(timeToSend))
+    }
+    return NodeError(node, error)
   }
 
   func didSendRequestHead(task: HTTPClient.Task<Void>, _ head: HTTPRequestHead) {

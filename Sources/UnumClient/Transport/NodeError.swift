@@ -126,9 +126,6 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   private var hint: String?
 
   private static let cut = Cause.broken("the connection ended before the answer was complete")
-  private static let connectTimeouts: [HTTPClientError] = [
-    .connectTimeout, .tlsHandshakeTimeout, .getConnectionFromPoolTimeout,
-  ]
 
   init(_ node: Endpoint, _ cause: Cause) {
     address = node.name
@@ -145,8 +142,6 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
       self.init(node, code == .connectionRefused ? .nobodyListens : .broken(code.description))
     case _ where error as? HTTPParserError == .invalidEOFState || error as? HTTPClientError == .remoteConnectionClosed:
       self.init(node, Self.cut)
-    case let error as HTTPClientError where Self.connectTimeouts.contains(error):
-      self.init(node, .broken("it did not take the connection in time"))
     case is CancellationError: self.init(node, .broken(StoreError.cancelled.description))
     case is HTTPParserError: self.init(node, .broken("the answer is not HTTP"))
     default: self.init(node, .broken(Self.tlsFaults.first { "\(error)".contains($0.key) }?.value ?? "\(error)"))
