@@ -126,8 +126,10 @@ let package = Package(
     .executableTarget(
       name: "operations", dependencies: ["Unum", "UnumClient", "UnumCore", logging, nioPosix],
       path: "Tests/Benchmarks/Operations", swiftSettings: strict),
-    // It has no tests, but as a test target it stays out of other builds.
+    // These two have no tests, but as test targets they stay out of other builds.
     .testTarget(name: "TestHelpers", dependencies: [locks, logging], swiftSettings: strict),
+    .testTarget(
+      name: "SocketFixtures", dependencies: ["TestHelpers", "Unum", "UnumCore", nio, nioPosix], swiftSettings: strict),
     .testTarget(name: "SourceTests", dependencies: ["TestHelpers"], swiftSettings: strict),
     .testTarget(
       name: "UnumCoreTests", dependencies: ["TestHelpers", "UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
@@ -141,22 +143,22 @@ let package = Package(
     .testTarget(
       name: "UnumTests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumCore", "UnumSystem", "UnumText", lifecycle, locks, logging, metrics, nio, nioHTTP,
-        nioPosix, system,
+        "SocketFixtures", "TestHelpers", "Unum", "UnumCore", "UnumSystem", "UnumText", lifecycle, locks, logging,
+        metrics, nio, nioHTTP, nioPosix, system,
       ],
       swiftSettings: strict),
     .testTarget(
       name: "UnumHTTPTests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumCore", "UnumHTTP", "UnumHummingbird", "UnumText", hummingbird,
+        "SocketFixtures", "TestHelpers", "Unum", "UnumCore", "UnumHTTP", "UnumHummingbird", "UnumText", hummingbird,
         hummingbirdTesting, httpTypes, lifecycle, locks, logging, nio, nioEmbedded, nioPosix,
       ],
       swiftSettings: strict),
     .testTarget(
       name: "UnumClientTests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumClient", "UnumCore", "UnumHTTP", httpClient, lifecycle, locks, logging, nio,
-        nioPosix,
+        "SocketFixtures", "TestHelpers", "Unum", "UnumClient", "UnumCore", "UnumHTTP", httpClient, lifecycle, locks,
+        logging, nio, nioPosix,
       ],
       swiftSettings: strict),
     .testTarget(

@@ -1,7 +1,6 @@
 /// What the machine that runs the tests can do.
 package enum TestMachine {
-  /// The one condition for all tests that need Linux; each gives its own reason. The compiler decides it, so that no
-  /// test is skipped on a Linux that lacks something: there the test fails.
+  /// The condition for tests that need Linux; each gives its own reason.
   package static var isLinux: Bool {
     #if os(Linux)
       return true

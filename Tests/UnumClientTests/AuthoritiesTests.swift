@@ -23,7 +23,7 @@ import UnumClient
   func `the connections of old authorities are closed`(host: String) async throws {
     let body = #"{"generation":1,"value":5}"#
     let head = "HTTP/1.1 200 X\r\nUnum-State: ready\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
-    let node = try await FakeNode(.hold(head + body))
+    let node = try await FakeNode(host: "127.0.0.1") { _ in .hold(head + body) }
     var configuration = ClusterClient.Configuration(addresses: [node.address.replacing("127.0.0.1", with: host)])
     configuration.timeout = .seconds(90)
     configuration.http.connectionPool.idleTimeout = .hours(1)

@@ -3,6 +3,7 @@
 import AsyncHTTPClient
 import NIOConcurrencyHelpers
 import NIOCore
+import SocketFixtures
 import TestHelpers
 import Testing
 import UnumClient
@@ -148,14 +149,15 @@ import UnumClient
   }
 
   @Test func `the first call after an outage succeeds, however many have failed`() async throws {
-    // No other test has this address, and the kernel gives out no such port.
-    let client = try client("127.96.0.1:18096")
+    let host = TestNetwork.randomHost()
+    let port = try TestNetwork.unusedPort(at: host)
+    let client = try client("\(host):\(port)")
     for _ in 1...30 {
       let error = await #expect(throws: StoreError.self) { try await client.read() }
       // With retries, it would be silence.
       try #require(error?.description.contains("nobody listens") == true)
     }
-    let node = try await FakeNode(host: "127.96.0.1", port: 18096) { _ in .value(5) }
+    let node = try await FakeNode(host: host, port: port) { _ in .value(5) }
     #expect(try await client.read().value == 5 && node.requests.count == 1)
   }
 

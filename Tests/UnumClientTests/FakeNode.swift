@@ -4,6 +4,7 @@ import AsyncHTTPClient
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import SocketFixtures
 import TestHelpers
 
 @testable import UnumClient
@@ -41,7 +42,7 @@ final class FakeNode: Sendable {
   /// The name in each answer.
   static let cluster = "a &+"
   /// Nobody listens here.
-  static let nobody = "127.0.0.1:1"
+  static let nobody = try! TestNetwork.unusedAddress()
   /// For the fake nodes and the client. NIO's shared loops run the nodes of other tests, which may keep them for longer
   /// than a stream may be silent.
   static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -61,7 +62,9 @@ final class FakeNode: Sendable {
     try await self.init { $0.contains("/readyz") ? .node(200, "{}") : reply }
   }
 
-  init(host: String = "127.0.0.1", port: Int = 0, _ reply: @escaping @Sendable (String) -> Reply) async throws {
+  init(host: String = TestNetwork.randomHost(), port: UInt16 = 0, _ reply: @escaping @Sendable (String) -> Reply)
+    async throws
+  {
     let (closings, closed) = AsyncStream.makeStream(of: Void.self)
     self.closings = closings
     listener = try await ServerBootstrap(group: FakeNode.loop)
@@ -75,7 +78,7 @@ final class FakeNode: Sendable {
               return reply(request)
             })
         }
-      }.bind(host: host, port: port).get()
+      }.bind(host: host, port: Int(port)).get()
     address = "\(host):\(listener.localAddress?.port ?? 0)"
   }
 

@@ -65,8 +65,8 @@ import Testing
   }
 
   @Test func `a client takes over the cluster of one that has seen only an initial value`() throws {
-    let old = try client("127.0.0.1:1")
-    let new = try client("127.0.0.1:2")
+    let old = try client("old")
+    let new = try client("new")
     old.keep(.initial, of: "staging")
     new.takeOver(from: old)
     #expect(new.cluster == "staging")

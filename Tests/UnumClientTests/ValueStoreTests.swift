@@ -5,6 +5,7 @@ import Foundation
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import SocketFixtures
 import TestHelpers
 import Testing
 import UnumClient
@@ -25,7 +26,7 @@ import UnumHTTP
   private func withStore(
     _ kind: Kind, name: String = "voter", hasVoters: Bool = false, joining seed: UnumNode? = nil,
     on loops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, isReady: Bool = true,
-    at address: String = "127.0.0.1:0", _ test: (any ValueStore, UnumNode) async throws -> Void
+    at address: String = "\(TestNetwork.randomHost()):0", _ test: (any ValueStore, UnumNode) async throws -> Void
   ) async throws {
     var settings = UnumNode.Configuration(seeds: seed?.address.map { ["\($0)"] } ?? [], name: name, bind: "127.0.0.1:0")
     settings.voters = hasVoters ? ["voter"] : []
@@ -153,8 +154,7 @@ import UnumHTTP
 
   @Test(arguments: Kind.allCases, Use.allCases)
   func `a store follows a cluster that starts over, and brings no old value back`(kind: Kind, use: Use) async throws {
-    // No other test has this address, so its port stays free between the two runs.
-    let address = "127.95.\(Kind.allCases.firstIndex(of: kind)!).\(Use.allCases.firstIndex(of: use)! + 1):18095"
+    let address = try TestNetwork.unusedAddress()
     let client = try client(address)
     try await withStore(.node, at: address) { _, node in
       for _ in 1...5 { try await (kind == .node ? node as any ValueStore : client).set(1) }

@@ -12,7 +12,7 @@ import UnumCore
   private typealias Received = Collected<(bytes: [UInt8], from: Address)>
 
   private func open() async throws -> (UDPTransport, Received) {
-    let datagrams = try await UDPTransport.bind(to: Loopback.address, loop: Loopback.group.next())
+    let datagrams = try await UDPTransport.bind(to: Loopback.randomAddress(), loop: Loopback.group.next())
     let received = Received()
     datagrams.open { bytes, sender, _ in received.add((bytes, sender)) }
     return (datagrams, received)

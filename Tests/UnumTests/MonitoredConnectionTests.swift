@@ -2,6 +2,7 @@
 
 import NIOCore
 import NIOPosix
+import SocketFixtures
 import TestHelpers
 import Testing
 import UnumCore
@@ -103,9 +104,9 @@ import UnumSystem
     throw ChannelError.connectTimeout(.zero)
   }
 
-  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  @Test(.needsRandomHost)
   func `a port says whether something listens there`() async throws {
-    let server = try await RawHTTPServer(answer: nil, host: Loopback.own(7).host)
+    let server = try await RawHTTPServer(answer: nil)
     #expect(try await Self.isOpen(server.address))
     try await eventually("the connection is closed") { !server.closed.all.isEmpty }
     try await server.close()

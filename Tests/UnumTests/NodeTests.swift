@@ -6,6 +6,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import ServiceLifecycle
+import SocketFixtures
 import SystemPackage
 import TestHelpers
 import Testing
@@ -305,10 +306,15 @@ import UnumCore
   }
 
   @Test func `members learn each other's version, and the port of an application's own server`() async throws {
-    let one = try await TestNode.start { $0.httpPort = 9 }
+    let host = TestNetwork.randomHost()
+    let port = try TestNetwork.unusedPort(at: host)
+    let one = try await TestNode.start {
+      $0.bind = "\(host):0"
+      $0.httpPort = port
+    }
     let two = try await TestNode.start("n2", joining: one)
     try await eventually("they know each other") { two.node.members.count == 2 }
-    #expect(Dictionary(uniqueKeysWithValues: two.node.members.map { ($0.name, $0.httpPort) }) == ["n1": 9, "n2": 0])
+    #expect(Dictionary(uniqueKeysWithValues: two.node.members.map { ($0.name, $0.httpPort) }) == ["n1": port, "n2": 0])
     #expect(two.node.members.map(\.version) == [UnumNode.version, UnumNode.version])
     try await two.stop()
     try await one.stop()

@@ -1,6 +1,7 @@
 import NIOCore
 import NIOHTTP1
 import NIOPosix
+import SocketFixtures
 import TestHelpers
 import Testing
 import UnumCore
@@ -92,9 +93,9 @@ import UnumSystem
     try await server.close()
   }
 
-  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  @Test(.needsRandomHost)
   func aRefusedPortIsCounted() async throws {
-    let server = try await RawHTTPServer(answer: NotifierTests.empty, host: Loopback.own(4).host)
+    let server = try await RawHTTPServer(answer: NotifierTests.empty)
     let nobody = server.address
     try await server.close()
     let (notifier, events) = make()
@@ -163,7 +164,7 @@ import UnumSystem
   }
 
   @Test func anExtraPeerIsFoundByNameAndReportsNothing() async throws {
-    let server = try await RawHTTPServer(answer: NotifierTests.empty)
+    let server = try await RawHTTPServer(answer: NotifierTests.empty, host: "127.0.0.1")
     let (notifier, events) = make(peers: ["localhost:\(server.address.port)", "no-such-host.invalid"])
     notifier.post(Stamp(generation: 1, value: 2), to: .peer(0))
     notifier.post(Stamp(generation: 1, value: 2), to: .peer(9))
@@ -176,9 +177,9 @@ import UnumSystem
     try await server.close()
   }
 
-  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  @Test(.needsRandomHost)
   func aPeerIsAskedAtItsNextAddressIfNobodyListensAtTheFirst() async throws {
-    let gone = try await RawHTTPServer(answer: nil, host: Loopback.own(5).host)
+    let gone = try await RawHTTPServer(answer: nil)
     try await gone.close()
     let server = try await RawHTTPServer(answer: NotifierTests.empty)
     let loop = Loopback.group.next()

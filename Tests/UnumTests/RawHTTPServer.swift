@@ -1,6 +1,7 @@
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import SocketFixtures
 import TestHelpers
 import Testing
 import Unum
@@ -21,7 +22,7 @@ final class RawHTTPServer: Sendable {
   /// - Parameters:
   ///   - answer: the answer; with nil there is none.
   ///   - isHolding: whether answers wait for `release`.
-  init(answer: String?, isHolding: Bool = false, host: String = "127.0.0.1") async throws {
+  init(answer: String?, isHolding: Bool = false, host: String = TestNetwork.randomHost()) async throws {
     let requests = self.requests
     let closed = self.closed
     let children = self.children

@@ -3,6 +3,7 @@
 import Logging
 import NIOConcurrencyHelpers
 import ServiceLifecycle
+import SocketFixtures
 import TestHelpers
 import Testing
 import Unum
@@ -60,7 +61,7 @@ import Unum
   @Test func `a service stops waiting for a node that never becomes ready`() async throws {
     var configuration = TestNode.configuration()
     configuration.size = 3
-    configuration.seeds = ["127.0.0.1:9"]
+    configuration.seeds = [try TestNetwork.unusedAddress()]
     let node = UnumNode(configuration: configuration, logger: Log().logger)
     let group = ServiceGroup(services: [node, Waiter(node: node)], logger: Log().logger)
     async let running: Void = group.run()

@@ -3,6 +3,7 @@
 import Logging
 import NIOCore
 import NIOPosix
+import SocketFixtures
 import TestHelpers
 import Testing
 import Unum
@@ -10,13 +11,12 @@ import UnumCore
 
 enum Loopback {
   static let address = Address(ipv4: 0x7F00_0001, port: 0)
-
-  /// A loopback address that only one test uses. A port that was freed there stays free, whatever ports parallel tests
-  /// take at 127.0.0.1.
-  static func own(_ number: UInt8) -> Address { Address(ipv4: 0x7F00_0100 | UInt32(number), port: 0) }
   static let group = MultiThreadedEventLoopGroup.singleton
 
-  /// Expects that a UDP port can be bound again, though another test may have taken it for a while.
+  /// Any port at `TestNetwork.randomHost()`.
+  static func randomAddress() -> Address { Address(ip: TestNetwork.randomHost(), port: 0)! }
+
+  /// Waits until a UDP port can be bound again.
   static func expectFree(_ address: Address) async throws {
     try await eventually("\(address) is free again") {
       await (try? UDPTransport.bind(to: address, loop: group.next()))?.close() != nil
@@ -48,7 +48,7 @@ struct TestNode {
   /// A node on loopback, which waits for its seeds and its goodbyes as long as a busy machine needs.
   static func configuration(_ name: String = "n1", joining seed: TestNode? = nil) -> UnumNode.Configuration {
     var configuration = UnumNode.Configuration(
-      seeds: seed.map { ["\($0.address)"] } ?? [], name: name, bind: "127.0.0.1:0")
+      seeds: seed.map { ["\($0.address)"] } ?? [], name: name, bind: "\(TestNetwork.randomHost()):0")
     configuration.tuning.joinTimeout = .seconds(60)
     // Without seeds, writes wait this long for somebody who knows more.
     configuration.tuning.firstStampTimeout = .milliseconds(100)

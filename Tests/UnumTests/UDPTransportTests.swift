@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import SocketFixtures
 import SystemPackage
 import TestHelpers
 import Testing
@@ -9,7 +10,7 @@ import UnumSystem
 @testable import Unum
 
 @Suite(.ownThreads) struct UDPTransportTests {
-  private func open(_ address: Address = Loopback.address) async throws -> (
+  private func open(_ address: Address = Loopback.randomAddress()) async throws -> (
     UDPTransport, Collected<(bytes: [UInt8], from: Address)>
   ) {
     let datagrams = try await UDPTransport.bind(to: address, loop: Loopback.group.next())
@@ -133,9 +134,9 @@ import UnumSystem
     #expect(try await readTogether(sent).map(\.bytes) == sent)
   }
 
-  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  @Test(.needsRandomHost)
   func aSocketThatIsLostIsBoundAgainOnTheSamePort() async throws {
-    let (datagrams, received) = try await open(Loopback.own(2))
+    let (datagrams, received) = try await open()
     for round in 1...2 {
       try await datagrams.currentChannel()?.close()
       try await eventually("it is bound again") { datagrams.currentCounts.rebinds == UInt64(round) }
@@ -145,9 +146,9 @@ import UnumSystem
     await datagrams.close()
   }
 
-  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  @Test(.needsRandomHost)
   func `a socket that is lost is bound again even if somebody else had its port for a while`() async throws {
-    let (datagrams, received) = try await open(Loopback.own(6))
+    let (datagrams, received) = try await open()
     let place = try SocketAddress(datagrams.localAddress)
     var taken: (any Channel)?
     // If the loop stands still between the two steps, the node takes its port back. Then we try again.
@@ -172,9 +173,9 @@ import UnumSystem
     await datagrams.close()
   }
 
-  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  @Test(.needsRandomHost)
   func aClosedSocketStaysClosedAndFreesItsPort() async throws {
-    let (datagrams, _) = try await open(Loopback.own(1))
+    let (datagrams, _) = try await open()
     await datagrams.close()
     #expect(try await datagrams.currentChannel()?.isActive != true)
     let again = try await UDPTransport.bind(to: datagrams.localAddress, loop: Loopback.group.next())
@@ -204,7 +205,7 @@ import UnumSystem
 
   @Test func aSocketForAllAddressesTakesBothFamiliesAndKnowsIPv4AsIPv4() async throws {
     let (dual, received) = try await open(Address(high: 0, low: 0, port: 0))
-    let (four, heard) = try await open()
+    let (four, heard) = try await open(Loopback.address)
     let port = dual.localAddress.port
     four.send([([4], to: Loopback.address.with(port: port))])
     try await eventually("IPv4 arrives") { received.all.map(\.bytes) == [[4]] }
