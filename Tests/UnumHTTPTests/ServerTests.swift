@@ -5,6 +5,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import SocketFixtures
 import TestHelpers
 import Testing
 import Unum
@@ -33,8 +34,15 @@ import Unum
     #expect(server.node.readiness == .leaving)
   }
 
-  @Test(arguments: ["127.0.0.1:0", "[::1]:0"])
-  func `members learn the port that the server got`(address: String) async throws {
+  @Test func `members learn the port that the server got`() async throws {
+    try await expectAdvertisedPort(ofServerAt: "127.0.0.1:0")
+  }
+
+  @Test(.needsIPv6) func `members also learn the port of an IPv6 server`() async throws {
+    try await expectAdvertisedPort(ofServerAt: "[::1]:0")
+  }
+
+  private func expectAdvertisedPort(ofServerAt address: String) async throws {
     let server = server(at: address)
     try await running(server) {
       #expect(server.node.members.map(\.httpPort) == [server.address?.port])

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import SocketFixtures
 import TestHelpers
 import Testing
 import Unum
@@ -53,6 +54,9 @@ import UnumCore
     let found = try await find(nil, bound: any, seeds: ["::1"])
     #expect(found.address.isIPv4)
     #expect(found.source != .route(seed: "::1"))
+  }
+
+  @Test(.needsIPv6) func `an IPv6 seed decides for an IPv6 socket`() async throws {
     #expect(try await find(nil, bound: anyV6, seeds: ["::1"]).address == Address(high: 0, low: 1, port: 7000))
   }
 
@@ -80,7 +84,7 @@ import UnumCore
     #expect(found.httpPort(of: http) == (isTold ? 8080 : 0))
   }
 
-  @Test func aDualStackNodeFindsSeedsOfBothFamiliesWhateverItAdvertises() async throws {
+  @Test(.needsIPv6) func aDualStackNodeFindsSeedsOfBothFamiliesWhateverItAdvertises() async throws {
     let one = try await TestNode.start {
       $0.bind = "[::]:0"
       $0.advertise = "::1"

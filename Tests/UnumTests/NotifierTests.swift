@@ -55,7 +55,7 @@ import UnumSystem
   }
 
   /// Without brackets the port looks like a part of the address, and strict servers refuse the request.
-  @Test func `a notify names an IPv6 address in brackets`() async throws {
+  @Test(.needsIPv6) func `a notify names an IPv6 address in brackets`() async throws {
     let server = try await RawHTTPServer(answer: NotifierTests.empty, host: "::1")
     let (notifier, _) = make()
     notifier.post(.initial, to: .member(member, http: server.address))

@@ -100,7 +100,7 @@ import UnumSystem
     await datagrams.close()
   }
 
-  @Test(arguments: [Loopback.address, Address(ipv4: 0, port: 0), Address(high: 0, low: 0, port: 0)])
+  @Test(arguments: [Loopback.address, Address(ipv4: 0, port: 0)])
   func `a socket that can send to itself says so, and nobody sees that datagram`(bound: Address) async throws {
     let datagrams = try await UDPTransport.bind(to: bound, loop: Loopback.group.next())
     #expect(await datagrams.sendToItself() == nil)
@@ -203,8 +203,9 @@ import UnumSystem
     await datagrams.close()
   }
 
-  @Test func aSocketForAllAddressesTakesBothFamiliesAndKnowsIPv4AsIPv4() async throws {
+  @Test(.needsIPv6) func aSocketForAllAddressesTakesBothFamiliesAndKnowsIPv4AsIPv4() async throws {
     let (dual, received) = try await open(Address(high: 0, low: 0, port: 0))
+    #expect(await dual.sendToItself() == nil)
     let (four, heard) = try await open(Loopback.address)
     let port = dual.localAddress.port
     four.send([([4], to: Loopback.address.with(port: port))])
