@@ -1,9 +1,10 @@
 // What the client asks of a cluster with voters, and above all that it never sends a write twice on a guess.
 
+import TestHelpers
 import Testing
 import UnumClient
 
-@Suite(.timeLimit(.minutes(20))) struct AgreedWriteTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct AgreedWriteTests {
   private static let stamp = Stamp(generation: 3, value: -5)
 
   /// Every way to write that needs voters.

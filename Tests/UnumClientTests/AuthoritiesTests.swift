@@ -2,12 +2,11 @@
 
 import AsyncHTTPClient
 import NIOCore
-import NIOPosix
 import TestHelpers
 import Testing
 import UnumClient
 
-@Suite(.timeLimit(.minutes(20))) struct AuthoritiesTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct AuthoritiesTests {
   /// It is only parsed, so its dates do not matter.
   private let certificate = """
     -----BEGIN CERTIFICATE-----
@@ -24,10 +23,9 @@ import UnumClient
     let body = #"{"generation":1,"value":5}"#
     let head = "HTTP/1.1 200 X\r\nUnum-State: ready\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
     let node = try await FakeNode(host: "127.0.0.1") { _ in .hold(head + body) }
-    var configuration = ClusterClient.Configuration(addresses: [node.address.replacing("127.0.0.1", with: host)])
-    configuration.timeout = .seconds(90)
-    configuration.http.connectionPool.idleTimeout = .hours(1)
-    let client = try ClusterClient(configuration: configuration, eventLoopGroup: FakeNode.loop, logger: Log().logger)
+    let client = try client(node.address.replacing("127.0.0.1", with: host)) {
+      $0.http.connectionPool.idleTimeout = TimeAmount(Duration.unreached)
+    }
     #expect(try await client.read().value == 5)
     try client.replaceAuthorities(with: certificate)
     #expect(try await client.read().value == 5)

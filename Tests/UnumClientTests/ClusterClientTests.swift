@@ -8,7 +8,7 @@ import TestHelpers
 import Testing
 import UnumClient
 
-@Suite(.timeLimit(.minutes(20))) struct ClusterClientTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct ClusterClientTests {
   private static let cut = FakeNode.Reply.close(
     FakeNode.Reply.head(200, "Content-Length: 99\r\n") + #"{"generation":9,"value":9}"#)
 
@@ -132,12 +132,27 @@ import UnumClient
     #expect(other.requests.isEmpty)
   }
 
-  @Test func `writes in quick succession need no probe each`() async throws {
+  @Test(arguments: [(Duration.unreached, 1), (.zero, 3)])
+  func `a write needs a probe only if its node has not just answered`(stateLifetime: Duration, probes: Int) async throws
+  {
     let good = try await FakeNode(.value(5))
-    let client = try client(good.address, FakeNode.nobody)
-    for _ in 1...20 { try await client.set(5) }
-    #expect(good.writes == 20)
-    #expect(good.requests.count < 40)
+    let client = try client(good.address, FakeNode.nobody) { $0.tuning.stateLifetime = stateLifetime }
+    for _ in 1...3 { try await client.set(5) }
+    #expect(good.writes == 3)
+    #expect(good.requests.count == 3 + probes)
+  }
+
+  @Test func `a watch and a trace each give a silent node their own timeout`() async throws {
+    let hung = try await FakeNode(.hold(""))
+    let client = try client(hung.address) {
+      $0.tuning.watchTimeout = .milliseconds(1)
+      $0.tuning.traceTimeout = .milliseconds(2)
+    }
+    let watchError = await #expect(throws: StoreError.self) { try await client.firstWatched() }
+    #expect(watchError?.failures.first?.cause == .silence(.milliseconds(1)))
+    let traceError = await #expect(throws: StoreError.self) { _ = try await client.trace() }
+    #expect(traceError?.failures.first?.cause == .silence(.milliseconds(2)))
+    withExtendedLifetime(hung) {}
   }
 
   @Test func `one node's recent answer spares no other node its probe`() async throws {
@@ -167,8 +182,7 @@ import UnumClient
       arrived.yield()
       return .hold("")
     }
-    // Longer than the suite's time limit, so that the timeout cannot be what closes it.
-    let client = try client(hung.address, timeout: .seconds(3600))
+    let client = try client(hung.address)
     let reading = Task { try await client.read() }
     for await _ in arrivals.prefix(1) {}
     reading.cancel()

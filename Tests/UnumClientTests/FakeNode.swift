@@ -43,8 +43,7 @@ final class FakeNode: Sendable {
   static let cluster = "a &+"
   /// Nobody listens here.
   static let nobody = try! TestNetwork.unusedAddress()
-  /// For the fake nodes and the client. NIO's shared loops run the nodes of other tests, which may keep them for longer
-  /// than a stream may be silent.
+  /// The event loop of the fake nodes and the clients.
   static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
   let address: String
@@ -109,31 +108,23 @@ final class FakeNode: Sendable {
   }
 }
 
-func client(_ addresses: String..., token: String? = nil, timeout: Duration = .seconds(90), log: Log = Log()) throws
-  -> ClusterClient
-{
+/// A client with no deadline that a test can meet, unless the test names one.
+func client(
+  _ addresses: String..., token: String? = nil, timeout: Duration = .unreached, log: Log = Log(),
+  change: (inout ClusterClient.Configuration) -> Void = { _ in }
+) throws -> ClusterClient {
   var configuration = ClusterClient.Configuration(addresses: addresses, token: token)
   configuration.timeout = timeout
+  configuration.tuning = ClientTuning(
+    watchTimeout: .unreached, traceTimeout: .unreached, firstLookupTimeout: .unreached, stateLifetime: .unreached)
   // This configuration would follow redirects.
   configuration.http = .singletonConfiguration
+  change(&configuration)
   return try ClusterClient(configuration: configuration, eventLoopGroup: FakeNode.loop, logger: log.logger)
 }
 
-/// Repeats `body` if no node answers in time. A stream allows nine seconds at its start, whatever the client's timeout,
-/// and on a busy machine all tests together can hold up a loop for longer.
-func retryingIfUnanswered<Value>(_ body: () async throws -> Value) async throws -> Value {
-  for _ in 1...5 {
-    do { return try await body() } catch {
-      if (error as? StoreError)?.code != .unavailable { throw error }
-    }
-  }
-  return try await body()
-}
-
 extension ValueStore {
-  func firstWatched() async throws -> Stamp? {
-    try await retryingIfUnanswered { try await watch().first { _ in true } }
-  }
+  func firstWatched() async throws -> Stamp? { try await watch().first { _ in true } }
 }
 
 extension ClusterClient {

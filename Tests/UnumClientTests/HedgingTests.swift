@@ -6,7 +6,7 @@ import Testing
 
 @testable import UnumClient
 
-@Suite(.timeLimit(.minutes(20))) struct HedgingTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct HedgingTests {
   private static func other(_ reply: FakeNode.Reply) -> FakeNode.Reply {
     guard case .close(let text) = reply else { return reply }
     return .close(text.replacing("a%20%26%2B", with: "other"))
@@ -69,7 +69,7 @@ import Testing
   @Test func `a slow request stays open until another succeeds, whose node is then asked first`() async throws {
     let hung = try await FakeNode(.hold(""))
     let good = try await FakeNode { _ in hung.requests.isEmpty ? .problem(503, "timeout") : .value(5) }
-    let client = try client(hung.address, FakeNode.nobody, good.address, timeout: .seconds(3600))
+    let client = try client(hung.address, FakeNode.nobody, good.address)
     #expect(try await read(with: client).value == 5)
     for await _ in hung.closings.prefix(1) {}
     #expect(client.selector.inTurn(client.resolver.nodes).first?.name == good.address)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import UnumClient
 
-@Suite(.timeLimit(.minutes(20))) struct NodeOrderTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct NodeOrderTests {
   @Test func `a node that has timed out goes last, until it answers`() async throws {
     let hung = try await FakeNode { _ in .hold("") }
     let client = try client(hung.address, FakeNode.nobody, timeout: .milliseconds(300))

@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumClient
 
-@Suite(.timeLimit(.minutes(20))) struct SeenStampTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct SeenStampTests {
   private let stamp = Stamp(generation: 7, value: 1)
 
   /// A node that holds 1.5, and its client, which has seen more.

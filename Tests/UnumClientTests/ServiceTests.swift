@@ -5,7 +5,7 @@ import TestHelpers
 import Testing
 import UnumClient
 
-@Suite(.timeLimit(.minutes(20))) struct ClientServiceTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct ClientServiceTests {
   private static let stream = FakeNode.Reply.stream(
     FakeNode.Reply.head() + "event: value\ndata: {\"generation\":1,\"value\":5}\n\n")
 
@@ -34,7 +34,7 @@ import UnumClient
 
   @Test func `a graceful shutdown closes its connections, and single requests work without it`() async throws {
     let node = try await FakeNode { $0.contains("/watch") ? Self.stream : $0.contains("/get") ? .value(5) : .hold("") }
-    let client = try client(node.address, timeout: .seconds(3600))
+    let client = try client(node.address)
     #expect(try await client.read().value == 5)
     #expect(client.current == nil, "nothing would keep it fresh")
     let group = ServiceGroup(services: [client], logger: Log().logger)

@@ -2,10 +2,11 @@
 
 import Logging
 import ServiceLifecycle
+import TestHelpers
 import Testing
 import UnumClient
 
-@Suite(.timeLimit(.minutes(20))) struct ClientShutdownTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct ClientShutdownTests {
   enum Source: CaseIterable { case watch, trace }
 
   private struct Reader: Service {
@@ -15,13 +16,11 @@ import UnumClient
 
     func run() async throws {
       defer { elements.continuation.finish() }
-      try await retryingIfUnanswered {
-        switch source {
-        case .watch: for try await _ in client.watch() { elements.continuation.yield() }
-        case .trace: for try await _ in try await client.trace() { elements.continuation.yield() }
-        }
+      switch source {
+      case .watch: for try await _ in client.watch() { elements.continuation.yield() }
+      case .trace: for try await _ in try await client.trace() { elements.continuation.yield() }
       }
-      #expect(!Task.isCancelled, "the group had to cancel it")
+      #expect(!Task.isCancelled, "only the time limit ended it")
     }
   }
 
@@ -29,9 +28,7 @@ import UnumClient
     let events = "event: state\ndata: {\"state\":\"ready\"}\n\nevent: value\ndata: {\"generation\":1,\"value\":5}\n\n"
     let node = try await FakeNode(.hold(FakeNode.Reply.head(200, "Content-Type: text/event-stream\r\n") + events))
     let reader = Reader(client: try client(node.address), source: source)
-    var configuration = ServiceGroupConfiguration(services: [reader], logger: Logger(label: "test"))
-    configuration.maximumGracefulShutdownDuration = .seconds(30)
-    let group = ServiceGroup(configuration: configuration)
+    let group = ServiceGroup(services: [reader], logger: Logger(label: "test"))
     async let running: Void = group.run()
     for await _ in reader.elements.stream { break }
     await group.triggerGracefulShutdown()

@@ -1,9 +1,10 @@
 // Timed writes and single bits as the client sends them, and timers in what it reads.
 
+import TestHelpers
 import Testing
 import UnumClient
 
-@Suite(.timeLimit(.minutes(20))) struct TimedWriteTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct TimedWriteTests {
   private static let stamp = Stamp(generation: 7, value: 1, timer: Stamp.Timer(duration: .seconds(60), then: -2))
   private static let json = #"{"generation":7,"left_ms":1500,"timer":{"for_ms":60000,"then":-2},"value":1}"#
 

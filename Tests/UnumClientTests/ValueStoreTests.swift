@@ -311,9 +311,7 @@ import UnumHTTP
   func `cancellation ends a watch without an error`(kind: Kind) async throws {
     try await withStore(kind) { store, _ in
       let stamps = Collected<Stamp>()
-      let watching = Task {
-        try await retryingIfUnanswered { for try await stamp in store.watch() { stamps.add(stamp) } }
-      }
+      let watching = Task { for try await stamp in store.watch() { stamps.add(stamp) } }
       try await eventually("the watch has begun") { stamps.all == [.initial] }
       watching.cancel()
       try await watching.value

@@ -113,9 +113,9 @@ extension ClusterClient {
     request.accept = format.mediaType
     request.isStream = true
     request.limit = .max
-    // A busy node may replay for a long time before its first line, so probe first to detect a hung node.
+    // A trace has a long timeout, so probe first to detect a hung node.
     let parts = try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
-      let (head, parts) = try await open(node, request, within: .seconds(60))
+      let (head, parts) = try await open(node, request, within: tuning.traceTimeout)
       return (parts, head.state)
     } verdict: { failure in
       failure.refusal?.isFinal == true ? .refused(failure) : nil
@@ -137,8 +137,6 @@ extension ClusterClient {
 extension ClientRequest {
   /// The time for a status among 10,000 members: a round that is under way for an older stamp, and then our own.
   static let longestStatus: Duration = .seconds(120)
-  /// The silence after which a stream is dead: two missed heartbeats, which a node promises every 4 s.
-  static let longestSilence: Duration = .seconds(9)
   /// How often a stream from a cut-off or unready node looks for a better node. Nodes notice a fault no sooner.
   static let probeInterval: Duration = .seconds(2)
 }

@@ -44,6 +44,8 @@ public final class ClusterClient: ValueStore, Service {
     /// The settings of async-http-client, such as a proxy or a client certificate. The client replaces the connect and
     /// read timeouts, never retries a failed connection, and never follows a redirect.
     public var http = HTTPClient.Configuration()
+    /// Further deadlines, which only tests change.
+    package var tuning = ClientTuning()
 
     /// Makes a configuration. Each parameter sets the property of the same name.
     public init(addresses: [String], token: String? = nil, cluster: String? = nil) {
@@ -70,6 +72,7 @@ public final class ClusterClient: ValueStore, Service {
   let resolver: EndpointResolver
   let selector: NodeSelector
   let timeout: Duration
+  let tuning: ClientTuning
   /// The event loop of the connections and their timers.
   package let loop: any EventLoop
   private let connections: ConnectionPool
@@ -96,10 +99,11 @@ public final class ClusterClient: ValueStore, Service {
     let given = try configuration.addresses.map(Endpoint.init)
     names = NIOLockedValueBox((configuration.cluster, nil))
     timeout = configuration.timeout
+    tuning = configuration.tuning
     loop = eventLoopGroup.any()
     connections = ConnectionPool(configuration.http, on: eventLoopGroup)
-    resolver = EndpointResolver(given, connections: connections, on: loop)
-    selector = NodeSelector(among: resolver, logger: logger)
+    resolver = EndpointResolver(given, connections: connections, tuning: tuning, on: loop)
+    selector = NodeSelector(among: resolver, tuning: tuning, logger: logger)
     credentials = NIOLockedValueBox((nil, false, nil))
     self.logger = logger
     try replaceToken(with: configuration.token)
@@ -110,10 +114,11 @@ public final class ClusterClient: ValueStore, Service {
   init(of node: Endpoint, like other: ClusterClient) {
     names = other.names
     timeout = other.timeout
+    tuning = other.tuning
     loop = other.loop
     connections = other.connections
-    resolver = EndpointResolver([node], connections: connections, on: loop)
-    selector = NodeSelector(among: resolver, logger: nil)
+    resolver = EndpointResolver([node], connections: connections, tuning: tuning, on: loop)
+    selector = NodeSelector(among: resolver, tuning: tuning, logger: nil)
     credentials = other.credentials
     logger = other.logger
   }

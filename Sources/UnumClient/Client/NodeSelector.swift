@@ -15,10 +15,8 @@ final class NodeSelector: Sendable {
     var since: ContinuousClock.Instant
   }
 
-  /// How long a node's reported state is trusted. A node takes longer than this to notice that it is cut off.
-  private static let freshness: Duration = .seconds(1)
-
   private let resolver: EndpointResolver
+  private let tuning: ClientTuning
   /// Nil in a client of one node, whose caller has chosen that node and needs no warning about it.
   private let logger: Logger?
   /// Whether the client has warned of a cut-off node since a connected node last answered.
@@ -27,8 +25,9 @@ final class NodeSelector: Sendable {
   /// The nodes that have not answered since they timed out, the latest last.
   private let silent = NIOLockedValueBox<[String]>([])
 
-  init(among resolver: EndpointResolver, logger: Logger?) {
+  init(among resolver: EndpointResolver, tuning: ClientTuning, logger: Logger?) {
     self.resolver = resolver
+    self.tuning = tuning
     self.logger = logger
   }
 
@@ -138,7 +137,8 @@ final class NodeSelector: Sendable {
   }
 
   private func isFresh(_ node: Endpoint) -> Bool {
-    preferred.withLockedValue { $0.map { $0.name == node.name && .now - $0.since < Self.freshness } ?? false }
+    guard let preferred = preferred.withLockedValue({ $0 }), preferred.name == node.name else { return false }
+    return .now - preferred.since < tuning.stateLifetime
   }
 
   /// The nodes in the order in which to ask them: the last good one first, so that a dead address costs time only once.

@@ -262,7 +262,7 @@ private final class WatchConnections: Sendable {
     request.query["name"] = name
     let report = failureReport()
     request.query["failing"] = report
-    let cancel = client.start(node, request, within: ClientRequest.longestSilence) { part in
+    let cancel = client.start(node, request, within: client.tuning.watchTimeout) { part in
       try self.state.withLockedValue { try $0.view.take(part, from: node) }
       if case .head = part { self.state.withLockedValue { $0.reports[node.name] = (node, report) } }
       // Only an empty line completes an event. Waking the reader for every line would be most of the cost.

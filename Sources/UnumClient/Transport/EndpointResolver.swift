@@ -23,18 +23,18 @@ final class EndpointResolver: Sendable {
   private static let lifetime: Duration = .seconds(5)
   /// The least time between two look-ups of a name. A working name server answers well within it.
   private static let spacing: Duration = .seconds(1)
-  /// The timeout of a name's first look-up. The resolver gives a dead name server 5 s for each search domain.
-  private static let firstLookupTimeout: Duration = .seconds(30)
 
   let given: [Endpoint]
   private let connections: ConnectionPool
+  private let tuning: ClientTuning
   private let loop: any EventLoop
   private let entries: NIOLockedValueBox<[Entry]>
   private let observers = NIOLockedValueBox<[ObjectIdentifier: @Sendable () -> Void]>([:])
 
-  init(_ given: [Endpoint], connections: ConnectionPool, on loop: any EventLoop) {
+  init(_ given: [Endpoint], connections: ConnectionPool, tuning: ClientTuning, on loop: any EventLoop) {
     self.given = given
     self.connections = connections
+    self.tuning = tuning
     self.loop = loop
     entries = NIOLockedValueBox(
       given.map { address in
@@ -71,11 +71,13 @@ final class EndpointResolver: Sendable {
   }
 
   private func lookUp(_ host: String, at index: Int) {
-    let timeout = LookupError("no answer from the name servers within \(Self.firstLookupTimeout)")
+    let timeout = LookupError("no answer from the name servers within \(tuning.firstLookupTimeout)")
     let timers = [
       loop.scheduleTask(in: TimeAmount(Self.spacing)) { self.notifyObservers() },
       loop.scheduleTask(in: TimeAmount(Self.precedence)) { self.notifyObservers() },
-      loop.scheduleTask(in: TimeAmount(Self.firstLookupTimeout)) { self.take(.failure(timeout), of: host, at: index) },
+      loop.scheduleTask(in: TimeAmount(tuning.firstLookupTimeout)) {
+        self.take(.failure(timeout), of: host, at: index)
+      },
     ]
     // A private queue gets its own thread. The global queue shares its threads with Swift's tasks.
     DispatchQueue(label: "lookup").async { [self] in
