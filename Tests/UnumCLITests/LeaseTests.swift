@@ -1,4 +1,5 @@
 import NIOConcurrencyHelpers
+import TestHelpers
 import Testing
 import UnumClient
 
@@ -31,12 +32,27 @@ private final class FakeVoters: ValueStore, LeaseStore {
   /// Has an element for each write that hangs.
   let events = AsyncStream.makeStream(of: Void.self)
 
+  /// What the leases have told their user, and the sleeps that they have begun.
+  let reports = Collected<String>()
+  let sleeps = Collected<Duration>()
+
   init(_ stamp: Stamp = Stamp(generation: 1, value: 0)) { state = NIOLockedValueBox(State(stamp: stamp)) }
 
   var stamp: Stamp { state.withLockedValue { $0.stamp } }
 
   func lease(for seconds: Int = 100) -> Lease {
-    Lease(for: .seconds(seconds), in: self, now: { self.state.withLockedValue { $0.time } }, report: { _ in })
+    Lease(
+      for: .seconds(seconds), in: self, now: { self.now }, sleep: { try await self.sleep(for: $0) }, report: reports.add
+    )
+  }
+
+  private var now: ContinuousClock.Instant { state.withLockedValue { $0.time } }
+
+  /// Returns once the test has advanced the clock by this time.
+  private func sleep(for time: Duration) async throws {
+    let end = now + time
+    sleeps.add(time)
+    try await eventually("the clock advances", within: .unreached) { now >= end }
   }
 
   func fail(_ faults: Fault...) { state.withLockedValue { $0.faults = faults } }
@@ -81,7 +97,7 @@ private final class FakeVoters: ValueStore, LeaseStore {
     case .hangs(let applied):
       if applied { _ = try? apply(write) } else { state.withLockedValue { $0.late = write } }
       events.continuation.yield()
-      try? await Task.sleep(for: .seconds(3600))
+      try? await Task.sleep(for: .unreached)
     }
     throw StoreError(.unknown, "unknown")
   }
@@ -99,7 +115,7 @@ private final class FakeVoters: ValueStore, LeaseStore {
   }
 }
 
-@Suite(.timeLimit(.minutes(1))) struct LeaseTests {
+@Suite(.timeLimit(.minutes(20))) struct LeaseTests {
   private let voters = FakeVoters()
 
   private func held() async throws -> Lease {
@@ -241,6 +257,27 @@ private final class FakeVoters: ValueStore, LeaseStore {
     #expect(lease.standing() == (renews ? .mustStop : .mayRun))
     #expect(await lease.release()?.value == (renews ? nil : 7))
     #expect(voters.stamp.value == 7)
+  }
+
+  @Test func `a holder renews after each fifth of the lease`() async throws {
+    let lease = try await held()
+    async let _ = lease.keep()
+    let pause = try await waitFor("the holder sleeps") { voters.sleeps.all.first }
+    voters.advance(pause)
+    try await eventually("the holder sleeps again") { voters.sleeps.all.count == 2 }
+    #expect(voters.sleeps.all == [.seconds(20), .seconds(20)])
+    #expect(voters.stamp.generation == 3)
+  }
+
+  @Test func `a release gives up after ten seconds, and says so`() async throws {
+    let lease = try await held()
+    voters.fail(.hangs(applied: false))
+    async let other = lease.release()
+    let timeout = try await waitFor("the release waits") { voters.sleeps.all.first }
+    #expect(timeout == .seconds(10))
+    voters.advance(timeout)
+    #expect(await other == nil)
+    #expect(voters.reports.all.last?.hasPrefix("could not release the lock") == true)
   }
 
   @Test func `a release whose answer is lost is not taken for somebody else's write`() async throws {

@@ -1,14 +1,14 @@
 extension Task where Success == Never, Failure == Never {
   /// Runs the work and returns its result, or cancels it after this time and returns nil.
-  static func withTimeout<Value: Sendable>(_ time: Duration?, _ work: @escaping @Sendable () async throws -> Value)
-    async throws
-    -> Value?
-  {
+  static func withTimeout<Value: Sendable>(
+    _ time: Duration?, sleep: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) },
+    _ work: @escaping @Sendable () async throws -> Value
+  ) async throws -> Value? {
     try await withThrowingTaskGroup(of: Value?.self) { tasks in
       tasks.addTask { try await work() }
       if let time {
         tasks.addTask {
-          try await Task.sleep(for: time)
+          try await sleep(time)
           return nil
         }
       }

@@ -68,17 +68,20 @@ final class Lease: Sendable {
   let duration: Duration
   private let store: any LeaseStore
   private let now: @Sendable () -> Instant
+  private let sleep: @Sendable (Duration) async throws -> Void
   private let report: @Sendable (String) -> Void
   private let state = NIOLockedValueBox(State())
 
-  /// Takes a duration of whole milliseconds, and a clock that also runs during suspend.
+  /// Takes a duration of whole milliseconds, and a clock (`now` and `sleep`) that also runs during suspend.
   init(
     for duration: Duration, in store: any LeaseStore, now: @escaping @Sendable () -> Instant = { .now },
+    sleep: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) },
     report: @escaping @Sendable (String) -> Void
   ) {
     self.duration = duration
     self.store = store
     self.now = now
+    self.sleep = sleep
     self.report = report
   }
 
@@ -104,7 +107,7 @@ final class Lease: Sendable {
   /// Keeps renewing the lease until the lock is lost or the task is cancelled.
   func keep() async throws {
     while standing() == .mayRun, let sent = state.withLockedValue({ $0.sent }) {
-      try await Task.sleep(for: max(sent + duration * Self.renewal - now(), .zero))
+      try await sleep(max(sent + duration * Self.renewal - now(), .zero))
       try await renew()
     }
   }
@@ -155,7 +158,7 @@ final class Lease: Sendable {
     let rest = taken.map { $0 + least - now() } ?? .zero
     let change: Write.Change = rest > .zero ? .setTimed(last.value, for: max(rest, .seconds(1)), then: 0) : .set(0)
     let limit = min(max(duration * Self.latestStart, .seconds(1)), Self.longestWait)
-    let verdict = try? await Task.withTimeout(limit) { [self] in
+    let verdict = try? await Task.withTimeout(limit, sleep: sleep) { [self] in
       let release = { (condition: Stamp) in
         try await self.send(change, on: condition, every: limit / 4, outlastsRefusals: false) { limit }
       }
