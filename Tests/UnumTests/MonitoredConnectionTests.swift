@@ -15,12 +15,9 @@ import UnumSystem
   private let member = Address(ipv4: 0x0A00_0001, port: 7946)
 
   /// A notifier that keeps other connections for no time at all.
-  private func make(answer: TimeAmount = .seconds(60)) -> (Notifier, Collected<Event>) {
+  private func make() -> (Notifier, Collected<Event>) {
     let events = Collected<Event>()
-    var times = NotifyTimeouts()
-    times.connect = .seconds(60)
-    times.answer = answer
-    times.idle = .zero
+    let times = NotifyTimeouts.unreached(idle: .zero)
     return (
       Notifier(peers: [], name: "n1", cluster: "unum", loop: Loopback.group.next(), times: times) { events.add($0) },
       events
@@ -78,30 +75,21 @@ import UnumSystem
   /// A paused process is silent as well, and its kernel would say if it had ended.
   @Test func `a connection that we end for a late answer is no evidence`() async throws {
     let server = try await RawHTTPServer(answer: Self.empty)
-    let (notifier, events) = make(answer: .seconds(1))
+    let (notifier, events) = make()
     notifier.keepConnections(to: [member])
-    // On a busy machine, an answer may come too late without our doing.
-    for attempt in 1...60 where notifier.count(of: .delivered) == 0 {
-      notifier.post(.initial, to: .member(member, http: server.address))
-      try await eventually("the notify has ended") {
-        notifier.count(of: .delivered) + notifier.count(of: .failed) == attempt
-      }
-    }
+    notifier.post(.initial, to: .member(member, http: server.address))
+    try await eventually("it is delivered") { notifier.count(of: .delivered) == 1 }
     server.hold()
-    let failures = notifier.count(of: .failed)
+    notifier.use(.unreached(answer: .milliseconds(1)))
     notifier.post(Stamp(generation: 1, value: 1), to: .member(member, http: server.address))
-    try await eventually("it is given up on both connections") { notifier.count(of: .failed) == failures + 1 }
+    try await eventually("it is given up on both connections") { notifier.count(of: .failed) == 1 }
     #expect(events.all == [.notifyDelivered(member)])
     await notifier.close()
     try await server.close()
   }
 
-  /// On a busy machine, an attempt may take too long. A node would then wait for its pings.
   private static func isOpen(_ address: Address) async throws -> Bool {
-    for _ in 0..<60 {
-      if let isOpen = try? await PortProbe.dial(address, on: Loopback.group.next()).get() { return isOpen }
-    }
-    throw ChannelError.connectTimeout(.zero)
+    try await PortProbe.dial(address, within: .unreached, on: Loopback.group.next()).get()
   }
 
   @Test(.needsRandomHost)

@@ -15,14 +15,11 @@ import UnumSystem
 
   /// A notifier that does not give up even on a busy machine, unless the test says when.
   private func make(
-    peers: [String] = [], name: String = "n1", answer: TimeAmount = .seconds(60),
+    peers: [String] = [], name: String = "n1", answer: TimeAmount = .unreached,
     loop: any EventLoop = Loopback.group.next()
   ) -> (Notifier, Collected<Event>) {
     let events = Collected<Event>()
-    var times = NotifyTimeouts()
-    times.connect = .seconds(60)
-    times.answer = answer
-    times.idle = .seconds(60)
+    let times = NotifyTimeouts.unreached(answer: answer)
     return (Notifier(peers: peers, name: name, cluster: "our own", loop: loop, times: times) { events.add($0) }, events)
   }
 
@@ -99,14 +96,8 @@ import UnumSystem
     let nobody = server.address
     try await server.close()
     let (notifier, events) = make()
-    // On a busy machine, an attempt may take too long before the port refuses it.
-    for attempt in 1...60 where notifier.count(of: .refused) == 0 {
-      notifier.post(.initial, to: .member(member, http: nobody))
-      try await eventually("the attempt has ended") {
-        notifier.count(of: .refused) + notifier.count(of: .failed) == attempt
-      }
-    }
-    #expect(notifier.count(of: .refused) == 1)
+    notifier.post(.initial, to: .member(member, http: nobody))
+    try await eventually("it is refused") { notifier.count(of: .refused) == 1 }
     #expect(events.all.isEmpty)
     await notifier.close()
   }
@@ -183,11 +174,8 @@ import UnumSystem
     try await gone.close()
     let server = try await RawHTTPServer(answer: NotifierTests.empty)
     let loop = Loopback.group.next()
-    var times = NotifyTimeouts()
-    times.connect = .seconds(60)
-    times.answer = .seconds(60)
-    let answer = try await NotifyConnection.open([gone.address, server.address], on: loop, times: times)
-      .flatMap { connection in connection.post("/notify/2/1").always { _ in connection.close() } }
+    let answer = try await NotifyConnection.open([gone.address, server.address], on: loop, times: .unreached())
+      .flatMap { connection in connection.post("/notify/2/1", within: .unreached).always { _ in connection.close() } }
       .get()
     #expect(answer.status.code == 200)
     try await server.close()

@@ -34,6 +34,21 @@ enum Loopback {
   }
 }
 
+extension TimeAmount {
+  static let unreached = TimeAmount(Duration.unreached)
+}
+
+extension NotifyTimeouts {
+  /// Timeouts that no test meets, except for those that it names.
+  static func unreached(answer: TimeAmount = .unreached, idle: TimeAmount = .unreached) -> NotifyTimeouts {
+    var times = NotifyTimeouts()
+    times.connect = .unreached
+    times.answer = answer
+    times.idle = idle
+    return times
+  }
+}
+
 /// A node and the task that runs it.
 struct TestNode {
   let node: UnumNode

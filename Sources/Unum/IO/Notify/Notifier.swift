@@ -32,12 +32,12 @@ package final class Notifier: Sendable {
   private let name: String
   /// The query that names the sender and its cluster: a member's address may have gone to a node of another cluster.
   private let query: String
-  private let times: NotifyTimeouts
   private let report: @Sendable (Event) -> Void
   private let state: NIOLoopBoundBox<State>
   private let counts = NIOLockedValueBox([PostResult: UInt64]())
 
   private struct State {
+    var times: NotifyTimeouts
     var notifyKeys: NotifyKeys?
     var peers: [Key: Peer] = [:]
     /// Members whose connections are kept for as long as they last, because a close may mean a crash.
@@ -92,9 +92,8 @@ package final class Notifier: Sendable {
     query = "notifier=\(name.queryEncoded)&cluster=\(cluster.queryEncoded)"
     self.loop = loop
     self.threads = threads
-    self.times = times
     self.report = report
-    state = .makeBoxSendingValue(State(notifyKeys: notifyKeys), eventLoop: loop)
+    state = .makeBoxSendingValue(State(times: times, notifyKeys: notifyKeys), eventLoop: loop)
   }
 
   /// Posts the stamp, now or after the peer's current request. Any thread may call it.
@@ -122,6 +121,8 @@ package final class Notifier: Sendable {
 
   /// Encrypts or signs all further posts with these keys.
   func use(_ notifyKeys: NotifyKeys?) { loop.execute { [self] in state.value.notifyKeys = notifyKeys } }
+  /// Gives all further posts these timeouts. Only tests change them.
+  func use(_ times: NotifyTimeouts) { loop.execute { [self] in state.value.times = times } }
   package func count(of outcome: PostResult) -> UInt64 { counts.withLockedValue { $0[outcome] ?? 0 } }
 
   package func metrics() -> [Metric] {
@@ -196,7 +197,7 @@ extension Notifier {
       case .host(let host): NameResolver.lookUp(host, on: loop, threads: threads)
       }
     let loop = self.loop
-    let times = self.times
+    let times = state.value.times
     addresses
       .flatMap { NotifyConnection.open($0, on: loop, times: times) }
       .assumeIsolated()
@@ -215,17 +216,18 @@ extension Notifier {
   /// Sends the request. Extra peers get the plain form, because they may have no key, or run another program.
   private func send(_ notify: Notify, to key: Key, on connection: NotifyConnection) -> EventLoopFuture<HTTPResponseHead>
   {
+    let timeout = state.value.times.answer
     if case .member = key, let keys = state.value.notifyKeys, keys.encrypts {
       guard let body = keys.encrypt((notify.stamp, notify.lineage, name)) else {
         return loop.makeFailedFuture(NotifyError.cipherFailed)
       }
-      return connection.post("/notify", fields: ["Content-Type": NotifyBody.mediaType], body: body)
+      return connection.post("/notify", fields: ["Content-Type": NotifyBody.mediaType], body: body, within: timeout)
     }
     let lineage = notify.lineage == .unknown ? "" : "&lineage=\(notify.lineage.text)"
     let timer = notify.stamp.timer.map { "&for=\($0.milliseconds)ms&then=\($0.then)" } ?? ""
     let uri = "/notify/\(notify.stamp.value)/\(notify.stamp.generation)?\(query)\(lineage)\(timer)"
     let signature = state.value.notifyKeys?.signature(of: notify.stamp, notify.lineage, by: name)
-    return connection.post(uri, fields: signature.map { [NotifyKeys.signatureField: $0] } ?? [:])
+    return connection.post(uri, fields: signature.map { [NotifyKeys.signatureField: $0] } ?? [:], within: timeout)
   }
 
   private func deliver(_ connection: NotifyConnection, _ notify: Notify, _ key: Key, isFresh: Bool) {
@@ -280,7 +282,8 @@ extension Notifier {
     if state.value.monitored.contains(key), state.value.peers[key]?.connection != nil { return }
     let kept = state.value.peers.values.count { $0.connection != nil && !$0.isBusy }
     guard state.value.peers[key]?.connection != nil, kept <= Notifier.keptConnections else { return forget(key) }
-    state.value.peers[key]?.idle = loop.assumeIsolated().scheduleTask(in: times.idle) { [weak self] in
+    let timeout = state.value.times.idle
+    state.value.peers[key]?.idle = loop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in
       self?.forget(key)
     }
   }

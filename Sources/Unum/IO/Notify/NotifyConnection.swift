@@ -23,16 +23,14 @@ final class NotifyConnection: Sendable {
   private let channel: any Channel
   private let handler: NIOLoopBound<NotifyHandler>
   private let host: String
-  private let answerTime: TimeAmount
 
   /// How many addresses of one name to try.
   private static let maximumAddresses = 4
 
-  private init(channel: any Channel, handler: NotifyHandler, host: String, answerTime: TimeAmount) {
+  private init(channel: any Channel, handler: NotifyHandler, host: String) {
     self.channel = channel
     self.handler = NIOLoopBound(handler, eventLoop: channel.eventLoop)
     self.host = host
-    self.answerTime = answerTime
   }
 
   /// Connects to the first of the addresses that accepts.
@@ -69,8 +67,7 @@ final class NotifyConnection: Sendable {
       }
       .flatMapThrowing { channel in
         let handler = try channel.pipeline.syncOperations.handler(type: NotifyHandler.self)
-        return NotifyConnection(
-          channel: channel, handler: handler, host: address.description, answerTime: times.answer)
+        return NotifyConnection(channel: channel, handler: handler, host: address.description)
       }
   }
 
@@ -88,14 +85,16 @@ final class NotifyConnection: Sendable {
   }
 
   /// Sends the request, and returns the head of the answer.
-  func post(_ uri: String, fields: HTTPHeaders = [:], body: [UInt8] = []) -> EventLoopFuture<HTTPResponseHead> {
+  func post(
+    _ uri: String, fields: HTTPHeaders = [:], body: [UInt8] = [], within time: TimeAmount
+  ) -> EventLoopFuture<HTTPResponseHead> {
     var headers: HTTPHeaders = ["Host": host, "Content-Length": String(body.count)]
     headers.add(contentsOf: fields)
     let head = HTTPRequestHead(version: .http1_1, method: .POST, uri: uri, headers: headers)
     let promise = channel.eventLoop.makePromise(of: HTTPResponseHead.self)
     let handler = self.handler.value
     handler.expect(promise)
-    let timeout = channel.eventLoop.assumeIsolated().scheduleTask(in: answerTime) {
+    let timeout = channel.eventLoop.assumeIsolated().scheduleTask(in: time) {
       handler.fail(NotifyError.timedOut)
     }
     promise.futureResult.whenComplete { _ in timeout.cancel() }

@@ -9,7 +9,10 @@ enum PortProbe {
   ///
   /// The kernel resends a lost SYN only after a second. So we make several attempts, each of which ends when the next
   /// begins. Only the first and the last wait for the full timeout, for distant members.
-  static func dial(_ address: Address, on loop: any EventLoop) -> EventLoopFuture<Bool> {
+  /// - Parameter timeout: by default, longer than any round trip that the protocol waits for.
+  static func dial(
+    _ address: Address, within timeout: TimeAmount = .seconds(1), on loop: any EventLoop
+  ) -> EventLoopFuture<Bool> {
     let answer = loop.makePromise(of: Bool.self)
     let tries = (0..<tries).map { number in
       let time = number == 0 || number == Self.tries - 1 ? timeout : spacing
@@ -26,8 +29,6 @@ enum PortProbe {
   /// How many attempts to make: at 20 % loss each way, all six fail only once in five hundred times.
   private static let tries = 6
   private static let spacing: TimeAmount = .milliseconds(30)
-  /// The overall timeout: longer than any round trip that the protocol waits for.
-  private static let timeout: TimeAmount = .seconds(1)
 
   private static func attempt(_ address: Address, for time: TimeAmount, on loop: any EventLoop) -> EventLoopFuture<Bool>
   {
