@@ -33,9 +33,8 @@ import UnumCore
   @Test func `a batch shares a port, answers come back, and beyond the limit the usual socket sends`() async throws {
     let (usual, answers) = try await open()
     let (seed, received) = try await open()
-    let ports = EphemeralJoinSockets(beside: usual, lifetime: .hours(1))
+    let ports = EphemeralJoinSockets(beside: usual, lifetime: .unreached)
     let batches = UInt8(EphemeralJoinSockets.maximumOpen + 1)
-    // One after the other: if the machine stalls, a read that is full is dropped as stale.
     for number in 0..<batches {
       usual.loop.execute { ports.send([([number], seed.localAddress), ([number], seed.localAddress)]) }
       try await eventually("both arrive") { received.all.count == 2 * Int(number + 1) }

@@ -19,21 +19,17 @@ import UnumSystem
     return (datagrams, received)
   }
 
-  /// Datagrams wait until somebody reads, and the loop reads them together. If the machine stalls for a second, full
-  /// reads are dropped as stale, and we try again.
+  /// Datagrams wait until somebody reads, and the loop reads them together.
   private func readTogether(_ sent: [[UInt8]]) async throws -> [(bytes: [UInt8], moreFollow: Bool)] {
-    try await waitFor("none is stale") {
-      let (one, _) = try await open()
-      let two = try await UDPTransport.bind(to: Loopback.address, loop: one.loop)
-      let read = Collected<(bytes: [UInt8], moreFollow: Bool)?>()
-      one.send(sent.map { ($0, to: two.localAddress) })
-      two.open({ read.add(($0, $2)) }, dropped: { _ in read.add(nil) })
-      try await eventually("all are read") { read.all.count == sent.count }
-      await one.close()
-      await two.close()
-      let fresh = read.all.compactMap { $0 }
-      return fresh.count == sent.count ? fresh : nil
-    }
+    let (one, _) = try await open()
+    let two = try await UDPTransport.bind(to: Loopback.randomAddress(), loop: one.loop)
+    let read = Collected<(bytes: [UInt8], moreFollow: Bool)>()
+    one.send(sent.map { ($0, to: two.localAddress) })
+    two.open { bytes, _, moreFollow in read.add((bytes, moreFollow)) }
+    try await eventually("all are read") { read.all.count == sent.count }
+    await one.close()
+    await two.close()
+    return read.all
   }
 
   @Test func `each datagram of one read but the last says that more follow`() async throws {
@@ -148,28 +144,20 @@ import UnumSystem
 
   @Test(.needsRandomHost)
   func `a socket that is lost is bound again even if somebody else had its port for a while`() async throws {
-    let (datagrams, received) = try await open()
-    let place = try SocketAddress(datagrams.localAddress)
-    var taken: (any Channel)?
-    // If the loop stands still between the two steps, the node takes its port back. Then we try again.
-    try await eventually("another socket has the port") {
-      let lost = try await datagrams.currentChannel()
-      taken = try? await datagrams.loop.flatSubmit { [loop = datagrams.loop] in
-        lost?.close(promise: nil)
-        return DatagramBootstrap(group: loop).bind(to: place)
-      }.get()
-      return taken != nil
-    }
-    let other = try #require(taken)
-    let rebinds = datagrams.currentCounts.rebinds
+    // The transport binds again only once it is open, so it cannot win the port back before the other socket has it.
+    let datagrams = try await UDPTransport.bind(to: Loopback.randomAddress(), loop: Loopback.group.next())
+    try await datagrams.currentChannel()?.close()
+    let other = try await DatagramBootstrap(group: datagrams.loop).bind(to: SocketAddress(datagrams.localAddress)).get()
+    let received = Collected<[UInt8]>()
+    datagrams.open { bytes, _, _ in received.add(bytes) }
     try await eventually("it notices") { try await datagrams.currentChannel() == nil }
     // A loop keeps the order of its timers, so the first try is over when this one fires.
     try await datagrams.loop.scheduleTask(in: UDPTransport.rebindDelays.first) {}.futureResult.get()
-    #expect(datagrams.currentCounts.rebinds == rebinds)
+    #expect(datagrams.currentCounts.rebinds == 0)
     try await other.close()
-    try await eventually("it is bound again") { datagrams.currentCounts.rebinds == rebinds + 1 }
+    try await eventually("it is bound again") { datagrams.currentCounts.rebinds == 1 }
     try await Loopback.send([7], to: datagrams.localAddress)
-    try await eventually("it hears again") { received.all.map(\.bytes) == [[7]] }
+    try await eventually("it hears again") { received.all == [[7]] }
     await datagrams.close()
   }
 

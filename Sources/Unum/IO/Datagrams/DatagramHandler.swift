@@ -7,7 +7,8 @@ final class DatagramHandler: ChannelInboundHandler {
   typealias InboundIn = AddressedEnvelope<ByteBuffer>
 
   private let receiver: ([UInt8], Address, Bool) -> Void
-  private let dropped: (Address) -> Void
+  /// Nil if no datagram is too old.
+  private let dropped: ((Address) -> Void)?
   private let isSelfTest: ([UInt8]) -> Bool
   private let countError: () -> Void
   private let closed: () -> Void
@@ -18,7 +19,7 @@ final class DatagramHandler: ChannelInboundHandler {
   private var last: (bytes: [UInt8], sender: Address)?
 
   init(
-    receiver: @escaping ([UInt8], Address, Bool) -> Void, dropped: @escaping (Address) -> Void,
+    receiver: @escaping ([UInt8], Address, Bool) -> Void, dropped: ((Address) -> Void)?,
     isSelfTest: @escaping ([UInt8]) -> Bool, countError: @escaping () -> Void, closed: @escaping () -> Void
   ) {
     self.receiver = receiver
@@ -49,7 +50,7 @@ final class DatagramHandler: ChannelInboundHandler {
     defer { batch.removeAll(keepingCapacity: true) }
     for envelope in batch {
       guard let sender = Address(envelope.remoteAddress) else { continue }
-      if isStale { dropped(sender) } else { take(Array(envelope.data.readableBytesView), from: sender) }
+      if isStale, let dropped { dropped(sender) } else { take(Array(envelope.data.readableBytesView), from: sender) }
     }
   }
 

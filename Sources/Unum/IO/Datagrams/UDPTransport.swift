@@ -99,7 +99,8 @@ package final class UDPTransport: Sendable {
     return true
   }
 
-  /// Starts reading. `dropped` gets the source of each datagram that has waited for too long.
+  /// Starts reading.
+  /// - Parameter dropped: gets the source of each datagram that has waited for too long. Without it, none is dropped.
   package func open(_ receiver: @escaping Receiver, dropped: (@Sendable (Address) -> Void)? = nil) {
     onLoop { [self] in
       state.value.receiver = receiver
@@ -195,7 +196,7 @@ extension UDPTransport {
   func readDatagrams(from channel: any Channel, closed: @escaping () -> Void) {
     let handler = DatagramHandler(
       receiver: { [weak self] in self?.state.value.receiver?($0, $1, $2) },
-      dropped: { [weak self] in self?.state.value.dropped?($0) },
+      dropped: state.value.dropped,
       isSelfTest: { [weak self] in self?.isSelfTest($0) ?? false },
       countError: { [weak self] in self?.counts.withLockedValue { $0.receiveErrors += 1 } }, closed: closed)
     do {
