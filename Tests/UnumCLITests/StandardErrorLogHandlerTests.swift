@@ -52,7 +52,7 @@ import Unum
     let writer = LogWriter(descriptor: .init(rawValue: pipe.writer))
     defer { writer.close() }
     body(logger(format, writer, wall: wall))
-    #expect(writer.flush(within: .seconds(20)))
+    #expect(writer.flush(within: .unreached))
     return pipe.readAll()
   }
 
@@ -94,7 +94,7 @@ import Unum
     var log = logger(.text, writer)
     log.logLevel = .trace
     for level in Logger.Level.allCases { log.log(level: level, "a\nb") }
-    #expect(writer.flush(within: .seconds(20)))
+    #expect(writer.flush(within: .unreached))
     let marks = pipe.readAll().split(separator: "\n").map { $0.prefix { $0 != " " }.prefix(4) }
     #expect(marks == ["<7>t", "<7>d", "<6>i", "<5>n", "<4>w", "<3>e", "<2>c"].flatMap { [$0, $0] })
   }
@@ -124,9 +124,9 @@ import Unum
     // On its own thread, because a child task could wait for the thread that `flush` blocks here.
     let loop = MultiThreadedEventLoopGroup.singleton.any()
     let rest = NIOThreadPool.singleton.runIfActive(eventLoop: loop) { pipe.readToEnd() }
-    #expect(writer.flush(within: .seconds(20)))
+    #expect(writer.flush(within: .unreached))
     log.info("after")
-    #expect(writer.flush(within: .seconds(20)))
+    #expect(writer.flush(within: .unreached))
     writer.close()
     _ = close(pipe.writer)
     let lines = try await rest.get().split(separator: "\n")
@@ -144,7 +144,7 @@ import Unum
     let writer = LogWriter(descriptor: .init(rawValue: number), capacity: 10)
     for _ in 0..<3 {
       writer.write("eight...")
-      #expect(writer.flush(within: .seconds(20)))
+      #expect(writer.flush(within: .unreached))
     }
     #expect(writer.dropped == 3)
     writer.close()
@@ -159,14 +159,14 @@ import Unum
     let log = logger(.text, writer)
     for _ in 0..<3 {
       log.info("lost")
-      #expect(writer.flush(within: .seconds(20)))
+      #expect(writer.flush(within: .unreached))
     }
     #expect(writer.dropped == 3)
     let pipe = Pipe()
     #expect(dup2(pipe.writer, number) == number)
     log.info("after")
     log.info("later")
-    #expect(writer.flush(within: .seconds(20)))
+    #expect(writer.flush(within: .unreached))
     writer.close()
     _ = close(number)
     #expect(
@@ -185,7 +185,7 @@ import Unum
     _ = close(broken.writer)
     let writer = LogWriter(descriptor: .init(rawValue: number))
     writer.write("whole\n")
-    #expect(writer.flush(within: .seconds(20)))
+    #expect(writer.flush(within: .unreached))
     writer.write(String(repeating: "x", count: 100_000) + "\n")
     try await eventually("the pipe is full") {
       var room = pollfd(fd: number, events: Int16(POLLOUT), revents: 0)
@@ -193,12 +193,12 @@ import Unum
     }
     writer.write("lost as well\n")
     _ = close(broken.reader)
-    #expect(writer.flush(within: .seconds(20)))
+    #expect(writer.flush(within: .unreached))
     #expect(writer.dropped == 2)
     let pipe = Pipe()
     #expect(dup2(pipe.writer, number) == number)
     logger(.text, writer).info("after")
-    #expect(writer.flush(within: .seconds(20)))
+    #expect(writer.flush(within: .unreached))
     writer.close()
     _ = close(number)
     let text = pipe.readAll()

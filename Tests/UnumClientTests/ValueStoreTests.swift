@@ -1,6 +1,5 @@
 // The contract of `ValueStore`. The same tests run against a node, and against a client of that node.
 
-import Dispatch
 import Foundation
 import NIOConcurrencyHelpers
 import NIOCore
@@ -26,17 +25,18 @@ import UnumHTTP
   private func withStore(
     _ kind: Kind, name: String = "voter", hasVoters: Bool = false, joining seed: UnumNode? = nil,
     on loops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, isReady: Bool = true,
-    at address: String = "\(TestNetwork.randomHost()):0", _ test: (any ValueStore, UnumNode) async throws -> Void
+    at address: String? = nil, _ test: (any ValueStore, UnumNode) async throws -> Void
   ) async throws {
-    var settings = UnumNode.Configuration(seeds: seed?.address.map { ["\($0)"] } ?? [], name: name, bind: "127.0.0.1:0")
+    var settings = UnumNode.Configuration.test(name: name, joining: seed)
     settings.voters = hasVoters ? ["voter"] : []
     settings.dataDirectory = settings.voters.contains(name) ? directory : nil
-    settings.tuning.firstStampTimeout = .milliseconds(100)
-    // With a size, a node stays unready until it meets its seed.
-    settings.size = isReady ? nil : 2
-    settings.tuning.consensusTimeout = .seconds(60)
+    if !isReady {
+      // With a size, a node stays unready until it meets its seed. The timeout only ends the reads that wait for that.
+      settings.size = 2
+      settings.tuning.joinTimeout = .seconds(1)
+    }
     let node = UnumNode(configuration: settings, eventLoopGroup: loops, logger: Log().logger)
-    let server = UnumServer(node: node, configuration: .init(address: address))
+    let server = UnumServer(node: node, configuration: .init(address: address ?? settings.bind))
     let running = Task { try await server.run() }
     defer { running.cancel() }
     if isReady { try await node.waitUntilReady() } else { try await node.waitUntilStarted() }
@@ -54,8 +54,7 @@ import UnumHTTP
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     try await withStore(.node, hasVoters: true) { _, voter in
       try await withStore(kind, name: "follower", hasVoters: true, joining: voter, on: loops) { store, follower in
-        let end = DispatchSemaphore(value: 0)
-        loops.next().execute { end.wait() }
+        let end = await loops.block()
         defer { end.signal() }
         try await test(store, follower)
       }
@@ -72,7 +71,7 @@ import UnumHTTP
     Task { ends.add(await task.result) }
     try await eventually("the request waits") { node.agent?.read { $0.waiting.isEmpty } == false }
     task.cancel()
-    let end = try await waitFor("the call ends", within: .seconds(20)) { ends.all.first }
+    let end = try await waitFor("the call ends") { ends.all.first }
     return #expect(throws: StoreError.self) { try end.get() }
   }
 
@@ -103,8 +102,7 @@ import UnumHTTP
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     try await withStore(.node, on: loops) { _, seed in
       try await seed.notify(held)
-      let end = DispatchSemaphore(value: 0)
-      loops.next().execute { end.wait() }
+      let end = await loops.block()
       defer { end.signal() }
       try await withStore(kind, name: "newcomer", joining: seed, isReady: false) { store, node in
         async let first = store.firstWatched().map { ($0, node.current == nil) }
@@ -145,7 +143,10 @@ import UnumHTTP
       let ours = try await node.status()
       #expect(ours.isHealthy)
       #expect(ours.node.origin == "written here")
-      #expect(try await (store as? ClusterClient)?.status() == ours)
+      var theirs = try await #require(store as? ClusterClient).status()
+      // A pause between the two calls changes the local health.
+      theirs.node.localHealth = ours.node.localHealth
+      #expect(theirs == ours)
     }
   }
 

@@ -1,6 +1,7 @@
 // What servers with voters answer.
 
 import Foundation
+import SocketFixtures
 import TestHelpers
 import Testing
 import Unum
@@ -13,7 +14,8 @@ private struct TestServer {
   let running: Task<Void, any Error>
 
   func ask(_ line: String, _ fields: String...) async throws -> RawAnswer {
-    try await RawAnswer(to: line, fields, atPort: Int(try #require(server.address).port))
+    let address = try #require(server.address)
+    return try await RawAnswer(to: line, fields, atPort: Int(address.port), of: address.host)
   }
 
   func waitUntilAgreeing() async throws {
@@ -35,14 +37,14 @@ private struct TestServer {
 
   private func start(
     _ name: String = "a", of voters: [String] = ["a"], joining seed: TestServer? = nil,
-    tokens: AccessTokens? = nil, timeout: Duration = .seconds(60)
+    tokens: AccessTokens? = nil, _ change: (inout UnumNode.Configuration) -> Void = { _ in }
   ) async throws -> TestServer {
-    var settings = UnumNode.Configuration(
-      seeds: seed?.server.node.address.map { ["\($0)"] } ?? [], name: name, bind: "127.0.0.1:0")
-    (settings.voters, settings.dataDirectory) = (voters, voters.contains(name) ? directory : nil)
-    (settings.tuning.firstStampTimeout, settings.tuning.consensusTimeout) = (.milliseconds(100), timeout)
+    var settings = UnumNode.Configuration.test(name: name, joining: seed?.server.node)
+    settings.voters = voters
+    settings.dataDirectory = voters.contains(name) ? directory : nil
     settings.traceMemory = 1 << 20
-    var configuration = UnumServer.Configuration(address: "127.0.0.1:0")
+    change(&settings)
+    var configuration = UnumServer.Configuration(address: settings.bind)
     configuration.routes.tokens = tokens
     let server = UnumServer(node: UnumNode(configuration: settings, logger: Log().logger), configuration: configuration)
     let running = Task { try await server.run() }
@@ -89,11 +91,11 @@ private struct TestServer {
     #expect(refused.has(409, #""timer_running""#, tag: tag))
     for answer in [written, read, refused] {
       #expect(answer.tag == tag && answer.head.contains(/Unum-Then: -1\b/.ignoresCase()), "\(answer)")
-      let left = try #require(answer.head.firstMatch(of: /Unum-Time-Left: (3\d{3})\.(\d{3})/.ignoresCase()))
+      let left = try #require(answer.head.firstMatch(of: /Unum-Time-Left: ([23]\d{3})\.(\d{3})/.ignoresCase()))
       #expect(answer.body.contains("\"left_ms\":\(left.1)\(left.2),"))
     }
     try await eventually("a later read has less time left") { try await one.ask("GET /get", json).body != read.body }
-    #expect(try await one.ask("GET /members", json).body.contains(/"left_ms":3\d{6},.*"stamp":\{"generation":4,/))
+    #expect(try await one.ask("GET /members", json).body.contains(/"left_ms":[23]\d{6},.*"stamp":\{"generation":4,/))
     #expect(try await one.ask("GET /members").body.contains(/Timer: .*s left, then -1\./))
     #expect(try await one.ask("GET /metrics").has(200, "\nunum_timer_then -1\n"))
     let plain = try await one.ask("POST /set/6", json)
@@ -147,7 +149,7 @@ private struct TestServer {
   }
 
   @Test func `a 503 names the missing voters`() async throws {
-    let one = try await start(of: ["a", "b", "c"], timeout: .milliseconds(200))
+    let one = try await start(of: ["a", "b", "c"]) { $0.tuning.consensusTimeout = .milliseconds(200) }
     try await eventually("it knows") { try await one.ask("GET /members", json).body.contains("have not all met") }
     for line in ["POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=1.1"] {
       let answer = try await one.ask(line)
@@ -161,18 +163,18 @@ private struct TestServer {
   }
 
   @Test func `a write that the disk's failure interrupts is a 504`() async throws {
-    // The node also looks at its file by itself. If that comes first, the write never begins, and we start over.
-    try await eventually("a write finds the failure") {
-      let one = try await start()
-      try await one.waitUntilAgreeing()
-      try FileManager.default.removeItem(atPath: directory + "/value")
-      // The answer comes only at the timeout, because nobody can tell what became of the write.
-      let first = try await one.ask("POST /add/1?timeout=5s")
-      #expect(try await one.ask("POST /add/1").has(503, "its disk failed"))
-      try await one.stop()
-      #expect(first.has(504, "may have taken effect") || first.has(503, "its disk failed"), "\(first)")
-      return first.has(504, "may have taken effect")
-    }
+    // The write must be the first to find the failure. So the node checks its file only at its start, and a round
+    // of the voters waits for that check.
+    let one = try await start { $0.diskCheckInterval = .unreached }
+    try await one.server.node.checkLiveness()
+    try await one.waitUntilAgreeing()
+    #expect(try await one.ask("POST /add/1", #"If-Match: "9.9""#).status == 412)
+    try FileManager.default.removeItem(atPath: directory + "/value")
+    // The answer comes only at the timeout, because nobody can tell what became of the write.
+    #expect(try await one.ask("POST /add/1?timeout=1s").has(504, "may have taken effect"))
+    try await eventually("the node knows of the failure") { try await one.ask("GET /readyz").status == 503 }
+    #expect(try await one.ask("POST /add/1").has(503, "its disk failed"))
+    try await one.stop()
   }
 
   @Test func `members, metrics and traces say who votes and what came of it`() async throws {

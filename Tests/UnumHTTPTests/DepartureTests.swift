@@ -8,6 +8,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import ServiceLifecycle
+import SocketFixtures
 import TestHelpers
 import Testing
 import Unum
@@ -17,7 +18,7 @@ import UnumHummingbird
 @testable import UnumHTTP
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct DepartureTests {
-  private let node = UnumNode(configuration: .init(name: "n1", bind: "127.0.0.1:0"), logger: Log().logger)
+  private let node = UnumNode(configuration: .test(), logger: Log().logger)
 
   /// Reads the body before the routes do, as a check of a signature would.
   private struct Collecting: RouterMiddleware {
@@ -78,7 +79,7 @@ import UnumHummingbird
       try await eventually("it waits") { routes.watchers.count + routes.waitingWrites.count == 1 }
       // A stream's signs of life still get through, so they cannot be what ends it.
       try await channel.close(mode: .output)
-      try await eventually("its place is free", within: .seconds(20)) {
+      try await eventually("its place is free") {
         routes.watchers.count + routes.waitingWrites.count == 0
       }
     }
@@ -120,7 +121,7 @@ import UnumHummingbird
       let write = Task { try await client.execute(uri: "/set/5?wait=2&timeout=300s", method: .post) }
       try await eventually("it waits") { routes.watchers.count + routes.waitingWrites.count == 1 }
       write.cancel()
-      try await eventually("its place is free", within: .seconds(20)) {
+      try await eventually("its place is free") {
         routes.watchers.count + routes.waitingWrites.count == 0
       }
     }

@@ -6,6 +6,7 @@ import HummingbirdTesting
 import Logging
 import NIOCore
 import NIOHTTP1
+import SocketFixtures
 import TestHelpers
 import Testing
 import Unum
@@ -28,8 +29,9 @@ extension HTTPField.Name {
     only: Set<Route> = Set(Route.allCases),
     _ test: @Sendable (any TestClientProtocol, UnumNode) async throws -> Void
   ) async throws {
-    var settings = UnumNode.Configuration(name: "n1", bind: "127.0.0.1:0")
-    (settings.keys, settings.traceMemory, settings.tuning.firstStampTimeout) = (keys, 1 << 20, .milliseconds(100))
+    var settings = UnumNode.Configuration.test()
+    settings.keys = keys
+    settings.traceMemory = 1 << 20
     let node = UnumNode(configuration: settings, logger: Log().logger)
     let router = Router()
     router.get("/hello") { _, _ in "hello \(node.current!.value)" }
@@ -81,10 +83,11 @@ extension HTTPField.Name {
 
   @Test func `a long poll ends with a write inside the application`() async throws {
     try await run { client, node in
-      async let poll = client.execute(uri: "/unum/get?after=0.42&wait=200s", method: .get)
-      while try await !String(buffer: client.execute(uri: "/unum/metrics", method: .get).body).contains(
-        "\nunum_http_watchers 1\n")
-      {}
+      async let poll = client.execute(uri: "/unum/get?after=0.42&wait=300s", method: .get)
+      try await eventually("the poll waits") {
+        let metrics = try await client.execute(uri: "/unum/metrics", method: .get)
+        return String(buffer: metrics.body).contains("\nunum_http_watchers 1\n")
+      }
       try await node.set(7)
       #expect(String(buffer: try await poll.body) == "7")
     }

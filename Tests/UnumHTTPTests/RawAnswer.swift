@@ -14,9 +14,11 @@ struct RawAnswer {
     self.status == status && body.contains(words) && self.tag == tag
   }
 
-  init(to line: String, _ fields: [String], body: String = "", atPort port: Int) async throws {
+  init(to line: String, _ fields: [String], body: String = "", atPort port: Int, of host: String = "127.0.0.1")
+    async throws
+  {
     let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-      .connect(host: "127.0.0.1", port: port) { channel in
+      .connect(host: host, port: port) { channel in
         channel.eventLoop.makeCompletedFuture {
           try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
         }

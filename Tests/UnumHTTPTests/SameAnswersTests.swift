@@ -6,6 +6,7 @@ import Hummingbird
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import SocketFixtures
 import TestHelpers
 import Testing
 import Unum
@@ -75,10 +76,8 @@ import UnumText
   private var access: UnumRoutes.Configuration
 
   init() throws {
-    var settings = UnumNode.Configuration(name: "n1", bind: "127.0.0.1:0")
-    settings.tuning.firstStampTimeout = .milliseconds(1)
-    node = UnumNode(configuration: settings, logger: Log().logger)
-    otherNode = UnumNode(configuration: settings, logger: Log().logger)
+    node = UnumNode(configuration: .test(), logger: Log().logger)
+    otherNode = UnumNode(configuration: .test(), logger: Log().logger)
     access = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(Self.token)"))
     access.allowedOrigins = ["https://shop.example"]
   }

@@ -1,6 +1,5 @@
 // How a server starts, and how it shares out its places. `Tests/System` has what clients see of it.
 
-import Dispatch
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
@@ -18,7 +17,7 @@ import Unum
     on loops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
     _ change: (inout UnumNode.Configuration) -> Void = { _ in }
   ) -> UnumServer {
-    var configuration = UnumNode.Configuration(name: "n1", bind: "127.0.0.1:0")
+    var configuration = UnumNode.Configuration.test()
     change(&configuration)
     return UnumServer(
       node: UnumNode(configuration: configuration, logger: log.logger), configuration: .init(address: address),
@@ -88,8 +87,8 @@ import Unum
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     let server = server(on: loops)
     try await running(server) {
-      let (isFree, end) = (NIOLockedValueBox(false), DispatchSemaphore(value: 0))
-      loops.next().execute { end.wait() }
+      let isFree = NIOLockedValueBox(false)
+      let end = await loops.block()
       async let wasFree = { () async throws -> Bool in
         try await server.checkLiveness()
         return isFree.withLockedValue { $0 }

@@ -13,10 +13,9 @@ import UnumCore
   private func find(_ configured: String?, bound: Address, seeds: [String] = []) async throws -> AdvertisedAddress {
     let given = try configured.map { try #require(HostPort($0, defaultPort: 0)) }
     let address = try given.map { try #require(Address(ip: $0.host, port: $0.port)) }
-    // Far more than a look-up takes, because tests that compute may hold up this one.
     return try await AdvertisedAddress.find(
       configured: address.map { .literal($0) }, bound: bound, seeds: seeds, loop: Loopback.group.next(),
-      within: .seconds(60))
+      within: .unreached)
   }
 
   @Test func aConfiguredAddressIsUsedAndDefaultsToTheBoundPort() async throws {

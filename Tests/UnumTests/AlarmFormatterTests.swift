@@ -1,6 +1,7 @@
 // Which facts make which alarm, and its words.
 
 import Foundation
+import SocketFixtures
 import Testing
 
 @testable import Unum
@@ -14,7 +15,7 @@ import Testing
     size: Int? = nil, source: AdvertisedAddress.Source = .bound, keys: KeyRing<ClusterKey>? = nil,
     _ change: (inout HealthSnapshot) -> Void = { _ in }
   ) -> [Alarm] {
-    var configuration = TestNode.configuration()
+    var configuration = UnumNode.Configuration.test()
     configuration.size = size
     var health = HealthSnapshot(readiness: .ready(.first), isCutOff: false, activeCount: 1, latest: .initial)
     change(&health)

@@ -34,7 +34,7 @@ import UnumCore
   }
 
   private func close(_ disk: Disk, with latest: StampWithLineage? = nil) async {
-    await disk.close(with: latest, within: .seconds(60), on: loop)
+    await disk.close(with: latest, within: .unreached, on: loop)
   }
 
   @Test func `a stored stamp survives a restart, and so does the one that the node held when it stopped`() async throws

@@ -29,7 +29,7 @@ import Testing
     let isSame = [4096, 69_632].allSatisfy { written[$0..<$0 + 4096] == bytes[$0..<$0 + 4096] }
     #expect(isSame)
     let disk = try Disk(copy, cluster: settings.clusterIdentity)
-    await disk.close(with: nil, within: .seconds(60), on: MultiThreadedEventLoopGroup.singleton.next())
+    await disk.close(with: nil, within: .unreached, on: MultiThreadedEventLoopGroup.singleton.next())
     #expect(!disk.wasTorn)
     #expect(disk.restored.lineage == lineage)
     return disk

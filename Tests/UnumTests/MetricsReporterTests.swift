@@ -1,6 +1,7 @@
 import CoreMetrics
 import Logging
 import NIOConcurrencyHelpers
+import SocketFixtures
 import TestHelpers
 import Testing
 import UnumCore
@@ -70,7 +71,7 @@ private final class Backend: MetricsFactory {
   }
 
   @Test func theServiceReportsItsNodeAndEndsWhenCancelled() async throws {
-    var configuration = UnumNode.Configuration(bind: "127.0.0.1:0")
+    var configuration = UnumNode.Configuration.test()
     configuration.initialValue = 7
     let node = UnumNode(configuration: configuration, logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
     try await withThrowingTaskGroup(of: Void.self) { tasks in

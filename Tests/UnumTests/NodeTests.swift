@@ -1,6 +1,5 @@
 // A node inside an application, on real sockets, as far as possible through what the library makes public.
 
-import Dispatch
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
@@ -87,7 +86,7 @@ import UnumCore
 
   @Test func `a write that waits for copies gets a receipt, or an error that says what was written`() async throws {
     let (one, two) = try await TestNode.pair { $0.size = 3 }
-    let receipt = try #require(try await one.node.set(5, waitFor: .majority, timeout: .seconds(60)).receipt)
+    let receipt = try #require(try await one.node.set(5, waitFor: .majority, timeout: .unreached).receipt)
     #expect((receipt.copies, receipt.needed, receipt.members) == (2, 2, 3))
     #expect(two.node.current == receipt.stamp)
     let error = await #expect(throws: StoreError.self) {
@@ -104,7 +103,7 @@ import UnumCore
 
   @Test func `a concurrent write ends the wait for copies`() async throws {
     let one = try await TestNode.start()
-    let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .seconds(3600)) }
+    let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .unreached) }
     try await eventually("it is written") { one.node.current!.value == 5 }
     try await one.node.notify(Stamp(generation: 1, value: 9))
     let replacedError = await #expect(throws: StoreError.self) { try await replaced.value }
@@ -121,25 +120,20 @@ import UnumCore
 
   // MARK: Members
 
-  /// On a machine that is busy for seconds, a node may find the other one dead before either can say anything. That
-  /// says nothing about goodbyes, so another pair tries.
   @Test func `the events begin with the members, and tell of one that leaves`() async throws {
-    for attempt in 1... {
-      let (one, two) = try await TestNode.pair()
-      var events = one.node.memberEvents.makeAsyncIterator()
-      let first = [await events.next(), await events.next()].compactMap {
-        if case .changed(let member) = $0 { member.name } else { nil }
-      }
-      #expect(first.sorted() == ["n1", "n2"])
-      try await two.stop()
-      var status: MemberStatus?
-      while status != .left, status != .dead, let event = await events.next() {
-        if case .changed(let member) = event, member.name == "n2" { status = member.status }
-      }
-      try await eventually("it knows that it is cut off") { one.node.readiness == .alone || status == .left }
-      try await one.stop()
-      guard status == .dead, attempt < 4 else { return #expect(status == .left) }
+    let (one, two) = try await TestNode.pair { $0.tuning.leaveTimeout = .unreached }
+    var events = one.node.memberEvents.makeAsyncIterator()
+    let first = [await events.next(), await events.next()].compactMap {
+      if case .changed(let member) = $0 { member.name } else { nil }
     }
+    #expect(first.sorted() == ["n1", "n2"])
+    try await two.stop()
+    var status: MemberStatus?
+    while status == nil, let event = await events.next() {
+      if case .changed(let member) = event, member.name == "n2", !member.isActive { status = member.status }
+    }
+    #expect(status == .left)
+    try await one.stop()
   }
 
   @Test func `only a new status, name or incarnation is an event, and so is a member that is gone`() async throws {
@@ -162,7 +156,7 @@ import UnumCore
 
   @Test func `a node does nothing until it runs, and a write that comes just before waits for that`() async throws {
     let log = Log()
-    let node = UnumNode(configuration: TestNode.configuration("n 1"), logger: log.logger)
+    let node = UnumNode(configuration: .test(name: "n 1"), logger: log.logger)
     #expect(node.readiness == .starting)
     #expect(node.members == [])
     #expect(node.address == nil)
@@ -244,8 +238,7 @@ import UnumCore
     let one = try await TestNode.start(on: loops)
     try await one.node.checkLiveness()
     let isFree = NIOLockedValueBox(false)
-    let end = DispatchSemaphore(value: 0)
-    loops.next().execute { end.wait() }
+    let end = await loops.block()
     async let wasFree = { () async throws -> Bool in
       try await one.node.checkLiveness()
       return isFree.withLockedValue { $0 }
@@ -386,7 +379,7 @@ import UnumCore
 
   @Test func `a node reports what it did, and the replay ends in the node's state`() async throws {
     let (one, two) = try await TestNode.pair { $0.traceMemory = 1 << 20 }
-    try await one.node.set(5, waitFor: .all, timeout: .seconds(60))
+    try await one.node.set(5, waitFor: .all, timeout: .unreached)
     let all = try lines(of: one.node)
     #expect(all.contains { $0.hasPrefix("<< request ") && $0.hasSuffix(": set 5") }, "\(all)")
     #expect(all.contains { $0.hasPrefix(">> ") && $0.contains("holds 5 of generation 1") }, "\(all)")

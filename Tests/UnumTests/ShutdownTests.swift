@@ -30,14 +30,14 @@ import Unum
 
   @Test(arguments: Source.allCases)
   func `readers that are listed after the node end when they are told to`(source: Source) async throws {
-    let node = UnumNode(configuration: TestNode.configuration(), logger: Log().logger)
+    let node = UnumNode(configuration: .test(), logger: Log().logger)
     let readers = (0..<2).map { _ in Reader(node: node, source: source) }
     let services: [any Service] = [node] + readers
     let group = ServiceGroup(services: services, logger: Log().logger)
     async let running: Void = group.run()
     try await eventually("all read") { readers.allSatisfy { $0.hasRead.withLockedValue { $0 } } }
     await group.triggerGracefulShutdown()
-    try await eventually("all end", within: .seconds(20)) {
+    try await eventually("all end") {
       readers.allSatisfy { $0.wasTold.withLockedValue { $0 } != nil }
     }
     try await running
@@ -45,7 +45,7 @@ import Unum
   }
 
   @Test func `a reader that is no service ends with the node`() async throws {
-    let node = UnumNode(configuration: TestNode.configuration(), logger: Log().logger)
+    let node = UnumNode(configuration: .test(), logger: Log().logger)
     let group = ServiceGroup(services: [node], logger: Log().logger)
     async let running: Void = group.run()
     try await node.waitUntilStarted()
@@ -59,7 +59,7 @@ import Unum
   }
 
   @Test func `a service stops waiting for a node that never becomes ready`() async throws {
-    var configuration = TestNode.configuration()
+    var configuration = UnumNode.Configuration.test()
     configuration.size = 3
     configuration.seeds = [try TestNetwork.unusedAddress()]
     let node = UnumNode(configuration: configuration, logger: Log().logger)
@@ -67,7 +67,7 @@ import Unum
     async let running: Void = group.run()
     try await node.waitUntilStarted()
     await group.triggerGracefulShutdown()
-    try await eventually("the node leaves", within: .seconds(20)) { node.readiness == .leaving }
+    try await eventually("the node leaves") { node.readiness == .leaving }
     try await running
   }
 }

@@ -60,24 +60,13 @@ struct TestNode {
     try await running.value
   }
 
-  /// A node on loopback, which waits for its seeds and its goodbyes as long as a busy machine needs.
-  static func configuration(_ name: String = "n1", joining seed: TestNode? = nil) -> UnumNode.Configuration {
-    var configuration = UnumNode.Configuration(
-      seeds: seed.map { ["\($0.address)"] } ?? [], name: name, bind: "\(TestNetwork.randomHost()):0")
-    configuration.tuning.joinTimeout = .seconds(60)
-    // Without seeds, writes wait this long for somebody who knows more.
-    configuration.tuning.firstStampTimeout = .milliseconds(100)
-    configuration.leaveTimeout = .seconds(60)
-    return configuration
-  }
-
   /// Starts a node, with these changes to the usual configuration.
   static func start(
     _ name: String = "n1", joining seed: TestNode? = nil, log: Log = Log(),
     on loops: any EventLoopGroup = Loopback.group,
     _ change: (inout UnumNode.Configuration) -> Void = { _ in }
   ) async throws -> TestNode {
-    var configuration = configuration(name, joining: seed)
+    var configuration = UnumNode.Configuration.test(name: name, joining: seed?.node)
     change(&configuration)
     let node = UnumNode(configuration: configuration, eventLoopGroup: loops, logger: log.logger)
     let running = Task { try await node.run() }

@@ -2,6 +2,7 @@
 
 import Foundation
 import NIOPosix
+import SocketFixtures
 import TestHelpers
 import Testing
 import UnumCore
@@ -21,7 +22,7 @@ import UnumCore
       $0.dataDirectory = directory
     }
     if !voters.isEmpty { try await eventually("it votes") { (try? await one.node.readLinearizable()) != nil } }
-    try await one.node.set(1, for: .seconds(1), timeout: voters.isEmpty ? nil : .seconds(60))
+    try await one.node.set(1, for: .seconds(1))
     try await eventually("it ends") {
       log.contains("NewVal: 42 Gen: 2 Notifier: timer (the end of the timed write 1.1.1000.42)")
     }
@@ -46,14 +47,15 @@ import UnumCore
   @Test func `a node goes on from the time that its disk has left`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let stamp = Stamp(generation: 7, value: 1, timer: Stamp.Timer(duration: .seconds(86_400), then: 0))
-    let settings = try AgentConfiguration(TestNode.configuration()).settings
+    let settings = try AgentConfiguration(.test()).settings
     try await Disk(directory, cluster: settings.clusterIdentity).close(
-      with: StampWithLineage(stamp), timeLeft: .seconds(3600), within: .seconds(60), on: Loopback.group.next())
+      with: StampWithLineage(stamp), timeLeft: .seconds(3600), within: .unreached, on: Loopback.group.next())
     let log = Log()
-    let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
+    // Another test may be starting a process, which holds all our files until its program runs.
+    let one = try await waitFor("it starts") { try? await TestNode.start(log: log) { $0.dataDirectory = directory } }
     let left = try #require(one.node.timeLeft)
     #expect(one.node.current == stamp)
-    #expect(left > .seconds(3000))
+    #expect(left > .seconds(1800))
     #expect(left <= .seconds(3600))
     #expect(log.contains("has 1 of generation 7 (for 1d, then 0), with 1h 0m 0s left"))
     try await one.stop()

@@ -1,10 +1,10 @@
 // Clusters with voters, on real sockets and disks. The simulation has the faults; these have what the library adds.
 
-import Dispatch
 import Foundation
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import SocketFixtures
 import TestHelpers
 import Testing
 import UnumCore
@@ -26,7 +26,6 @@ import UnumCore
     try await TestNode.start(name, joining: seed, log: log, on: loops) { configuration in
       configuration.voters = voters
       configuration.dataDirectory = voters.contains(name) ? "\(directory)/\(name)" : nil
-      configuration.tuning.consensusTimeout = .seconds(60)
       change(&configuration)
     }
   }
@@ -73,7 +72,7 @@ import UnumCore
     await #expect(throws: StoreError.notAgreed(current: first)) {
       try await a.node.notify(Stamp(generation: 9, value: 9))
     }
-    #expect(try await a.node.set(7, waitFor: .majority, timeout: .seconds(60)).receipt?.onDisk == 1)
+    #expect(try await a.node.set(7, waitFor: .majority, timeout: Settings.longestConsensusTimeout).receipt?.onDisk == 1)
     try await stop(a)
     #expect(log.all.first?.hasSuffix("voters a: this node votes") == true)
     #expect(
@@ -119,9 +118,9 @@ import UnumCore
   @Test func `missing voters are named, before the bootstrap and when the majority is lost`() async throws {
     let log = Log()
     let a = try await start("a", log: log)
-    let b = try await start("b", joining: a)
+    let b = try await start("b", joining: a) { $0.tuning.leaveTimeout = .unreached }
     try await eventually("it names c") { log.contains("have not all met yet, which they must do once (c is away)") }
-    let c = try await start("c", joining: a)
+    let c = try await start("c", joining: a) { $0.tuning.leaveTimeout = .unreached }
     try await waitUntilAgreeing(a)
     try await stop(b, c)
     let reason = "the voters have no quorum (b is away, c is away)"
@@ -132,17 +131,11 @@ import UnumCore
 
   @Test func `a write that is under way when its node stops is unknown`() async throws {
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-    let end = DispatchSemaphore(value: 0)
     let a = try await start("a")
     let b = try await start("b", joining: a, on: loops)
     let c = try await start("c", joining: a, on: loops)
     try await waitUntilAgreeing(b, c, a)
-    await withCheckedContinuation { isBlocked in
-      loops.next().execute {
-        isBlocked.resume()
-        end.wait()
-      }
-    }
+    let end = await loops.block()
     let errors = Collected<StoreError>()
     a.node.submit(Write(.add(1)), by: .application) {
       if case .failure(let one) = $0 { errors.add(one) }

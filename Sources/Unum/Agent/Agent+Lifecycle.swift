@@ -28,9 +28,6 @@ extension Agent {
     var workers: Workers?
   }
 
-  /// How long the stop waits for a hung disk. Storing the last stamp normally takes milliseconds.
-  private static let diskCloseTimeout: Duration = .seconds(1)
-
   /// Opens the disk, binds the socket, and finds the advertised address.
   static func open(
     _ configuration: AgentConfiguration, on loop: any EventLoop, threads: NIOThreadPool, logger: Logger,
@@ -68,7 +65,7 @@ extension Agent {
         log: log, published: published, advertised: advertised, alarmSources: alarmSources)
     } catch {
       await bound?.close()
-      await disk?.close(with: nil, within: diskCloseTimeout, on: loop)
+      await disk?.close(with: nil, within: configuration.given.diskCloseTimeout, on: loop)
       throw error
     }
   }
@@ -152,8 +149,8 @@ extension Agent {
     let latest = read { $0.node?.replica.register.latest }
     historyFile?.save(currentHistory, at: .sinceBoot)
     await disk?.close(
-      with: latest, timeLeft: latest.flatMap { timeLeft(of: $0.stamp) }, within: Agent.diskCloseTimeout, on: loop,
-      beforeRelease: { [historyFile] in historyFile?.wait() })
+      with: latest, timeLeft: latest.flatMap { timeLeft(of: $0.stamp) }, within: configuration.given.diskCloseTimeout,
+      on: loop, beforeRelease: { [historyFile] in historyFile?.wait() })
     await workers?.notifier.close()
     await joinPorts.close()
     await datagrams.close()

@@ -43,8 +43,8 @@ extension Agent {
       historyFile?.saveIfDue(currentHistory, at: .sinceBoot)
       disk.probeIfDue(at: .sinceBoot)
     }
-    // After a crash, the files lack the new members and values of this interval.
-    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.checkDisk() }
+    let interval = TimeAmount(configuration.given.diskCheckInterval)
+    loop.assumeIsolated().scheduleTask(in: interval) { [weak self] in self?.checkDisk() }
   }
 
   /// Logs the last value of a burst.

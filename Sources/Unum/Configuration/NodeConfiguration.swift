@@ -61,6 +61,10 @@ public struct NodeConfiguration: Sendable {
   package var tuning = Settings()
   /// How long the stop waits for the leave: the node's one second at most, and another for a busy machine.
   package var leaveTimeout: Duration = .seconds(2)
+  /// How long the stop waits for a hung disk. Storing the last stamp normally takes milliseconds.
+  package var diskCloseTimeout: Duration = .seconds(1)
+  /// How often the node checks its store, and saves its members and history. A crash loses that much of those two.
+  package var diskCheckInterval: Duration = .seconds(5)
 
   var initial: Stamp { Stamp(generation: initialGeneration, value: initialValue, timer: initialTimer) }
 

@@ -1,0 +1,27 @@
+import TestHelpers
+package import Unum
+import UnumCore
+
+extension UnumNode.Configuration {
+  /// A node at a loopback address of its own, which never gives up on a slow member, seed or disk.
+  ///
+  /// Only `tuning.leaveTimeout` stays short, because the members that should confirm a leave may be stopping too.
+  package static func test(name: String = "n1", joining seed: UnumNode? = nil) -> Self {
+    var configuration = Self(name: name, bind: "\(TestNetwork.randomHost()):0")
+    if let address = seed?.address { configuration.seeds = ["\(address)"] }
+    configuration.leaveTimeout = .unreached
+    configuration.diskCloseTimeout = .unreached
+    configuration.tuning.lookUpTimeout = .unreached
+    configuration.tuning.joinTimeout = .unreached
+    configuration.tuning.suspicionMinimum = .unreached
+    configuration.tuning.suspicionMaximum = .unreached
+    configuration.tuning.diskTimeout = .unreached
+    configuration.tuning.maximumSyncTime = .unreached
+    configuration.tuning.quorumWindow = .unreached
+    // A datagram can carry no longer timeout. Pauses do not count towards it, because the core subtracts them.
+    configuration.tuning.consensusTimeout = Settings.longestConsensusTimeout
+    // Without seeds, the first write always waits this long.
+    configuration.tuning.firstStampTimeout = .milliseconds(1)
+    return configuration
+  }
+}
