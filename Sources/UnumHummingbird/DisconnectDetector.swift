@@ -12,11 +12,10 @@ import UnumHTTP
 import UnumSystem
 
 struct DisconnectDetector: Sendable {
-  /// The wait before detection starts: longer than most waits for copies, but too short for stale slots to pile up.
-  private static let delay: Duration = .seconds(1)
-
   let request: Request
   let client: Client
+  /// The wait before detection starts.
+  let delay: Duration
   private let hasBegun = NIOLockedValueBox(false)
 
   /// Runs the operation. The client's watch ends if it disconnects or the server stops; the wait for its write ends
@@ -38,7 +37,7 @@ struct DisconnectDetector: Sendable {
   }
 
   private func detect() async throws {
-    repeat { try await CancellableTimer.sleep(for: DisconnectDetector.delay) } while !client.isWaiting
+    repeat { try await CancellableTimer.sleep(for: delay) } while !client.isWaiting
     guard hasConnection else { return }
     hasBegun.withLockedValue { $0 = true }
     try await request.body.consumeWithInboundCloseHandler(

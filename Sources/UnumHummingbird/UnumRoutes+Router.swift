@@ -42,7 +42,8 @@ extension UnumRoutes {
     if let host = request.head.authority { head.headers.replaceOrAdd(name: "host", value: host) }
     var body: ByteBuffer?
     do { body = try await request.body.collect(upTo: route.specification.bodyLimit) } catch is NIOTooManyBytesError {}
-    let (detector, arguments) = (DisconnectDetector(request: request, client: client), context.parameters.getCatchAll())
+    let detector = DisconnectDetector(request: request, client: client, delay: configuration.disconnectDetectionDelay)
+    let arguments = context.parameters.getCatchAll()
     let answer = await detector.watch {
       await self.response(to: head, for: route, argumentCount: arguments.count, body: body, from: client)
     }

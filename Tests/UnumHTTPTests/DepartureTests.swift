@@ -43,8 +43,12 @@ import UnumHummingbird
   }
 
   /// Runs the test with a connection to an application, which must then stop gracefully.
-  private func connected(_ test: (any Channel, Recorder, UnumRoutes) async throws -> Void) async throws {
-    let routes = UnumRoutes(node: node)
+  private func connected(
+    detectionDelay: Duration? = nil, _ test: (any Channel, Recorder, UnumRoutes) async throws -> Void
+  ) async throws {
+    var configuration = UnumRoutes.Configuration()
+    if let detectionDelay { configuration.disconnectDetectionDelay = detectionDelay }
+    let routes = UnumRoutes(node: node, configuration: configuration)
     let router = Router()
     routes.add(to: router)
     routes.add(to: router.group("/collected").add(middleware: Collecting()))
@@ -62,6 +66,7 @@ import UnumHummingbird
     try await test(channel, recorder, routes)
     try? await channel.close()
     await group.triggerGracefulShutdown()
+    try await eventually("the server has stopped, and the node leaves") { node.readiness == .leaving }
     try await running
   }
 
@@ -94,22 +99,29 @@ import UnumHummingbird
   }
 
   @Test func `a writer that has closed its sending side does not hold up the application's stop`() async throws {
-    let start = ContinuousClock.now
     try await connected { channel, _, routes in
       try await channel.writeAndFlush(request("POST /set/5?wait=2&timeout=300s"))
       try await eventually("it waits") { routes.watchers.count + routes.waitingWrites.count == 1 }
       try await channel.close(mode: .output)
     }
-    #expect(start.duration(to: .now) < .seconds(200))
   }
 
-  @Test func `a short wait keeps its connection, and a long one says that it ends`() async throws {
-    try await connected { channel, recorder, _ in
-      try await channel.writeAndFlush(request("GET /get?after=9.9&wait=1ms"))
-      try await eventually("the first answer") { recorder.text.contains(" 204 ") }
+  @Test func `a wait that ends before detection starts keeps its connection`() async throws {
+    try await connected(detectionDelay: .unreached) { channel, recorder, _ in
+      for count in 1...2 {
+        try await channel.writeAndFlush(request("GET /get?after=9.9&wait=1100ms"))
+        try await eventually("the response") { recorder.text.ranges(of: " 204 ").count == count }
+      }
       #expect(!recorder.text.contains("Connection: close"))
-      try await channel.writeAndFlush(request("GET /get?after=9.9&wait=3s"))
-      try await eventually("the second answer") { recorder.text.ranges(of: " 204 ").count == 2 }
+    }
+  }
+
+  @Test func `once detection has started, the response says that the connection ends`() async throws {
+    try await connected { channel, recorder, _ in
+      try await channel.writeAndFlush(request("GET /get?after=9.9&wait=300s"))
+      // This ends the wait, but only after detection has started.
+      try await channel.close(mode: .output)
+      try await eventually("the response") { recorder.text.contains("\r\n\r\n") }
       #expect(recorder.text.contains("Connection: close"))
     }
   }

@@ -80,6 +80,7 @@ import UnumText
     otherNode = UnumNode(configuration: .test(), logger: Log().logger)
     access = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(Self.token)"))
     access.allowedOrigins = ["https://shop.example"]
+    access.disconnectDetectionDelay = .unreached
   }
 
   /// All answers, without their dates and with their fields in order.

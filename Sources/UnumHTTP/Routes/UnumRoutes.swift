@@ -33,6 +33,9 @@ public final class UnumRoutes: Sendable {
     var connections = HTTPLimits.usualConnections
     /// The names of the watches that must have a stream. The node has an alarm while one has none.
     package var expectedWatches: [String] = []
+    /// How long a mounted route waits before it watches for a disconnect, which costs the client its connection: longer
+    /// than most waits for copies, but too short for stale slots to pile up.
+    package var disconnectDetectionDelay: Duration = .seconds(1)
     /// More series for `/metrics`.
     package var extraMetrics: @Sendable () -> [Metric] = { [] }
 
@@ -49,7 +52,7 @@ public final class UnumRoutes: Sendable {
   }
 
   let node: UnumNode
-  let configuration: Configuration
+  package let configuration: Configuration
   let counts = RequestCounts()
   let watchers: WatcherRegistry
   let waitingReads: WatcherRegistry
