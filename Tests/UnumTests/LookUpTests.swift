@@ -26,15 +26,15 @@ import UnumCore
   }
 
   @Test func `all names together take the time of one, and a seed that answers is still used`() async throws {
-    let begin = ContinuousClock.now
-    let found = try await find(seeds + ["127.0.0.1"], within: .seconds(10))
+    let results = Collected<AdvertisedAddress>()
+    async let _ = results.add(find(seeds + ["127.0.0.1"], within: .seconds(2)))
+    // One after another they would take 200 s, which is longer than this wait.
+    let found = try await waitFor("all look-ups have timed out") { results.all.first }
     #expect(found.source == .route(seed: "127.0.0.1"))
-    // One after another they would take 1,000 s. The bound is generous, because a busy machine is slow even with one.
-    #expect(ContinuousClock.now - begin < .seconds(900))
   }
 
   @Test func `stopping a node that is starting does not wait for its name server`() async throws {
-    let finding = Task { try await find(seeds, within: .hours(1)) }
+    let finding = Task { try await find(seeds, within: .unreached) }
     finding.cancel()
     let found = try await finding.value
     #expect(found.address.port == 7000)
