@@ -84,6 +84,24 @@ def test_each_list_waits_for_all_the_steps_that_its_table_names_and_every_step_i
     assert listed == set(re.findall(r"(?m)^step_(\w+)\(", script))
 
 
+INSTALLING_STEPS = {"install", "engine", "base_image"}
+
+
+def test_no_other_step_installs_debian_packages():
+    functions = dict(re.findall(r"(?ms)^(\w+) \(\) \n(.*?)^\}", run_list("declare -f").stdout))
+    installing = {name for name, body in functions.items() if re.search(r"\badd |apt-get install|\.ci/engine", body)}
+    assert installing == {"add"} | {f"step_{step}" for step in INSTALLING_STEPS}
+
+
+@pytest.mark.parametrize("name", ["default", "release", "nightly", "platforms"])
+def test_a_list_has_installed_its_debian_packages_before_another_step_begins(name):
+    stubs = """run() { printf 'run %s\\n' "$@"; }; start() { printf 'start %s\\n' "$@"; }"""
+    calls = re.findall(r"(?m)^(run|start) (\w+)$", run_list(f"{stubs}; list_{name}").stdout)
+    installing = [step for _, step in calls if step in INSTALLING_STEPS]
+    assert "install" in installing
+    assert calls[:len(installing)] == [("run", step) for step in installing]
+
+
 def test_a_host_ends_with_the_script_that_made_it(tmp_path):
     if os.geteuid() != 0:
         pytest.skip("network namespaces need root")
