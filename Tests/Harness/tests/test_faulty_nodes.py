@@ -166,13 +166,18 @@ def test_watchers_that_never_get_through_are_no_success(chaos):
     assert verdict(run)[0] != HELD and "FAILURE only 0 events of the watcher that got fewest" in events
 
 
+def with_ended_delay(engine):
+    engine.delays[2] = subprocess.Popen(["false"])
+    engine.delays[2].wait()
+
+
 @pytest.mark.parametrize("why, how", [
     ("the thread of writer . died: .*no such thing", {"patch": {"queries.write": mock.Mock(side_effect=RuntimeError("no such thing"))}}),
     ("fewer than", {"patch": {"watch.READ_INTERVAL": 100}}),
     # The nodes still get the writes of the last restarts, which prove nothing about the faults.
     ("only 0 acknowledged writes", {"patch": {"watch.WRITE_INTERVAL": 100}}),
     ("only 0 hops", {"patch": {"watch.STAY": 1000}}),
-    ("n3 ended by itself with status 1", {"before": lambda engine: engine.delays.update({2: subprocess.Popen(["false"])})}),
+    ("n3 ended by itself with status 1", {"before": with_ended_delay}),
 ], ids=["a dead thread", "few observations", "few writes", "no hops", "no delay"])
 def test_a_run_that_saw_too_little_is_not_mistaken_for_one_that_found_nothing(chaos, why, how):
     status, line = verdict(chaos(**how)[0])
