@@ -1,18 +1,18 @@
 """Small nodes that answer over HTTP as real ones do, and some that lie: the chaos script must find every lie.
 
 They live in this process, and their engine only notes who can reach whom. An honest write is on all nodes within reach
-before it is confirmed, so an honest cluster breaks no bound, however small, and a whole run takes two seconds. Rejected:
-real nodes with planted bugs. Those take minutes to build, and show a bug only now and then (test_chaos.py).
+before it is confirmed, so an honest cluster breaks no bound, however small, and a whole run takes about a second.
+They have no threads: a node answers in the thread of its client, on the test's clock (virtual_time.py).
+
+Rejected: real nodes with planted bugs. Those take minutes to build, and show a bug only now and then (test_chaos.py).
 """
 
-import contextlib
 import http.server
 import json
 import select
-import threading
-import time
+import socket
 
-from unum_harness.chaos import keys
+from unum_harness.chaos import keys, queries
 from unum_harness.chaos.engines.base import UDP_PORT, Engine
 
 FIRST = (0, 42)
@@ -21,6 +21,8 @@ BEHIND = json.dumps({"reason": "behind"})
 DRAINING = 0.05
 # How often a node checks whether there is something new for a watcher.
 POLL_INTERVAL = 0.01
+# How long a request or an answer is on its way. Meanwhile other threads run, so faults also come in the middle of a query.
+LATENCY = 0.001
 
 
 class Honest:
@@ -187,7 +189,7 @@ class FlapsMembers(Honest):
     MOMENT = 0.1
 
     def members(self):
-        lies = int(time.monotonic() / self.MOMENT) % 5 != 0
+        lies = int(self.engine.clock.monotonic() / self.MOMENT) % 5 != 0
         return [(address, "dead" if lies and address != self.engine.gossip_address(self.number) else status)
                 for address, status in super().members()]
 
@@ -224,7 +226,7 @@ class AnswersLate(Honest):
     """It answers what is true, but later than it may."""
 
     def get(self):
-        time.sleep(0.7)
+        self.engine.clock.sleep(0.7)
         return self.stamp
 
 
@@ -329,7 +331,7 @@ class RarelyReady(Honest):
 
     @property
     def ready(self):
-        return 200 if time.monotonic() % 1 < 0.4 else 503
+        return 200 if self.engine.clock.monotonic() % 1 < 0.4 else 503
 
 
 class HonestWatch:
@@ -366,8 +368,16 @@ class EndedWatch(HonestWatch):
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
+    """Answers the request that is waiting in the connection."""
+
+    def __init__(self, connection, node):
+        self.node = node
+        # The last stamp that the client has, if it is a watcher.
+        self.watched = None
+        super().__init__(connection, client_address=None, server=None)
+
     def do_GET(self):
-        node, path = self.server.node, self.path.split("?")[0]
+        node, path = self.node, self.path.split("?")[0]
         if not node.runs or node.paused:
             return
         if self.is_behind():
@@ -384,36 +394,37 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 {"address": f"{address}:{UDP_PORT}", "status": status, "generation": generation, "value": value}
                 for address, status, generation, value in listed]}))
         elif path == "/watch":
-            self.send_events(node, tuple(map(int, self.headers["Last-Event-ID"].split("."))))
+            self.watched = tuple(map(int, self.headers["Last-Event-ID"].split(".")))
+            self.answer(200, "", **{"Transfer-Encoding": "chunked"})
         else:
             self.answer(getattr(node, "ready", 200) if path == "/readyz" else 200, "")
 
     def is_behind(self):
         seen = self.path.partition("seen=")[2]
-        return seen and not self.server.node.has_reached(tuple(map(int, seen.split("."))))
+        return seen and not self.node.has_reached(tuple(map(int, seen.split("."))))
 
-    def send_events(self, node, seen):
-        """Goes on until the client closes the connection, which makes it readable."""
-        with contextlib.suppress(ConnectionError):
-            self.answer(200, "", **{"Transfer-Encoding": "chunked"})
-            while node.runs and not select.select([self.connection], [], [], POLL_INTERVAL)[0]:
-                if not node.paused and (stamp := node.event(seen)):
-                    event = f"id: {stamp[0]}.{stamp[1]}\nevent: value\ndata: {{}}\n\n"
-                    self.wfile.write(f"{len(event):x}\r\n{event}\r\n".encode())
-                    seen = stamp
+    def continue_stream(self):
+        if not self.node.runs:
+            self.connection.close()
+        elif not self.node.paused:
+            self.send_event()
+
+    def send_event(self):
+        if stamp := self.node.event(self.watched):
+            event = f"id: {stamp[0]}.{stamp[1]}\nevent: value\ndata: {{}}\n\n"
+            self.connection.sendall(f"{len(event):x}\r\n{event}\r\n".encode())
+            self.watched = stamp
 
     def do_POST(self):
-        node = self.server.node
+        node = self.node
+        if not node.runs:
+            return
+        value = int(self.path.split("?")[0].removeprefix("/set/"))
+        if self.is_behind():
+            node.refuse(value)
+            return self.answer(503, BEHIND)
         try:
-            # One write after the other, so that no two have the same generation.
-            with node.engine.writing:
-                if not node.runs:
-                    return
-                value = int(self.path.split("?")[0].removeprefix("/set/"))
-                if self.is_behind():
-                    node.refuse(value)
-                    return self.answer(503, BEHIND)
-                stamp = node.set(value)
+            stamp = node.set(value)
         except ConnectionAbortedError:
             return
         if stamp is None:
@@ -432,20 +443,56 @@ class Handler(http.server.BaseHTTPRequestHandler):
         """What a node was asked is of no interest."""
 
 
-class Server(http.server.ThreadingHTTPServer):
-    daemon_threads = True
+class Socket(queries._BoundedSocket):
+    """The script's connection to a fake. What one socket of a pair sends is at the other at once, so no read waits in real time."""
+
+    def __init__(self, engine):
+        own_end, self.node_end = socket.socketpair()
+        super().__init__(fileno=own_end.detach())
+        self.engine = engine
+        self.node = self.handler = None
+
+    def setsockopt(self, *_):
+        """A pair has none of TCP's options."""
+
+    def settimeout(self, _seconds):
+        """This would be a deadline in real time."""
+
+    def connect(self, address):
+        _, number = address
+        self.node = self.engine.nodes[number]
+
+    def sendall(self, request):
+        super().sendall(request)
+        self.engine.clock.sleep(LATENCY)
+        self.handler = Handler(self.node_end, self.node)
+        if self.handler.watched is None:
+            self.node_end.close()
+        self.engine.clock.sleep(LATENCY)
+
+    def is_readable(self):
+        if not self._has_input():
+            self.engine.clock.sleep(POLL_INTERVAL)
+            self.handler.continue_stream()
+        return self._has_input()
+
+    def _has_input(self):
+        return select.select([self], [], [], 0)[0]
+
+    def close(self):
+        self.node_end.close()
+        super().close()
 
 
 class FakeEngine(Engine):
     """Runs honest nodes and one that may lie: the first."""
 
-    def __init__(self, kind, directory, count=3, keeps=False, encrypts=False, watch_kind=HonestWatch):
+    def __init__(self, kind, directory, clock, count=3, keeps=False, encrypts=False, watch_kind=HonestWatch):
         super().__init__(count, directory, keeps, encrypts)
         self.nodes = [(kind if number == 0 else Honest)(self, number) for number in range(count)]
         self.sides = [0] * count
-        self.servers = []
+        self.clock = clock
         self.watch_kind = watch_kind
-        self.writing = threading.Lock()
         # For each node the keys in its file, and what it logs about those that it uses.
         self.files, self.taken = [[]] * count, [""] * count
 
@@ -455,16 +502,7 @@ class FakeEngine(Engine):
 
     def up(self):
         for node in self.nodes:
-            server = Server(("127.0.0.1", 0), Handler)
-            server.node = node
-            self.servers.append(server)
             self.hang_up(node.number)
-            threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
-
-    def down(self):
-        for server in self.servers:
-            server.shutdown()
-            server.server_close()
 
     def start(self, node):
         self.nodes[node].stamp = self.nodes[node].on_disk() if self.keeps else FIRST
@@ -478,7 +516,7 @@ class FakeEngine(Engine):
 
     def stop(self, node):
         self.nodes[node].leaves = True
-        time.sleep(DRAINING)
+        self.clock.sleep(DRAINING)
         self.nodes[node].runs = self.nodes[node].leaves = False
 
     def pause(self, node):
@@ -506,7 +544,8 @@ class FakeEngine(Engine):
         self.heal(node)
 
     def client_address(self, node):
-        return self.servers[node].server_address
+        """Only `Socket` can connect to this."""
+        return "fake", node
 
     def ended(self, node):
         return None if self.nodes[node].runs else 0

@@ -1,7 +1,7 @@
 """Lets the chaos script watch faulty nodes, each of which lies in its own way, and expects the matching violation.
 
-The plan, HTTP and the script's own threads are real; the nodes are fakes (fakes.py). Liars meet bounds ten times smaller than
-usual, so that they miss them soon. Whatever must hold has the usual ones, because this machine may be busy.
+The plan, HTTP and the script's own threads are real; the nodes (fakes.py) and the clock (virtual_time.py) are not. So a run is the
+same every time. Liars meet bounds ten times smaller than usual, so that they miss them soon. Whatever must hold has the usual ones.
 """
 
 import re
@@ -11,16 +11,13 @@ from unittest import mock
 
 import pytest
 
-from tests import fakes  # noqa: TID251
+from tests import fakes, virtual_time  # noqa: TID251
 from unum_harness.chaos import queries
 from unum_harness.chaos.bounds import Bounds
 from unum_harness.chaos.causal import UNWRITTEN, CausalClient
 from unum_harness.chaos.plan import Step
 from unum_harness.chaos.report import BROKEN, HELD, RUN_FAILED, verdict
 from unum_harness.chaos.run import Run
-
-# On a machine that is too busy, fakes answer late and look guilty of more than they do.
-pytestmark = pytest.mark.slow
 
 # Ten times as many questions, and bounds of a tenth.
 PACE = 10
@@ -37,17 +34,18 @@ BLACKOUT = Step(0.8, (0, 1, 2), "blackout")
 @pytest.fixture
 def chaos(tmp_path, monkeypatch):
     """The run of a cluster whose first node is of this kind, and its events. `patch` replaces parts of the script."""
+    clock = virtual_time.install(monkeypatch)
 
     def attempt(kind=fakes.Honest, steps=(), seconds=1, bounds=USUAL, before=lambda engine: None, patch=None, **settings):
         for name, value in (patch or {}).items():
             monkeypatch.setattr(f"unum_harness.chaos.{name}", value)
-        engine = fakes.FakeEngine(kind, tmp_path, **settings)
+        engine = fakes.FakeEngine(kind, tmp_path, clock, **settings)
+        monkeypatch.setattr(queries, "_BoundedSocket", lambda: fakes.Socket(engine))
         run = Run(engine, 1, seconds, bounds, tmp_path, steps, PACE)
         try:
             before(engine)
             run.attempt()
         finally:
-            engine.down()
             run.close(keep=True)
         return run, (tmp_path / "events.log").read_text()
 
@@ -105,7 +103,6 @@ def lie(kind, violation, words="", **how):
     # No time after a change excuses a refusal.
     lie(fakes.RefusesWrites, "refused", bounds=USUAL),
     lie(fakes.DropsWrites, "refused"),
-    # On a busy machine every read in half a second may meet a lie, and a small bound would report that as another violation.
     lie(fakes.FlapsMembers, "mistaken", seconds=3, bounds=replace(USUAL, answers=SMALL.answers)),
     lie(fakes.DropsReads, "silent", seconds=2, bounds=USUAL),
     lie(fakes.RarelyReady, "unready", seconds=3, bounds=USUAL),
