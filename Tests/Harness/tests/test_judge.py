@@ -8,6 +8,7 @@ from unittest import mock
 
 import pytest
 
+from tests import virtual_time  # noqa: TID251
 from unum_harness.chaos import plan, queries
 from unum_harness.chaos.bounds import Bounds
 from unum_harness.chaos.engines import docker
@@ -513,10 +514,11 @@ class FilesEngine(Engine):
 class TestKeys:
     @pytest.fixture(autouse=True)
     def three_nodes_with_a_key(self, tmp_path, monkeypatch):
+        virtual_time.install(monkeypatch)
         self.engine = FilesEngine(tmp_path)
         monkeypatch.setattr(queries, "ask", mock.Mock(return_value=Answer(200, {})))
         self.truth, self.report = Truth(3, BOUND, HANDOVER), mock.Mock()
-        self.keys = Keys(self.engine, self.truth, self.report, BOUND, pace=100)
+        self.keys = Keys(self.engine, self.truth, self.report, BOUND)
         self.keys.hand_out()
         for node in range(3):
             self.truth.change(node, UP, 0.0, new_process=True)
