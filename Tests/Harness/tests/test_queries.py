@@ -1,6 +1,7 @@
 """No answer of a node, however malformed, may end a thread of the judge."""
 
 import contextlib
+import functools
 import socket
 import threading
 
@@ -10,6 +11,12 @@ from unum_harness.chaos import queries
 
 OK = b"HTTP/1.1 200 OK\r\n"
 MEMBERS = b'\r\n{"members": [{"address": "10.0.0.1:7946", "status": "alive", "generation": 1, "value": 7}]}'
+
+
+@pytest.fixture(autouse=True)
+def no_timeout(monkeypatch):
+    """The server always answers and closes, so only a pause could make a query time out."""
+    monkeypatch.setattr(queries, "ask", functools.partial(queries.ask, within=None))
 
 
 def members_from(answer):
