@@ -9,7 +9,7 @@ import Testing
   import Foundation
 #endif
 
-@Suite struct TidyTests {
+struct TidyTests {
   /// A source file: its path in the tree and its lines.
   struct File {
     var path: String

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCLI
 
-@Suite struct ContentionBackoffTests {
+struct ContentionBackoffTests {
   /// The delays in milliseconds after lost races that took so long. The chance to miss one is below 1e-26.
   private func delays(afterLosses times: [Int]) -> Set<Int> {
     var backoff = ContentionBackoff()

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 import UnumClient
 
-@Suite struct LaterReleaseTests {
+struct LaterReleaseTests {
   @Test func `a member with an unknown role has none`() throws {
     let json = #"{"name":"a","address":"10.0.0.1:7946","status":"alive","incarnation":1,"self":false,"role":"witness"}"#
     #expect(try JSONDecoder().decode(Member.self, from: Data(json.utf8)).role == nil)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumClient
 
-@Suite struct WatchStateMachineTests {
+struct WatchStateMachineTests {
   private struct Watcher {
     let nodes: [Endpoint]
     var view: WatchStateMachine

@@ -5,7 +5,7 @@ import Unum
 import UnumHTTP
 import UnumText
 
-@Suite struct AccessTokensTests {
+struct AccessTokensTests {
   private static let good = "abcdefghijklmnopqrstuv"
 
   @Test func `a file has a scope and a token on each line`() throws {

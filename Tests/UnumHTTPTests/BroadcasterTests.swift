@@ -43,7 +43,7 @@ private final class Fixture {
   }
 }
 
-@Suite struct BroadcasterTests {
+struct BroadcasterTests {
   @Test func `a pass pauses after each slice, however much else becomes due`() {
     let fixture = Fixture(watchers: 25)
     fixture.node.published.change(.value)

@@ -91,7 +91,7 @@ extension ConnectionStateMachine.Event {
   fileprivate static func bytes(_ text: String) -> Self { .received(ByteBuffer(string: text)) }
 }
 
-@Suite struct ConnectionStateMachineTests {
+struct ConnectionStateMachineTests {
   private static let states = [
     "idle", "receiving", "held", "answering", "polling", "watching", "streaming", "answered", "flushing", "lingering",
     "aborted", "closed",

@@ -5,7 +5,7 @@ import Testing
 import Unum
 import UnumHTTP
 
-@Suite struct RoutesConfigurationTests {
+struct RoutesConfigurationTests {
   @Test func `a host or an origin that can match no request is warned of`() {
     let log = Log()
     var configuration = UnumRoutes.Configuration()

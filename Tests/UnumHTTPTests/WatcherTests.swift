@@ -55,7 +55,7 @@ private final class Fixture {
   }
 }
 
-@Suite struct WatcherTests {
+struct WatcherTests {
   @Test(arguments: [30, 1500, 4700])
   func `a poll ends at its deadline, whatever timer the poll before it has left`(milliseconds: Int64) throws {
     let fixture = Fixture()

@@ -4,7 +4,7 @@ import Testing
 import Unum
 import UnumCore
 
-@Suite struct AddressSelectorTests {
+struct AddressSelectorTests {
   private static func ip(_ text: some StringProtocol) -> Address { Address(ip: String(text), port: 0)! }
 
   /// Reads `eth0 10.0.0.2, eth0 fd00::9 temporary, br0 172.17.0.1 idle`. Every machine has loopback.

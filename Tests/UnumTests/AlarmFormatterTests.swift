@@ -7,7 +7,7 @@ import Testing
 @testable import Unum
 @testable import UnumCore
 
-@Suite struct AlarmFormatterTests {
+struct AlarmFormatterTests {
   private let address = Address(ipv4: 0x0A00_0001, port: 7946)
 
   /// The faults of a healthy node after this change.

@@ -5,7 +5,7 @@ import Testing
 @testable import Unum
 @testable import UnumCore
 
-@Suite struct DatagramEncryptionTests {
+struct DatagramEncryptionTests {
   private let address = Address(ipv4: 0x0A00_0001, port: 7946)
 
   private func send(_ count: Int, by encryption: DatagramEncryption) -> [[UInt8]] {

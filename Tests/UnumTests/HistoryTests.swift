@@ -29,7 +29,7 @@ extension [HistoryEntry] {
   fileprivate var brief: [String] { map { "\($0.stamp.text) \($0.token ?? $0.origin.rawValue) +\($0.latest.count)" } }
 }
 
-@Suite struct HistoryTests {
+struct HistoryTests {
   @Test func `writers and nodes that take turns at repeating a value get one entry each`() {
     var history = History()
     history.write("1.5", as: "alice")

@@ -3,7 +3,7 @@ import UnumCore
 
 @testable import Unum
 
-@Suite struct PublishedStateTests {
+struct PublishedStateTests {
   @Test func `a node that is shown as stopping stays so`() {
     var state = PublishedState(stamp: .initial)
     #expect(state.readiness == .starting)

@@ -3,7 +3,7 @@
 import Testing
 import UnumText
 
-@Suite struct SecretWordsTests {
+struct SecretWordsTests {
   @Test(arguments: [
     "kX9v/Qe2LmZ7+aTb4RcY8wNd3HsJ6uPf", "Zq-aB_cDeFgHiJkLmNoPqR", "0f1e2d3c4b5a69788796a5b4c3d2e1f0",
     "wwwwwwwwwwwwwwwwwwwwwwww", "/X9vkQe2LmZ7aaTb4RcY8wNd3HsJ6uPf",

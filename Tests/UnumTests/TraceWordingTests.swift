@@ -123,7 +123,7 @@ private var messages: [Message] {
   }
 }
 
-@Suite struct TraceWordingTests {
+struct TraceWordingTests {
   /// Whether the text has a qualified name, a name in camel case, or a list of arguments. `NewVal` is the log's word.
   private func looksLikeSwift(_ text: String) -> Bool {
     text.replacing("NewVal:", with: "").contains(/\w\.[A-Z]|[a-z][A-Z]|\w\(/)

@@ -4,7 +4,7 @@ import Testing
 import Unum
 import UnumText
 
-@Suite struct UntrustedTextTests {
+struct UntrustedTextTests {
   @Test(arguments: [
     ("node-1", "node-1"), ("Zürich 東京", "Zürich 東京"), ("a\nState: Val: 7", "a\\u{A}State: Val: 7"),
     ("\u{1B}[31m", "\\u{1B}[31m"), ("\u{202E}evil", "\\u{202E}evil"), ("a\\u{A}", "a\\\\u{A}"), ("", ""),

@@ -9,7 +9,7 @@ import Testing
   import Foundation
 #endif
 
-@Suite struct ReplayTests {
+struct ReplayTests {
   private static let corpus = repositoryRoot + "/Tests/Fuzz/Corpus"
 
   @Test(arguments: FuzzTarget.allCases)

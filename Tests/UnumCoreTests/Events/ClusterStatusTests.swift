@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ClusterStatusTests {
+struct ClusterStatusTests {
   private static let own = Member(name: "n0", address: Peer(0).address, isSelf: true)
 
   private func member(_ number: Int, _ status: MemberStatus, _ convergence: Convergence? = nil, alarms: [String] = [])

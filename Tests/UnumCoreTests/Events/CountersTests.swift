@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct CountersTests {
+struct CountersTests {
   @Test func `datagrams and their bytes are counted by kind and direction`() {
     var fixture = NodeFixture()
     fixture.join([Peer(1)], answering: false)

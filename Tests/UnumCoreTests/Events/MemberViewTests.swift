@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct MemberViewTests {
+struct MemberViewTests {
   private static let stamp = Stamp(generation: 5, value: 1)
 
   /// This node has held its stamp since the tenth second, and it is the twentieth now.

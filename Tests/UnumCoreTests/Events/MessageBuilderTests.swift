@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct MessageBuilderTests {
+struct MessageBuilderTests {
   private static let receiver = Peer(1)
   private static let accusation = receiver.record(.suspect, accuser: Peer(2).address)
   private static let own = Peer(0).record()

@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct PendingRequestsTests {
+struct PendingRequestsTests {
   private func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
 
   @Test func `a request is answered once`() {

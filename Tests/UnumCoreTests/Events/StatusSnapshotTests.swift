@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct StatusSnapshotTests {
+struct StatusSnapshotTests {
   @Test func `a member that restarts changes the list, and one that only speaks does not`() {
     var fixture = NodeFixture.settled(2)
     #expect(!fixture.receive(from: Peer(1)).contains(.publishMembers))

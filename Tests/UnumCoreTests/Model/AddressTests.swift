@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct AddressTests {
+struct AddressTests {
   @Test func `an address is read exactly as it is written`() {
     for text in ["10.0.0.1:7946", "[::]:0", "[::1]:1", "[fd00::]:2", "[fd00::a:1]:3", "[1:2:3:4:5:0:7:8]:65535"] {
       #expect(Address(text: text)?.description == text)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct EventRecorderTests {
+struct EventRecorderTests {
   /// Plays a bit of everything: members, writes, a death, noise. Each event is recorded as in a running node.
   private static func played(seconds: Int64, limit: Int = 8 << 20) -> (fixture: NodeFixture, recorder: EventRecorder) {
     var (fixture, recorder) = (NodeFixture.settled(4), EventRecorder(limit: limit))

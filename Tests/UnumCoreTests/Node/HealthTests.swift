@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct HealthTests {
+struct HealthTests {
   @Test(
     arguments: [
       (5, 3, .synchronised), (5, 2, .alone), (4, 3, .synchronised), (4, 2, .alone), (2, 1, .alone), (1, 1, .first),

@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct RuleTests {
+struct RuleTests {
   @Test func `confirmations are passed on, although they do not outrank the record held`() {
     var fixture = NodeFixture.settled(8)
     let peers = fixture.answering

@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct StallTests {
+struct StallTests {
   @Test func `a node accuses nobody because of its own stall`() {
     for late in [201, 350, 1_000, 30_000] as [Int64] {
       var fixture = NodeFixture.settled(5)

@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SummaryReporterTests {
+struct SummaryReporterTests {
   private static func summaries(_ line: [(at: Int, effect: Effect)]) -> [(at: Int, members: Int, active: Int)] {
     line.compactMap {
       if case .report(.summary(let members, let active, _)) = $0.effect { ($0.at, members.count, active) } else { nil }

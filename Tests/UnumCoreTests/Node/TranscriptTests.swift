@@ -11,7 +11,7 @@ import Testing
   import Foundation
 #endif
 
-@Suite struct TranscriptTests {
+struct TranscriptTests {
   private static let folder = repositoryRoot + "/Tests/UnumCoreTests/Scenarios"
   private static let names = ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? [])
     .filter { $0.hasSuffix(".txt") }.sorted()

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct BackoffTests {
+struct BackoffTests {
   @Test func `waits double up to the limit, and start over after a reset`() {
     var backoff = Backoff(from: .seconds(5), to: .seconds(18))
     #expect((0..<4).map { _ in backoff.wait() } == [5, 10, 18, 18].map { Duration.seconds($0) })

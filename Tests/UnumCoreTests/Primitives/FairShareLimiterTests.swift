@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct FairShareLimiterTests {
+struct FairShareLimiterTests {
   private static let key = SecretKey(low: 1, high: 2)
   private func at(_ milliseconds: Int64) -> Instant { Instant(microseconds: milliseconds * 1000) }
   private func machine(_ number: UInt32) -> FairShareLimiter.Source {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct GeneratorTests {
+struct GeneratorTests {
   /// The first numbers of the published reference for seed 1234567.
   @Test func `the generator is SplitMix64, the same in every process`() {
     var generator = Generator(seed: 1_234_567)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct InstantTests {
+struct InstantTests {
   @Test func `durations become whole microseconds, rounded towards zero`() {
     #expect(Duration.milliseconds(400).microseconds == 400_000)
     #expect(Duration.nanoseconds(1_999).microseconds == 1)

@@ -1,7 +1,7 @@
 import Testing
 import UnumCore
 
-@Suite struct LoadShedderTests {
+struct LoadShedderTests {
   /// What becomes of reads, each with its time and the age of its datagrams in milliseconds.
   private static func dropped(_ reads: [(at: Int64, age: Int, count: Int)]) -> [Bool] {
     var backlog = LoadShedder()

@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SipHashTests {
+struct SipHashTests {
   /// The key of the reference implementation's vectors: the bytes 0 to 15.
   private static let key = SecretKey(low: 0x0706_0504_0302_0100, high: 0x0F0E_0D0C_0B0A_0908)
 

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct TimeHistogramTests {
+struct TimeHistogramTests {
   @Test func `a duration is counted in the range that it falls into`() {
     var histogram = TimeHistogram()
     histogram.add(.zero)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct TokenBucketTests {
+struct TokenBucketTests {
   private func at(_ microseconds: Int64) -> Instant { Instant(microseconds: microseconds) }
 
   @Test func `a full bucket gives its burst at once and then its rate`() {

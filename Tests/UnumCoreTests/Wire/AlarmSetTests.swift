@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct AlarmSetTests {
+struct AlarmSetTests {
   private static let alarms = AlarmSet(kinds: [.noQuorum])
 
   private func ack(to peer: Peer, _ fixture: inout NodeFixture) throws -> Sent {

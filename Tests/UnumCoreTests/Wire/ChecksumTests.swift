@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ChecksumTests {
+struct ChecksumTests {
   /// The vectors of RFC 3720, appendix B.4, and the usual check value.
   @Test(
     arguments: [

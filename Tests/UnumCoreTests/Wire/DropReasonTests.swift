@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct DropReasonTests {
+struct DropReasonTests {
   @Test func `each reason to drop a datagram has a counter of its own`() {
     #expect(DropReason.allCases.map(\.index) == Array(DropReason.allCases.indices))
   }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct EncryptionMemoryTests {
+struct EncryptionMemoryTests {
   private struct ToyKey: EncryptionKey {
     let id: KeyID
 

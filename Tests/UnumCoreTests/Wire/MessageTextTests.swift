@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct MessageTextTests {
+struct MessageTextTests {
   @Test(arguments: [
     (Message.Body.ping(target: Peer(2).address), "for 10.0.0.2:7946"),
     (.pingRequest(target: Peer(2).address, deadline: 9), "asks to ping 10.0.0.2:7946"),

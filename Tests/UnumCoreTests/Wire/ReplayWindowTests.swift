@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ReplayWindowTests {
+struct ReplayWindowTests {
   /// The naive model: a set of every number that arrived.
   private struct Model {
     var floor: UInt64 = 0

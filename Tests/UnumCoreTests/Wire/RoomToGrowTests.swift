@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct RoomToGrowTests {
+struct RoomToGrowTests {
   private static let cluster = Hash.of("unum")
   private static let v4 = Address(ipv4: 0x0A00_0001, port: 7946)
 

@@ -7,7 +7,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct WireTests {
+struct WireTests {
   static let cluster = Hash.of("unum")
   private static let v4 = Address(ipv4: 0x0A00_0001, port: 7946)
   private static let v6 = Address(high: 0xFD00_0000_0000_0000, low: 0x1234, port: 65_535)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct CopiesTests {
+struct CopiesTests {
   private static let written = Stamp(generation: 1, value: 7)
 
   /// A node that holds a write, and three members. It knows that the first holds it too.

@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct FanoutTests {
+struct FanoutTests {
   /// A list with ourselves and members in these states.
   private static func list(_ states: [Record.State]) -> Membership {
     let start = Instant(microseconds: 0)

@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct MembershipTests {
+struct MembershipTests {
   private static func list(_ records: [Record]) -> Membership {
     var list = Membership(ourselves: MemberEntry(record: Peer(0).record(), since: Instant(microseconds: 0)))
     for record in records { _ = list.insert(MemberEntry(record: record, since: Instant(microseconds: 0))) }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct MergeResultTests {
+struct MergeResultTests {
   private static let incarnations: [UInt64] = [1, 2, 3]
 
   private static func record(

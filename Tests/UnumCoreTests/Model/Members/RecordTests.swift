@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct RecordTests {
+struct RecordTests {
   private static let incarnations: [UInt64] = [1, 2, 1 << 40, (1 << 62) - 1, 1 << 62]
   private static let accusers: [Address?] = [nil, Peer(7).address]
   private static let records = incarnations.flatMap { incarnation in

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct RoundTripTests {
+struct RoundTripTests {
   @Test func `nothing is known before the first measurement, which counts in full`() {
     var trip = RoundTrip()
     #expect(trip.estimate == nil)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SoftwareVersionTests {
+struct SoftwareVersionTests {
   private var fixture = NodeFixture.settled(3)
   private var peer = Peer(1)
 

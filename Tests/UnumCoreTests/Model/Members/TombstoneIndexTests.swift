@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct TombstoneIndexTests {
+struct TombstoneIndexTests {
   @Test func `a member that left or died is listed for an hour, and then forgotten`() {
     var fixture = NodeFixture.settled(4)
     fixture.answering.removeAll { [Peer(1), Peer(2)].contains($0) }

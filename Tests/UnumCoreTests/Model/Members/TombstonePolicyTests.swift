@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct TombstonePolicyTests {
+struct TombstonePolicyTests {
   private static let ceiling = NodeFixture.wall
 
   /// We have left, at the start. Peer 1 is alive, peer 2 died after 20 s, and peer 3 left after 10 s.

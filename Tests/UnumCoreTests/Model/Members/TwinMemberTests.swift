@@ -13,7 +13,7 @@ private struct Said {
   var accuser: Address?
 }
 
-@Suite struct TwinMemberTests {
+struct TwinMemberTests {
   /// The member that claims are about, one that makes them, one that only exists, and somebody who is not a member.
   private static let subject = Peer(1)
   private static let sayer = Peer(2)

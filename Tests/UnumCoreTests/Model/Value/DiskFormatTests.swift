@@ -10,7 +10,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct DiskFormatTests {
+struct DiskFormatTests {
   private static let cluster = Hash.of("unum")
 
   /// A store with so many records, its last stamp, and its content.

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct GenerationCeilingTests {
+struct GenerationCeilingTests {
   private static let released: UInt64 = 1_795_219_200_000_000
   private static let walls: [UInt64] = [
     0, 1, released - 1, released, released + 1, released + 1_000_000, 7_258_118_400_000_000, 1 << 62, .max,

@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct StampTests {
+struct StampTests {
   private static let generations: [UInt64] = [0, 1, 2, 1 << 52, (1 << 53) - 1, 1 << 53]
   private static let values: [Int64] = [.min, -1, 0, 1, 42, .max]
   private static let stamps = generations.flatMap { generation in
@@ -35,7 +35,9 @@ import Testing
       for b in Self.stamps {
         #expect(Self.merged(a, b) == Self.merged(b, a))
         for c in [Self.stamps[0], Self.stamps[7], Self.stamps[20], Self.stamps[35]] {
-          #expect(Self.merged(a, b, c) == [a, b, c].filter { $0.generation > 0 }.max() ?? .initial)
+          let written = [a, b, c].filter { $0.generation > 0 }
+          let greatest = written.max() ?? .initial
+          #expect(Self.merged(a, b, c) == greatest)
           #expect(Self.merged(c, b, a) == Self.merged(a, b, c))
         }
       }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct TimerFormatTests {
+struct TimerFormatTests {
   private let stamp = Stamp.timed(7, -1, seconds: 1800, then: .min)
 
   @Test func `stamps that differ only in their timers have an order and other hashes`() {

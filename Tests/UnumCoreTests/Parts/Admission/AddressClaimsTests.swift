@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct AddressClaimsTests {
+struct AddressClaimsTests {
   /// Addresses on the node's own machine.
   private static let loopback = Address(ipv4: 0x7F00_0001, port: 7999)
 

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct AmplificationLimitTests {
+struct AmplificationLimitTests {
   private static let unverifiedPeer = Peer(9)
   private static let ping = Message.Body.ping(target: Peer(0).address)
   private static let barePing = Wire.pingSize(of: unverifiedPeer.address, from: Peer(0).address)

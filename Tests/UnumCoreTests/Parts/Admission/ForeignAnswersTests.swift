@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ForeignAnswersTests {
+struct ForeignAnswersTests {
   /// A datagram of another version, with nothing that we can read behind its header.
   private static let longOtherVersion = Header(version: 9, cluster: NodeFixture.cluster).bytes + [UInt8](1...9)
   private static let otherCluster = Wire.encode(Peer(1).message(.gossip), cluster: Hash.of("other"))

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct HandshakeTests {
+struct HandshakeTests {
   private static let newcomer = Peer(900)
   private static let ping = Message.Body.ping(target: Peer(0).address)
 

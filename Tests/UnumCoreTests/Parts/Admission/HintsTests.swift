@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct HintsTests {
+struct HintsTests {
   private static func isGhost(_ address: Address) -> Bool { address.low & 0xFFFFFF >= 1000 }
 
   /// A member once made ten thousand ghosts with two hundred datagrams. They were pushed to, posted to and asked for

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SampleTests {
+struct SampleTests {
   private static let crowd = (1000..<1030).map { Peer($0) }
 
   /// A node that probes nobody, and is told of the crowd, of which so many run.

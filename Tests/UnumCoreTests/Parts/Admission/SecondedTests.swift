@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SecondedTests {
+struct SecondedTests {
   private static let newcomer = Peer(1000)
 
   /// A node among 80 members that probes nobody. Its turn comes within 8 s, so hardly ever in the first millisecond.

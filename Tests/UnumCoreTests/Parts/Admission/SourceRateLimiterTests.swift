@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SourceRateLimiterTests {
+struct SourceRateLimiterTests {
   /// A stage whose share for unverified peers is used up, by sources that never come again.
   private func flooded(_ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     var fixture = NodeFixture(change)

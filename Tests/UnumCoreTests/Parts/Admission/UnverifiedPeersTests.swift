@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct UnverifiedPeersTests {
+struct UnverifiedPeersTests {
   /// Every request that an unverified peer can send, at its smallest and padded.
   private static let requests: [(Message.Body, Int)] = [
     (.ping(target: Peer(0).address), 0), (.ping(target: Peer(3).address), 0),

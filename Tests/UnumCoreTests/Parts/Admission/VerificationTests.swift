@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct VerificationTests {
+struct VerificationTests {
   private static func notices(_ effects: [Effect]) -> [(to: Address, body: Message.Body, nonce: UInt64)] {
     effects.sent(.notice).map { ($0.to, $0.message.body, $0.message.nonce) }
   }

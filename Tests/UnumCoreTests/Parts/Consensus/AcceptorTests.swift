@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct AcceptorTests {
+struct AcceptorTests {
   private let higher = Ballot(counter: 4, seat: 2, random: 0)
   private let next = VoterFixture.state(round: 6, stamp: Stamp(generation: 4, value: 46))
   private let atStart = VoterFixture.record(VoterFixture.disk(0))

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct BatchSubmitterTests {
+struct BatchSubmitterTests {
   private let state = VoterFixture.state()
 
   @Test func `operations that wait share the next batch, and each gets its own answer`() throws {

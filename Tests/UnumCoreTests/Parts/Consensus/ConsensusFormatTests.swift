@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ConsensusFormatTests {
+struct ConsensusFormatTests {
   private static let ballot = Ballot(counter: 7, seat: 1, random: 0x900)
   private static let forwardingToken = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .noSeat)
   private static let id = ForwardID(process: 6, number: 1)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct DistanceTests {
+struct DistanceTests {
   /// A voter whose proposer, p1, says that its quorum is this far away.
   private func voter(proposersQuorum: Duration) -> VoterFixture {
     var voting = VoterFixture.seated()

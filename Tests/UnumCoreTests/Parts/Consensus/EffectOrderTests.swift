@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct EffectOrderTests {
+struct EffectOrderTests {
   /// The effects of the vote that commits a client's addition, as words, without repetitions.
   private func committing(whileAnotherWaits: Bool) throws -> [String] {
     var (voting, ballot, _) = try VoterFixture.proposing()

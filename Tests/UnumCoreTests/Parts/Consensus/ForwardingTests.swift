@@ -5,7 +5,7 @@ import Testing
 @testable import UnumCore
 
 /// The voter's side.
-@Suite struct ForwardDeduplicatorTests {
+struct ForwardDeduplicatorTests {
   private func forwardingToken(from voting: inout VoterFixture) throws -> ForwardingToken {
     try #require(voting.hear(.tokenWanted, from: VoterFixture.follower).forwardingTokens.first)
   }
@@ -140,7 +140,7 @@ import Testing
 }
 
 /// The side of the node that does not vote.
-@Suite struct ForwarderTests {
+struct ForwarderTests {
   private func forwardingToken(_ process: UInt64, problem: ConsensusProblem? = nil) -> ForwardingToken {
     ForwardingToken(process: process, expires: Instant(microseconds: 1), problem: problem)
   }

@@ -7,7 +7,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ModelTests {
+struct ModelTests {
   private static let python = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
     .map { "\($0)/python3" }.first(where: FileManager.default.isExecutableFile)
 

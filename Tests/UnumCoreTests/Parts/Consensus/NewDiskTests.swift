@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct NewDiskTests {
+struct NewDiskTests {
   private static let ballot = Ballot(counter: 100, seat: 1, random: 0)
 
   /// A voter on a new disk that has heard the commit which gives it its seat, but not the proposal.

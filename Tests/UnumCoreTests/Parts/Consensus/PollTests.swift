@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct PollTests {
+struct PollTests {
   private let state = VoterFixture.state()
 
   /// A voter with a read, and the nonce of the poll that carries it. Only the test answers polls.

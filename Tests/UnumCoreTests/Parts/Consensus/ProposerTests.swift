@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ProposerTests {
+struct ProposerTests {
   private let newDisk: UInt64 = 777
 
   /// A voter that has begun a ballot for this change, and has only its own promise.

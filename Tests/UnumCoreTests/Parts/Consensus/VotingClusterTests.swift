@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct VotingClusterTests {
+struct VotingClusterTests {
   /// These voters and the follower f, three seconds after their start.
   private func cluster(_ voters: [String] = ["a", "b", "c"], initial: Stamp = .initial) -> Harness {
     var harness = Harness()

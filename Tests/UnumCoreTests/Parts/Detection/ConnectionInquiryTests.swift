@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ConnectionInquiryTests {
+struct ConnectionInquiryTests {
   /// How often the monitor pings a member before it decides, if its port gives this answer.
   private func inquiry(isOpen: Bool?) throws -> (pings: Int, ConnectionMonitor.Decisions) {
     var monitoredMembers = ConnectionMonitor.monitoring()

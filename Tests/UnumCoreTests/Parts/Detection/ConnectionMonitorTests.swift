@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ConnectionMonitorTests {
+struct ConnectionMonitorTests {
   /// A node that has known five peers for two seconds, and monitors three of them.
   private static func fixture(_ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     NodeFixture.settled(5) {

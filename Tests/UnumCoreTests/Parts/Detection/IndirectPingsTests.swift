@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct IndirectPingsTests {
+struct IndirectPingsTests {
   @Test func `a helper pings the target, and relays the ack with the asker's nonce`() throws {
     var fixture = NodeFixture.settled(3)
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct LostConnectionsTests {
+struct LostConnectionsTests {
   /// As if it were behind a proxy that closes each connection after an answer.
   @Test func `a member that cannot keep a connection gets one more and more rarely`() throws {
     var monitoredMembers = ConnectionMonitor.monitoring()

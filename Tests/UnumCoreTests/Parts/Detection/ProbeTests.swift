@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ProbeTests {
+struct ProbeTests {
   /// Lets one peer fall silent, and lets time pass until it is probed.
   private static func untilProbed(_ fixture: inout NodeFixture, _ peer: Peer) {
     fixture.answering.removeAll { $0.address == peer.address }

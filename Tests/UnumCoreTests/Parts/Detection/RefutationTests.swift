@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct RefutationTests {
+struct RefutationTests {
   @Test func `a suspect that restarted behind a port mapping learns of the accusation in the first answer`() throws {
     var fixture = NodeFixture.settled(4)
     fixture.accuse(Peer(2), by: Peer(3))

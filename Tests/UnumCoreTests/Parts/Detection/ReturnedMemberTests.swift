@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ReturnedMemberTests {
+struct ReturnedMemberTests {
   /// A node that has declared the first of its members dead, and has just heard it refute that.
   private static func afterReturn(members: Int) -> (fixture: NodeFixture, returned: Peer) {
     var fixture = NodeFixture.crowded(members)

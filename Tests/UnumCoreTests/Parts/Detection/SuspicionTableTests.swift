@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SuspicionTableTests {
+struct SuspicionTableTests {
   @Test(arguments: 1...5 as ClosedRange<UInt64>)
   func `it finds each suspicion by address, and those that are due in order`(seed: UInt64) {
     var generator = Generator(seed: seed)

@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SuspicionTests {
+struct SuspicionTests {
   private static func suspicion(accusers: Int, isConfirmed: Bool = false, multiplier: Double = 1) -> Suspicion {
     var suspicion = Suspicion(
       of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isConfirmed: isConfirmed, unanswered: 0,

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SuspicionsTests {
+struct SuspicionsTests {
   @Test func `our own failed probe of a suspect is one more accuser, and each suspicion is counted once`() {
     var fixture = NodeFixture.settled(3) {
       // Our pings of the suspect come too late to accuse.

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct WitnessTests {
+struct WitnessTests {
   private static let suspect = Peer(7)
 
   /// A bystander among 200, whose window is 402 ms. It probes nobody meanwhile, and the suspect does not answer it.

@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct AntiEntropyTests {
+struct AntiEntropyTests {
   /// A node with some members, none of which answers by itself. It has sent all its rumours.
   private static func fixture(_ peers: ClosedRange<Int>) -> NodeFixture {
     var fixture = NodeFixture { $0.pushes = [] }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct DirectMailTests {
+struct DirectMailTests {
   private static let others = (1...8).map { Peer($0) }
 
   /// A node with eight active members, which has measured that no datagrams get lost.

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct NotifyTickerTests {
+struct NotifyTickerTests {
   @Test func `every two seconds two members and all extra peers are notified over HTTP`() {
     var fixture = NodeFixture { $0.notifyPeers = ["one", "two"] }
     fixture.join((1...5).map { Peer($0) })

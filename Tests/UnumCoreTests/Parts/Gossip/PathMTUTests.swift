@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct PathMTUTests {
+struct PathMTUTests {
   /// A node whose list differs from those of all its members, and which has just sent a pull.
   private static func pulling() throws -> (NodeFixture, Sent) {
     var fixture = NodeFixture { $0.pushes = [] }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct RumourPushTests {
+struct RumourPushTests {
   /// A node with so many members, which have nothing to tell.
   private static func fixture(_ members: Int) -> NodeFixture {
     var fixture = NodeFixture.crowded(members) { $0.notifyInterval = .seconds(1000) }

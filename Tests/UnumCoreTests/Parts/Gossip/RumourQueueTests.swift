@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct RumourQueueTests {
+struct RumourQueueTests {
   private static func claim(_ number: Int) -> Rumour {
     Rumour(address: Peer(number).address, incarnation: 1, state: .alive)
   }

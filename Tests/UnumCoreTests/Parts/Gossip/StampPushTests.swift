@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct StampPushTests {
+struct StampPushTests {
   private static let others = (1...8).map { Peer($0) }
 
   /// A node with eight active members and nothing left to push. One of them has just pinged it, so it does not ask

@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct AddressBookTests {
+struct AddressBookTests {
   private static let settings = Settings()
   private func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
 

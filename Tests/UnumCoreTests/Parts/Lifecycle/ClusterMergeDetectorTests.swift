@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ClusterMergeDetectorTests {
+struct ClusterMergeDetectorTests {
   /// a, b, c and d, of which all know a.
   private func cluster() -> Harness {
     var harness = Harness()

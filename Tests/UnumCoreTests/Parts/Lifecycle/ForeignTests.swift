@@ -7,7 +7,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ForeignTests {
+struct ForeignTests {
   private static let seed = Peer(1)
   /// The answer of a node of another version.
   private static let otherVersion = Header(version: 9, cluster: NodeFixture.cluster).bytes

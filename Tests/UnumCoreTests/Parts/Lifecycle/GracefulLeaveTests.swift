@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct GracefulLeaveTests {
+struct GracefulLeaveTests {
   private static func left(_ effects: [Effect]) -> [Int] {
     effects.compactMap { if case .left(let confirmed) = $0 { confirmed } else { nil } }
   }

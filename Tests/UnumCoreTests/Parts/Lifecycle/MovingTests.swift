@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct MovingTests {
+struct MovingTests {
   private static let new = Identity(address: Peer(99).address, name: "c", httpPort: 8081)
 
   private static func accusations(_ effects: [Effect]) -> [Record] {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct OtherKeysTests {
+struct OtherKeysTests {
   private static let seed = Peer(1)
 
   /// A node whose only seed has just been looked up, and does not answer.

@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ReachabilityMonitorTests {
+struct ReachabilityMonitorTests {
   private static let told = AddressComplaint(why: .unreachable, by: Peer(1).address)
 
   /// A node that lists a member, which has answered its join but does not ping it.

@@ -2,7 +2,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ReadinessGateTests {
+struct ReadinessGateTests {
   private static let seed = Peer(1)
   private static let stored = Stamp(generation: 1, value: 7)
 

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SeedAddressesTests {
+struct SeedAddressesTests {
   private func addresses(_ numbers: ClosedRange<Int>) -> [Address] { numbers.map { Peer($0).address } }
 
   @Test func `every address is tried once before any is tried again, in shuffled order`() {

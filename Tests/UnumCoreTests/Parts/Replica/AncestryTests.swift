@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct AncestryTests {
+struct AncestryTests {
   /// A tree in which each write knows its whole path from the first stamp.
   private struct Tree {
     var writes: [(write: StampWithLineage, path: [Stamp])] = [(.initial, [.initial])]

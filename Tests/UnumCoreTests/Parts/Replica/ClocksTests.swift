@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ClocksTests {
+struct ClocksTests {
   private static let day: UInt64 = 86_400_000_000
   private static let year = 365 * day
   /// Members that started at true time, and one whose clock is right.

@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct CopyWaitsTests {
+struct CopyWaitsTests {
   private func stamp(_ generation: UInt64, _ value: Int64) -> Stamp { Stamp(generation: generation, value: value) }
 
   private func receipts(_ effects: [Effect]) -> [Receipt] {

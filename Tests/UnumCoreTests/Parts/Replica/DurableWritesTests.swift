@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct DurableWritesTests {
+struct DurableWritesTests {
   private func fixture() -> NodeFixture { NodeFixture.settled(2) { $0.hasDisk = true } }
   private func stamp(_ generation: UInt64, _ value: Int64) -> Stamp { Stamp(generation: generation, value: value) }
 

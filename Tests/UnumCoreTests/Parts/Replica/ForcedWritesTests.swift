@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct ForcedWritesTests {
+struct ForcedWritesTests {
   private func clock(_ fixture: NodeFixture) -> UInt64 { fixture.node.context.clockMilliseconds }
 
   private func force(_ change: Write.Change = .set(1), in fixture: inout NodeFixture) -> [Effect] {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct InitialValueTests {
+struct InitialValueTests {
   private static let zero = Stamp(generation: 0, value: 0)
 
   /// A node that holds one stamp, after ten seconds beside a member that holds another.

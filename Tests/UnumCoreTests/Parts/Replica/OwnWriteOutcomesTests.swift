@@ -5,7 +5,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct OwnWriteOutcomesTests {
+struct OwnWriteOutcomesTests {
   private typealias Losses = OwnWriteOutcomes.Losses
 
   /// A register after so many writes of one value.

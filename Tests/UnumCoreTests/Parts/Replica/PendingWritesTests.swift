@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct PendingWritesTests {
+struct PendingWritesTests {
   @Test func `a write that arrives just after the wait has ended queues behind those that waited`() {
     var fixture = NodeFixture()
     _ = fixture.handle(.setRequested(1, RequestID(1)))

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct PropagationTimerTests {
+struct PropagationTimerTests {
   private static let before = Stamp(generation: 6, value: 60)
   private static let write = Stamp(generation: 7, value: 70)
 

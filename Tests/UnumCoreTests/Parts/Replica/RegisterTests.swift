@@ -29,7 +29,7 @@ extension Register {
   mutating func hear(_ other: Register) -> OwnWriteOutcomes.Losses { hear(other.stamp, other.lineage) }
 }
 
-@Suite struct RegisterTests {
+struct RegisterTests {
   @Test func `a lineage that arrives after its stamp is adopted`() {
     var register = Register(after: [7])
     let (first, stamp) = (register.stamp, Stamp(generation: 2, value: 0))

@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct RivalCopiesTests {
+struct RivalCopiesTests {
   private static let ours = StampWithLineage.initial.next(5)
   private static let rival = StampWithLineage.initial.next(9)
 

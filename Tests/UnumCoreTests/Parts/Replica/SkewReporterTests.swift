@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SkewReporterTests {
+struct SkewReporterTests {
   @Test func `a clock that differs is reported more and more rarely`() {
     var reports = SkewReporter(at: start)
     let seconds = (0..<400).filter { second in

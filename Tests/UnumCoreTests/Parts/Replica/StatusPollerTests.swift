@@ -4,7 +4,7 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct StatusPollerTests {
+struct StatusPollerTests {
   private static let cutOff = AlarmSet(kinds: [.cutOff])
 
   /// A node that probes nobody, so that all its pings are for clients.

@@ -30,7 +30,7 @@ extension [Effect] {
   }
 }
 
-@Suite struct TimedWritesTests {
+struct TimedWritesTests {
   private let tenSeconds = Stamp.timed(1, 5, seconds: 10, then: 9)
 
   @Test func `a timed write ends on the microsecond`() {

@@ -26,7 +26,7 @@ private enum TwinEvent: CustomStringConvertible {
 /// A difference between the node and its twin. It ends the search, because more would follow from it.
 private struct Difference: Error {}
 
-@Suite struct TwinValueTests {
+struct TwinValueTests {
   private static let clock = Int(NodeFixture.wall)
 
   private static func events(generations: ClosedRange<Int>, values: ClosedRange<Int>) -> [TwinEvent] {
