@@ -1,9 +1,9 @@
 import NIOConcurrencyHelpers
 import TestHelpers
 import Testing
-import UnumClient
 
 @testable import UnumCLI
+@testable import UnumClient
 
 /// Voters whose next writes go wrong as a test says, and a clock that moves only then.
 private final class FakeVoters: ValueStore, LeaseStore {
@@ -184,6 +184,21 @@ private final class FakeVoters: ValueStore, LeaseStore {
     _ = try await lease.take(on: voters.stamp)
     try await lease.renew()
     #expect(voters.state.withLockedValue { $0.timing } == [.seconds(360), .seconds(120)])
+  }
+
+  @Test(arguments: [10, 100, 300, 3600])
+  func `a copy times out before dead connections use up the attempts of a node`(seconds: Int) async throws {
+    func attemptsUntilTimeout() throws -> Int {
+      let timing = voters.state.withLockedValue { $0.timing }
+      let round = try #require(timing[0])
+      let timeout = try #require(timing[1]) + ClusterClient.Configuration(addresses: []).timeout
+      return Int((timeout / round).rounded(.up))
+    }
+    let lease = voters.lease(for: seconds)
+    _ = try await lease.take(on: voters.stamp)
+    #expect(try attemptsUntilTimeout() <= HedgeSchedule.maximumOpenAttempts)
+    try await lease.renew()
+    #expect(try attemptsUntilTimeout() <= HedgeSchedule.maximumOpenAttempts)
   }
 
   @Test func `a renewal that is found applied counts from its first copy`() async throws {

@@ -14,7 +14,7 @@ struct HedgeSchedule {
   /// The limit for one node. Without a limit, a slow event loop opens ever more connections, and never gets to read a
   /// response. With a lower one, dead connections could hold up `unum lock`: a renewal makes 10 attempts in a whole
   /// lease, and taking a long lock makes 13 before the first one times out.
-  private static let maximumOpenAttempts = 13
+  static let maximumOpenAttempts = 13
 
   let interval: Duration
   private var attempts: [String: Attempts] = [:]
