@@ -15,22 +15,10 @@ import UnumCore
   private let stamp = Stamp(generation: 7, value: -5)
   private let lineage = Lineage(recent: 1, older: 2)
 
-  private func open(cluster: String = "unum") throws(StartError) -> Disk { try Disk(directory, cluster: cluster) }
-
-  /// Opens the file again. Another test may be starting a process, which holds all our files until its program runs.
-  private func reopen(
+  private func open(
     cluster: String = "unum", forgetsMembers: Bool = false, report: @escaping Disk.ErrorReport = { _, _ in }
-  ) async throws -> Disk {
-    var disk: Disk?
-    try await eventually("nobody else has the directory") {
-      do throws(StartError) {
-        disk = try Disk(directory, cluster: cluster, forgetsMembers: forgetsMembers, report: report)
-      } catch {
-        guard error == .directoryInUse(directory) else { throw error }
-      }
-      return disk != nil
-    }
-    return try #require(disk)
+  ) throws(StartError) -> Disk {
+    try Disk(directory, cluster: cluster, forgetsMembers: forgetsMembers, report: report)
   }
 
   private func close(_ disk: Disk, with latest: StampWithLineage? = nil) async {
@@ -48,10 +36,10 @@ import UnumCore
     try await eventually("it is stored") { errors.all.count == 1 }
     #expect(errors.all == [nil])
     await close(first)
-    let second = try await reopen()
+    let second = try open()
     #expect(second.restored == StampWithLineage(stamp, lineage))
     await close(second, with: StampWithLineage(Stamp(generation: 9, value: 1)))
-    let third = try await reopen()
+    let third = try open()
     #expect(third.restored.stamp == Stamp(generation: 9, value: 1))
     await close(third)
   }
@@ -73,7 +61,7 @@ import UnumCore
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let first = try open()
     await close(first)
-    let second = try await reopen()
+    let second = try open()
     let bytes = Array(try #require(FileManager.default.contents(atPath: second.path)))
     await close(second)
     #expect(second.votes.identity != first.votes.identity)
@@ -95,7 +83,7 @@ import UnumCore
     disk.keep([])
     await close(disk)
     #expect(disk.takeFault(at: .sinceBoot) == nil)
-    let second = try await reopen()
+    let second = try open()
     #expect(second.lastSeen == members)
     await close(second)
   }
@@ -132,7 +120,7 @@ import UnumCore
     defer { try? FileManager.default.removeItem(atPath: directory) }
     try await makeMembersUnreadable()
     let paths = Collected<String>()
-    await close(try await reopen(forgetsMembers: forgets) { path, _ in paths.add(path) })
+    await close(try open(forgetsMembers: forgets) { path, _ in paths.add(path) })
     #expect(paths.all == (forgets ? [] : [directory + "/members"]))
     #expect(FileManager.default.fileExists(atPath: directory + "/members") != forgets)
   }
@@ -140,7 +128,7 @@ import UnumCore
   @Test func `another cluster's store is not taken for unused if its members cannot be read`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     try await makeMembersUnreadable()
-    let error = await #expect(throws: StartError.self) { await close(try await reopen(cluster: "other")) }
+    let error = await #expect(throws: StartError.self) { await close(try open(cluster: "other")) }
     #expect(error?.description.contains("/members cannot be used") == true)
   }
 
@@ -149,7 +137,7 @@ import UnumCore
     let disk = try open()
     await close(disk)
     try (#require(FileManager.default.contents(atPath: disk.path)) + [0]).write(to: URL(filePath: disk.path))
-    let error = await #expect(throws: StartError.self) { await close(try await reopen()) }
+    let error = await #expect(throws: StartError.self) { await close(try open()) }
     #expect(error == .damaged(disk.path, .length(DiskFormat.size + 1), hasVoters: false))
   }
 
@@ -170,7 +158,7 @@ import UnumCore
     let disk = try open()
     #expect { try open() } throws: { "\($0)".contains("is in use by another process; stop that process") }
     await close(disk)
-    await close(try await reopen())
+    await close(try open())
     #expect { try Disk("/dev/null/x", cluster: "unum") } throws: { ($0 as? StartError)?.cause == .machine }
   }
 
@@ -195,7 +183,7 @@ import UnumCore
     let first = try open()
     first.keep(members)
     await close(first)
-    let second = try await reopen()
+    let second = try open()
     #expect(second.lastSeen == members)
     second.keep(members.reversed())
     second.keep(members.map { RememberedMember(address: $0.address, lost: nil) })
@@ -203,7 +191,7 @@ import UnumCore
     // A node that starts knows nobody yet.
     second.keep([])
     await close(second)
-    let third = try await reopen()
+    let third = try open()
     #expect(third.lastSeen == members)
     await close(third)
   }

@@ -51,8 +51,7 @@ import UnumCore
     try await Disk(directory, cluster: settings.clusterIdentity).close(
       with: StampWithLineage(stamp), timeLeft: .seconds(3600), within: .unreached, on: Loopback.group.next())
     let log = Log()
-    // Another test may be starting a process, which holds all our files until its program runs.
-    let one = try await waitFor("it starts") { try? await TestNode.start(log: log) { $0.dataDirectory = directory } }
+    let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
     let left = try #require(one.node.timeLeft)
     #expect(one.node.current == stamp)
     #expect(left > .seconds(1800))

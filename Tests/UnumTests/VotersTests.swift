@@ -158,19 +158,17 @@ import UnumCore
       (["a"], 71 as UInt64, "Runbooks.md"), (["a", "b", "c"], 70, "Runbooks.md"),
       ([], 0, "with the name unum, the voters a and the initial stamp 70.42, and this node has the name unum;"),
     ] {
-      // Another test may be starting a process, which holds all our files until its program runs.
-      let error = try await waitFor("the directory is free") {
-        await #expect(throws: StartError.self) {
-          try await start("a", of: voters) {
-            $0.initialGeneration = generation
-            $0.dataDirectory = directory + "/a"
-          }
-        }.flatMap { $0.cause == .data ? $0 : nil }
+      let error = try await #require(throws: StartError.self) {
+        try await start("a", of: voters) {
+          $0.initialGeneration = generation
+          $0.dataDirectory = directory + "/a"
+        }
       }
+      #expect(error.cause == .data)
       #expect(error.description.contains(advice))
       #expect(!error.description.contains("rm -f"))
     }
-    let after = try await waitFor("it starts") { try? await start("a", of: ["a"]) { $0.initialGeneration = 70 } }
+    let after = try await start("a", of: ["a"]) { $0.initialGeneration = 70 }
     try await waitUntilAgreeing(after)
     #expect(try await after.node.add(1).stamp == Stamp(generation: 72, value: 44))
     try await stop(after)

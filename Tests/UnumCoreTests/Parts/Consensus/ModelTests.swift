@@ -11,20 +11,29 @@ struct ModelTests {
   private static let python = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
     .map { "\($0)/python3" }.first(where: FileManager.default.isExecutableFile)
 
-  private func record() throws -> String {
+  /// The running `record.py`; nil without Python. The test's condition starts it, which happens before any test runs:
+  /// a starting process holds copies of all our descriptors, and would keep the ports and locks that other tests free.
+  private static let recorder = Result { try python.map(startRecorder) }
+
+  private static func startRecorder(with python: String) throws -> (process: Process, output: Pipe) {
     let process = Process()
     let pipe = Pipe()
-    process.executableURL = URL(filePath: try #require(Self.python))
+    process.executableURL = URL(filePath: python)
     process.arguments = ["-B", repositoryRoot + "/Tests/Models/record.py"]
     process.standardOutput = pipe
     try process.run()
+    return (process, pipe)
+  }
+
+  private func record() throws -> String {
+    let (process, pipe) = try #require(try Self.recorder.get())
     let output = try pipe.fileHandleForReading.readToEnd()
     process.waitUntilExit()
     try #require(process.terminationStatus == 0)
     return String(decoding: output ?? Data(), as: UTF8.self)
   }
 
-  @Test(.enabled(if: python != nil, "the model needs python3"))
+  @Test(.enabled(if: try recorder.get() != nil, "the model needs python3"))
   func `the core's roles decide as the model's do`() throws {
     var run = ""
     var voters: [Int: ReplayedVoter] = [:]
