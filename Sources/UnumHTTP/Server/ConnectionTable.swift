@@ -48,7 +48,9 @@ final class ConnectionTable {
   private var bodies: [ObjectIdentifier: Int] = [:]
   private var bodyBytes = 0
   private var lastNumber = 0
-  private var swept = Instant.sinceBoot
+  /// The clock that detects stalls. Unlike the loop's, it also runs while the machine sleeps.
+  private let clock: () -> Instant
+  private var swept: Instant
   /// When the loop will have caught up after a stall.
   private var caughtUp = Instant(microseconds: 0)
 
@@ -59,19 +61,22 @@ final class ConnectionTable {
   private static let queueCheckInterval: TimeAmount = .milliseconds(10)
 
   init(
-    routes: UnumRoutes, limits: HTTPLimits, loop: any EventLoop, jobs: AsyncThrowingStream<Job, any Error>.Continuation
+    routes: UnumRoutes, limits: HTTPLimits, loop: any EventLoop, jobs: AsyncThrowingStream<Job, any Error>.Continuation,
+    clock: @escaping () -> Instant = { .sinceBoot }
   ) {
     self.routes = routes
     self.loop = loop
     self.jobs = jobs
     self.limits = limits
+    self.clock = clock
+    swept = clock()
     broadcaster = Broadcaster(node: routes.node, loop: loop) { loop.now }
     routes.counts.connections.withLockedValue { $0 = RequestCounts.Connections(limit: limits.connections) }
   }
 
   /// Whether the process or its machine has just stalled. Input that we read now may have waited as long.
   private var hasStalled: Bool {
-    let now = Instant.sinceBoot
+    let now = clock()
     return now < caughtUp || now - swept > ConnectionTable.stall
   }
 
@@ -111,8 +116,9 @@ final class ConnectionTable {
   /// Closes connections that have timed out, and sends the heartbeats that are due. Called once a second.
   func sweep() {
     tick += 1
-    if .sinceBoot - swept > ConnectionTable.stall { caughtUp = .sinceBoot + ConnectionTable.stall }
-    swept = .sinceBoot
+    let now = clock()
+    if now - swept > ConnectionTable.stall { caughtUp = now + ConnectionTable.stall }
+    swept = now
     for connection in unsubscribed.values { connection.guard.handle(.swept) }
     broadcaster.visitAll()
   }

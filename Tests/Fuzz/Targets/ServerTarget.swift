@@ -4,6 +4,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOEmbedded
+import UnumCore
 
 @testable import Unum
 @testable import UnumHTTP
@@ -91,7 +92,10 @@ enum ServerTarget {
     let (jobs, queue) = AsyncThrowingStream.makeStream(
       of: ConnectionTable.Job.self, bufferingPolicy: .bufferingNewest(0))
     let limits = HTTPLimits(openFiles: 1024, watchers: 1, share: nil)
-    let table = ConnectionTable(routes: makeRoutes(), limits: limits, loop: loop, jobs: queue)
+    // The clock stands still, because a stall would hold back the writes of only one of the runs that we compare.
+    let table = ConnectionTable(routes: makeRoutes(), limits: limits, loop: loop, jobs: queue) {
+      Instant(microseconds: 0)
+    }
     let client = Client(address: nil)
     let connection = HTTPConnection(client: client, table: table)
     let channel = EmbeddedChannel(handlers: connection.handlers, loop: loop)
