@@ -340,15 +340,17 @@ import UnumCore
       for _ in 0..<late { agent.handleScheduledCallback(eventLoop: agent.loop) }
       return Instant.sinceBoot + .microseconds(1)
     }.get()
-    let firings: @Sendable () -> Int = {
-      var count = 0
+    let firings: @Sendable () -> [Instant] = {
+      var times: [Instant] = []
       _ = agent.read { $0.recorder }.replay(since: since) { entry, _ in
-        if case .timePassed = entry.event { count += 1 }
+        if case .timePassed = entry.event { times.append(entry.now.monotonic) }
       }
-      return count
+      return times
     }
-    try await eventually("the timer has fired a few times") { firings() >= 3 }
-    #expect(try await agent.loop.submit(firings).get() < late / 2)
+    try await eventually("the timer has fired a few times") { firings().count >= 3 }
+    // Only the first seconds count, because ordinary firings go on for as long as this test is kept waiting.
+    let times = try await agent.loop.submit(firings).get()
+    #expect(times.count { $0 < times[0] + .seconds(5) } < late / 2)
     try await two.stop()
     try await one.stop()
   }
