@@ -20,6 +20,9 @@ import Unum
       precondition(unsafe pipe(&ends) == 0)
       reader = ends[0]
       writer = ends[1]
+      // By default a pipe holds 16 pages, which are larger on some arm64 systems. Swift lacks the name F_SETPIPE_SZ.
+      let setPipeSize: CInt = 1031
+      _ = fcntl(writer, setPipeSize, 1 << 16)
     }
 
     /// What has been written so far.
