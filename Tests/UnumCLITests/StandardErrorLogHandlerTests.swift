@@ -9,7 +9,7 @@ import Unum
 
 @testable import UnumCLI
 
-@Suite(.ownThreads) struct StandardErrorLogHandlerTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct StandardErrorLogHandlerTests {
   /// A pipe that nobody reads until the test does.
   private struct Pipe {
     let reader: CInt

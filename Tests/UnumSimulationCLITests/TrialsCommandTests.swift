@@ -9,7 +9,7 @@ import UnumSimulation
 
 @testable import UnumSimulationCLI
 
-@Suite(.ownThreads) struct TrialsCommandTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct TrialsCommandTests {
   /// Short trials: a second in a debug build.
   private static let few = ["--count", "4", "--seconds", "5", "--seed", "7"]
 

@@ -6,7 +6,7 @@ import Testing
 import Unum
 import UnumCore
 
-@Suite(.ownThreads) struct AdvertisedAddressTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct AdvertisedAddressTests {
   private let any = Address(ipv4: 0, port: 7000)
   private let anyV6 = Address(high: 0, low: 0, port: 7000)
 

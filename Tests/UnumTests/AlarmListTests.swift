@@ -8,7 +8,7 @@ import UnumCore
 
 @testable import Unum
 
-@Suite(.ownThreads) struct AlarmListTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct AlarmListTests {
   private func at(_ milliseconds: Int64) -> Instant { Instant(microseconds: milliseconds * 1000) }
 
   @Test func `an alarm is logged once when it begins, and once when it ends`() {

@@ -8,7 +8,7 @@ import UnumCore
 
 @testable import Unum
 
-@Suite(.ownThreads) struct DiskTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct DiskTests {
   private let directory = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)")
     .path
   private let loop = MultiThreadedEventLoopGroup.singleton.next()

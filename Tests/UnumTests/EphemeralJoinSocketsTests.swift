@@ -8,7 +8,7 @@ import UnumCore
 
 @testable import Unum
 
-@Suite(.ownThreads) struct EphemeralJoinSocketsTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct EphemeralJoinSocketsTests {
   private typealias Received = Collected<(bytes: [UInt8], from: Address)>
 
   private func open() async throws -> (UDPTransport, Received) {

@@ -9,7 +9,7 @@ import Testing
 @testable import Unum
 @testable import UnumCore
 
-@Suite(.ownThreads) struct GoldenFilesTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct GoldenFilesTests {
   private static let folder = repositoryRoot + "/Tests/Golden"
   private let plain = Stamp(generation: 17, value: -2)
   private let timed = Stamp(generation: 17, value: -2, timer: .init(duration: .seconds(1800), then: -7))

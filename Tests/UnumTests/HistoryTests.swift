@@ -183,7 +183,7 @@ struct HistoryTests {
   }
 }
 
-@Suite(.ownThreads) struct HistoryFileTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct HistoryFileTests {
   private static let golden = repositoryRoot + "/Tests/Golden/0.1.0/plain"
   private let directory = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)")
   private var path: URL { directory.appendingPathComponent("history") }

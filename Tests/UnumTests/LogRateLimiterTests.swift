@@ -7,7 +7,7 @@ import UnumCore
 
 @testable import Unum
 
-@Suite(.ownThreads) struct LogRateLimiterTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct LogRateLimiterTests {
   private let start = Instant(microseconds: 1_000_000_000)
 
   @Test func `a flood becomes a burst and then a line a second, and no line is uncounted`() {

@@ -7,7 +7,7 @@ import Testing
 import Unum
 import UnumCore
 
-@Suite(.ownThreads) struct LookUpTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct LookUpTests {
   private let any = Address(ipv4: 0, port: 7000)
   private let loop = Loopback.group.next()
   private let seeds = (0..<100).map { "seed-\($0)" }

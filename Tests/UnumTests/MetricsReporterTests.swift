@@ -44,7 +44,7 @@ private final class Backend: MetricsFactory {
   func destroyTimer(_ handler: any TimerHandler) {}
 }
 
-@Suite(.ownThreads) struct MetricsReporterTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct MetricsReporterTests {
   private let backend = Backend()
 
   @Test func aCounterRisesByTheDifferenceAndSurvivesARestart() {

@@ -9,7 +9,7 @@ import UnumSystem
 
 @testable import Unum
 
-@Suite(.ownThreads) struct NotifierTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct NotifierTests {
   private static let empty = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
   private let member = Address(ipv4: 0x0A00_0001, port: 7946)
 

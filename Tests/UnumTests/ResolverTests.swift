@@ -5,7 +5,7 @@ import Testing
 import Unum
 import UnumCore
 
-@Suite(.ownThreads) struct ResolverTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct ResolverTests {
   private typealias Answers = Collected<(seed: Int, addresses: [Address], failure: String?)>
 
   private let loop = Loopback.group.next()

@@ -9,7 +9,7 @@ import UnumCore
 
 @testable import Unum
 
-@Suite(.ownThreads) struct TimedWriteTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct TimedWriteTests {
   private let directory = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)")
     .path
 

@@ -9,7 +9,7 @@ import UnumSystem
 
 @testable import Unum
 
-@Suite(.ownThreads) struct UDPTransportTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct UDPTransportTests {
   private func open(_ address: Address = Loopback.randomAddress()) async throws -> (
     UDPTransport, Collected<(bytes: [UInt8], from: Address)>
   ) {
