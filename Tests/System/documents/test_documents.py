@@ -21,7 +21,7 @@ each_document = pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(
 
 # The commands that do not run here, and who runs them, or their like. Every other command runs here.
 ELSEWHERE = {
-    r"swift (build|test)|\.ci/run|\.build-system/bin/pytest": "CI",
+    r"swift (build|test|format lint)|\.ci/run|\.build-system/bin/pytest": "CI",
     r"Tests/(Fuzz|Mutation)/run|docker build --target test": "`.ci/run nightly`",
     r"pip install openfeature|deploy/examples/python-rollout|curl localhost:8000": "test_flags.py",
     r"Tests/Benchmarks/": "people, on a quiet machine; `.ci/run release` runs `counters`",
