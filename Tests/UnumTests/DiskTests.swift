@@ -57,6 +57,18 @@ import UnumCore
     try await one.stop()
   }
 
+  @Test func `an idle node notices that its store is gone`() async throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let one = try await TestNode.start {
+      $0.dataDirectory = directory
+      $0.diskCheckInterval = .milliseconds(100)
+    }
+    try await one.node.set(5)
+    try FileManager.default.removeItem(atPath: directory + "/value")
+    try await eventually("it has an alarm") { one.node.alarms.contains { $0.kind == .diskFailed } }
+    try await one.stop()
+  }
+
   @Test func `a directory that has not voted has another identity at each start`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let first = try open()

@@ -119,9 +119,10 @@ import UnumSystem
     try await server.close()
   }
 
-  @Test func aPeerThatStaysSilentTimesOut() async throws {
+  @Test(arguments: [false, true]) func aPeerThatStaysSilentTimesOut(isEncrypted: Bool) async throws {
     let server = try await RawHTTPServer(answer: nil)
     let (notifier, events) = make(answer: .milliseconds(50))
+    if isEncrypted { notifier.use(NotifyKeys(try EncryptionFixtures.ring(1), cluster: "our own")) }
     notifier.post(.initial, to: .member(member, http: server.address))
     try await eventually("it is given up") { notifier.count(of: .failed) == 1 }
     #expect(events.all.isEmpty, "silence is no evidence of anything")
