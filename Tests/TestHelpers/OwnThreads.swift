@@ -1,9 +1,7 @@
 // Threads of their own for tests that wait for sockets and processes, and for those that simulate clusters.
 //
-// Otherwise all tests share as many threads as the machine has cores. On a slow machine those that compute keep a test
-// of the server from its next step for a minute, and by then its connection has been closed for silence. So simulations
-// run on threads of low priority, one for each core: they use whatever others leave. Rejected: fewer tests at a time,
-// which leaves cores idle, and longer deadlines everywhere.
+// Otherwise all tests share as many threads as the machine has cores, and those that compute keep a test of the server
+// from its next step for minutes. Rejected: a low priority for the simulations, which starves them on a busy machine.
 
 import Dispatch
 import Foundation
@@ -24,30 +22,25 @@ package struct OwnThreads: TestTrait, SuiteTrait, TestScoping {
 }
 
 extension Trait where Self == OwnThreads {
-  /// For tests with sockets and processes, which have deadlines.
+  /// For tests with sockets and processes, which mostly wait.
   package static var ownThreads: Self { OwnThreads(threads: .sockets) }
-  /// For tests that compute for seconds, and may take their time.
+  /// For tests that compute for seconds.
   package static var simulationThreads: Self { OwnThreads(threads: .simulations) }
 }
 
 /// Some threads that take jobs from one queue.
 private final class Threads: TaskExecutor {
   /// More than there are cores, because some of these tests compute for a second.
-  static let sockets = Threads(4, niceness: 0)
-  static let simulations = Threads(ProcessInfo.processInfo.activeProcessorCount, niceness: 10)
+  static let sockets = Threads(4)
+  static let simulations = Threads(ProcessInfo.processInfo.activeProcessorCount)
 
   /// ThreadSanitizer does not see all of the standard library's `Mutex`.
   private let jobs = NIOLockedValueBox<[UnownedJob]>([])
   private let count = DispatchSemaphore(value: 0)
 
-  init(_ number: Int, niceness: Int32) {
+  init(_ number: Int) {
     for _ in 0..<number {
       Thread.detachNewThread { [self] in
-        #if canImport(Glibc)
-          // Linux has a priority for each thread. Elsewhere this would slow down the whole process.
-          let thread = __priority_which_t(PRIO_PROCESS.rawValue)
-          setpriority(thread, 0, max(niceness, getpriority(thread, 0)))
-        #endif
         while true { runNext() }
       }
     }
