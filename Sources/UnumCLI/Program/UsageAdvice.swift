@@ -16,9 +16,6 @@ enum UsageAdvice {
     guard let word = arguments.first(where: { $0 != "help" }), !word.hasPrefix("-"), !commands.contains(word) else {
       return
     }
-    if let remedy = RemovedNames.remedy(for: word) {
-      throw ConfigurationError(given: word, problem: "it was removed", remedy: remedy)
-    }
     throw ConfigurationError(
       given: word, problem: "no such command", remedy: "give --version, or one of \(commands.joined(separator: ", "))")
   }
@@ -29,9 +26,6 @@ enum UsageAdvice {
     let options = arguments.map { $0.prefix { $0 != "=" } }
     guard let unknown = options.first(where: { message.hasPrefix("Unknown option '\($0)'") }) else {
       return "\(message) (see unum help \(command))"
-    }
-    if let remedy = RemovedNames.remedy(for: String(unknown), in: command) {
-      return "\(unknown): it was removed; \(remedy)"
     }
     let suggestion = message.split(separator: "'").dropFirst(3).first
     let isTypo = suggestion.map { $0.difference(from: unknown).count <= typoEdits || $0.hasPrefix(unknown) } ?? false

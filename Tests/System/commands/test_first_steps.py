@@ -35,30 +35,6 @@ def test_a_mistyped_word_gets_one_of_that_commands_own(line, advice):
     assert done.returncode == 64 and advice in done.stderr and done.stderr.count("\n") == 1, done.stderr
 
 
-@pytest.mark.parametrize("line, advice", [
-    ("--encrypt require", "--key-file"), ("serve --encrypt=prefer", "the line accept or prefer"), ("top", "watch unum status"),
-    ("watch --follow-reset", "always follows"), ("get --session a", "?seen="), ("set 1 --session a", "?seen="),
-    ("members --watch", "watch unum members")])
-def test_a_removed_command_or_option_says_what_took_its_place(line, advice):
-    done = unum(line)
-    assert done.returncode == 64
-    assert advice in done.stderr.partition("it was removed; ")[2], done.stderr
-
-
-def test_a_node_does_not_start_with_the_removed_variable_for_encryption():
-    done = unum("serve", ENCRYPT="require")
-    assert done.returncode == 64
-    assert "ENCRYPT: it was removed; leave it out: --key-file" in done.stderr
-
-
-def test_a_node_starts_if_the_removed_variable_for_encryption_is_empty(start):
-    assert start(ENCRYPT="").stamp() == "0.42"
-
-
-def test_a_removed_variable_of_clients_says_what_took_its_place():
-    assert re.search(r"UNUM_SESSION is ignored: it was removed; .*\?seen=", unum("keygen", UNUM_SESSION="a").stderr)
-
-
 NO_MISTAKES = {
     "UNUM_VALUE": "1", "UNUM_GENERATION": "1", "UNUM_PREVIOUS": "0", "UNUM_EMPTY": "", "UNUM_SERVICE_HOST": "10.0.0.1",
     "UNUM_SERVICE_PORT_HTTP": "80", "UNUM_PORT": "tcp://10.0.0.1:80", "UNUM_PEERS_PORT_7946_UDP_ADDR": "10.0.0.1"}

@@ -128,7 +128,7 @@ def test_files_with_mistakes_for_a_node_that_runs_and_for_one_that_starts(nodes,
     assert_nodes_are_clean(nodes)
 
 
-@pytest.mark.parametrize("variable, option", [("KEY_FILE", "--key-file"), ("TOKEN_FILE", "--token-file"), ("ENCRYPT", "--encrypt")])
+@pytest.mark.parametrize("variable, option", [("KEY_FILE", "--key-file"), ("TOKEN_FILE", "--token-file")])
 def test_a_secret_in_place_of_the_name_of_its_file(variable, option):
     for secret in (KEY, WRITE):
         assert clean_status(**{variable: secret}) == clean_status(option, secret) == clean_status(f"{option}={secret}") == 64

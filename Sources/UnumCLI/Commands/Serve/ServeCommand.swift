@@ -46,10 +46,6 @@ struct ServeCommand: AsyncParsableCommand {
   private enum Diagnostics: SettingGroup { static let settings = Setting.diagnostics }
 
   func run() async throws {
-    // A warning would not do: a node with `ENCRYPT=require` and no keys would gossip in clear.
-    guard (CurrentProcess.variable("ENCRYPT") ?? "").isEmpty else {
-      throw ConfigurationError(given: "ENCRYPT", problem: "it was removed", remedy: RemovedNames.encryptionRemedy)
-    }
     var configuration = try OptionSources.ofProcess(flags).resolve()
     configuration.server.openFiles = try OpenFileLimit.raiseForNode()
     let logger = makeLogger(configuration.log)
