@@ -105,11 +105,6 @@ extension Metric {
       counter(
         "unum_member_syncs_total", "Anti-entropy syncs of the member list, after digests differed.", counters.pulls),
       Metric(name: "unum_round_trip_seconds", help: "Round-trip time of UDP requests.", counters.roundTrips),
-      Metric(
-        name: "unum_write_propagation_seconds",
-        help:
-          "Time until pings showed a write of this node on most active members; an upper bound.",
-        counters.spreads),
     ]
   }
 

@@ -35,7 +35,7 @@ SERIES = [
         stamp notify flood unsolicited not_member full unencrypted forged replayed stale"""),
     *(f'datagrams_total{{kind="{kind}",direction="{direction}"}}' for direction in ("sent", "received")
       for kind in "ping ack misdirected join ping_req indirect_ack nack gossip pull page notice direct_mail".split()),
-    *histogram("round_trip_seconds"), *histogram("write_propagation_seconds"),
+    *histogram("round_trip_seconds"),
 ]
 # The metrics that need a size, voters, a disk or a request, with their labels.
 MORE_METRICS = {"cluster_size": set(), "voter_state": {"voter", "state"}, "disk_fsync_seconds": {"le"},

@@ -27,8 +27,6 @@ package struct Counters: Equatable, Sendable {
   package private(set) var bytesReceived: UInt64 = 0
 
   package private(set) var roundTrips = TimeHistogram()
-  /// The times from a write on this node until most active members were known to hold it.
-  package private(set) var spreads = TimeHistogram()
 
   package init() {}
 
@@ -48,8 +46,6 @@ package struct Counters: Equatable, Sendable {
 
   /// Records the round-trip time of one of our requests.
   mutating func answered(after time: Duration) { roundTrips.add(time) }
-
-  mutating func spread(in time: Duration) { spreads.add(time) }
 
   /// Counts the bytes of a header that was sent in answer to a node that we cannot understand.
   mutating func countHeader() { bytesSent += UInt64(Wire.foreignAnswerSize) }

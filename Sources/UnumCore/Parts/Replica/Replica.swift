@@ -17,7 +17,6 @@ package struct Replica: Equatable, Sendable {
   /// Our last write, while no disk and no member is known to hold it or a greater stamp.
   package private(set) var unreplicatedWrite: Stamp?
   private var writes: PendingWrites
-  private var propagationTimer = PropagationTimer()
   private var skew: SkewReporter
   /// A member that has shown another initial value, so that `otherInitialValue` need not scan the list.
   private var differingMember: Address?
@@ -114,7 +113,6 @@ package struct Replica: Equatable, Sendable {
     beginCountdown(context)
     outbox.emit(.publish(register.stamp))
     outbox.tell(.stampChanged(.write))
-    propagationTimer.wrote(register.stamp, at: context.time)
   }
 
   /// Lets a client wait until enough members hold its write.
@@ -206,7 +204,6 @@ package struct Replica: Equatable, Sendable {
 
   /// Shows a stamp that the voters have committed. Its proposer sends it to all.
   mutating func agreed(_ stamp: Stamp, isOurs: Bool, _ context: Context, into outbox: inout Outbox) {
-    if isOurs, stamp > register.stamp { propagationTimer.wrote(stamp, at: context.time) }
     merge(StampWithLineage(stamp), from: "the voters", because: isOurs ? .write : .directMail, context, into: &outbox)
   }
 
@@ -245,9 +242,6 @@ package struct Replica: Equatable, Sendable {
     _ stamp: Stamp, heldBy member: Int, before: Stamp?, _ context: Context, into outbox: inout Outbox
   ) {
     if let write = unreplicatedWrite, stamp >= write { unreplicatedWrite = nil }
-    if let time = propagationTimer.heard(stamp, before: before, of: context.members.activeCount, at: context.time) {
-      outbox.counters.spread(in: time)
-    }
     if stamp.generation == 0, stamp != register.stamp, otherInitialValue(context) == nil {
       differingMember = context.members[member].address
     }
