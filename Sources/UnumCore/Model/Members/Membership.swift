@@ -36,6 +36,17 @@ package struct Membership: Equatable, Sendable {
   /// The member at this index. It is borrowed and not copied, because most callers read one or two fields.
   subscript(index: Int) -> MemberEntry { _read { yield list[index] } }
 
+  /// The member at this address, in whichever state; nil if it is not listed.
+  subscript(address: Address) -> MemberEntry? {
+    @inline(__always) get {
+      guard let index = index(of: address) else { return nil }
+      return list[index]
+    }
+  }
+
+  /// Whether a member is listed at this address, in whichever state.
+  func contains(_ address: Address) -> Bool { index(of: address) != nil }
+
   func index(of address: Address) -> Int? {
     let index = insertionIndex(of: address)
     return index < list.count && list[index].address == address ? index : nil
