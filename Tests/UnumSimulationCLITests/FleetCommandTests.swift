@@ -24,7 +24,15 @@ import Testing
     #expect(try #require(figures["kill"]?["to_dead_host_per_second"]) > 4 * 19)
     #expect((19...1000).contains(try #require(figures["kill"]?["most_requests_per_second"])))
     #expect(figures["join"]?["to_dead_host_per_second"] == 0)
-    #expect(try #require(figures["heal"]?["false_suspicions_per_node"]) > 0)
+  }
+
+  /// About two in three partitions cause some when they heal.
+  @Test func `false suspicions are counted`() throws {
+    let areCounted = try (1...10).contains { seed in
+      let figures = try situations("--nodes 20 --seed \(seed)")
+      return try #require(figures["heal"]?["false_suspicions_per_node"]) > 0
+    }
+    #expect(areCounted)
   }
 
   @Test func `the seed and the loss decide the figures`() throws {

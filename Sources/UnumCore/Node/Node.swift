@@ -264,8 +264,7 @@ package struct Node: Equatable, Sendable {
     case .doubt(let member, let teller): admission.reverify(member, becauseOf: teller, context, using: &generator)
     case .reachedByHelper(let address, let incarnation, let helper):
       detector.admitUnreached(address, incarnation: incarnation, by: helper, &context, using: &generator, into: &outbox)
-    case .monitoringBegan(let members):
-      gossip.ticker.post(replica.register.stamp, replica.register.lineage, to: members, context, into: &outbox)
+    case .notifyDue(let member): outbox.notify([member], of: replica.register.held, context)
     case .stampChanged(let cause):
       gossip.stampChanged(because: cause, context)
       consensus?.stampChanged(at: context.time)
@@ -313,9 +312,7 @@ package struct Node: Equatable, Sendable {
       catchUp()
     }
     if gossip.deadline(context.settings) <= now {
-      gossip.advance(
-        replica.register.held, loss: detector.probe.loss, nextMonitored: { detector.monitor.next(at: $0) }, context,
-        using: &generator, into: &outbox)
+      gossip.advance(replica.register.held, loss: detector.probe.loss, context, using: &generator, into: &outbox)
     }
     if replica.deadline <= now {
       replica.advance(readiness: lifecycle.readiness, context, using: &generator, into: &outbox)

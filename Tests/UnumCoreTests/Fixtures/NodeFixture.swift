@@ -305,6 +305,9 @@ extension [Effect] {
   var answers: [Answer] { compactMap { if case .answer(_, let answer) = $0 { answer } else { nil } } }
   var storedVotes: [VoterRecord] { compactMap { if case .storeVotes(let votes, _, _) = $0 { votes } else { nil } } }
   var published: [Stamp] { compactMap { if case .publish(let stamp) = $0 { stamp } else { nil } } }
+  var notifiedMembers: [Address] {
+    compactMap { if case .notify(.member(let member, _), _, _) = $0 { member } else { nil } }
+  }
 
   /// The records about a member, in all datagrams, in order.
   func told(of address: Address) -> [Record] { sent.flatMap(\.message.rumours).filter { $0.address == address } }

@@ -77,7 +77,7 @@ package final class Notifier: Sendable {
   /// How many idle connections to keep. In a small cluster, the two random members of each round soon repeat. In a
   /// large one, reuse is rare, and a hundred nodes in one process must stay within the usual limit of 1,024 open files.
   private static let keptConnections = 4
-  /// The most posts to members in flight, as a guard against bugs: two start every 2 s, and each takes 4 s at most.
+  /// The most posts to members in flight, as a guard against bugs: about one starts each second, and takes a few.
   private static let maximumBusy = 64
 
   /// Makes a notifier that posts under this name and cluster, to members and to the extra `peers`.

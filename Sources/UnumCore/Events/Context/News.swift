@@ -24,8 +24,8 @@ enum News: Equatable, Sendable {
   case doubt(Address, by: Address?)
   /// A helper reaches a node that does not answer us.
   case reachedByHelper(Address, incarnation: UInt64, helper: Address)
-  /// We keep connections to these members from now on.
-  case monitoringBegan([Address])
+  /// This monitored member needs a notify, to open our connection to it or to keep that from going idle.
+  case notifyDue(Address)
   /// The stamp that we hold has changed.
   case stampChanged(PushCause)
   /// A member has sent us, for the first time, the stamp that we hold already.

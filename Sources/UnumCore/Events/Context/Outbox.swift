@@ -140,3 +140,13 @@ struct Outbox: Equatable, Sendable {
     effects.insert(contentsOf: results, at: beginsRound ? effects.endIndex : firstDatagram ?? effects.endIndex)
   }
 }
+
+extension Outbox {
+  /// Posts a stamp to `/notify` on each of these members.
+  mutating func notify(_ members: [Address], of current: StampWithLineage, _ context: Context) {
+    for address in members {
+      guard let member = context.members[address] else { continue }
+      emit(.notify(.member(address, http: member.http), current.stamp, current.lineage))
+    }
+  }
+}

@@ -5,19 +5,17 @@
 // few members in a ring, ordered by a hash of their addresses. So every member has the same number of monitors (with
 // rendezvous hashing, one in twenty has none), they are seldom on one machine, and a change affects only neighbours.
 //
-// The end of a connection is only a hint, because servers, proxies and firewalls end connections too. So we ping the
-// member and try its port. If it does not answer and its port refuses connections, we accuse it with evidence. Others
-// then check for themselves (see `Suspicions`), and it still takes their own pings to declare a death.
+// The end of a connection proves nothing, because servers, proxies and firewalls end connections too. So an *inquiry*
+// pings the member and dials its HTTP port. If no ack comes and the port refuses, we accuse the member with evidence.
+// Others then check for themselves (see `Suspicions`), and it still takes their own pings to declare a death.
 
-/// The members that this node monitors, and those whose connection ended.
+/// The connections to the members that this node monitors, and the inquiries into those that ended.
 struct ConnectionMonitor: Equatable, Sendable {
   /// What the failure detector has to act on.
   struct Decisions: Equatable, Sendable {
-    /// Members that we monitor from now on.
-    var added: [Address] = []
-    /// Members that do not answer, and whose port refuses connections.
+    /// Members that send no ack, and whose port refuses connections.
     var accused: [Address] = []
-    /// Members that do not answer, and whose port has not refused a connection so far.
+    /// Members that send no ack, and whose port has not refused a connection so far.
     var silent: [Address] = []
   }
 
@@ -25,175 +23,209 @@ struct ConnectionMonitor: Equatable, Sendable {
   private struct Inquiry: Equatable, Sendable {
     let address: Address
     let incarnation: UInt64
-    /// How long we wait for an answer.
-    let timeout: Duration
-    var due: Instant
+    let ackTimeout: Duration
+    var deadline: Instant
     var pings = 0
-    /// How many more times we may try its port.
+    /// How many more times we may dial the port.
     var dialsLeft = 3
-    /// Whether to try its port with the next ping.
+    /// Whether to dial the port with the next ping.
     var mustDial = true
     var isRefused = false
   }
 
-  private(set) var monitored: [Address] = []
-  private var lost = LostConnections()
+  private var connections: [MonitoredConnection] = []
   private var inquiries: [Inquiry] = []
   /// When to choose the monitored members again.
-  private var choiceAt = Instant.distantFuture
+  private var nextChoice = Instant.distantFuture
   /// The latest time to which that choice may be put off.
   private var latestChoice = Instant.distantFuture
-  private var turn = 0
   private var isStopped = false
 
-  /// How long the list must stay as it is before we choose again, and how long we wait for that at most. When a hundred
-  /// nodes start at once, the list changes all the time, and each choice costs three connections. Until we choose, a
-  /// member that has lost a monitor has one fewer, and a newcomer may have none.
+  /// How long the member list must stay unchanged before we choose again. When a hundred nodes start at once, the list
+  /// changes all the time, and each choice costs three connections.
   private static let choiceDelay: Duration = .milliseconds(100)
-  private static let longestChoiceDelay: Duration = .seconds(1)
-  /// The most inquiries at a time: ample, even if all three monitored members end at once.
-  private static let capacity = 16
+  /// How long changes may put off the choice. Until we choose, a newcomer may have no monitor.
+  private static let maximumChoiceDelay: Duration = .seconds(1)
+  /// Ample, even if all three monitored members end at once.
+  private static let maximumInquiries = 16
+  /// An inquiry gives up after about half a second. The machine may be gone, which the usual probe finds out.
+  private static let maximumInquiryPings = Settings.mostPingsNeeded + 4
 
-  var deadline: Instant { inquiries.reduce(choiceAt) { min($0, $1.due) } }
+  var monitored: [Address] { connections.map(\.address) }
 
-  /// Schedules a new choice of members, because the member list changed.
-  mutating func listChanged(_ context: Context) {
-    guard context.settings.monitoredMembers > 0, !isStopped else { return }
-    if choiceAt == .distantFuture { latestChoice = context.time + ConnectionMonitor.longestChoiceDelay }
-    choiceAt = min(latestChoice, context.time + ConnectionMonitor.choiceDelay)
+  var deadline: Instant {
+    var earliest = nextChoice
+    for connection in connections { earliest = min(earliest, connection.nextPost) }
+    for inquiry in inquiries { earliest = min(earliest, inquiry.deadline) }
+    return earliest
   }
 
-  /// The monitored member that gets the next notify. We send notifies anyway, and they keep the connections open, so
-  /// the monitored members take turns. One whose connection ended comes first, when it is time to connect again.
-  mutating func next(at now: Instant) -> Address? {
-    if let address = lost.next(at: now) { return address }
-    for _ in monitored {
-      turn = (turn + 1) % monitored.count
-      if !lost.contains(monitored[turn]) { return monitored[turn] }
-    }
-    return nil
+  /// Does what is due: choosing members, posting to them, and the next step of each inquiry.
+  /// - Parameter pingsNeeded: the number of pings in a row that a running member cannot miss by chance.
+  mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> Decisions {
+    if nextChoice <= context.time { chooseAgain(context, into: &outbox) }
+    postDueNotifies(context, into: &outbox)
+    return advanceInquiries(pingsNeeded: pingsNeeded, context, into: &outbox)
   }
 
   /// Ends all connections, because we are leaving.
   mutating func stop(into outbox: inout Outbox) {
     isStopped = true
-    choiceAt = .distantFuture
+    nextChoice = .distantFuture
     inquiries = []
-    monitored = []
+    connections = []
     outbox.emit(.keepConnections([]))
   }
 
-  // MARK: Events
+  // MARK: Choosing members
 
-  /// Starts an inquiry, because the connection to a monitored member ended and we did not close it.
-  mutating func lostConnection(to address: Address, _ context: Context) {
-    guard monitored.contains(address) else { return }
-    lost.add(address, at: context.time)
-    guard let index = context.members.index(of: address), context.members[index].state == .alive,
-      !inquiries.contains(where: { $0.address == address }), inquiries.count < ConnectionMonitor.capacity
-    else { return }
-    inquiries.append(
-      Inquiry(
-        address: address, incarnation: context.members[index].incarnation,
-        timeout: context.evidenceTimeout(for: context.members[index]), due: context.time))
+  /// Schedules a new choice of members, because the member list changed.
+  mutating func listChanged(_ context: Context) {
+    guard context.settings.monitoredMembers > 0, !isStopped else { return }
+    if nextChoice == .distantFuture { latestChoice = context.time + Self.maximumChoiceDelay }
+    nextChoice = min(latestChoice, context.time + Self.choiceDelay)
   }
 
-  /// Records whether a member's port accepted our connection. An open port does not prove that the process runs: when
-  /// the kernel ends a process, it may close the connection a moment before the port.
+  private mutating func chooseAgain(_ context: Context, into outbox: inout Outbox) {
+    nextChoice = .distantFuture
+    let candidates = Self.choose(context)
+    verifyPresumedMembers(among: candidates, context, into: &outbox)
+
+    let chosen = candidates.filter { !context.isPresumed($0) }
+    if chosen != monitored { outbox.emit(.keepConnections(chosen)) }
+    connections = chosen.map { address in
+      let existing = connections.first { $0.address == address }
+      return existing ?? MonitoredConnection(to: address, at: context.time)
+    }
+    for index in connections.indices { connections[index].reconnectIfEnded(at: context.time) }
+  }
+
+  /// Pings the candidates that are only presumed, and schedules another choice: we connect only to a member that has
+  /// sent us an ack. Pushes have the same rule, so our ring neighbours for pushes are pinged too.
+  private mutating func verifyPresumedMembers(
+    among candidates: [Address], _ context: Context, into outbox: inout Outbox
+  ) {
+    let neighbours = (0..<context.settings.ringNeighbours).compactMap(context.ringNeighbour)
+    let presumed = (candidates + neighbours).filter(context.isPresumed)
+    guard !presumed.isEmpty else { return }
+    for address in presumed { outbox.ask(.ping(target: address), address, for: .suspicion) }
+    latestChoice = context.time + Self.maximumChoiceDelay
+    nextChoice = latestChoice
+  }
+
+  /// The members to monitor: the next ones after us in the ring, the nearest first.
+  static func choose(_ context: Context) -> [Address] {
+    let localPosition = ringPosition(of: context.ourselves)
+    let wantedCount = context.settings.monitoredMembers
+    var nearest: [(distance: UInt64, address: Address)] = []
+    for index in 0..<context.members.count {
+      guard context.members[index].isActive, context.members[index].maySoonBeDialled else { continue }
+      let address = context.members[index].address
+      guard address != context.ourselves else { continue }
+
+      // The subtraction wraps around the ring.
+      let distance = ringPosition(of: address) &- localPosition
+      let rank = nearest.count { $0.distance <= distance }
+      guard rank < wantedCount else { continue }
+      if nearest.count == wantedCount { nearest.removeLast() }
+      nearest.insert((distance, address), at: rank)
+    }
+    return nearest.map(\.address)
+  }
+
+  /// A hash of the address. Adding 1 makes it differ from `Membership.hash(of:)`.
+  private static func ringPosition(of address: Address) -> UInt64 {
+    Hash.mix(address.high ^ Hash.mix(address.low ^ Hash.mix(UInt64(address.port) + 1)))
+  }
+
+  // MARK: Keeping connections open
+
+  private mutating func postDueNotifies(_ context: Context, into outbox: inout Outbox) {
+    for index in connections.indices where connections[index].nextPost <= context.time {
+      connections[index].notifyPosted(at: context.time)
+      // The member may have died since we chose it.
+      guard let member = context.members[connections[index].address], member.isActive else { continue }
+      if member.mayBeDialled { outbox.tell(.notifyDue(member.address)) }
+    }
+  }
+
+  /// Records a response to a notify, whether the ticker posted it or we did.
+  mutating func notifyDelivered(to address: Address, at now: Instant) {
+    guard let index = connections.firstIndex(where: { $0.address == address }) else { return }
+    connections[index].notifyDelivered(at: now)
+  }
+
+  /// Handles the end of a connection that we did not close ourselves.
+  mutating func lostConnection(to address: Address, _ context: Context) {
+    guard let index = connections.firstIndex(where: { $0.address == address }) else { return }
+    connections[index].connectionEnded(at: context.time)
+    startInquiry(into: address, context)
+  }
+
+  // MARK: Inquiries
+
+  private mutating func startInquiry(into address: Address, _ context: Context) {
+    guard let member = context.members[address], member.state == .alive else { return }
+    if inquiries.contains(where: { $0.address == address }) { return }
+    guard inquiries.count < Self.maximumInquiries else { return }
+    let ackTimeout = context.evidenceTimeout(for: member)
+    inquiries.append(
+      Inquiry(address: address, incarnation: member.incarnation, ackTimeout: ackTimeout, deadline: context.time))
+  }
+
+  /// Records whether a member's port accepted our connection. An open port is dialled again: when the kernel ends a
+  /// process, it may close the connection a moment before the port.
   mutating func portAnswered(_ address: Address, isOpen: Bool) {
     guard let index = inquiries.firstIndex(where: { $0.address == address }) else { return }
     inquiries[index].isRefused = !isOpen
     inquiries[index].mustDial = isOpen
   }
 
-  /// Ends the inquiry into a member that has answered us.
+  /// Ends the inquiry into a member that has sent us an ack.
   mutating func answered(_ address: Address) {
     if !inquiries.isEmpty { inquiries.removeAll { $0.address == address } }
   }
 
-  /// Chooses again if the list changed, and continues the inquiries.
-  /// - Parameter pingsNeeded: the number of pings in a row that a running member cannot miss by chance.
-  mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> Decisions {
-    var decisions = Decisions()
-    if choiceAt <= context.time {
-      choiceAt = .distantFuture
-      let chosen = verified(ConnectionMonitor.choose(context), context, into: &outbox)
-      // A member that ended and started again is monitored anew.
-      decisions.added = chosen.filter { !monitored.contains($0) || lost.contains($0) }
-      for address in decisions.added { lost.reconnect(to: address, at: context.time) }
-      if chosen != monitored { outbox.emit(.keepConnections(chosen)) }
-      monitored = chosen
-      lost.keep(chosen)
-    }
+  private mutating func advanceInquiries(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> Decisions {
     // If another process runs there now, the inquiry was about its predecessor.
-    inquiries.removeAll { inquiry in
-      context.members.index(of: inquiry.address).map { context.members[$0].incarnation } != inquiry.incarnation
-    }
+    inquiries.removeAll { context.members[$0.address]?.incarnation != $0.incarnation }
+
     // A quarter fewer pings than a death takes: a wrong accusation costs a little traffic, a late one delays everybody.
-    let needed = pingsNeeded - pingsNeeded / 4
-    for index in inquiries.indices where inquiries[index].due <= context.time {
-      if inquiries[index].isRefused, inquiries[index].pings >= needed {
-        decisions.accused.append(inquiries[index].address)
-      } else {
-        if inquiries[index].pings == context.settings.pingsBeforeDeath {
-          decisions.silent.append(inquiries[index].address)
-        }
-        ask(&inquiries[index], needed: needed, context, into: &outbox)
+    let pingsToAccuse = pingsNeeded - pingsNeeded / 4
+    var decisions = Decisions()
+    for (index, inquiry) in inquiries.enumerated() where inquiry.deadline <= context.time {
+      if inquiry.isRefused, inquiry.pings >= pingsToAccuse {
+        decisions.accused.append(inquiry.address)
+        continue
       }
+      if inquiry.pings == context.settings.pingsBeforeDeath { decisions.silent.append(inquiry.address) }
+      Self.pingAndDial(&inquiries[index], pingsToAccuse: pingsToAccuse, context, into: &outbox)
     }
-    // If the port does not refuse for half a second, the machine may be gone, and the usual probe finds that out.
-    inquiries.removeAll { decisions.accused.contains($0.address) || $0.pings > Settings.mostPingsNeeded + 4 }
+    inquiries.removeAll { decisions.accused.contains($0.address) || $0.pings > Self.maximumInquiryPings }
     return decisions
   }
 
-  /// Pings the member, and tries its port if need be. We wait for an answer only if missing it leads to an accusation.
-  private func ask(_ inquiry: inout Inquiry, needed: Int, _ context: Context, into outbox: inout Outbox) {
+  private static func pingAndDial(
+    _ inquiry: inout Inquiry, pingsToAccuse: Int, _ context: Context, into outbox: inout Outbox
+  ) {
     let address = inquiry.address
     outbox.ask(.ping(target: address), address, for: .suspicion)
-    if inquiry.mustDial, inquiry.dialsLeft > 0, let index = context.members.index(of: address) {
-      outbox.emit(.dial(address, http: context.members[index].http))
+    inquiry.pings += 1
+
+    if inquiry.mustDial, inquiry.dialsLeft > 0, let member = context.members[address] {
+      outbox.emit(.dial(address, http: member.http))
       inquiry.mustDial = false
       inquiry.dialsLeft -= 1
     }
-    inquiry.pings += 1
-    let quick = inquiry.pings < needed ? context.settings.evidenceInterval : inquiry.timeout
-    let slow = max(inquiry.timeout, context.settings.suspectPingInterval)
-    inquiry.due = context.time + (inquiry.pings < Settings.mostPingsNeeded ? quick : slow)
-  }
 
-  // MARK: Choosing members
-
-  /// Returns the chosen members that we may connect to. Pings those that are only presumed, and likewise our ring
-  /// neighbours for pushes, because we need them verified before their probes come round. Then we choose again.
-  private mutating func verified(_ chosen: [Address], _ context: Context, into outbox: inout Outbox) -> [Address] {
-    let neighbours = (0..<context.settings.ringNeighbours).compactMap(context.ringNeighbour)
-    let presumed = (chosen + neighbours).filter(context.isPresumed)
-    for address in presumed { outbox.ask(.ping(target: address), address, for: .suspicion) }
-    if !presumed.isEmpty {
-      latestChoice = context.time + ConnectionMonitor.longestChoiceDelay
-      choiceAt = latestChoice
+    if inquiry.pings >= Settings.mostPingsNeeded {
+      // Only the dial's result is still missing, so slow down.
+      inquiry.deadline = context.time + max(inquiry.ackTimeout, context.settings.suspectPingInterval)
+    } else if inquiry.pings >= pingsToAccuse {
+      // The next step may be the accusation, so the ack gets its full time.
+      inquiry.deadline = context.time + inquiry.ackTimeout
+    } else {
+      inquiry.deadline = context.time + context.settings.evidenceInterval
     }
-    return chosen.filter { !presumed.contains($0) }
-  }
-
-  /// The members to monitor: the next ones after us in the ring.
-  static func choose(_ context: Context) -> [Address] {
-    let ourPlace = place(of: context.ourselves)
-    /// The nearest first.
-    var chosen: [(distance: UInt64, address: Address)] = []
-    for index in 0..<context.members.count
-    where context.members[index].isActive && context.members[index].maySoonBeDialled {
-      let address = context.members[index].address
-      let distance = place(of: address) &- ourPlace
-      let isFull = chosen.count == context.settings.monitoredMembers
-      guard address != context.ourselves, !isFull || distance < chosen.last?.distance ?? 0 else { continue }
-      if isFull { chosen.removeLast() }
-      chosen.insert((distance, address), at: chosen.firstIndex { $0.distance > distance } ?? chosen.count)
-    }
-    return chosen.map(\.address)
-  }
-
-  private static func place(of address: Address) -> UInt64 {
-    Hash.mix(address.high ^ Hash.mix(address.low ^ Hash.mix(UInt64(address.port) + 1)))
   }
 }

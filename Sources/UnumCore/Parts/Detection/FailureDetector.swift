@@ -55,7 +55,6 @@ struct FailureDetector: Equatable, Sendable {
     _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     let decisions = monitor.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
-    if !decisions.added.isEmpty { outbox.tell(.monitoringBegan(decisions.added)) }
     for address in decisions.silent { probe.prioritize(address, context) }
     let accusation = Suspicions.Accusation(accuser: context.ourselves, isOurs: true, hasEvidence: true)
     for address in decisions.accused {
@@ -179,8 +178,9 @@ struct FailureDetector: Equatable, Sendable {
 
   // MARK: Evidence from connections
 
-  /// Keeps the tombstone of a dead member that has answered our notify.
-  func notifyAnswered(by address: Address, _ context: inout Context) {
+  /// Handles a response to our notify: the connection is open, and a dead member keeps its tombstone.
+  mutating func notifyAnswered(by address: Address, _ context: inout Context) {
+    monitor.notifyDelivered(to: address, at: context.time)
     guard let index = context.members.index(of: address) else { return }
     context.members.observe(at: index) { [now = context.time] in $0.keepTombstone(at: now) }
   }

@@ -6,7 +6,8 @@ struct Gossip: Equatable, Sendable {
   var rumours = RumourQueue()
   private var newsRounds: RumourPush
   private(set) var antiEntropy: AntiEntropy
-  private(set) var ticker: NotifyTicker
+  private var ticker: NotifyTicker
+  private(set) var deadMembers = DeadMemberNotifier()
 
   init(at now: Instant, _ settings: Settings, using generator: inout Generator) {
     push = StampPush(at: now, settings)
@@ -55,7 +56,7 @@ struct Gossip: Equatable, Sendable {
     antiEntropy.listChanged(window: context.window, slowdown: context.slowdown, at: context.time, context.settings)
     guard byArrival else { return }
     antiEntropy.memberArrived(at: context.time)
-    ticker.memberReturned(context)
+    deadMembers.memberArrived(context)
   }
 
   /// Takes the rumours for one datagram, except those about `address`, an accused receiver whose accusation it has.
@@ -172,12 +173,12 @@ struct Gossip: Equatable, Sendable {
   /// to anybody by now, so there only an accepted notify counts, and not, for example, a demand for a token.
   mutating func notifyAnswered(by address: Address, isTaken: Bool, _ context: Context) -> Bool {
     guard isTaken || context.isActive(address) else { return false }
-    ticker.delivered(to: address, context)
+    deadMembers.notifyDelivered(to: address, context)
     return true
   }
 
   mutating func dropped(_ reason: DropReason, from source: Address, _ context: Context) {
-    ticker.dropped(reason, from: source, context)
+    deadMembers.datagramDropped(reason, from: source, context)
   }
 
   // MARK: Time
@@ -188,17 +189,15 @@ struct Gossip: Equatable, Sendable {
   }
 
   /// Runs anti-entropy, notifies and pushes, if they are due.
-  /// - Parameters:
-  ///   - loss: the share of pings that got lost lately.
-  ///   - nextMonitored: the member whose connection the next notify should keep open.
+  /// - Parameter loss: the share of pings that got lost lately.
   mutating func advance(
-    _ held: StampWithLineage, loss: Double, nextMonitored: (Instant) -> Address?, _ context: Context,
+    _ held: StampWithLineage, loss: Double, _ context: Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     antiEntropy.advance(context, using: &generator, into: &outbox)
     if ticker.deadline <= context.time {
-      ticker.advance(
-        held.stamp, held.lineage, monitored: nextMonitored(context.time), context, using: &generator, into: &outbox)
+      let livePeers = ticker.tick(held, context, using: &generator, into: &outbox)
+      deadMembers.tick(held, livePeerCount: livePeers.count, context, using: &generator, into: &outbox)
     }
     let round = push.advance(held.stamp, loss: loss, context, using: &generator)
     for receiver in round.receivers {

@@ -63,9 +63,8 @@ struct ConnectionInquiryTests {
     monitoredMembers.lostConnection(to: member, context)
     #expect(monitoredMembers.deadline == context.time)
     monitoredMembers.answered(member)
-    #expect(monitoredMembers.deadline == .distantFuture)
-    // The next notify opens a connection to it again.
-    let next = monitoredMembers.next(at: context.time)
-    #expect(next == member)
+    var outbox = Outbox()
+    _ = monitoredMembers.advance(pingsNeeded: 4, context, into: &outbox)
+    #expect(outbox.sent.isEmpty)
   }
 }

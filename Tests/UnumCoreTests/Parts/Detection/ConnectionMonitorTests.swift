@@ -72,7 +72,7 @@ struct ConnectionMonitorTests {
     #expect(changed == 3)
   }
 
-  @Test func `members are posted to as soon as they are monitored, and in turn from then on`() {
+  @Test func `members are posted to as soon as they are monitored`() {
     var fixture = NodeFixture { $0.monitoredMembers = 3 }
     let peers = (1...5).map { Peer($0) }
     var effects = fixture.join(peers)
@@ -80,15 +80,7 @@ struct ConnectionMonitorTests {
     let monitored = Self.monitored(by: fixture)
     #expect(monitored.count == 3)
     #expect(effects.contains(.keepConnections(monitored)))
-    func posts(_ effects: [Effect]) -> [Address] {
-      effects.compactMap { if case .notify(.member(let member, _), _, _) = $0 { member } else { nil } }
-    }
-    #expect(Set(posts(effects)).isSuperset(of: monitored))
-    let later = posts(fixture.pass(.seconds(60)))
-    #expect(later.count == 60)
-    for member in monitored { #expect(later.count { $0 == member } >= 10) }
-    // The others still get their share.
-    for peer in peers where !monitored.contains(peer.address) { #expect(later.contains(peer.address)) }
+    #expect(Set(effects.notifiedMembers).isSuperset(of: monitored))
   }
 
   @Test func `while the list changes all the time, a node chooses once a second`() {

@@ -1,0 +1,82 @@
+// When a node posts to a monitored member by itself. The ticker is off, and the test plays the member's server.
+
+import Testing
+
+@testable import UnumCore
+
+struct ConnectionKeepAliveTests {
+  private let member = Peer(1).address
+  private var fixture = NodeFixture.settled(1) {
+    $0.monitoredMembers = 3
+    $0.notifyFanout = 0
+  }
+
+  /// The seconds until the node's next post to the member, rounded up; nil if there is none in 100 s.
+  private mutating func secondsUntilPost() -> Int? {
+    (1...100).first { _ in fixture.pass(.seconds(1)).notifiedMembers.contains(member) }
+  }
+
+  private mutating func deliver() { _ = fixture.handle(.notifyDelivered(member)) }
+
+  private mutating func endConnection() { _ = fixture.handle(.connectionEnded(member)) }
+
+  @Test mutating func `a connection gets a post when it has been idle for 20 s`() {
+    deliver()
+    #expect(secondsUntilPost() == 20)
+    deliver()
+    fixture.pass(.seconds(15))
+    // As if the ticker had chosen the member.
+    deliver()
+    #expect(secondsUntilPost() == 20)
+  }
+
+  @Test mutating func `a post that was not delivered is repeated`() {
+    deliver()
+    let waits = (0..<3).map { _ in secondsUntilPost() }
+    #expect(waits == [20, 6, 6])
+  }
+
+  /// As if the member were behind a proxy that closes each connection after a response.
+  @Test(arguments: [(4, 64), (5, 1)])
+  mutating func `reconnecting backs off until a connection has lasted 5 s`(lifetime: Int, lastWait: Int) {
+    for wait in [1, 2, 4, 8, 16, 32, 64, 64] {
+      deliver()
+      endConnection()
+      #expect(secondsUntilPost() == wait)
+    }
+    deliver()
+    fixture.pass(.seconds(lifetime))
+    deliver()
+    endConnection()
+    #expect(secondsUntilPost() == lastWait)
+  }
+
+  @Test mutating func `a connection that the ticker has restored needs no post`() {
+    endConnection()
+    deliver()
+    fixture.join([Peer(2)])
+    #expect(secondsUntilPost() == 20)
+  }
+
+  @Test mutating func `a member that has restarted gets a connection without the wait`() {
+    endConnection()
+    fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
+    var restarted = Peer(1)
+    restarted.incarnation += 1
+    fixture.answering = [restarted]
+    fixture.receive(from: restarted, rumours: [restarted.record()])
+    #expect(fixture.pass(.milliseconds(200)).notifiedMembers == [member])
+  }
+
+  @Test mutating func `a member that has just left gets no post`() {
+    deliver()
+    fixture.pass(.milliseconds(19_950))
+    fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
+    #expect(secondsUntilPost() == nil)
+  }
+
+  @Test mutating func `a node that leaves keeps no connection open`() {
+    _ = fixture.handle(.leaveRequested)
+    #expect(secondsUntilPost() == nil)
+  }
+}

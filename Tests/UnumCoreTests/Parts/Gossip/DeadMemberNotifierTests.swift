@@ -1,0 +1,86 @@
+// Notifies to dead members, and the alarm if such a member accepts them.
+
+import Testing
+
+@testable import UnumCore
+
+struct DeadMemberNotifierTests {
+  /// A node whose first peer has died.
+  private static func withDeadPeer(peers: Int) -> NodeFixture {
+    var fixture = NodeFixture.settled(peers) { $0.tombstoneLifetime = .seconds(60) }
+    fixture.answering.removeFirst()
+    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    return fixture
+  }
+
+  private static func posts(to peer: Peer, _ effects: [Effect]) -> Int {
+    effects.notifiedMembers.count { $0 == peer.address }
+  }
+
+  @Test(arguments: [(1, 8), (2, 8), (3, 2)])
+  func `a dead member is posted to in every fourth round, or in each if active ones are few`(peers: Int, posts: Int) {
+    var fixture = Self.withDeadPeer(peers: peers)
+    #expect(Self.posts(to: Peer(1), fixture.pass(.seconds(16))) == posts)
+  }
+
+  @Test func `a member that left is not posted to, nor a dead one whose port an active one has`() {
+    var fixture = Self.withDeadPeer(peers: 2)
+    var restarted = Peer(7)
+    restarted.address = Peer(1).address.with(port: 7947)
+    fixture.join([restarted])
+    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    let effects = fixture.pass(.seconds(16))
+    #expect([Peer(1), Peer(2), restarted].map { Self.posts(to: $0, effects) } == [0, 0, 8])
+  }
+
+  @Test func `a dead member is blocked, and stays listed, while it goes on answering notifies`() {
+    var fixture = Self.withDeadPeer(peers: 2)
+    let dead = Peer(1).address
+    // Whoever asks for a token there may be anybody.
+    for _ in 0..<4 { _ = fixture.handle(.notifyDelivered(dead, isTaken: false)) }
+    for answers in 1...9 {
+      _ = fixture.handle(.notifyDelivered(Peer(2).address))
+      _ = fixture.handle(.notifyDelivered(dead))
+      fixture.pass(.seconds(20))
+      #expect(fixture.node.health.blockedMember?.address == (answers > 1 ? dead : nil))
+    }
+    fixture.join([Peer(3)])
+    #expect(fixture.node.health.blockedMember?.address == dead)
+    fixture.pass(.seconds(11))
+    #expect(fixture.node.health.blockedMember == nil)
+    fixture.pass(.seconds(40))
+    #expect(fixture.member(Peer(1)) == nil)
+  }
+
+  @Test func `the keys are the cause while a dead member's datagrams arrive with others`() throws {
+    var fixture = Self.withDeadPeer(peers: 2)
+    let dead = Peer(1).address
+    _ = fixture.handle(.dropped(.encrypted, from: dead))
+    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
+    #expect(fixture.node.health.blockedMember?.unreadable == IncompatiblePeer(.otherKey, dead))
+    fixture.pass(.seconds(31))
+    // A stranger's datagram says nothing about the members.
+    _ = fixture.handle(.dropped(.encrypted, from: Peer(9).address))
+    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
+    let blocked = try #require(fixture.node.health.blockedMember)
+    #expect(blocked.unreadable == nil)
+  }
+
+  @Test func `a blocked member stays so among many that are really dead`() {
+    var fixture = NodeFixture.settled(10)
+    fixture.answering.removeFirst(7)
+    #expect(fixture.pass(atMost: .seconds(120)) { $0.node.activeMembers.count == 4 })
+    for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(Peer(1).address)) }
+    for _ in 0..<100 {
+      if Self.posts(to: Peer(1), fixture.pass(.seconds(2))) > 0 {
+        _ = fixture.handle(.notifyDelivered(Peer(1).address))
+      }
+      #expect(fixture.node.health.blockedMember?.address == Peer(1).address)
+    }
+    for _ in 0..<5 {
+      fixture.pass(.seconds(10))
+      _ = fixture.handle(.notifyDelivered(Peer(2).address))
+    }
+    #expect(fixture.node.health.blockedMember?.address == Peer(2).address)
+  }
+}
