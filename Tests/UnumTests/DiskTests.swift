@@ -63,6 +63,8 @@ import UnumCore
       $0.dataDirectory = directory
       $0.diskCheckInterval = .milliseconds(100)
     }
+    // These two wait for the loop and for the disk's thread, so the check at the start is over.
+    try await one.node.checkLiveness()
     try await one.node.set(5)
     try FileManager.default.removeItem(atPath: directory + "/value")
     try await eventually("it has an alarm") { one.node.alarms.contains { $0.kind == .diskFailed } }
