@@ -9,11 +9,16 @@ package import SystemPackage
 #endif
 
 extension FileDescriptor {
+  /// The maximum size of one read in bytes. A caller's limit may be a thousand times the file's size, and the allocator
+  /// would keep a buffer of that size for good.
+  private static let maximumChunkSize = 16_384
+
   /// Opens a file that only this user may see, for reading and writing. It never follows a symbolic link, which another
   /// user may have put there.
   /// - Parameter creates: whether to create the file if there is none.
   package static func own(_ path: String, creates: Bool = false) throws -> FileDescriptor {
-    let options: OpenOptions = [.closeOnExec, .noFollow, creates ? .create : []]
+    var options: OpenOptions = [.closeOnExec, .noFollow]
+    if creates { options.insert(.create) }
     return try open(FilePath(path), .readWrite, options: options, permissions: .ownerReadWrite)
   }
 
@@ -30,17 +35,18 @@ extension FileDescriptor {
   }
 
   /// Reads up to `limit` bytes, from the offset `start`.
-  /// - Parameter substitute: gets the number of bytes so far if the disk cannot read the next one, and returns at least
-  ///   one byte to use instead.
+  /// - Parameter substitute: called after an I/O error, with the number of bytes read so far. It returns at least one
+  ///   byte to use in place of the unreadable ones.
   package func content(
     limit: Int, from start: Int = 0, substitute: (Int) throws -> ArraySlice<UInt8> = { _ in throw Errno.ioError }
   ) throws -> [UInt8] {
     var bytes: [UInt8] = []
     while bytes.count < limit {
       do {
-        // A limit may be a thousand times the file's size, and the allocator would keep a buffer of that size for good.
-        let chunk = try unsafe [UInt8](unsafeUninitializedCapacity: min(limit - bytes.count, 16_384)) { room, taken in
-          taken = try unsafe read(fromAbsoluteOffset: Int64(start + bytes.count), into: .init(room))
+        let chunkSize = min(limit - bytes.count, Self.maximumChunkSize)
+        let offset = Int64(start + bytes.count)
+        let chunk = try unsafe [UInt8](unsafeUninitializedCapacity: chunkSize) { buffer, bytesRead in
+          bytesRead = try unsafe read(fromAbsoluteOffset: offset, into: .init(buffer))
         }
         guard !chunk.isEmpty else { break }
         if bytes.isEmpty { bytes = chunk } else { bytes += chunk }
@@ -85,15 +91,16 @@ package enum Directory {
   /// Creates the directories that lead to this path, like `mkdir -p`, and fsyncs their parents.
   package static func createParents(of path: FilePath) throws {
     let parent = path.removingLastComponent()
-    guard parent.lastComponent != nil, (try? parent.stat(followTargetSymlink: false)) == nil else { return }
+    guard parent.lastComponent != nil, !parent.hasDirectoryEntry else { return }
     try createParents(of: parent)
-    // A directory that we may not read cannot be synced.
-    if try create(parent.string, mode: 0o777) { try? sync(parent.string + "/..") }
+    let wasCreated = try create(parent.string, mode: 0o777)
+    // Errors are ignored, because a directory that we may not read cannot be synced.
+    if wasCreated { try? sync(parent.string + "/..") }
   }
 
   /// Creates a directory if there is none, and returns whether it did.
   package static func create(_ path: String, mode: CModeT = 0o700) throws(Errno) -> Bool {
-    guard unsafe mkdir(path, mode) != 0 else { return true }
+    if unsafe mkdir(path, mode) == 0 { return true }
     guard Errno.last == .fileExists else { throw .last }
     return false
   }
@@ -111,6 +118,8 @@ package enum Directory {
   /// Fsyncs a directory, so that its entries survive a power cut.
   package static func sync(_ path: String) throws {
     let directory = try FileDescriptor.reading(path)
-    try directory.closeAfter { guard fsync(directory.rawValue) == 0 else { throw Errno.last } }
+    try directory.closeAfter {
+      guard fsync(directory.rawValue) == 0 else { throw Errno.last }
+    }
   }
 }

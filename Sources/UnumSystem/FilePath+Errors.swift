@@ -17,17 +17,25 @@ package struct FileProblem: Sendable, CustomStringConvertible {
   package var remedy: String?
 
   /// The cause and the remedy in one line.
-  package var description: String { cause + (remedy.map { "; \($0)" } ?? "") }
+  package var description: String {
+    guard let remedy else { return cause }
+    return "\(cause); \(remedy)"
+  }
 }
 
 extension FilePath {
+  /// Whether anything has this name, even a dangling link.
+  var hasDirectoryEntry: Bool { (try? stat(followTargetSymlink: false)) != nil }
+
+  private var isSymbolicLink: Bool { (try? stat(followTargetSymlink: false))?.type == .symbolicLink }
+
   /// Why this path could not be used.
   package func explanation(of error: any Error) -> FileProblem {
     guard let error = error as? Errno else { return FileProblem(cause: "\(error)") }
     if error == .noSpace || error == .diskQuotaExceeded {
       return FileProblem(cause: "\(error)", remedy: "make room on its disk")
     }
-    if error == .tooManySymbolicLinkLevels, (try? stat(followTargetSymlink: false))?.type == .symbolicLink {
+    if error == .tooManySymbolicLinkLevels, isSymbolicLink {
       return FileProblem(cause: "it is a symbolic link", remedy: "put the file itself there")
     }
     var part = FilePath(root: root)
@@ -35,29 +43,30 @@ extension FilePath {
       let parent = part
       part.append(component)
       do throws(Errno) {
-        if try part.stat().type != .directory, part != self { return FileProblem(cause: "\(part) is not a directory") }
+        let isDirectory = try part.stat().type == .directory
+        if part != self, !isDirectory { return FileProblem(cause: "\(part) is not a directory") }
       } catch .permissionDenied {
-        return parent.denial(to: "enter")
+        return parent.permissionProblem(tryingTo: "enter")
       } catch .noSuchFileOrDirectory {
         return explanation(of: error, missing: part, in: parent)
       } catch _ {
         break
       }
     }
-    if error == .readOnlyFileSystem { return readOnly }
+    if error == .readOnlyFileSystem { return readOnlyProblem }
     guard error == .permissionDenied || error == .notPermitted else { return FileProblem(cause: "\(error)") }
-    // If we may use the file itself, its directory has refused to remove or replace it.
-    guard unsafe access(string, R_OK | W_OK) == 0 else { return denial(to: "use") }
-    return removingLastComponent().denial(to: "write in")
+    guard unsafe access(string, R_OK | W_OK) == 0 else { return permissionProblem(tryingTo: "use") }
+    // We may use the file itself, so the error came from removing or replacing it in its directory.
+    return removingLastComponent().permissionProblem(tryingTo: "write in")
   }
 
   private func explanation(of error: Errno, missing part: FilePath, in parent: FilePath) -> FileProblem {
-    if (try? part.stat(followTargetSymlink: false)) != nil {
+    if part.hasDirectoryEntry {
       return FileProblem(cause: "\(part) is a link that leads nowhere")
     }
     return switch error {
-    case .permissionDenied, .notPermitted: parent.denial(to: "write in")
-    case .readOnlyFileSystem: parent.readOnly
+    case .permissionDenied, .notPermitted: parent.permissionProblem(tryingTo: "write in")
+    case .readOnlyFileSystem: parent.readOnlyProblem
     case .noSuchFileOrDirectory where part != self: FileProblem(cause: "there is no directory \(part)")
     default: FileProblem(cause: "\(error)")
     }
@@ -65,29 +74,32 @@ extension FilePath {
 
   private var name: String { isEmpty ? "the working directory" : string }
 
-  private var readOnly: FileProblem {
+  private var readOnlyProblem: FileProblem {
     FileProblem(cause: "\(name) is on a read-only file system", remedy: "make that file system writable")
   }
 
-  private func denial(to action: String) -> FileProblem {
-    let owner = (try? (isEmpty ? "." : self).stat()).map {
-      ", which belongs to \(user($0.userID.rawValue)) and has mode \(String($0.permissions.rawValue, radix: 8))"
+  private func permissionProblem(tryingTo action: String) -> FileProblem {
+    let path: FilePath = isEmpty ? "." : self
+    var ownership = ""
+    if let status = try? path.stat() {
+      let mode = String(status.permissions.rawValue, radix: 8)
+      ownership = ", which belongs to \(userDescription(status.userID.rawValue)) and has mode \(mode)"
     }
     return FileProblem(
-      cause: "this process runs as \(user(geteuid())) and may not \(action) \(name)\(owner ?? "")",
+      cause: "this process runs as \(userDescription(geteuid())) and may not \(action) \(name)\(ownership)",
       remedy: "give user \(geteuid()) access with chown or chmod")
   }
 }
 
 /// A user's number, and its name if it has one. In a container it often has none.
-private func user(_ number: uid_t) -> String {
+private func userDescription(_ number: uid_t) -> String {
   // The buffer holds the user's line of /etc/passwd.
   unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: 4096) { buffer in
     var entry = unsafe passwd()
     var found: UnsafeMutablePointer<passwd>?
-    guard let start = buffer.baseAddress, unsafe getpwuid_r(number, &entry, start, buffer.count, &found) == 0,
-      unsafe found != nil
-    else { return "user \(number)" }
+    guard let start = buffer.baseAddress else { return "user \(number)" }
+    let status = unsafe getpwuid_r(number, &entry, start, buffer.count, &found)
+    guard status == 0, unsafe found != nil else { return "user \(number)" }
     return "user \(number) (\(unsafe String(cString: entry.pw_name)))"
   }
 }

@@ -1,5 +1,5 @@
-// Looks up names with the system's resolver, for nodes and for clients. Rejected: NIO's resolver, which looks up one
-// name at a time, so that a dead name server costs five seconds for each.
+// Looks up names with the system's resolver, for nodes and for clients. NIO's resolver is not used: it looks up one
+// name at a time, so a dead name server would cost five seconds for each name.
 
 #if canImport(Glibc)
   import Glibc
@@ -7,7 +7,7 @@
   import Darwin
 #endif
 
-/// Why a name gave no address, in words.
+/// Why a name could not be resolved.
 package struct LookupError: Error, Equatable {
   package let reason: String
   package init(_ reason: String) { self.reason = reason }
@@ -21,8 +21,8 @@ package enum NameLookup {
     var list: UnsafeMutablePointer<addrinfo>?
     let status = unsafe getaddrinfo(host, nil, &hints, &list)
     guard status == 0 else {
-      let reason = unsafe gai_strerror(status).map { unsafe String(cString: $0) } ?? "error \(status)"
-      throw LookupError(reason)
+      guard let message = unsafe gai_strerror(status) else { throw LookupError("error \(status)") }
+      throw LookupError(unsafe String(cString: message))
     }
     defer { unsafe freeaddrinfo(list) }
     var found: [String] = []
@@ -38,8 +38,10 @@ package enum NameLookup {
   /// The address without its scope, which follows a percent sign.
   private static func text(of info: addrinfo) -> String? {
     var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-    guard unsafe getnameinfo(info.ai_addr, info.ai_addrlen, &text, socklen_t(text.count), nil, 0, NI_NUMERICHOST) == 0
-    else { return nil }
-    return String(decoding: text.map { UInt8($0) }.prefix { $0 != 0 && $0 != UInt8(ascii: "%") }, as: UTF8.self)
+    let status = unsafe getnameinfo(info.ai_addr, info.ai_addrlen, &text, socklen_t(text.count), nil, 0, NI_NUMERICHOST)
+    guard status == 0 else { return nil }
+    let bytes = text.map { UInt8($0) }
+    let address = bytes.prefix { $0 != 0 && $0 != UInt8(ascii: "%") }
+    return String(decoding: address, as: UTF8.self)
   }
 }

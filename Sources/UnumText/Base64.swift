@@ -12,7 +12,9 @@ package enum Base64 {
   /// Decodes a text; nil for anything that `text` would not have written. So each key has exactly one text, and a text
   /// that lost its last character is rejected.
   package static func bytes(_ text: some Collection<UInt8>) -> [UInt8]? {
-    guard let data = Data(base64Encoded: Data(text)), Base64.text(data).utf8.elementsEqual(text) else { return nil }
+    guard let data = Data(base64Encoded: Data(text)) else { return nil }
+    let isCanonical = Base64.text(data).utf8.elementsEqual(text)
+    guard isCanonical else { return nil }
     return Array(data)
   }
 }

@@ -6,21 +6,22 @@
 
 /// Encodes and decodes all of Unum's JSON (RFC 8259).
 package enum JSON {
-  /// Encodes a value as one line, with sorted keys in snake_case, so that the same answer is always the same bytes.
+  /// Encodes a value as one line, with sorted keys in snake_case, so that the same value always gives the same bytes.
   /// - Parameter keepsNames: whether to leave the keys as they are, for other people's protocols.
   package static func text(_ value: some Encodable, keepsNames: Bool = false) -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    encoder.keyEncodingStrategy = keepsNames ? .useDefaultKeys : .convertToSnakeCase
-    // Only a number that is not finite cannot be encoded, and we have none.
-    return String(decoding: (try? encoder.encode(value)) ?? Data("null".utf8), as: UTF8.self)
+    if !keepsNames { encoder.keyEncodingStrategy = .convertToSnakeCase }
+    // Encoding fails only for infinity and NaN, which we never have.
+    guard let data = try? encoder.encode(value) else { return "null" }
+    return String(decoding: data, as: UTF8.self)
   }
 
   /// Decodes a value, with keys in snake_case unless `keepsNames` is set; nil if the text is not JSON of this shape.
   package static func value<Value: Decodable>(_ type: Value.Type, from text: String, keepsNames: Bool = false) -> Value?
   {
     let decoder = JSONDecoder()
-    decoder.keyDecodingStrategy = keepsNames ? .useDefaultKeys : .convertFromSnakeCase
+    if !keepsNames { decoder.keyDecodingStrategy = .convertFromSnakeCase }
     return try? decoder.decode(type, from: Data(text.utf8))
   }
 }

@@ -6,10 +6,13 @@
 
 /// Formats microseconds since 1970 as times in UTC, for the log and for HTTP.
 package enum Timestamp {
+  private static let microsecondsPerDay: UInt64 = 86_400_000_000
+
   /// The time in RFC 3339 with milliseconds, which sorts as text: `2026-11-21T04:37:52.123Z`.
   package static func text(microseconds: UInt64) -> String {
     // Add a quarter of a millisecond, or floating-point error could round down to the previous millisecond.
-    let date = Date(timeIntervalSince1970: (Double(microseconds / 1000) + 0.25) / 1000)
+    let milliseconds = Double(microseconds / 1000) + 0.25
+    let date = Date(timeIntervalSince1970: milliseconds / 1000)
     return Date.ISO8601FormatStyle(includingFractionalSeconds: true, timeZone: .gmt).format(date)
   }
 
@@ -23,7 +26,9 @@ package enum Timestamp {
     let time = String(iso[11..<19])
     let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
     // 1970-01-01 was a Thursday.
-    let weekday = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"][Int(microseconds / 86_400_000_000 % 7)]
+    let weekdays = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"]
+    let daysSince1970 = Int(microseconds / microsecondsPerDay)
+    let weekday = weekdays[daysSince1970 % 7]
     return "\(weekday), \(day) \(months[month - 1]) \(year) \(time) GMT"
   }
 }

@@ -1,29 +1,31 @@
 // A member's name, a notifier and a request's target are untrusted bytes from the network. Shown as they are, a line
 // break would forge a line of the log, an escape sequence would repaint the terminal, and a quote would end a label. So
-// each place escapes such text for its destination. Nothing is rejected for its spelling, so people can trace it.
+// each place escapes such text for its destination. Odd text is never rejected, so that people can trace its source.
 
 /// Escapes untrusted text, so that it is safe to show.
 package enum UntrustedText {
-  /// The most bytes of an untrusted text that a message quotes: enough to identify the mistake.
-  package static let shown = 64
+  /// The maximum size in bytes of an untrusted text that a message quotes: enough to identify the mistake.
+  package static let maximumQuotedSize = 64
 
-  /// The most bytes of a host name (RFC 1035, section 2.3.4), which is shown whole.
-  private static let hostName = 253
+  /// The maximum size in bytes of a host name (RFC 1035, section 2.3.4), which is shown whole.
+  private static let maximumHostNameSize = 253
 
-  /// What the tokens of `unum keygen` begin with, so that messages and scanners of secrets need not guess.
+  /// The prefix of the tokens of `unum keygen`, by which our own redaction and secret scanners recognise them.
   package static let tokenPrefix = "unum_"
 
   /// The length of the shortest token: 128 bits in base64.
-  private static let shortestSecret = 22
+  private static let minimumSecretLength = 22
   /// The length of the longest token, with a path in front of it.
-  private static let longestSecret = 512
+  private static let maximumSecretLength = 512
+  /// How many characters of a redacted secret remain.
+  private static let unredactedLength = 4
 
   /// Escapes a text for a plain line. Letters of any script stay, everything invisible becomes `\u{…}`, and a text of
   /// more than `limit` bytes ends in `…`.
-  package static func visible(_ text: String, limit: Int = shown) -> String {
-    let cut = prefix(text, bytes: limit)
+  package static func visible(_ text: String, limit: Int = maximumQuotedSize) -> String {
+    let shortened = prefix(text, bytes: limit)
     var result = ""
-    for scalar in cut.unicodeScalars {
+    for scalar in shortened.unicodeScalars {
       if scalar == "\\" {
         result += "\\\\"
       } else if isVisible(scalar) {
@@ -32,15 +34,16 @@ package enum UntrustedText {
         result += "\\u{\(String(scalar.value, radix: 16, uppercase: true))}"
       }
     }
-    return cut.utf8.count < text.utf8.count ? result + "…" : result
+    if shortened.utf8.count < text.utf8.count { result += "…" }
+    return result
   }
 
   /// Escapes a text that may be as long as a host name: a seed, a member's name, a resolver's error.
-  package static func host(_ text: String) -> String { visible(text, limit: hostName) }
+  package static func host(_ text: String) -> String { visible(text, limit: maximumHostNameSize) }
 
   /// Escapes a name among other words, and quotes it unless it is plain, so that it cannot read like two list entries.
   package static func name(_ name: String) -> String {
-    let isPlain = !name.isEmpty && name.unicodeScalars.allSatisfy { isWord($0) }
+    let isPlain = !name.isEmpty && name.unicodeScalars.allSatisfy { needsNoQuotes($0) }
     return isPlain ? host(name) : quoted(name)
   }
 
@@ -67,40 +70,63 @@ package enum UntrustedText {
   ///   token with ``tokenPrefix`` is cut in any case.
   package static func withoutSecrets(_ text: String, mayBeSecret: (String) -> Bool = { _ in true }) -> String {
     var bytes = Array(text.utf8)
-    // Each line of the log comes here, and `ranges(of:)` would take twice as long as all the rest of logging it.
-    for start in bytes.indices.reversed() where bytes[start...].starts(with: tokenPrefix.utf8) {
-      let token = bytes[(start + tokenPrefix.utf8.count)...].prefix(while: \.isAlphanumeric)
-      if token.count >= shortestSecret { bytes.replaceSubrange(token.indices, with: "…".utf8) }
-    }
-    let words = bytes.split { !$0.isAlphanumeric && !"+/-_~.".utf8.contains($0) }
-    for word in words.reversed() where (shortestSecret...longestSecret).contains(word.count) {
-      for part in secretParts(of: word).reversed() where mayBeSecret(String(decoding: part, as: UTF8.self)) {
-        bytes.replaceSubrange(part.startIndex + 4..<part.endIndex, with: "…".utf8)
+    redactPrefixedTokens(in: &bytes)
+    let words = bytes.split { !$0.isTokenCharacter }
+    // Replace from the end, so that the earlier indices stay valid.
+    for word in words.reversed() {
+      guard (minimumSecretLength...maximumSecretLength).contains(word.count) else { continue }
+      for part in secretParts(of: word).reversed() {
+        guard mayBeSecret(String(decoding: part, as: UTF8.self)) else { continue }
+        bytes.replaceSubrange(part.indices.dropFirst(unredactedLength), with: "…".utf8)
       }
     }
     return String(decoding: bytes, as: UTF8.self)
   }
 
-  /// The parts of a word that look like a secret. Of an absolute path, only the last component can be one.
-  private static func secretParts(of word: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
-    let components = word.split(separator: UInt8(ascii: "/"))
-    let isPath = word.first == UInt8(ascii: "/") && components.count > 1 && components[0].allSatisfy(\.isLowercase)
-    if !isPath, mixesCases(word) { return [word] }
-    return components.suffix(isPath ? 1 : .max).filter { $0.count >= shortestSecret }.flatMap { component in
-      mixesCases(component) ? [component] : component.split { !$0.isAlphanumeric }.filter(isLongRun)
+  /// Cuts each token of `unum keygen` to its prefix.
+  private static func redactPrefixedTokens(in bytes: inout [UInt8]) {
+    // This runs for every log line. Searching with `ranges(of:)` would take twice as long as the rest of logging.
+    for start in bytes.indices.reversed() where bytes[start...].starts(with: tokenPrefix.utf8) {
+      let prefixEnd = start + tokenPrefix.utf8.count
+      let token = bytes[prefixEnd...].prefix(while: \.isAlphanumeric)
+      if token.count >= minimumSecretLength { bytes.replaceSubrange(token.indices, with: "…".utf8) }
     }
   }
 
-  /// Whether a word mixes cases as base64 does.
-  private static func mixesCases(_ word: ArraySlice<UInt8>) -> Bool {
-    let rarer = min(word.count(where: \.isLowercase), word.count(where: \.isUppercase))
-    return rarer * (word.contains(where: \.isDigit) ? 10 : 5) >= word.count
+  /// The parts of a word that look like a secret. Of an absolute path, only the last component can be one.
+  private static func secretParts(of word: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
+    let components = word.split(separator: UInt8(ascii: "/"))
+    // Base64 may begin with a slash too, so a path must begin with a directory in lower case, such as `/etc/`.
+    let startsWithDirectory = word.first == UInt8(ascii: "/") && components.count > 1
+    let isPath = startsWithDirectory && components[0].allSatisfy(\.isLowercase)
+    if !isPath, looksLikeBase64(word) { return [word] }
+    let candidates = isPath ? components.suffix(1) : components[...]
+    var parts: [ArraySlice<UInt8>] = []
+    for component in candidates where component.count >= minimumSecretLength {
+      if looksLikeBase64(component) {
+        parts.append(component)
+      } else {
+        let runs = component.split { !$0.isAlphanumeric }
+        parts += runs.filter(looksLikeHexToken)
+      }
+    }
+    return parts
+  }
+
+  /// Whether a word mixes cases as base64 does: the rarer case makes up a fifth of it, or a tenth if it has digits.
+  private static func looksLikeBase64(_ word: ArraySlice<UInt8>) -> Bool {
+    let rarerCaseCount = min(word.count(where: \.isLowercase), word.count(where: \.isUppercase))
+    if word.contains(where: \.isDigit) { return rarerCaseCount * 10 >= word.count }
+    return rarerCaseCount * 5 >= word.count
   }
 
   /// Whether a run of letters and digits is as long as a token and of one case, as in hexadecimal, but not a number.
-  private static func isLongRun(_ run: ArraySlice<UInt8>) -> Bool {
-    let isOneCase = !run.contains(where: \.isLowercase) || !run.contains(where: \.isUppercase)
-    return run.count >= shortestSecret && isOneCase && !run.dropFirst(2).allSatisfy(\.isDigit)
+  private static func looksLikeHexToken(_ run: ArraySlice<UInt8>) -> Bool {
+    guard run.count >= minimumSecretLength else { return false }
+    let mixesCases = run.contains(where: \.isLowercase) && run.contains(where: \.isUppercase)
+    // A number may have a prefix, such as `0b`.
+    let isNumber = run.dropFirst(2).allSatisfy(\.isDigit)
+    return !mixesCases && !isNumber
   }
 
   /// Escapes a text as the value of a label in Prometheus' text format, without its quotes.
@@ -131,7 +157,7 @@ package enum UntrustedText {
   }
 
   /// Whether a scalar is visible and changes nothing around it. Format characters can reverse text, and unassigned ones
-  /// may become such. ASCII skips the slow Unicode tables, which would take a twentieth of an idle node's time.
+  /// may do so in future. ASCII skips the slow Unicode tables, which would take 5% of an idle node's time.
   private static func isVisible(_ scalar: Unicode.Scalar) -> Bool {
     if scalar.isASCII { return (" "..."~").contains(scalar) }
     return switch scalar.properties.generalCategory {
@@ -140,10 +166,11 @@ package enum UntrustedText {
     }
   }
 
-  /// Whether a scalar needs no quotes: letters, digits, and address punctuation. Some Hangul letters look like spaces.
-  private static func isWord(_ scalar: Unicode.Scalar) -> Bool {
-    (scalar.properties.isAlphabetic && !scalar.properties.isDefaultIgnorableCodePoint)
-      || ("0"..."9").contains(scalar) || ".-_:/@+[]".unicodeScalars.contains(scalar)
+  /// Whether a scalar needs no quotes: letters, digits, and address punctuation.
+  private static func needsNoQuotes(_ scalar: Unicode.Scalar) -> Bool {
+    // Some Hangul letters look like spaces.
+    if scalar.properties.isAlphabetic { return !scalar.properties.isDefaultIgnorableCodePoint }
+    return ("0"..."9").contains(scalar) || ".-_:/@+[]".unicodeScalars.contains(scalar)
   }
 }
 
@@ -152,4 +179,5 @@ extension UInt8 {
   fileprivate var isLowercase: Bool { (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(self) }
   fileprivate var isUppercase: Bool { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(self) }
   fileprivate var isAlphanumeric: Bool { isDigit || isLowercase || isUppercase }
+  fileprivate var isTokenCharacter: Bool { isAlphanumeric || "+/-_~.".utf8.contains(self) }
 }

@@ -20,11 +20,17 @@ public struct Address: Comparable, Hashable, Sendable {
 
   /// An IPv4 address, most significant byte first in `ipv4`.
   @inlinable package init(ipv4: UInt32, port: UInt16) {
-    self.init(high: 0, low: Address.mapped | UInt64(ipv4), port: port)
+    self.init(high: 0, low: Address.ipv4MappedPrefix | UInt64(ipv4), port: port)
   }
 
   /// Whether the address is IPv4, or an IPv4-mapped IPv6 address (RFC 4291, section 2.5.5.2).
-  @inlinable package var isIPv4: Bool { high == 0 && low & ~0xFFFF_FFFF == Address.mapped }
+  @inlinable package var isIPv4: Bool {
+    let prefix = low & 0xFFFF_FFFF_0000_0000
+    return high == 0 && prefix == Address.ipv4MappedPrefix
+  }
+
+  /// The first byte of an IPv4 address: 10 for `10.0.0.1`.
+  @inlinable var firstOctet: UInt8 { UInt8(truncatingIfNeeded: low >> 24) }
 
   /// Whether the address stands for all addresses of the machine: `0.0.0.0` or `::`.
   package var isUnspecified: Bool { self == Address(ipv4: 0, port: port) || isDualStack }
@@ -39,8 +45,8 @@ public struct Address: Comparable, Hashable, Sendable {
   @inlinable package var isReachable: Bool {
     guard port != 0 else { return false }
     if isIPv4 {
-      let ipv4 = UInt32(truncatingIfNeeded: low)
-      return ipv4 >> 24 != 0 && ipv4 >> 28 < 0xE
+      // 0.0.0.0/8 means "this network". From 224.0.0.0 on, addresses are multicast, reserved or broadcast.
+      return firstOctet != 0 && firstOctet < 224
     }
     let isUnspecified = high == 0 && low == 0
     let isMulticast = high >> 56 == 0xFF
@@ -49,7 +55,8 @@ public struct Address: Comparable, Hashable, Sendable {
 
   /// Whether only this machine can reach the address (127.0.0.0/8 or ::1).
   @inlinable package var isLoopback: Bool {
-    isIPv4 ? UInt32(truncatingIfNeeded: low) >> 24 == 127 : high == 0 && low == 1
+    if isIPv4 { return firstOctet == 127 }
+    return high == 0 && low == 1
   }
 
   /// Compares host and port.
@@ -63,7 +70,7 @@ public struct Address: Comparable, Hashable, Sendable {
   }
 
   /// The bits that mark an IPv4 address in `low`.
-  @inlinable static var mapped: UInt64 { 0xFFFF_0000_0000 }
+  @inlinable static var ipv4MappedPrefix: UInt64 { 0xFFFF_0000_0000 }
 }
 
 extension Address: CustomStringConvertible {
@@ -75,38 +82,64 @@ extension Address: CustomStringConvertible {
     guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[colon...].dropFirst()) else { return nil }
     let host = text[..<colon]
     if host.first == "[" {
-      let parts = host.dropFirst().dropLast().split(separator: ":", omittingEmptySubsequences: false)
-      var groups = parts.compactMap { UInt16($0, radix: 16) }
-      let gap = min(parts.firstIndex(where: \.isEmpty) ?? 0, groups.count)
-      groups.insert(contentsOf: repeatElement(0, count: max(8 - groups.count, 0)), at: gap)
-      let word = { (groups: ArraySlice<UInt16>) -> UInt64 in groups.reduce(0) { $0 << 16 | UInt64($1) } }
-      self.init(high: word(groups.prefix(4)), low: word(groups.suffix(4)), port: port)
+      let groups = Address.ipv6Groups(in: host.dropFirst().dropLast())
+      self.init(high: Address.word(of: groups.prefix(4)), low: Address.word(of: groups.suffix(4)), port: port)
     } else {
       let bytes = host.split(separator: ".").compactMap { UInt8($0) }
       self.init(ipv4: bytes.reduce(0) { $0 << 8 | UInt32($1) }, port: port)
     }
+    // The parsing above is lenient. This comparison rejects all malformed text.
     guard description == text else { return nil }
+  }
+
+  /// The eight groups of an IPv6 address, with `::` expanded to zeros.
+  private static func ipv6Groups(in text: Substring) -> [UInt16] {
+    let parts = text.split(separator: ":", omittingEmptySubsequences: false)
+    var groups = parts.compactMap { UInt16($0, radix: 16) }
+    let gapIndex = parts.firstIndex(where: \.isEmpty) ?? 0
+    let zeros = repeatElement(UInt16(0), count: max(8 - groups.count, 0))
+    groups.insert(contentsOf: zeros, at: min(gapIndex, groups.count))
+    return groups
+  }
+
+  /// Joins four groups into 64 bits, most significant first.
+  private static func word(of groups: ArraySlice<UInt16>) -> UInt64 {
+    groups.reduce(0) { word, group in word << 16 | UInt64(group) }
+  }
+
+  /// Splits 64 bits into four groups, most significant first.
+  private static func groups(of word: UInt64) -> [UInt64] {
+    [48, 32, 16, 0].map { shift in (word >> shift) & 0xFFFF }
+  }
+
+  private static func hexText(of groups: ArraySlice<UInt64>) -> String {
+    groups.map { String($0, radix: 16) }.joined(separator: ":")
   }
 
   /// The address without its port, with IPv6 in the form that RFC 5952 (section 4) recommends.
   public var host: String {
     if isIPv4 {
-      return [24, 16, 8, 0].map { String((low >> $0) & 0xFF) }.joined(separator: ".")
+      let octets = [24, 16, 8, 0].map { shift in String((low >> shift) & 0xFF) }
+      return octets.joined(separator: ".")
     }
-    let groups = [high, low].flatMap { word in [48, 32, 16, 0].map { (word >> $0) & 0xFFFF } }
-    let zeros = Address.longestZeroRun(groups)
-    let hex = { (part: ArraySlice<UInt64>) in part.map { String($0, radix: 16) }.joined(separator: ":") }
-    guard zeros.count > 1 else { return hex(groups[...]) }
-    return hex(groups[..<zeros.lowerBound]) + "::" + hex(groups[zeros.upperBound...])
+    let groups = Address.groups(of: high) + Address.groups(of: low)
+    let zeros = Address.zerosToCompress(groups)
+    guard zeros.count > 1 else { return Address.hexText(of: groups[...]) }
+    return Address.hexText(of: groups[..<zeros.lowerBound]) + "::" + Address.hexText(of: groups[zeros.upperBound...])
   }
 
   /// The first of the longest runs of zero groups, which `::` stands for.
-  private static func longestZeroRun(_ groups: [UInt64]) -> Range<Int> {
-    var longest = 0..<0
+  private static func zerosToCompress(_ groups: [UInt64]) -> Range<Int> {
+    var bestRun = 0..<0
     var start = 0
     for (index, group) in groups.enumerated() {
-      if group != 0 { start = index + 1 } else if index + 1 - start > longest.count { longest = start..<(index + 1) }
+      guard group == 0 else {
+        start = index + 1
+        continue
+      }
+      let run = start..<(index + 1)
+      if run.count > bestRun.count { bestRun = run }
     }
-    return longest
+    return bestRun
   }
 }

@@ -7,6 +7,6 @@
   /// The member has reported an older stamp since this node got its own, and may have caught up by now. Before the
   /// first write, this means that the member has another initial value.
   case behind = "behind"
-  /// The member has sent nothing since this node got its stamp, or has not answered a request for its status.
+  /// The member has sent nothing since this node got its stamp, or has not responded to a request for its status.
   case unheard = "unheard"
 }

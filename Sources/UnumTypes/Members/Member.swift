@@ -41,7 +41,8 @@ public struct Member: Equatable, Sendable {
   public var role: Role?
   /// The names of the member's alarms. Only `/status` asks for them; elsewhere the list is empty.
   public var alarms: [String] = []
-  /// The time since the member was listed as dead or left; nil if it is active, or a namesake has taken its place.
+  /// The time since the member was listed as dead or left; nil if it is active, or a member with the same name has
+  /// replaced it.
   package var timeGone: Duration?
 
   /// Makes a member, for tests. Each parameter sets the property of the same name.
@@ -71,7 +72,7 @@ public struct Member: Equatable, Sendable {
 
 /// A member's status as shown to users.
 @nonexhaustive public enum MemberStatus: String, Codable, Sendable, CaseIterable {
-  /// The member answers.
+  /// The member acknowledges pings.
   case alive = "alive"
   /// The member has missed a probe, and has a moment to refute the suspicion (SWIM, section 4.2).
   case suspect = "suspect"
@@ -79,7 +80,7 @@ public struct Member: Equatable, Sendable {
   case dead = "dead"
   /// The member has left gracefully.
   case left = "left"
-  /// The member is dead, and has not answered since a later member with the same name was listed.
+  /// The member is dead, and has not responded since a later member with the same name was listed.
   case replaced = "replaced"
 }
 
@@ -117,8 +118,9 @@ extension Member: Codable {
     roundTrip = try fields.decodeIfPresent(Double.self, forKey: .roundTrip).map(Duration.init(jsonMilliseconds:))
     convergence = try fields.decodeIfPresent(String.self, forKey: .convergence).flatMap(Convergence.init(rawValue:))
     isSelf = try fields.decode(Bool.self, forKey: .isSelf)
-    encryptionKey = try fields.decodeIfPresent(String.self, forKey: .key).flatMap { UInt64($0, radix: 16) }.map(
-      KeyID.init)
+    if let hexDigits = try fields.decodeIfPresent(String.self, forKey: .key) {
+      encryptionKey = UInt64(hexDigits, radix: 16).map(KeyID.init)
+    }
     role = try fields.decodeIfPresent(String.self, forKey: .role).flatMap(Role.init(rawValue:))
     alarms = try fields.decodeIfPresent([String].self, forKey: .alarms) ?? []
   }
@@ -128,7 +130,8 @@ extension Member: Codable {
     var fields = encoder.container(keyedBy: CodingKeys.self)
     try fields.encode(name, forKey: .name)
     try fields.encode(address.description, forKey: .address)
-    try fields.encode(httpPort == 0 ? nil : httpPort, forKey: .httpPort)
+    let servedPort = httpPort == 0 ? nil : httpPort
+    try fields.encode(servedPort, forKey: .httpPort)
     try fields.encode(status, forKey: .status)
     try fields.encode(version, forKey: .version)
     try fields.encode(incarnation, forKey: .incarnation)

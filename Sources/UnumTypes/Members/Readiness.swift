@@ -10,8 +10,10 @@
   /// The node has the cluster's value, or is the first node. A voter with a new disk may still wait for its seat, and
   /// a node whose disk has failed refuses writes.
   case ready
-  /// The node is ready, but cut off: its active members include no majority of the voters or, without voters, are no
-  /// majority of the size. With neither, it knows of other nodes, and none is active. Its value may be out of date.
+  /// The node is ready, but cut off, so its value may be out of date.
+  ///
+  /// With voters, this means that no majority of the voters is active. With only a stated size, the active members are
+  /// not a majority of that size. With neither, the node knows of other nodes, and none of them is active.
   case alone
   /// The node refuses writes, and may not have the cluster's value.
   case unready

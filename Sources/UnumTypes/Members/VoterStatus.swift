@@ -2,11 +2,11 @@
 
 /// Whether a voter can vote now, and if not, why. The raw value is its name in JSON and in metrics.
 @nonexhaustive public enum VoterState: String, Codable, CaseIterable, Sendable {
-  /// The voter has recently answered the others, and its disk works and holds its seat.
+  /// The voter has recently responded to the others, and its disk works and holds its seat.
   case voting
   /// No active member has the voter's name.
   case away
-  /// The voter is an active member, but the other voters get no answer from it.
+  /// The voter is an active member, but the other voters get no response from it.
   case cutOff = "cut_off"
   /// The voter's disk has reported an error.
   case diskFailed = "disk_failed"
@@ -19,7 +19,8 @@
 
   /// Decodes a state from its name. One that only a later release knows counts as ``away``, as it does among nodes.
   public init(from decoder: any Swift.Decoder) throws {
-    self = VoterState(rawValue: try decoder.singleValueContainer().decode(String.self)) ?? .away
+    let name = try decoder.singleValueContainer().decode(String.self)
+    self = VoterState(rawValue: name) ?? .away
   }
 }
 

@@ -14,7 +14,7 @@ public struct Alarm: Codable, Equatable, Sendable {
     case addressUnreachable
     /// The node's machine refuses to send its datagrams.
     case sendRefused
-    /// The node's active members are no majority, so it is ``Readiness/alone``, or still waits for the value.
+    /// The node's active members are not a majority, so it is ``Readiness/alone``, or still waits for the value.
     case cutOff
     /// A seed has another cluster's name, another key, or another version of the protocol.
     case seedIncompatible
@@ -24,19 +24,19 @@ public struct Alarm: Codable, Equatable, Sendable {
     case watchFailing
     /// The node has refused a new file of secrets, and goes on with the old content.
     case secretsRefused
-    /// The node's certificate is near its end, or outside its dates.
+    /// The node's certificate expires soon, has expired, or is not valid yet.
     case certificateExpiring
     /// The node accepts more than one key, or plain datagrams beside a key.
     case keyChangeUnfinished
     /// The node cannot use a file of its data directory, or a probe of its disk hangs, so the next write may fail.
     case diskDegraded
-    /// A watch that the node was told to expect has no stream from it.
+    /// A watch that the node was told to expect is not connected to it.
     case watchMissing
     /// Two active members have the same voter's name.
     case duplicateVoter
     /// Nobody has written yet, and a member has started with another value than the node.
     case initialValuesDiffer
-    /// A member takes the node's notifies, but a firewall or another key keeps their datagrams apart.
+    /// A member accepts the node's notifies, but a firewall or a different key blocks the datagrams between them.
     case gossipBlocked
   }
 
@@ -60,28 +60,31 @@ public struct Alarm: Codable, Equatable, Sendable {
   /// Makes an alarm of another member.
   package init(name: String) {
     self.name = name
-    remedy =
-      Kind.allCases.first { $0.name == name }?.remedy ?? "Ask that member, which runs a later release, for its status"
+    let kind = Kind.allCases.first { $0.name == name }
+    remedy = kind?.remedy ?? "Ask that member, which runs a later release, for its status"
   }
 
-  /// The page that remedies name for a recovery, whose steps are too many for a line, and unsafe if some are left out.
+  /// The page that remedies refer to for a recovery. Its steps do not fit in one line, and skipping any is unsafe.
   /// This is its path in the Debian package, which ends with its path in the repository.
   package static let runbooks = "/usr/share/doc/unum/deploy/docs/Runbooks.md"
 
   /// The name and the facts, as in `Alarm cut_off: 2 of 5 members are active`.
-  package var headline: String { "Alarm \(name)" + (detail.map { ": \($0)" } ?? "") }
+  package var headline: String {
+    guard let detail else { return "Alarm \(name)" }
+    return "Alarm \(name): \(detail)"
+  }
 }
 
 extension Alarm.Kind {
-  /// The exception to all advice that would join two nodes: a recovery has set them apart on purpose.
+  /// The start of each remedy that would join two nodes. After a recovery, old and new nodes must stay apart.
   package static let afterRecovery =
     "After a recovery, stop the old cluster's nodes, as \(Alarm.runbooks) says. Otherwise"
 
   /// The level in the log.
   package enum Level { case warning, error, critical }
 
-  /// The delay of a fault that a normal start or stop shows too, for up to four seconds.
-  private static let usualDelay: Duration = .seconds(5)
+  /// The delay for faults that also appear, for up to four seconds, during a normal start or stop.
+  private static let transientFaultDelay: Duration = .seconds(5)
 
   /// The alarm's name in the log, in JSON and in metrics.
   public var name: String { specification.name }
@@ -98,13 +101,13 @@ extension Alarm.Kind {
       )
     case .noQuorum:
       (
-        "no_quorum", Self.usualDelay, .error,
+        "no_quorum", Self.transientFaultDelay, .error,
         "Start the voters that are away, let UDP pass to those that are cut off, or repair their disks. If a majority "
           + "is gone for good, follow \(Alarm.runbooks)"
       )
     case .noSeat:
       (
-        "no_seat", Self.usualDelay, .warning,
+        "no_seat", Self.transientFaultDelay, .warning,
         "Start a majority of the other voters, and stop any second node with this voter's name"
       )
     case .addressUnreachable:
@@ -114,12 +117,12 @@ extension Alarm.Kind {
       )
     case .sendRefused:
       (
-        "send_refused", Self.usualDelay, .warning,
+        "send_refused", Self.transientFaultDelay, .warning,
         "Check the machine's firewall and routes, and the address that the node binds"
       )
     case .cutOff:
       (
-        "cut_off", Self.usualDelay, .warning,
+        "cut_off", Self.transientFaultDelay, .warning,
         "Start the missing nodes, and check the seeds and UDP. If they are gone for good, state the new size"
       )
     case .seedIncompatible:
@@ -151,22 +154,22 @@ extension Alarm.Kind {
       ("disk_degraded", .zero, .error, "Repair the disk or the data directory before a write needs it")
     case .watchMissing:
       (
-        "watch_missing", Self.usualDelay, .warning,
+        "watch_missing", Self.transientFaultDelay, .warning,
         "Start the watch that the node's own status names. If it runs, check its name, and its log for a refused token"
       )
     case .duplicateVoter:
       (
-        "duplicate_voter", Self.usualDelay, .error,
+        "duplicate_voter", Self.transientFaultDelay, .error,
         "Stop the newer node with that voter's name. If its data directory is a copy, never start it on that again"
       )
     case .initialValuesDiffer:
       (
-        "initial_values_differ", Self.usualDelay, .warning,
+        "initial_values_differ", Self.transientFaultDelay, .warning,
         "Write a value, and give all nodes the same initial value"
       )
     case .gossipBlocked:
       (
-        "gossip_blocked", Self.usualDelay, .warning,
+        "gossip_blocked", Self.transientFaultDelay, .warning,
         "Let UDP pass between the nodes, in both directions, and give all nodes the same keys"
       )
     }

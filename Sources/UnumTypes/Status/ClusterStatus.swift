@@ -1,4 +1,5 @@
-// The one report on a cluster, for nodes, clients, `/status`, `/members` and the page. Nothing else makes a verdict.
+// The status report that nodes, clients, `/status`, `/members` and the web page share. Only this type decides whether a
+// cluster is healthy.
 
 /// A cluster as one node sees it: whether the value is everywhere, and whether a write would work now.
 public struct ClusterStatus: Codable, Equatable, Sendable {
@@ -41,7 +42,8 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   public let voters: [VoterStatus]
   /// The proposer's name; nil if there is none at the moment.
   public let proposer: String?
-  /// Each alarm that any member has, once. Its `detail` is there if the asked node has the alarm, and is about that node.
+  /// Each alarm that any member has, once. Its `detail` is there if the asked node has the alarm, and is about that
+  /// node.
   public let alarms: [Alarm]
   /// Why the cluster is not healthy, where no alarm says so, as when the asked node is still starting. Each is a
   /// sentence without its last full stop.
@@ -60,21 +62,24 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   /// The time left on the stamp's timer; nil without a timer, and if a later write has come meanwhile.
   public var timeLeft: Duration? { millisecondsLeft.map { .milliseconds($0) } }
 
-  /// Makes a report without a verdict. `own` are the alarms of the asked node; those of the others are in `members`.
+  /// Makes a report without a verdict. `localAlarms` are the alarms of the asked node; those of the others are in
+  /// `members`.
   package init(
-    cluster: String, size: Int?, stamp: Stamp?, timeLeft: Duration?, members: [Member], own: [Alarm],
+    cluster: String, size: Int?, stamp: Stamp?, timeLeft: Duration?, members: [Member], own localAlarms: [Alarm],
     voters: [VoterStatus], proposer: String?
   ) {
     self.members = members.map { listed in
       var member = listed
-      if member.isSelf { member.alarms = own.map(\.name) }
-      let isHeard = member.isSelf || member.isActive && member.convergence != .unheard
-      if stamp == nil || !isHeard { member.stamp = nil }
+      if member.isSelf { member.alarms = localAlarms.map(\.name) }
+      let hasReportedStamp = member.isActive && member.convergence != .unheard
+      let isStampKnown = member.isSelf || hasReportedStamp
+      if stamp == nil || !isStampKnown { member.stamp = nil }
       return member
     }
-    var alarms = own
-    for name in members.flatMap(\.alarms) where !alarms.contains(where: { $0.name == name }) {
-      alarms.append(Alarm(name: name))
+    var alarms = localAlarms
+    for name in members.flatMap(\.alarms) {
+      let isListed = alarms.contains { $0.name == name }
+      if !isListed { alarms.append(Alarm(name: name)) }
     }
     self.cluster = cluster
     self.size = size
@@ -86,23 +91,31 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
     millisecondsLeft = timeLeft?.wholeMilliseconds
   }
 
-  /// Makes the verdict, given that the members have just been asked. `sizeSetting` is the name of that setting.
+  /// Decides whether the cluster is healthy. The members must just have been asked for their status.
+  /// - Parameter sizeSetting: what messages call the setting for the cluster's size.
   package mutating func judge(sizeSetting: String) {
-    if size == nil, count?.dead.isEmpty == false {
+    if size == nil, let count, !count.dead.isEmpty {
       problems.append(
         "Without a size, nobody can tell a dead member from one that is cut off and serves another value. State the "
           + "size on all nodes; see \(sizeSetting)")
     }
-    if let size, members.count(where: \.isActive) < size, problems.isEmpty, alarms.isEmpty {
+    if let size, members.count(where: \.isActive) < size, !hasFaults {
       problems.append("Members are missing. Start them, or lower the size on all nodes; see \(sizeSetting)")
     }
-    if count?.unheard.isEmpty == false {
+    if let count, !count.unheard.isEmpty {
       problems.append(
         "An unheard member has not answered this node. If it stays so, only other members reach it: let UDP pass "
           + "between the two, in both directions")
     }
-    let holdAll = count.map { $0.holding == $0.all } ?? false
-    verdict = holdAll && alarms.isEmpty && problems.isEmpty && voters.allSatisfy { $0.state == .voting }
+    let canAllVotersVote = voters.allSatisfy { $0.state == .voting }
+    verdict = isValueEverywhere && canAllVotersVote && !hasFaults
+  }
+
+  private var hasFaults: Bool { !alarms.isEmpty || !problems.isEmpty }
+
+  private var isValueEverywhere: Bool {
+    guard let count else { return false }
+    return count.holding == count.all
   }
 
   package mutating func add(problem: String) {

@@ -1,4 +1,4 @@
-// The one count of who holds the value, which every view shows in the same words.
+// Counts the nodes that hold the value. All views of the status share this count.
 
 /// How many nodes hold a stamp or a later one, and why the others do not count.
 public struct ValueCount: Codable, Equatable, Sendable {
@@ -25,8 +25,9 @@ public struct ValueCount: Codable, Equatable, Sendable {
     behind = active.filter { $0.convergence == .behind }.map(\.name)
     unheard = active.filter { $0.convergence == .unheard }.map(\.name)
     holding = active.count - behind.count - unheard.count
-    let absent = members.filter { $0.status == .dead || $0.timeGone != nil }
-      .sorted { ($0.timeGone ?? .zero) < ($1.timeGone ?? .zero) }
+    func timeGone(of member: Member) -> Duration { member.timeGone ?? .zero }
+    var absent = members.filter { $0.status == .dead || $0.timeGone != nil }
+    absent.sort { timeGone(of: $0) < timeGone(of: $1) }
     dead = absent.filter { $0.status == .dead }.map(\.name)
     gone = active.count < all ? absent.map(\.name) : []
     missing = max(all - active.count - dead.count, 0)

@@ -11,9 +11,13 @@
 
   /// Parses `?wait=` or `--wait`.
   package init?(text: String) {
-    let named = [CopyGoal.majority, .all].first { $0.text == text }
-    guard let goal = named ?? Int(countText: text, in: 1...Int.max).map(CopyGoal.count) else { return nil }
-    self = goal
+    switch text {
+    case CopyGoal.majority.text: self = .majority
+    case CopyGoal.all.text: self = .all
+    default:
+      guard let count = Int(countText: text, in: 1...Int.max) else { return nil }
+      self = .count(count)
+    }
   }
 
   /// The goal as it is written in `?wait=`.
@@ -37,8 +41,9 @@ public struct Receipt: Equatable, Sendable {
   public var onDisk: Int
   /// How many copies were wanted.
   public var needed: Int
-  /// The names of some members that have not confirmed the write. A wait for all names dead members even if it
-  /// succeeds. Otherwise dead and departed members are named only if the active ones cannot meet the goal.
+  /// The names of some members that have not confirmed the write. With ``CopyGoal/all``, this includes dead members
+  /// even if the wait succeeds. Otherwise dead and departed members are named only if the active ones cannot meet the
+  /// goal.
   public var behind: [String]
   /// How long the node waited for the copies.
   public var waited: Duration
@@ -62,7 +67,8 @@ public struct Receipt: Equatable, Sendable {
   /// What became of the write.
   package var outcome: Outcome {
     guard let isSuperseded else { return .unknown }
-    return isSuperseded ? .overwritten : copies >= needed ? .copied : .tooFewCopies
+    if isSuperseded { return .overwritten }
+    return copies >= needed ? .copied : .tooFewCopies
   }
 
   /// Makes a receipt from its parts.
@@ -94,12 +100,14 @@ extension Receipt: Codable {
   /// Decodes the response to `/set/<n>?wait=…`.
   public init(from decoder: any Swift.Decoder) throws {
     let fields = try decoder.container(keyedBy: CodingKeys.self)
-    self.init(
-      stamp: try Stamp(from: decoder), copies: try fields.decode(Int.self, forKey: .copies),
-      onDisk: try fields.decode(Int.self, forKey: .onDisk), needed: try fields.decode(Int.self, forKey: .needed),
-      members: try fields.decode(Int.self, forKey: .members), behind: try fields.decode([String].self, forKey: .behind),
-      waited: Duration(jsonMilliseconds: try fields.decode(Double.self, forKey: .waited)),
-      isSuperseded: try fields.decodeIfPresent(Bool.self, forKey: .superseded))
+    stamp = try Stamp(from: decoder)
+    copies = try fields.decode(Int.self, forKey: .copies)
+    onDisk = try fields.decode(Int.self, forKey: .onDisk)
+    needed = try fields.decode(Int.self, forKey: .needed)
+    members = try fields.decode(Int.self, forKey: .members)
+    behind = try fields.decode([String].self, forKey: .behind)
+    waited = Duration(jsonMilliseconds: try fields.decode(Double.self, forKey: .waited))
+    isSuperseded = try fields.decodeIfPresent(Bool.self, forKey: .superseded)
   }
 
   /// Encodes the fields of the stamp and of the receipt as one object.

@@ -1,5 +1,6 @@
-// The one error of nodes and clients. A code's raw value is the `reason` in an HTTP error, so the server and the client
-// need no table. The message is stored beside the code, so that a client can pass on a node's own words.
+// The error type that nodes and clients share. A code's raw value is the `reason` in an HTTP error, so the server and
+// the client need no table. The message is stored beside the code, so that a client can pass on a node's message
+// unchanged.
 
 /// Why a read, a write or a watch failed, or could not be confirmed.
 public struct StoreError: Error, CustomStringConvertible {
@@ -30,7 +31,7 @@ public struct StoreError: Error, CustomStringConvertible {
     case overloaded
     /// The generation would be above the limit, which follows the clock and rises by a million each second.
     case aboveCeiling = "above_ceiling"
-    /// No quorum of the voters has answered recently with a working disk.
+    /// No quorum of the voters has responded recently with a working disk.
     case noMajority = "no_majority"
     /// The voters have not bootstrapped yet, which requires all of them to be up at the same time.
     case notBootstrapped = "not_bootstrapped"
@@ -38,9 +39,9 @@ public struct StoreError: Error, CustomStringConvertible {
     case noSeat = "no_seat"
     /// Too many voters have lost their disks. An operator must step in.
     case disksLost = "disks_lost"
-    /// The voters did not answer in time.
+    /// The voters did not respond in time.
     case timeout
-    /// The voters that answer hold an older stamp than one that was already served, as after a restore from a backup.
+    /// The voters that respond hold an older stamp than one that was already served, as after a restore from a backup.
     case belowKnown = "below_known"
     /// None of the client's addresses could serve the request, and the nodes give no common reason.
     case unavailable
@@ -54,14 +55,19 @@ public struct StoreError: Error, CustomStringConvertible {
     case unknown
 
     /// Whether the value was written in spite of the error; nil if nobody can tell.
-    public var wasWritten: Bool? { self == .unknown ? nil : self == .tooFewCopies || self == .overwritten }
+    public var wasWritten: Bool? {
+      switch self {
+      case .unknown: nil
+      case .tooFewCopies, .overwritten: true
+      default: false
+      }
+    }
 
     /// Whether nothing was written, and the same request may succeed later or at another node.
     public var isRetryable: Bool {
       switch self {
       case .notReady, .overloaded, .aboveCeiling, .noMajority, .notBootstrapped, .noSeat, .disksLost, .timeout,
-        .belowKnown,
-        .unavailable:
+        .belowKnown, .unavailable:
         true
       case .invalid, .noSize, .noVoters, .conditionFailed, .overflow, .timerRunning, .notAgreed, .refused, .cancelled,
         .tooFewCopies, .overwritten, .unknown:

@@ -87,8 +87,8 @@ extension ValueStore {
 public struct StampSequence: AsyncSequence, Sendable {
   private let begin: @Sendable () -> Iterator
 
-  /// Wraps any sequence of stamps. A `CancellationError` from it ends the sequence, and any other foreign error becomes
-  /// a ``StoreError`` with the code `unavailable`.
+  /// Wraps any sequence of stamps. A `CancellationError` from it ends the sequence, and an error of another type
+  /// becomes a ``StoreError`` with the code `unavailable`.
   public init<Base: AsyncSequence & Sendable>(_ base: Base)
   where Base.Element == Stamp, Base.AsyncIterator: SendableMetatype {
     begin = { Iterator(base: base.makeAsyncIterator()) }
@@ -108,7 +108,8 @@ public struct StampSequence: AsyncSequence, Sendable {
       } catch is CancellationError {
         return nil
       } catch {
-        throw error as? StoreError ?? StoreError(.unavailable, "\(error)", causes: [error])
+        if let error = error as? StoreError { throw error }
+        throw StoreError(.unavailable, "\(error)", causes: [error])
       }
     }
   }

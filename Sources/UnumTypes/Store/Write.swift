@@ -45,7 +45,10 @@ public struct Write: Equatable, Sendable {
   }
 
   /// Whether the write depends on the present value, which only a cluster with voters can know.
-  public var needsVoters: Bool { if case .add = change { true } else { condition != nil } }
+  public var needsVoters: Bool {
+    if case .add = change { return true }
+    return condition != nil
+  }
 
   /// Checks a timer's duration, a bit's number and the timeout. Nodes and clients do this before they write.
   /// - Throws: `invalid` if one is out of range.
@@ -62,15 +65,22 @@ public struct Write: Equatable, Sendable {
 
   /// Refuses a timeout that no node would take. Voters and the HTTP interface have lower limits.
   package static func validate(timeout: Duration?) throws(StoreError) {
-    guard let timeout, timeout < .zero || timeout > .seconds(3600) else { return }
-    throw StoreError(.invalid, "Nothing was done: a timeout is from 0 to an hour, and \(timeout) is not that.")
+    guard let timeout else { return }
+    guard timeout >= .zero, timeout <= maximumTimeout else {
+      throw StoreError(.invalid, "Nothing was done: a timeout is from 0 to an hour, and \(timeout) is not that.")
+    }
   }
 
   /// The timeout, or the default if the write waits for copies; nil leaves the time to the node.
-  package var timeLimit: Duration? { timeout ?? copies.map { _ in Write.usualTimeout } }
+  package var timeLimit: Duration? {
+    if let timeout { return timeout }
+    return copies == nil ? nil : Write.defaultTimeout
+  }
+
+  private static let maximumTimeout: Duration = .seconds(3600)
 
   /// The default wait for copies: short enough for people, and long enough to notice dead members.
-  package static let usualTimeout: Duration = .seconds(2)
+  package static let defaultTimeout: Duration = .seconds(2)
 }
 
 /// A way in which a value was written, but not as asked.
@@ -106,7 +116,11 @@ extension WriteResult: Encodable {
 
   /// Encodes the response to `/set`: the receipt or, without one, the stamp; and any shortfalls, with the warning.
   public func encode(to encoder: any Swift.Encoder) throws {
-    try receipt?.encode(to: encoder) ?? stamp.encode(to: encoder)
+    if let receipt {
+      try receipt.encode(to: encoder)
+    } else {
+      try stamp.encode(to: encoder)
+    }
     var fields = encoder.container(keyedBy: CodingKeys.self)
     if !shortfalls.isEmpty { try fields.encode(shortfalls, forKey: .shortfalls) }
     try fields.encodeIfPresent(warning, forKey: .warning)

@@ -3,8 +3,10 @@
 extension Bool {
   /// Parses the words that systemd and git take for a switch, in upper or lower case; nil for anything else.
   package init?(switchText text: String) {
-    let word = text.lowercased()
-    self = ["true", "yes", "on", "1"].contains(word)
-    guard self || ["false", "no", "off", "0"].contains(word) else { return nil }
+    switch text.lowercased() {
+    case "true", "yes", "on", "1": self = true
+    case "false", "no", "off", "0": self = false
+    default: return nil
+    }
   }
 }

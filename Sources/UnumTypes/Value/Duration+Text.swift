@@ -4,7 +4,9 @@ extension Duration {
   /// Parses `500ms`, `1.5h`, `1h30m`, or seconds without a unit; nil for anything else, or outside the range.
   /// Each part is rounded up to whole milliseconds, so that no timer ends early.
   package init?(text: String, in range: ClosedRange<Duration>) {
-    var rest = Substring(text.contains(where: \.isLetter) ? text : text + "s")
+    var rest = Substring(text)
+    let hasUnit = text.contains(where: \.isLetter)
+    if !hasUnit { rest += "s" }
     var sum = Duration.zero
     while !rest.isEmpty, sum <= range.upperBound {
       let number = rest.prefix { !$0.isLetter }
@@ -23,14 +25,18 @@ extension Duration {
   private static func product(of number: Substring, and factor: UInt32) -> Int64? {
     let parts = number.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
     guard !parts.contains(""), let digits = Int(countText: parts.joined()) else { return nil }
-    let fraction = parts.dropFirst().joined()
-    return Int64(exactly: fraction.reduce(Int128(digits) * Int128(factor)) { product, _ in (product + 9) / 10 })
+    var product = Int128(digits) * Int128(factor)
+    // `digits` leaves out the decimal point, so divide by ten for each decimal place, rounding up.
+    let decimalPlaces = parts.dropFirst().joined().count
+    for _ in 0..<decimalPlaces { product = (product + 9) / 10 }
+    return Int64(exactly: product)
   }
 }
 
 extension ClosedRange<Duration> {
   /// The range as errors describe it, as in `a time from 1s to 30d`.
   package var inWords: String {
-    "a time from \(lowerBound == .zero ? "0" : lowerBound.inLargestUnit) to \(upperBound.inLargestUnit)"
+    let minimum = lowerBound == .zero ? "0" : lowerBound.inLargestUnit
+    return "a time from \(minimum) to \(upperBound.inLargestUnit)"
   }
 }

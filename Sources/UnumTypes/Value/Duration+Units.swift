@@ -8,26 +8,36 @@ extension Duration {
 
   /// The whole microseconds in this duration, rounded towards zero.
   @inlinable package var microseconds: Int64 {
-    // Nearly all durations are below nine seconds and fit. This saves two 128-bit divisions, a tenth of all work.
-    if let few = Int64(exactly: attoseconds) { return few / 1_000_000_000_000 }
+    let attosecondsPerMicrosecond: Int64 = 1_000_000_000_000
+    // Nearly all durations are below nine seconds, so their attoseconds fit in 64 bits. This fast path saves two
+    // 128-bit divisions, a tenth of all work.
+    if let attoseconds = Int64(exactly: attoseconds) { return attoseconds / attosecondsPerMicrosecond }
     let (seconds, attoseconds) = components
-    return seconds &* 1_000_000 &+ attoseconds / 1_000_000_000_000
+    return seconds &* 1_000_000 &+ attoseconds / attosecondsPerMicrosecond
   }
+
+  /// This duration times a factor, truncated to whole microseconds.
+  @inlinable package func scaled(by factor: Double) -> Duration { .microseconds(Int64(Double(microseconds) * factor)) }
 
   /// This duration in seconds, for people and for metrics.
   package var inSeconds: Double { Double(microseconds) / 1_000_000 }
 
   /// The whole milliseconds in this duration, rounded up so that no timer ends early; from 0 to 49 days.
   package var wholeMilliseconds: UInt32 {
-    let millisecond: Int128 = 1_000_000_000_000_000
-    return UInt32(clamping: attoseconds / millisecond + (attoseconds % millisecond > 0 ? 1 : 0))
+    let attosecondsPerMillisecond: Int128 = 1_000_000_000_000_000
+    var milliseconds = attoseconds / attosecondsPerMillisecond
+    if attoseconds % attosecondsPerMillisecond > 0 { milliseconds += 1 }
+    return UInt32(clamping: milliseconds)
   }
 
   /// This duration in milliseconds, as JSON has it.
   package var milliseconds: Double { Double(microseconds) / 1000 }
 
-  /// Reads milliseconds from JSON; zero for a number that no node writes.
-  init(jsonMilliseconds: Double) { self = .microseconds(Int64(exactly: (jsonMilliseconds * 1000).rounded()) ?? 0) }
+  /// Reads milliseconds from JSON; zero if the number is out of range.
+  init(jsonMilliseconds: Double) {
+    let microseconds = (jsonMilliseconds * 1000).rounded()
+    self = .microseconds(Int64(exactly: microseconds) ?? 0)
+  }
 
   /// A timer's duration as people give it: in the largest unit that divides it, as in `30m` or `1500ms`.
   package var inLargestUnit: String {
@@ -37,14 +47,23 @@ extension Duration {
 
   /// What is left of a timer, rounded up to seconds, as in `1h 29m 5s`.
   package var asTimeLeft: String {
-    let seconds = (Int(wholeMilliseconds) + 999) / 1000
-    let parts = [(seconds / 86_400, "d"), (seconds / 3600 % 24, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s")]
-    return parts.drop { $0.0 == 0 && $0.1 != "s" }.map { "\($0.0)\($0.1)" }.joined(separator: " ")
+    let totalSeconds = (Int(wholeMilliseconds) + 999) / 1000
+    let days = totalSeconds / 86_400
+    let hours = totalSeconds / 3600 % 24
+    let minutes = totalSeconds / 60 % 60
+    let seconds = totalSeconds % 60
+    if days > 0 { return "\(days)d \(hours)h \(minutes)m \(seconds)s" }
+    if hours > 0 { return "\(hours)h \(minutes)m \(seconds)s" }
+    if minutes > 0 { return "\(minutes)m \(seconds)s" }
+    return "\(seconds)s"
   }
 
   /// The duration for people to read, to a tenth of a second.
   package var inWords: String {
-    let tenths = (microseconds + 50_000) / 100_000
-    return tenths % 10 == 0 ? "\(tenths / 10) s" : "\(tenths / 10).\(tenths % 10) s"
+    let microsecondsPerTenth: Int64 = 100_000
+    let roundedTenths = (microseconds + microsecondsPerTenth / 2) / microsecondsPerTenth
+    let (seconds, tenths) = roundedTenths.quotientAndRemainder(dividingBy: 10)
+    if tenths == 0 { return "\(seconds) s" }
+    return "\(seconds).\(tenths) s"
   }
 }

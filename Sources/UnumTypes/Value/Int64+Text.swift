@@ -5,14 +5,24 @@ extension Int64 {
   ///
   /// A pattern has no sign: `0xffffffffffffffff` is -1.
   package init?(valueText text: String) {
-    let prefix = text.utf8.dropFirst().first.map { $0 | 0x20 }
-    guard text.utf8.first == UInt8(ascii: "0"), prefix == UInt8(ascii: "x") || prefix == UInt8(ascii: "b") else {
+    guard let radix = Self.radix(ofPattern: text) else {
       self.init(text)
       return
     }
     let digits = String(decoding: text.utf8.dropFirst(2), as: UTF8.self)
-    guard digits.first?.isHexDigit == true, let bits = UInt64(digits, radix: prefix == UInt8(ascii: "x") ? 16 : 2)
-    else { return nil }
+    // `UInt64` would also accept a sign.
+    guard digits.first?.isHexDigit == true else { return nil }
+    guard let bits = UInt64(digits, radix: radix) else { return nil }
     self.init(bitPattern: bits)
+  }
+
+  /// The radix that the prefix `0x` or `0b` stands for; nil if the text has neither.
+  private static func radix(ofPattern text: String) -> Int? {
+    guard text.utf8.first == UInt8(ascii: "0") else { return nil }
+    switch text.utf8.dropFirst().first {
+    case UInt8(ascii: "x"), UInt8(ascii: "X"): return 16
+    case UInt8(ascii: "b"), UInt8(ascii: "B"): return 2
+    default: return nil
+    }
   }
 }

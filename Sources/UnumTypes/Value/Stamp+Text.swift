@@ -5,33 +5,43 @@ extension Stamp {
   /// `7.5.60000.0` holds for a minute, and 0 follows.
   public var text: String {
     let untimed = String(generation) + "." + String(value)
-    return timer.map { "\(untimed).\($0.milliseconds).\($0.then)" } ?? untimed
+    guard let timer else { return untimed }
+    return "\(untimed).\(timer.milliseconds).\(timer.then)"
   }
 
   /// Parses a stamp in the form of ``text``, or an ETag that contains one; nil for anything else.
   ///
-  /// Proxies that compress an answer change its ETag: nginx makes `W/"7.5"` of it, and Apache `"7.5-gzip"`.
+  /// Proxies that compress a response change its ETag: nginx makes `W/"7.5"` of it, and Apache `"7.5-gzip"`.
   public init?(text: String) {
-    let quote = UInt8(ascii: "\"")
-    var text = Array(text.utf8)[...]
-    if text.starts(with: "W/\"".utf8) { text = text.dropFirst(2) }
-    if text.count > 2, text.first == quote, text.last == quote { text = text.dropFirst().dropLast() }
-    if let dash = text.lastIndex(of: UInt8(ascii: "-")), let next = text[dash...].dropFirst().first,
-      (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(next | 0x20)
-    {
-      text = text[..<dash]
-    }
-    let parts = text.split(separator: UInt8(ascii: "."), maxSplits: 3, omittingEmptySubsequences: false)
+    let bytes = Stamp.strippingETagSyntax(from: text)
+    let parts = bytes.split(separator: UInt8(ascii: "."), maxSplits: 3, omittingEmptySubsequences: false)
     let part = { (index: Int) in String(decoding: parts[index], as: UTF8.self) }
-    guard parts.count == 2 || parts.count == 4, let generation = UInt64(part(0)), let value = Int64(part(1)) else {
-      return nil
-    }
+    let hasTimer = parts.count == 4
+    guard parts.count == 2 || hasTimer else { return nil }
+    guard let generation = UInt64(part(0)), let value = Int64(part(1)) else { return nil }
     self.init(generation: generation, value: value)
-    guard parts.count == 4 else { return }
+    guard hasTimer else { return }
     guard let milliseconds = UInt32(part(2)), let then = Int64(part(3)),
       let timer = Timer(duration: .milliseconds(milliseconds), then: then)
     else { return nil }
     self.timer = timer
+  }
+
+  /// Removes an ETag's `W/`, its quotes, and a suffix such as `-gzip`, where the text has them.
+  private static func strippingETagSyntax(from text: String) -> ArraySlice<UInt8> {
+    var bytes = Array(text.utf8)[...]
+    if bytes.starts(with: "W/\"".utf8) { bytes = bytes.dropFirst(2) }
+
+    let quote = UInt8(ascii: "\"")
+    let isQuoted = bytes.count > 2 && bytes.first == quote && bytes.last == quote
+    if isQuoted { bytes = bytes.dropFirst().dropLast() }
+
+    // A dash before a letter starts a suffix. Before a digit it is a minus sign.
+    guard let dash = bytes.lastIndex(of: UInt8(ascii: "-")), dash + 1 < bytes.endIndex else { return bytes }
+    switch Unicode.Scalar(bytes[dash + 1]) {
+    case "a"..."z", "A"..."Z": return bytes[..<dash]
+    default: return bytes
+    }
   }
 }
 
@@ -45,7 +55,10 @@ extension Stamp: CustomStringConvertible {
   package var valueInWords: String { String(value) + timerInWords }
 
   /// What follows a value in a text: ` (for 30m, then 0)`, or nothing without a timer.
-  package var timerInWords: String { timer.map { " (for \($0.duration.inLargestUnit), then \($0.then))" } ?? "" }
+  package var timerInWords: String {
+    guard let timer else { return "" }
+    return " (for \(timer.duration.inLargestUnit), then \(timer.then))"
+  }
 }
 
 extension Stamp: Codable {

@@ -6,7 +6,7 @@ extension Stamp {
   public struct Timer: Comparable, Hashable, Sendable {
     /// The value that is written when the timer expires.
     public let then: Int64
-    /// The duration in milliseconds: never 0, and thirty days fit.
+    /// The duration in milliseconds, which is never 0. Thirty days fit in 32 bits.
     @usableFromInline package let milliseconds: UInt32
 
     /// The allowed durations: one second to thirty days. A shorter timer could end before a lost datagram is resent.

@@ -1,9 +1,11 @@
 // The whole database: one value and the generation that it was written in.
 //
-// Stamps are totally ordered and merging takes the greater, so that merging is commutative, associative and idempotent:
-// any order, any number of deliveries, any path, the same end. Two writes of one generation are ordered by value and
-// timer, which takes nothing but what they carry. Rejected: the writer's name as tie-break (a notify does not carry it)
-// and wall-clock timestamps (last writer would mean fastest clock).
+// Stamps are totally ordered, and merging two stamps keeps the greater. So merging is commutative, associative and
+// idempotent: all nodes end with the same stamp, whatever path or order stamps take, and however often they arrive.
+//
+// Two writes in the same generation are ordered by value and timer, so the tie-break needs nothing outside the stamp.
+// Rejected as tie-breaks: the writer's name, which a notify (`/notify/<value>/<generation>`) does not carry, and
+// wall-clock timestamps, with which the node with the fastest clock would always win.
 
 /// A generation, the value written in it, and its timer if the write was timed.
 public struct Stamp: Comparable, Hashable, Sendable {
@@ -12,7 +14,7 @@ public struct Stamp: Comparable, Hashable, Sendable {
   public var generation: UInt64
   /// The value that was written.
   public var value: Int64
-  /// The timer of a timed write; nil if the value holds until the next write.
+  /// The timer of a timed write, as in "5 for 30 minutes, then 0"; nil if the value holds until the next write.
   public var timer: Timer?
 
   /// Makes a stamp from its parts.
@@ -28,7 +30,8 @@ public struct Stamp: Comparable, Hashable, Sendable {
   /// The stamp below all others, so that merging it changes nothing.
   @inlinable package static var least: Stamp { Stamp(generation: 0, value: .min) }
 
-  /// The highest generation of any stamp: a double holds integers exactly up to here. The ceiling is below it.
+  /// The highest generation of any stamp: a double holds integers exactly up to here. Nodes enforce a lower limit (see
+  /// `GenerationCeiling`).
   @inlinable package static var maximumGeneration: UInt64 { 1 << 53 }
 
   /// Compares the generation, the value and the timer.
@@ -40,12 +43,20 @@ public struct Stamp: Comparable, Hashable, Sendable {
   @inlinable public static func < (left: Stamp, right: Stamp) -> Bool {
     guard left.generation == right.generation else { return left.generation < right.generation }
     guard left.value == right.value else { return left.value < right.value }
-    return right.timer.map { other in left.timer.map { $0 < other } ?? true } ?? false
+    guard let rightTimer = right.timer else { return false }
+    guard let leftTimer = left.timer else { return true }
+    return leftTimer < rightTimer
   }
 
   /// Whether this bit of the value is on. Bits count from 0 (the lowest) to 63; any other number is off.
-  public func isOn(bit: Int) -> Bool { UInt64(bitPattern: value) >> bit & 1 == 1 }
+  public func isOn(bit: Int) -> Bool {
+    let mask: UInt64 = 1 << bit
+    return UInt64(bitPattern: value) & mask != 0
+  }
 
   /// Whether both are timed writes with the same value and timer, as the renewals of a lock are.
-  package func repeats(_ other: Stamp) -> Bool { timer != nil && timer == other.timer && value == other.value }
+  package func repeats(_ other: Stamp) -> Bool {
+    guard let timer else { return false }
+    return timer == other.timer && value == other.value
+  }
 }
