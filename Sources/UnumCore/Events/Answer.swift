@@ -1,9 +1,9 @@
 // The results of clients' requests, which the agent turns into a `WriteResult` or a `StoreError`. An operation is a
-// pure function of the stamp before it, so voters send only that stamp, and the client's node computes the answer.
+// pure function of the stamp before it, so voters send only that stamp, and the client's node computes the result.
 
 /// The result of a client's request. Nothing was written unless a case says so.
 package enum Answer: Equatable, Sendable {
-  /// A write made this stamp, a linearizable read found it, or a notify's stamp was merged (even if we held a greater).
+  /// Success, with the stamp that was written, read or merged. A notify succeeds even if our stamp was greater.
   /// `notForced` says why a write that was to be forced is only a plain one.
   case done(Stamp, notForced: ForcedWrite.ObstacleError? = nil)
   /// The wait for copies of a write is over: enough members hold it, it was overwritten, or it took too long.

@@ -1,5 +1,5 @@
 // A node's output: everything that it wants done, named in the imperative. Datagrams come last in each event's effects,
-// except that a voter may send a round before it answers its clients (`Outbox.orderAgreedResults`).
+// except that a voter may send a round before it responds to its clients (`Outbox.orderAgreedResults`).
 
 /// The receiver of a `/notify/<value>/<generation>`.
 package enum NotifyTarget: Equatable, Sendable {
@@ -18,9 +18,9 @@ package enum Effect: Equatable, Sendable {
   /// Keep the notify connections to these members open, and no others. Pass in `Event.connectionEnded` when one ends
   /// that you did not close.
   case keepConnections([Address])
-  /// Open a connection to this member's HTTP port, pass in `Event.portAnswered`, and close it.
+  /// Open a connection to this member's HTTP port, pass in `Event.dialCompleted`, and close it.
   case dial(Address, http: Address)
-  /// Show this stamp to readers that bypass the node, before the node handles another event.
+  /// Update the copy of the stamp that readers see, before passing in another event. Reads do not go through the node.
   case publish(Stamp)
   /// Publish this stamp, although readers saw a greater one, which was accepted while the clock was wrong by years.
   case retract(Stamp)
@@ -28,18 +28,18 @@ package enum Effect: Equatable, Sendable {
   case publishMembers
   /// Tell the clients that wait for the round with this number to read `Node.polledStatus`.
   case publishStatus(round: UInt64)
-  /// Mark the datagram that was just received as fresh: it answers a request of ours, so it is not a replay.
+  /// Mark the datagram that was just received as fresh: it responds to a request of ours, so it is not a replay.
   case confirmFresh
   /// Replace the stamp on the disk. Pass in `Event.stored` once it is synced, or `Event.storeFailed`; the node asks for
   /// no other store until then. A timed stamp comes with the time that is left, and again every minute.
   case store(Stamp, Lineage, timeLeft: Duration? = nil)
   /// Store a voter's record and the stamp that it shows, as `store` does. A voter never asks for `store`.
   case storeVotes(VoterRecord, Stamp, timeLeft: Duration? = nil)
-  /// Answer the client. Each request gets exactly one answer.
+  /// Complete the client's request with this result. Each request is completed exactly once.
   case answer(RequestID, Answer)
   /// Look up the seed with this index in `Settings.seeds`, and pass in the result as `Event.resolved`.
   case resolve(seed: Int)
-  /// Answer `/readyz` with this from now on.
+  /// Respond to `/readyz` with this from now on.
   case readiness(DetailedReadiness)
   /// Write this to the log.
   case report(Report)
@@ -67,7 +67,8 @@ package enum Report: Equatable, Sendable {
   case memberChanged(name: String, Address, from: MemberStatus?, to: MemberStatus, because: StatusChangeReason)
   /// A dead or left member was forgotten.
   case memberForgotten(name: String, Address)
-  /// The node is ready for the first time. One member makes it `synchronised` here, because the rest are yet to come.
+  /// The node is ready for the first time. It reports `synchronised` as soon as it has one other member, because it has
+  /// had no time to find the rest.
   case ready(Connectivity)
   /// The periodic summary, also sent after a change. Above `Settings.reportedMembers`, it lists only the members that
   /// changed since the last one; `active` counts all active members.
@@ -76,7 +77,7 @@ package enum Report: Equatable, Sendable {
   case stalled(Duration)
   /// Seed number `seed` does not resolve. Reported at the first failure, and repeated with backoff.
   case seedUnresolved(seed: Int, failure: String)
-  /// A member that we never knew joined just after a lost member's address answered: two clusters may have merged.
+  /// A member that we never knew joined just after a lost member's address responded: two clusters may have merged.
   case unknownGroup(through: Address, member: Address)
   /// We refuted a record of us that claimed this status, and now have this incarnation.
   case refuted(MemberStatus, incarnation: UInt64)
@@ -105,21 +106,21 @@ package enum NoteReport: Equatable, Sendable {
 package enum StatusChangeReason: Equatable, Sendable {
   /// The member is this node itself.
   case ourselves
-  /// The member joined: it answered at its advertised address.
+  /// The member joined: it responded at its advertised address.
   case joined
-  /// This other member told us.
+  /// This other member reported the change.
   case told(by: Address)
-  /// This other member reported it together with a sample that has answered us.
+  /// This other member reported it among many others, and a random sample of those has acknowledged our pings.
   case presumed(toldBy: Address)
-  /// The member answered again, or refuted an accusation.
+  /// The member responded again, or refuted an accusation.
   case refuted
-  /// The member did not answer our probe, direct or indirect.
+  /// The member did not acknowledge our probe, direct or indirect.
   case probeFailed
-  /// Our connection to the member ended, its port refuses another one, and it did not answer our pings.
+  /// Our connection to the member ended, its port refuses another one, and it did not acknowledge our pings.
   case connectionLost
-  /// The member stayed suspect until the suspicion expired, and our own pings stayed unanswered.
+  /// The member stayed suspect until the suspicion expired, and our own pings stayed unacknowledged.
   case suspicionExpired(unansweredPings: Int)
-  /// Another node lost its connection to the member, whose port has since refused us and which ignores our pings.
+  /// Another node lost its connection to the member. The member has since refused our connection and missed our pings.
   case portRefused(unansweredPings: Int)
   /// The member announced that it is leaving.
   case announced

@@ -6,21 +6,23 @@ extension Event {
     case .timePassed: "its timer fires"
     case .received(let bytes, let from): "\(datagram(bytes)) from \(from)"
     case .dropped(let reason, let from): "a datagram from \(from), dropped unread: \(reason.rawValue)"
-    case .writeRequested(let change, let request, let isForced):
-      "request \(request.number): \(change.inWords)\(isForced ? ", forced" : "")"
+    case .writeRequested(let change, let request, isForced: true):
+      "request \(request.number): \(change.inWords), forced"
+    case .writeRequested(let change, let request, isForced: false): "request \(request.number): \(change.inWords)"
     case .operationRequested(let operation, let request, _): "request \(request.number): \(operation.inWords)"
     case .notified(let stamp, _, let notifier, let request):
       "request \(request.number): notify of \(stamp.inWords) by \(notifier)"
-    case .resolved(let seed, let addresses, let failure):
-      failure.map { "seed \(seed): \($0)" }
-        ?? "seed \(seed) is at \(addresses.map(\.description).joined(separator: " "))"
+    case .resolved(let seed, _, let failure?): "seed \(seed): \(failure)"
+    case .resolved(let seed, let addresses, failure: nil): "seed \(seed) is at \(spaceSeparated(addresses))"
     case .notifyDelivered(let member, _): "\(member) answered the notify"
     case .connectionEnded(let member): "the connection to \(member) ended"
-    case .portAnswered(let member, let isOpen): "\(member) \(isOpen ? "accepts" : "refuses") a connection"
+    case .portAnswered(let member, isOpen: true): "\(member) accepts a connection"
+    case .portAnswered(let member, isOpen: false): "\(member) refuses a connection"
     case .copiesWanted(let stamp, _, _, let request, _): "request \(request.number): copies of \(stamp.inWords)"
     case .copiesUnwanted(let request): "request \(request.number) stopped waiting"
     case .statusRequested: "a client wants the cluster's status"
-    case .alarmsChanged(let alarms): "its alarms are: \(alarms.isEmpty ? "none" : alarms.names.joined(separator: " "))"
+    case .alarmsChanged(let alarms) where alarms.isEmpty: "its alarms are: none"
+    case .alarmsChanged(let alarms): "its alarms are: \(alarms.names.joined(separator: " "))"
     case .stored: "its disk has the stamp"
     case .storeFailed(let reason): "its disk failed: \(reason)"
     case .moved(let identity): "its address is now \(identity.address)"
@@ -37,19 +39,19 @@ extension Effect {
     case .send(let bytes, let to): "\(datagram(bytes)) to \(to)"
     case .notify(.member(_, let http), let stamp, _): "notify of \(stamp.inWords) to \(http)"
     case .notify(.peer(let peer), let stamp, _): "notify of \(stamp.inWords) to extra peer \(peer)"
-    case .keepConnections(let members):
-      "monitors " + (members.isEmpty ? "nobody" : members.map(\.description).joined(separator: " "))
+    case .keepConnections(let members) where members.isEmpty: "monitors nobody"
+    case .keepConnections(let members): "monitors \(spaceSeparated(members))"
     case .publishMembers: "has another list of members"
     case .publishStatus(let round): "has finished round \(round) of asking for the status"
     case .confirmFresh: "knows that this datagram is no replay"
     case .dial(_, let http): "tries \(http)"
     case .publish(let stamp): "holds \(stamp.inWords)"
     case .retract(let stamp): "holds \(stamp.inWords) in place of a stamp above the ceiling"
-    case .answer(let request, let answer): "answers request \(request.number): \(answer.inWords)"
+    case .answer(let request, let result): "answers request \(request.number): \(result.inWords)"
     case .storeVotes(let record, _, _): "stores \(record.inWords)"
     case .store(let stamp, _, _): "stores \(stamp.inWords)"
     case .resolve(let seed): "looks up seed \(seed)"
-    case .readiness(let state): "is \(state.asPredicate)"
+    case .readiness(let state): "is \(state.stateDescription)"
     case .report: ""
     case .left(let confirmed): "has left, confirmed by \(confirmed)"
     }
@@ -59,16 +61,17 @@ extension Effect {
 extension Answer {
   package var inWords: String {
     switch self {
-    case .done(let stamp, let obstacle): "it is \(stamp.inWords)\(obstacle == nil ? "" : ", not forced")"
+    case .done(let stamp, notForced: nil): "it is \(stamp.inWords)"
+    case .done(let stamp, _): "it is \(stamp.inWords), not forced"
     case .conditionFailed(let stamp): "the condition fails at \(stamp.inWords)"
     case .overflow(let stamp): "the sum overflows at \(stamp.inWords)"
     case .timerRunning(let stamp): "a timer runs at \(stamp.inWords)"
     case .notApplied(let problem): "not applied (\(problem.code.rawValue))"
     case .unknown(let problem): "unknown (\(problem.code.rawValue))"
     case .copied(let receipt): "\(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.inWords)"
-    case .aboveCeiling(let most): "above generation \(most)"
+    case .aboveCeiling(let ceiling): "above generation \(ceiling)"
     case .overloaded: "too many are waiting"
-    case .notReady(let state): "this node is \(state.asPredicate)"
+    case .notReady(let state): "this node is \(state.stateDescription)"
     case .notStored(let reason): "the disk failed (\(reason))"
     case .notAgreed: "the voters have not agreed on that"
     }
@@ -77,7 +80,7 @@ extension Answer {
 
 extension DetailedReadiness {
   /// The words after "the node is".
-  fileprivate var asPredicate: String {
+  fileprivate var stateDescription: String {
     switch self {
     case .starting, .ready, .leaving: Readiness(self).rawValue
     case .unreachable(.unreachable, let member): "unreachable for \(member)"
@@ -89,6 +92,8 @@ extension DetailedReadiness {
     }
   }
 }
+
+private func spaceSeparated(_ addresses: [Address]) -> String { addresses.map(\.description).joined(separator: " ") }
 
 /// The name of a datagram's kind, if it has one, and its length.
 private func datagram(_ bytes: [UInt8]) -> String {

@@ -8,29 +8,30 @@ package enum Event: Equatable, Sendable {
   case received([UInt8], from: Address)
   /// A datagram from this address was dropped unread, because it failed the encryption checks or was too old.
   case dropped(DropReason, from: Address)
-  /// A client asks for this valid change. One `Effect.answer` follows, as soon as the node knows the cluster's stamp
+  /// A client asks for this valid change. One `Effect.complete` follows, as soon as the node knows the cluster's stamp
   /// and its disk, if it has one, has the write.
   case writeRequested(Write.Change, RequestID, isForced: Bool = false)
   /// A client asks for an operation by consensus, which needs voters; with voters, `writeRequested` becomes one too.
-  /// The answer comes within this time, or by default within `Settings.consensusTimeout`.
+  /// The result comes within this time, or by default within `Settings.consensusTimeout`.
   case operationRequested(ConsensusOperation, RequestID, within: Duration? = nil)
-  /// Somebody posted a stamp to `/notify`, and is answered at once. Only Unum's own nodes send a lineage.
+  /// Somebody posted a stamp to `/notify`, and gets the result at once. Only Unum's own nodes send a lineage.
   case notified(Stamp, Lineage = .unknown, by: String, RequestID)
   /// Seed number `seed` now has these addresses; none when it does not resolve (with the reason, for the log).
   case resolved(seed: Int, [Address], failure: String?)
-  /// A member answered our notify over HTTP. `isTaken` is false if it demanded a token or another signature.
+  /// A member responded to our notify over HTTP. `isTaken` is false if it demanded a token or another signature.
   case notifyDelivered(Address, isTaken: Bool = true)
   /// The connection to a member that we monitor ended, and we did not close it.
   case connectionEnded(Address)
   /// The member's HTTP port accepted or refused the connection of `Effect.dial`. There is no event for a timeout.
   case portAnswered(Address, isOpen: Bool)
-  /// A client waits until enough members hold a stamp that this node accepted. `Answer.copied` follows within the time.
+  /// A client waits until enough members hold a stamp that this node accepted. `RequestResult.copied` follows within
+  /// the time.
   case copiesWanted(Stamp, CopyGoal, within: Duration, RequestID, isForced: Bool = false)
-  /// The client with this request is gone, or no longer waits. It gets its answer now.
+  /// The client with this request is gone, or no longer waits. It gets its result now.
   case copiesUnwanted(RequestID)
   /// A client wants the cluster's status. `Effect.publishStatus` follows, for the round `Node.wantedStatusRound`.
   case statusRequested
-  /// This node has these alarms from now on, which its acks tell the members.
+  /// This node has these alarms from now on. Its acks carry them to the other members.
   case alarmsChanged(AlarmSet)
   /// The stamp of the last `Effect.store` is on the disk. If the disk had timed out, it works again.
   case stored

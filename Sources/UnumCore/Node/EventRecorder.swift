@@ -20,7 +20,8 @@ package struct EventRecorder: Sendable {
     }
   }
 
-  /// An event in a quarter of the room. An `Event` is as large as its largest case, but nearly all are of two small ones.
+  /// A compact `Event`, a quarter of its size. An enum is as large as its largest case, so the two small cases that
+  /// make up nearly all events are stored inline, and the others on the heap.
   fileprivate enum StoredEvent: Sendable {
     case timePassed
     case received([UInt8], from: Address)
@@ -57,7 +58,8 @@ package struct EventRecorder: Sendable {
   /// A copy of the node, and the events that followed.
   private struct Segment: Sendable {
     let start: Start
-    let began: Instant
+    let startedAt: Instant
+    /// The bytes that the copy of the node takes.
     let startSize: Int
     var entries: [Entry] = []
     var entriesSize = 0
@@ -70,9 +72,11 @@ package struct EventRecorder: Sendable {
   private let limit: Int
 
   /// How far back the recording reaches at most. For earlier events, read the log.
-  private static let longest: Duration = .seconds(600)
+  private static let maximumAge: Duration = .seconds(600)
   /// How often a new segment begins, so that old ones can be dropped. Each costs a copy of the member list.
-  private static let segmentTime: Duration = .seconds(60)
+  private static let segmentDuration: Duration = .seconds(60)
+  /// How many full segments of events fit into `limit`.
+  private static let segmentsPerLimit = 8
 
   package init(limit: Int) { self.limit = limit }
 
@@ -83,7 +87,9 @@ package struct EventRecorder: Sendable {
     guard limit > 0 else { return false }
     guard let last = segments.last else { return true }
     // Only events count here, or a long member list would be copied at each event.
-    return now - last.began >= EventRecorder.segmentTime || last.entriesSize >= limit / 8
+    let isFull = last.entriesSize >= limit / EventRecorder.segmentsPerLimit
+    let isOld = now - last.startedAt >= EventRecorder.segmentDuration
+    return isFull || isOld
   }
 
   /// Records what the node is about to handle.
@@ -98,13 +104,16 @@ package struct EventRecorder: Sendable {
   /// Begins a new segment with the node as it is now, and drops segments that are too old or take too much room. Later
   /// events go into the new segment, so they do not copy entries that an earlier copy of this recorder still shares.
   package mutating func begin(_ node: Node, at now: Instant) {
-    // An array that has grown has up to twice the room that it needs, and a copy by `map` has none to spare.
+    // Free the finished segment's spare capacity, which may be half of its array: `map` makes an exact copy.
     if let last = segments.indices.last { segments[last].entries = segments[last].entries.map { $0 } }
     let startSize = MemoryLayout<Node>.stride + node.memberCount * MemoryLayout<MemberEntry>.stride
-    segments.append(Segment(start: Start(node), began: now, startSize: startSize))
+    segments.append(Segment(start: Start(node), startedAt: now, startSize: startSize))
     var size = segments.reduce(0) { $0 + $1.size }
-    // The previous segment always stays, or a member list of half the limit would leave no past at all.
-    while segments.count > 2, size > limit || now - segments[1].began > EventRecorder.longest {
+    // The previous segment always stays, or a member list of half the limit would leave no history at all.
+    while segments.count > 2 {
+      let oldestEndedAt = segments[1].startedAt
+      let isExpired = now - oldestEndedAt > EventRecorder.maximumAge
+      guard size > limit || isExpired else { break }
       size -= segments.removeFirst().size
     }
   }
@@ -119,21 +128,24 @@ package struct EventRecorder: Sendable {
 
   /// Starts a replay that the caller steps through; nil if nothing is recorded.
   package func replay(since time: Instant) -> Replay? {
-    guard let first = segments.lastIndex(where: { $0.began <= time }) ?? segments.indices.first else { return nil }
-    return Replay(node: segments[first].start.node, rest: segments[first...].map { $0.entries[...] }, since: time)
+    guard !segments.isEmpty else { return nil }
+    let startIndex = segments.lastIndex { $0.startedAt <= time } ?? 0
+    let entries = segments[startIndex...].map { ArraySlice($0.entries) }
+    return Replay(node: segments[startIndex].start.node, remaining: entries, since: time)
   }
 
   package struct Replay: Sendable {
     /// The node after the events so far.
     package fileprivate(set) var node: Node
-    fileprivate var rest: [ArraySlice<Entry>]
+    /// The events that are still to replay, by segment.
+    fileprivate var remaining: [ArraySlice<Entry>]
     fileprivate let since: Instant
 
     /// The next event, with its effects; nil after the last.
     package mutating func next() -> (Entry, [Effect])? {
-      while !rest.isEmpty {
-        guard let entry = rest[0].popFirst() else {
-          rest.removeFirst()
+      while !remaining.isEmpty {
+        guard let entry = remaining[0].popFirst() else {
+          remaining.removeFirst()
           continue
         }
         let effects = node.handle(entry.event, at: entry.now, moreFollow: entry.moreFollow)

@@ -4,36 +4,47 @@
 // socket, waits for nothing and draws its randomness from its own seed, so that the same events give the same effects
 // in every process, and a thousand nodes run in one simulation.
 //
-// Its components, called parts, own their state and never call each other. `Node` decides nothing: it hands each event
-// to the parts that it concerns, passes their news on, runs those whose deadline has come, and empties the outbox. This
-// file has these steps in that order.
+// Its components, called parts, own their state and never call each other. A part writes to the `Outbox` instead:
+// effects for the caller, datagrams for other nodes, and `News` for other parts. `Node` decides nothing: it hands each
+// event to the parts that it concerns, delivers their news, runs the parts whose deadline has come, and empties the
+// outbox. This file has these steps in that order.
+//
+// A node takes several kilobytes, and the compiler may copy all of it to call a getter. That is why some properties
+// here are stored or exposed, and some methods are inlined.
 
 package struct Node: Equatable, Sendable {
+  /// Screens each datagram, and verifies a peer's address before the peer becomes a member.
   private(set) var admission: Admission
+  /// SWIM: probes, suspicions and refutations. It is the only part that changes the member list.
   var detector: FailureDetector
-  /// The node's copy of the value. It is exposed because the simulation reads it often, and a call would copy the node.
+  /// The node's copy of the value. The simulation reads it directly, to avoid copying the node.
   package private(set) var replica: Replica
-  /// Nil if the cluster has no voters.
+  /// CASPaxos; nil if the cluster has no voters.
   private(set) var consensus: Consensus?
+  /// Joining, readiness and leaving.
   var lifecycle: Lifecycle
+  /// Spreads the value, and rumours about members.
   var gossip: Gossip
   private var summaries: SummaryReporter
+  /// This node's active alarms, which its acks report to other members.
   private var alarms: AlarmSet = []
 
+  /// What every part may read: the node's identity and settings, the time, and the member list.
   var context: Context
+  /// The source of all random choices.
   private var generator: Generator
   private(set) var outbox = Outbox()
   /// The latest time to call `handle` again, with `.timePassed` if nothing else happens. It moves with every event.
   package private(set) var nextDeadline: Instant
-  /// Whether the wait for the cluster's value is over. It is stored, because a getter would copy the node's 6 kB.
+  /// Whether the wait for the cluster's value is over. It is stored, to avoid copying the node.
   package private(set) var hasFinishedWaiting: Bool
 
-  /// Creates a node that has met nobody yet.
+  /// Creates a node that knows no other member yet.
   /// - Parameters:
   ///   - seed: seeds the node's random choices. An observer who sees enough of them may work it out.
   ///   - key: generates the numbers that must be unguessable. A real node gets it from the system.
   ///   - now: the time of the start; its wall clock is the first incarnation.
-  ///   - restored: the write held in the last run. No effect announces it, so read `stamp` before the first event.
+  ///   - restored: the write from the last run. No effect publishes it, so read `stamp` before the first event.
   ///   - timeLeft: what was left of that write's timer; nil for all of it.
   ///   - lastSeen: where members were in the last run. The node contacts them there, as it does lost members.
   ///   - votes: the record on the node's disk, if it is a voter.
@@ -46,16 +57,16 @@ package struct Node: Equatable, Sendable {
     var identity = identity
     var generator = Generator(seed: seed)
     identity.name = Wire.truncated(identity.name)
-    let ourselves = MemberEntry(record: Record(identity, incarnation: now.firstIncarnation), since: start)
-    context = Context(identity: identity, settings: settings, now: now, members: Membership(ourselves: ourselves))
+    let localMember = MemberEntry(record: Record(identity, incarnation: now.firstIncarnation), since: start)
+    context = Context(identity: identity, settings: settings, now: now, members: Membership(ourselves: localMember))
     admission = Admission(key: key, at: start, settings)
     detector = FailureDetector(at: start, settings, using: &generator)
     if let voters = settings.voters {
       consensus = Consensus(voters, votes: votes, shown: restored.stamp, context, using: &generator)
     }
     // At a voter, the acceptor writes to the disk, not the replica.
-    replica = Replica(
-      restored, timeLeft: timeLeft, hasDisk: settings.hasDisk && consensus?.voter == nil, at: start, settings)
+    let replicaHasDisk = settings.hasDisk && consensus?.voter == nil
+    replica = Replica(restored, timeLeft: timeLeft, hasDisk: replicaHasDisk, at: start, settings)
     gossip = Gossip(at: start, settings, using: &generator)
     lifecycle = Lifecycle(restored: restored.stamp, lastSeen: lastSeen, context)
     summaries = SummaryReporter(at: start, settings)
@@ -66,27 +77,34 @@ package struct Node: Equatable, Sendable {
 
   /// Handles an event and returns what to do about it, in order.
   /// - Parameter moreFollow: whether the caller has another event waiting, and will pass it in at once. Timers wait for
-  ///   the last event, so that the node neither judges a member nor pushes a stamp before it has read its input.
-  package mutating func handle(_ event: Event, at real: Now, moreFollow: Bool = false) -> [Effect] {
-    let changes = context.members.changes
-    setTime(to: real)
-    if replica.checkCeiling(context, into: &outbox) { detector.clockWasWrong(&context) }
+  ///   the last event, so that the node reads all its input before it suspects a member or pushes a stamp.
+  package mutating func handle(_ event: Event, at realTime: Now, moreFollow: Bool = false) -> [Effect] {
+    let changesBefore = context.members.changes
+    setTime(to: realTime)
+    let didRetractStamp = replica.checkCeiling(context, into: &outbox)
+    if didRetractStamp { detector.clockWasWrong(&context) }
     replica.checkTimer(context, into: &outbox)
     dispatch(event)
-    catchUp()
-    if !moreFollow { nextDeadline = runTimers() + context.stalled }
-    if context.members.changes != changes { outbox.emit(.publishMembers) }
+    updateParts()
+    if !moreFollow {
+      let deadline = runTimers()
+      // The parts' clock leaves out stalls (see `setTime`), but the caller's clock includes them.
+      nextDeadline = deadline + context.stalled
+    }
+    if context.members.changes != changesBefore { outbox.emit(.publishMembers) }
     hasFinishedWaiting = lifecycle.gate.isAuthoritative
     return emptyOutbox()
   }
 
   // MARK: The event
 
-  /// Sets the time, and subtracts any stall of this process, so that nobody is accused because of it. This comes first
-  /// in every event: after a stall, waiting datagrams arrive before timers, and would meet deadlines that have passed.
-  private mutating func setTime(to real: Now) {
-    // The process was running at the last event, even if a timer was still due afterwards.
-    let stall = real.monotonic - max(nextDeadline, context.uptime)
+  /// Sets the parts' clock. That clock leaves out stalls, in which this process did not run, so that no member is
+  /// suspected because of our own pause. Every event begins here, because the first event after a stall may be a
+  /// datagram rather than a timer.
+  private mutating func setTime(to realTime: Now) {
+    // We expected a call by the deadline. If the last event came later than that, the process was still running then.
+    let lastEventAt = context.uptime
+    let stall = realTime.monotonic - max(nextDeadline, lastEventAt)
     if stall > context.settings.stallThreshold {
       context.stalled += stall
       outbox.counters.stalls += 1
@@ -95,17 +113,18 @@ package struct Node: Equatable, Sendable {
       // By now the others have forgotten us.
       if stall > context.settings.tombstoneLifetime { rejoin() }
     }
-    context.now = Now(monotonic: max(real.monotonic - context.stalled, context.time), wall: real.wall)
+    let timeWithoutStalls = realTime.monotonic - context.stalled
+    context.now = Now(monotonic: max(timeWithoutStalls, context.time), wall: realTime.wall)
   }
 
   private mutating func dispatch(_ event: Event) {
     switch event {
     case .timePassed: break
     case .received(let bytes, let source): receive(bytes, from: source)
-    case .dropped(let reason, let source): dropped(reason, from: source)
-    case .operationRequested(let operation, let request, let timeout): ask(operation, request, within: timeout)
+    case .dropped(let reason, let source): datagramDropped(reason, from: source)
+    case .operationRequested(let operation, let request, let timeout): submit(operation, request, within: timeout)
     case .writeRequested(let change, let request, _) where context.settings.voters != nil:
-      ask(ConsensusOperation(change), request, within: nil)
+      submit(ConsensusOperation(change), request, within: nil)
     case .writeRequested(let change, let request, let isForced):
       replica.set(
         Write(change, isForced: isForced), request, readiness: lifecycle.readiness,
@@ -113,11 +132,11 @@ package struct Node: Equatable, Sendable {
         into: &outbox)
     case .notified(let stamp, let lineage, let notifier, let request):
       replica.notified(of: StampWithLineage(stamp, lineage), by: notifier, request, context, into: &outbox)
-    case .copiesWanted(let stamp, let goal, let time, let request, let isForced):
-      replica.waitForCopies(of: stamp, isForced: isForced, goal, within: time, request, context, into: &outbox)
+    case .copiesWanted(let stamp, let goal, let timeout, let request, let isForced):
+      replica.waitForCopies(of: stamp, isForced: isForced, goal, within: timeout, request, context, into: &outbox)
     case .copiesUnwanted(let request): replica.copies.end(request, at: context.time)
     case .statusRequested: replica.poller.request(for: replica.register.stamp, at: context.time)
-    case .alarmsChanged(let new): alarms = new
+    case .alarmsChanged(let newAlarms): alarms = newAlarms
     case .stored:
       replica.stored(context, into: &outbox)
       consensus?.stored(shown: replica.register.stamp, context, using: &generator, into: &outbox)
@@ -125,9 +144,8 @@ package struct Node: Equatable, Sendable {
     case .resolved(let seed, let addresses, let failure):
       lifecycle.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
     case .notifyDelivered(let member, let isTaken):
-      if gossip.notifyAnswered(by: member, isTaken: isTaken, context) {
-        detector.notifyAnswered(by: member, &context)
-      }
+      let isFromMember = gossip.notifyAnswered(by: member, isTaken: isTaken, context)
+      if isFromMember { detector.notifyAnswered(by: member, &context) }
     case .connectionEnded(let member): detector.connectionEnded(to: member, context)
     case .portAnswered(let member, let isOpen): detector.portAnswered(at: member, isOpen: isOpen, context)
     case .moved(let identity): if lifecycle.canMove(to: identity.address, context) { move(to: identity) }
@@ -136,7 +154,8 @@ package struct Node: Equatable, Sendable {
     }
   }
 
-  private mutating func ask(_ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?) {
+  /// Submits a client's operation to the voters.
+  private mutating func submit(_ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?) {
     precondition(context.settings.voters != nil, "only voters agree")
     consensus?.request(operation, request, within: timeout, readiness: lifecycle.readiness, context, into: &outbox)
   }
@@ -146,42 +165,46 @@ package struct Node: Equatable, Sendable {
     consensus?.storeFailed(at: context.time)
   }
 
-  private mutating func dropped(_ reason: DropReason, from source: Address) {
+  private mutating func datagramDropped(_ reason: DropReason, from source: Address) {
     lifecycle.dropped(reason, from: source, context, into: &outbox)
     gossip.dropped(reason, from: source, context)
   }
 
   private mutating func receive(_ bytes: [UInt8], from source: Address) {
-    switch admission.screen(bytes, from: source, isContacted: { lifecycle.book.contains($0) }, context, into: &outbox) {
+    let verdict = admission.screen(
+      bytes, from: source, isContacted: { lifecycle.book.contains($0) }, context, into: &outbox)
+    switch verdict {
     case .member(var incoming): receive(&incoming)
     case .unverifiedPeer(let peer):
+      // Anybody may pull a page of the member list, or learn that we list it as suspect or dead.
       let page = gossip.page(
         answering: peer.message, at: peer.replyAddress, limit: peer.budget.answer,
         prepare: detector.suspicions.withAccuser, context)
       let accusation = detector.suspicions.accusation(of: peer.message.sender.address, context)
       admission.serve(peer, page: page, accusation: accusation, context, into: &outbox)
     case .ownJoin(let address): lifecycle.metOurselves(at: address, context)
-    case .notice(let refused, let sender): lifecycle.noticed(refused, by: sender, context, into: &outbox)
+    case .notice(let problem, let sender): lifecycle.noticed(problem, by: sender, context, into: &outbox)
     case .foreignAnswer(let peer): lifecycle.answered(by: peer, context)
-    case .unreadable(let reason): dropped(reason, from: source)
+    case .unreadable(let reason): datagramDropped(reason, from: source)
     case .nothing: break
     }
   }
 
   /// Handles a member's datagram. Each part sees it once, the detector first: the datagram's claims may make its sender
-  /// a member, and the other parts treat members differently. Only `Admission`, which has screened it before the claims
-  /// were merged, sees an answer again, because what the answer verifies depends on who is a member afterwards.
+  /// a member, and the other parts treat members differently.
   private mutating func receive(_ incoming: inout Incoming) {
-    let (owed, learnt) = detector.receive(&incoming, &context, using: &generator, into: &outbox)
+    let (recordsForSender, didChangeList) = detector.receive(&incoming, &context, using: &generator, into: &outbox)
     passOnNews()
-    if incoming.request != nil { admission.receive(answer: incoming, context, into: &outbox) }
+    // `Admission` sees a response a second time, because what it verifies depends on who is a member now.
+    let isResponse = incoming.request != nil
+    if isResponse { admission.receive(answer: incoming, context, into: &outbox) }
     replica.receive(incoming, context, into: &outbox)
     lifecycle.receive(incoming, context, into: &outbox)
     if case .consensus(let message) = incoming.message.body {
       consensus?.receive(message, incoming, shown: replica.register.stamp, context, using: &generator, into: &outbox)
     }
     gossip.receive(
-      incoming, owing: owed, learnt: learnt, stamp: replica.register.stamp,
+      incoming, missingRecords: recordsForSender, didChangeList: didChangeList, stamp: replica.register.stamp,
       prepare: { detector.suspicions.withAccuser($0) }, context, into: &outbox)
   }
 
@@ -211,10 +234,11 @@ package struct Node: Equatable, Sendable {
 
   // MARK: News
 
-  /// Brings all parts up to date with what one of them has done.
-  private mutating func catchUp() {
+  /// Delivers pending news, updates the node's readiness, and releases the writes that waited for readiness.
+  private mutating func updateParts() {
     passOnNews()
     lifecycle.listsVoterMajority = consensus?.listsMajority(context)
+    // A seat is a place in the voter set. A voter with a new disk has to be given one.
     let awaitsSeat = consensus?.awaitsSeat(shown: replica.register.stamp, at: context.time) ?? false
     lifecycle.announce(
       diskFailure: replica.diskFailure, awaitsSeat: awaitsSeat, context, into: &outbox)
@@ -222,7 +246,7 @@ package struct Node: Equatable, Sendable {
       readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context, into: &outbox)
     passOnNews()
     // Releasing a forced write ends the wait for a majority, so update the readiness again.
-    if case .withoutMajority = lifecycle.readiness, lifecycle.gate.isAuthoritative { catchUp() }
+    if case .withoutMajority = lifecycle.readiness, lifecycle.gate.isAuthoritative { updateParts() }
   }
 
   @inline(__always)
@@ -237,6 +261,7 @@ package struct Node: Equatable, Sendable {
     outbox.news.removeAll(keepingCapacity: true)
   }
 
+  /// Hands one piece of news to the parts that need it. `News` explains each case.
   private mutating func passOn(_ news: News) {
     switch news {
     case .arrived(let member):
@@ -253,15 +278,15 @@ package struct Node: Equatable, Sendable {
       summaries.changed(member)
     case .rumour(let rumour): gossip.spread(rumour, context)
     case .newcomer(let rumour): gossip.announce(rumour, context)
-    case .hints(let records, let teller, let isPulled):
-      admission.verify(records, toldBy: teller, isPulled: isPulled, context, using: &generator, into: &outbox)
-    case .presumed(let record, let teller):
+    case .hints(let records, let reporter, let isPulled):
+      admission.verify(records, toldBy: reporter, isPulled: isPulled, context, using: &generator, into: &outbox)
+    case .presumed(let record, let reporter):
       detector.admit(
-        record, as: .sampled, because: .presumed(toldBy: teller), &context, using: &generator, into: &outbox)
-    case .seconded(let record, let teller):
-      detector.admitSeconded(record, by: teller, &context, using: &generator, into: &outbox)
+        record, as: .sampled, because: .presumed(toldBy: reporter), &context, using: &generator, into: &outbox)
+    case .seconded(let record, let reporter):
+      detector.admitSeconded(record, by: reporter, &context, using: &generator, into: &outbox)
     case .unanswered(let member): detector.suspectSeconded(member, &context, using: &generator, into: &outbox)
-    case .doubt(let member, let teller): admission.reverify(member, becauseOf: teller, context, using: &generator)
+    case .doubt(let member, let reporter): admission.reverify(member, becauseOf: reporter, context, using: &generator)
     case .reachedByHelper(let address, let incarnation, let helper):
       detector.admitUnreached(address, incarnation: incarnation, by: helper, &context, using: &generator, into: &outbox)
     case .notifyDue(let member): outbox.notify([member], of: replica.register.held, context)
@@ -272,7 +297,7 @@ package struct Node: Equatable, Sendable {
     case .writeForced: lifecycle.writeForced()
     case .stampRepeated: gossip.stampRepeated()
     case .agreed(let stamp, let isOurs): replica.agreed(stamp, isOurs: isOurs, context, into: &outbox)
-    case .decided(let request, let answer): outbox.emit(.answer(request, answer))
+    case .decided(let request, let result): outbox.emit(.answer(request, result))
     case .timerExpired(let stamp): consensus?.submitEnd(of: stamp, context)
     case .timeLeftDue: consensus?.storeAgain(at: context.time)
     case .diskHangs: replica.storeHangs(into: &outbox)
@@ -283,19 +308,22 @@ package struct Node: Equatable, Sendable {
 
   /// Lets each part act once if its deadline has come, and returns the earliest deadline after that.
   ///
-  /// The detector comes before the parts that choose among active members. Pings for copies follow pushes, or a member
-  /// that got a write by ping would push it on needlessly. Summaries come last, so that they include everything.
+  /// The order matters:
+  /// - The detector runs before the parts that choose among active members.
+  /// - Gossip pushes a write before the replica pings members to confirm their copies. A member that first got the
+  ///   write from such a ping would push it on needlessly.
+  /// - Summaries run last, so that they include everything.
   private mutating func runTimers() -> Instant {
     let now = context.time
     let earliest = earliestDeadline()
     guard earliest <= now else { return earliest }
     if replica.timerDeadline(context) <= now {
       replica.checkTimer(context, into: &outbox)
-      catchUp()
+      updateParts()
     }
     if lifecycle.deadline(context) <= now {
       lifecycle.advance(context, using: &generator, into: &outbox)
-      catchUp()
+      updateParts()
     }
     if admission.deadline <= now {
       admission.advance(context, using: &generator, into: &outbox)
@@ -303,33 +331,34 @@ package struct Node: Equatable, Sendable {
     }
     if detector.deadline(context.settings) <= now {
       detector.advance(&context, using: &generator, into: &outbox)
-      catchUp()
+      updateParts()
     }
-    if consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context) ?? .distantFuture <= now {
+    let consensusDeadline = consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context)
+    if let consensusDeadline, consensusDeadline <= now {
       consensus?.advance(
         shown: replica.register.stamp, timeLeft: replica.timeLeft(at: context.uptime),
         isAuthoritative: lifecycle.gate.isAuthoritative, context, using: &generator, into: &outbox)
-      catchUp()
+      updateParts()
     }
     if gossip.deadline(context.settings) <= now {
       gossip.advance(replica.register.held, loss: detector.probe.loss, context, using: &generator, into: &outbox)
     }
     if replica.deadline <= now {
       replica.advance(readiness: lifecycle.readiness, context, using: &generator, into: &outbox)
-      catchUp()
+      updateParts()
     }
     summaries.advance(replica.register.stamp, context, into: &outbox)
     return earliestDeadline()
   }
 
-  /// The earliest deadline of any part. Inlined, or the compiler copies the whole node, 1.8 kB, after each event.
+  /// The earliest deadline of any part. It is inlined, to avoid copying the node after each event.
   @inline(__always)
   private func earliestDeadline() -> Instant {
-    let members = min(lifecycle.deadline(context), admission.deadline, detector.deadline(context.settings))
-    let value = min(
-      replica.deadline, replica.timerDeadline(context),
-      consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context) ?? .distantFuture)
-    return min(members, min(gossip.deadline(context.settings), value, summaries.deadline))
+    let membershipDeadline = min(lifecycle.deadline(context), admission.deadline, detector.deadline(context.settings))
+    let consensusDeadline =
+      consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context) ?? .distantFuture
+    let valueDeadline = min(replica.deadline, replica.timerDeadline(context), consensusDeadline)
+    return min(membershipDeadline, min(gossip.deadline(context.settings), valueDeadline, summaries.deadline))
   }
 
   // MARK: The outbox
@@ -349,16 +378,16 @@ package struct Node: Equatable, Sendable {
 
   /// Encodes and sends a datagram, with the envelope and as many rumours as fit (see `MessageBuilder`).
   private mutating func send(_ datagram: Outgoing) {
-    guard
-      var builder = MessageBuilder(
-        datagram, from: envelope(for: datagram), newsLimit: gossip.antiEntropy.pathSize.limit(at: context.time))
-    else { return }
-    // While we are isolated, our accusations prove nothing, so we send none.
+    let sizeLimit = gossip.antiEntropy.pathSize.limit(at: context.time)
+    guard var builder = MessageBuilder(datagram, from: envelope(for: datagram), newsLimit: sizeLimit) else { return }
+    // Tell a recipient that we list as suspect or dead, so that it can refute that at once. But send no accusation
+    // while we are isolated, because the fault is then probably ours.
     let isIsolated = detector.probe.isIsolated
-    let accusation =
-      isIsolated ? nil : detector.suspicions.accusation(of: datagram.recipient ?? datagram.destination, context)
+    let recipient = datagram.recipient ?? datagram.destination
+    let accusation = isIsolated ? nil : detector.suspicions.accusation(of: recipient, context)
     builder.addRecords(of: datagram, accusation: accusation, own: context.ownRecord)
-    if !datagram.isBrief, !isIsolated, gossip.rumours.count > 0 {
+    let mayCarryRumours = !datagram.isBrief && !isIsolated
+    if mayCarryRumours, gossip.rumours.count > 0 {
       let rumours = gossip.takeRumours(
         room: builder.room, except: accusation?.address, hasEvidence: { detector.suspicions[$0]?.hasEvidence ?? false },
         context)
@@ -373,19 +402,23 @@ package struct Node: Equatable, Sendable {
   /// A message without records: the body, and what every datagram says about this node.
   @inline(__always)
   private func envelope(for datagram: Outgoing) -> Message {
+    let isAuthoritative = !lifecycle.isLeaving && lifecycle.gate.isAuthoritative
+    let wantsIntroduction = datagram.introducesUs || datagram.expectedRecord != nil
     var sender = Message.Sender(
       address: context.ourselves, incarnation: context.ownIncarnation,
-      isAuthoritative: !lifecycle.isLeaving && lifecycle.gate.isAuthoritative,
-      wantsIntroduction: datagram.introducesUs || datagram.expectedRecord != nil,
+      isAuthoritative: isAuthoritative, wantsIntroduction: wantsIntroduction,
       isHeldBack: lifecycle.gate.isHeldBack(at: context.time))
     sender.cookie = admission.cookies.cookie(for: datagram.destination)
     sender.isLossy = detector.probe.isLossy
     var message = Message(
       sender: sender, stamp: .least, digest: context.members.digest, nonce: datagram.nonce, body: datagram.body)
-    // An unverified peer gets no more bytes than it sent.
+    // Leave out optional fields if the size is limited: an unverified peer gets no more bytes than it sent.
     let isBrief = datagram.limit != nil || datagram.isBrief
     replica.describe(in: &message, isBrief: isBrief, at: context.uptime)
-    if !alarms.isEmpty, datagram.body == .ack { message.alarms = isBrief ? nil : alarms }
+    if !alarms.isEmpty, datagram.body == .ack {
+      // Nil tells the receiver that we have left our alarms out.
+      message.alarms = isBrief ? nil : alarms
+    }
     message.challenge = datagram.challenge
     return message
   }

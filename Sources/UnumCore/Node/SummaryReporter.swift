@@ -3,46 +3,52 @@
 
 struct SummaryReporter: Equatable, Sendable {
   private var changedMembers: [Address] = []
-  private var isChanged = true
-  private var last: Instant
+  private var hasChanges = true
+  private var lastReportAt: Instant
   /// The stamp in the last summary.
-  private var reported = Stamp.initial
+  private var reportedStamp = Stamp.initial
+  /// The time between summaries while nothing changes; zero turns summaries off.
   private let interval: Duration
-  private let spacing: Duration
+  private let minimumSpacing: Duration
 
   init(at now: Instant, _ settings: Settings) {
     interval = settings.reportInterval
-    spacing = settings.reportSpacing
-    last = now - spacing
+    minimumSpacing = settings.reportSpacing
+    lastReportAt = now - minimumSpacing
   }
 
   var deadline: Instant {
     guard interval > .zero else { return .distantFuture }
-    return last + (isChanged ? min(spacing, interval) : interval)
+    let delay = hasChanges ? min(minimumSpacing, interval) : interval
+    return lastReportAt + delay
   }
 
-  /// Records a new stamp. A timed write that is only renewed, as by the holder of a lock, brings no summary forward.
+  /// Records a new stamp. A timed write that is only renewed, as by the holder of a lock, does not count as a change.
   mutating func changed(to stamp: Stamp) {
-    if !stamp.repeats(reported) { isChanged = true }
+    if !stamp.repeats(reportedStamp) { hasChanges = true }
   }
 
   /// Records that a member changed; nil for all of them.
   mutating func changed(_ member: Address? = nil) {
-    isChanged = true
+    hasChanges = true
     guard interval > .zero, let member, !changedMembers.contains(member) else { return }
     if changedMembers.count < SummaryReporter.maximumChanges { changedMembers.append(member) }
   }
 
   mutating func advance(_ stamp: Stamp, _ context: Context, into outbox: inout Outbox) {
     guard deadline <= context.time else { return }
-    last = context.time
-    reported = stamp
-    isChanged = false
+    lastReportAt = context.time
+    reportedStamp = stamp
+    hasChanges = false
     defer { changedMembers = [] }
     let members = context.members
+    let listsAllMembers = members.count <= context.settings.reportedMembers
     let indices =
-      members.count <= context.settings.reportedMembers
-      ? Array(0..<members.count) : changedMembers.compactMap { members.index(of: $0) }
+      if listsAllMembers {
+        Array(0..<members.count)
+      } else {
+        changedMembers.compactMap { members.index(of: $0) }
+      }
     let listed = indices.map { index in
       let record = members[index].record
       return MemberSummary(name: record.name, address: record.address, status: record.state.status)
@@ -50,6 +56,6 @@ struct SummaryReporter: Equatable, Sendable {
     outbox.report(.summary(members: listed, active: members.activeCount, stamp: stamp))
   }
 
-  /// The most changed members in one summary. Nobody reads a longer line, and each change has its own line too.
+  /// How many changed members a summary lists. Nobody reads a longer line, and each change has its own line too.
   private static let maximumChanges = 64
 }

@@ -1,21 +1,21 @@
-// Exponential backoff, for attempts and reports that repeat, and matter less the longer they go on.
+// Exponential backoff, for retries and repeated reports.
 
 struct Backoff: Equatable, Sendable {
-  private let first: Duration
-  private let longest: Duration
-  private var next: Duration
+  private let initialDelay: Duration
+  private let maximumDelay: Duration
+  private var currentDelay: Duration
 
-  init(from first: Duration, to longest: Duration) {
-    self.first = first
-    self.longest = longest
-    next = first
+  init(from initialDelay: Duration, to maximumDelay: Duration) {
+    self.initialDelay = initialDelay
+    self.maximumDelay = maximumDelay
+    currentDelay = initialDelay
   }
 
-  /// The wait that begins now. The one after it is twice as long, up to the longest.
+  /// Returns the delay to wait now, and doubles the next one, up to the maximum.
   mutating func wait() -> Duration {
-    defer { next = min(next * 2, longest) }
-    return next
+    defer { currentDelay = min(currentDelay * 2, maximumDelay) }
+    return currentDelay
   }
 
-  mutating func reset() { next = first }
+  mutating func reset() { currentDelay = initialDelay }
 }

@@ -3,12 +3,16 @@
 enum BinarySearch {
   /// The first index that satisfies the condition, given that all later ones do too; the count if none does.
   @inline(__always)
-  static func first(below count: Int, where holds: (Int) -> Bool) -> Int {
+  static func first(below count: Int, where isSatisfied: (Int) -> Bool) -> Int {
     var low = 0
     var high = count
     while low < high {
       let middle = (low + high) / 2
-      if holds(middle) { high = middle } else { low = middle + 1 }
+      if isSatisfied(middle) {
+        high = middle
+      } else {
+        low = middle + 1
+      }
     }
     return low
   }

@@ -17,12 +17,13 @@ package enum Checksum {
       rest = rest.extracting(droppingFirst: 8)
     }
     for index in rest.indices {
-      crc = table[Int(UInt8(truncatingIfNeeded: crc) ^ rest[index])] ^ (crc >> 8)
+      let lowByte = UInt8(truncatingIfNeeded: crc) ^ rest[index]
+      crc = table[Int(lowByte)] ^ (crc >> 8)
     }
     return ~crc
   }
 
-  /// Four bytes, the first one lowest.
+  /// Four bytes as a little-endian integer.
   @inline(__always) private static func fourBytes(of bytes: Span<UInt8>, at index: Int) -> UInt32 {
     var word = UInt32(bytes[index])
     word |= UInt32(bytes[index + 1]) << 8
@@ -33,18 +34,31 @@ package enum Checksum {
 
   /// The CRC remainder of four bytes that are followed by `row` more bytes.
   @inline(__always) private static func remainders(of word: UInt32, row: Int, _ table: [UInt32]) -> UInt32 {
-    var remainder = table[(row + 3) << 8 | Int(word & 0xFF)]
-    remainder ^= table[(row + 2) << 8 | Int(word >> 8 & 0xFF)]
-    remainder ^= table[(row + 1) << 8 | Int(word >> 16 & 0xFF)]
-    remainder ^= table[row << 8 | Int(word >> 24)]
+    var remainder = table[tableIndex(row: row + 3, lowByteOf: word)]
+    remainder ^= table[tableIndex(row: row + 2, lowByteOf: word >> 8)]
+    remainder ^= table[tableIndex(row: row + 1, lowByteOf: word >> 16)]
+    remainder ^= table[tableIndex(row: row, lowByteOf: word >> 24)]
     return remainder
   }
 
-  /// The remainder of each byte, for the reflected polynomial, when 0, 1, … 7 zero bytes follow it: eight rows of 256.
+  @inline(__always) private static func tableIndex(row: Int, lowByteOf word: UInt32) -> Int {
+    (row << 8) | Int(word & 0xFF)
+  }
+
+  private static let reflectedPolynomial: UInt32 = 0x82F6_3B78
+
+  /// Eight rows of 256 entries. Row n has the remainder of each byte when n zero bytes follow it.
   private static let table: [UInt32] = {
     var table: [UInt32] = (0..<256).map { byte in
-      (0..<8).reduce(UInt32(byte)) { crc, _ in crc & 1 == 1 ? (crc >> 1) ^ 0x82F6_3B78 : crc >> 1 }
+      var crc = UInt32(byte)
+      for _ in 0..<8 {
+        let isLowBitSet = crc & 1 == 1
+        crc >>= 1
+        if isLowBitSet { crc ^= reflectedPolynomial }
+      }
+      return crc
     }
+    // Each further row follows from the row before it.
     for index in 0..<7 * 256 {
       let remainder = table[index]
       table.append(table[Int(remainder & 0xFF)] ^ (remainder >> 8))

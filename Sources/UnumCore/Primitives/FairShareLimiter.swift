@@ -1,18 +1,21 @@
 // A rate limit that many sources share fairly: a greedy source cannot starve the others.
 //
 // Some tokens, usually half, go to the sources that come first. The rest are reserved for sources that have taken
-// little recently, so that a few flooding sources crowd out only themselves. Rejected: a queue for each source (a
-// forger fills any number) and a limit for each (a hundred newcomers behind one address would join one by one).
+// little recently, so that a few flooding sources crowd out only themselves.
+//
+// Rejected: a queue for each source (an attacker can forge any number of sources), and a fixed limit for each source
+// (a hundred newcomers behind one address would join one by one).
 
 /// A token bucket with a share for each source.
 struct FairShareLimiter: Equatable, Sendable {
-  private var all: TokenBucket
-  /// The limit on what all sources may take outside their shares; nil if that is everything but the reserve.
-  private var open: TokenBucket?
+  private var totalBucket: TokenBucket
+  /// Limits the tokens that are first come, first served. If it is nil, those are all tokens but the reserve.
+  private var openBucket: TokenBucket?
   /// How many tokens are kept for sources that have not used up their share.
   private let reserve: Int
   private let key: SecretKey
-  /// When each slot of the table will have regained all its tokens, in microseconds; empty until first needed.
+  /// Sources are hashed into slots. This is when each slot will have regained all its tokens, in microseconds; empty
+  /// until first needed.
   private var fullAt: [Int64] = []
 
   /// - Parameters:
@@ -20,41 +23,51 @@ struct FairShareLimiter: Equatable, Sendable {
   ///   - burst: how many tokens there are after a quiet time; one second's worth by default.
   init(perSecond: Int, burst: Int? = nil, openRate: Int? = nil, key: SecretKey, at now: Instant) {
     let burst = burst ?? perSecond
-    all = TokenBucket(perSecond: perSecond, burst: burst, at: now)
-    open = openRate.map { TokenBucket(perSecond: $0, burst: $0, at: now) }
+    totalBucket = TokenBucket(perSecond: perSecond, burst: burst, at: now)
+    openBucket = openRate.map { TokenBucket(perSecond: $0, burst: $0, at: now) }
     reserve = burst / 2
     self.key = key
   }
 
   /// Takes one token for this source.
   mutating func take(for source: Source, at now: Instant) -> Bool {
-    if open == nil ? all.take(leaving: reserve, at: now) : open?.take(at: now) == true && all.take(at: now) {
-      return true
-    }
-    if fullAt.isEmpty { fullAt = Array(repeating: 0, count: FairShareLimiter.slots) }
+    if takeUnreserved(at: now) { return true }
+    return takeFromShare(of: source, at: now)
+  }
+
+  private mutating func takeUnreserved(at now: Instant) -> Bool {
+    if openBucket == nil { return totalBucket.take(leaving: reserve, at: now) }
+    guard openBucket?.take(at: now) == true else { return false }
+    return totalBucket.take(at: now)
+  }
+
+  private mutating func takeFromShare(of source: Source, at now: Instant) -> Bool {
+    if fullAt.isEmpty { fullAt = Array(repeating: 0, count: FairShareLimiter.slotCount) }
     let slot = slot(of: source, at: now)
-    let free = max(fullAt[slot], now.microseconds)
-    guard free - now.microseconds < FairShareLimiter.perSource * FairShareLimiter.spacing, all.take(at: now) else {
-      return false
-    }
-    fullAt[slot] = free + FairShareLimiter.spacing
+    let timeUntilFull = max(fullAt[slot] - now.microseconds, 0)
+    let hasShareLeft = timeUntilFull < FairShareLimiter.tokensPerSource * FairShareLimiter.refillInterval
+    guard hasShareLeft else { return false }
+    guard totalBucket.take(at: now) else { return false }
+    fullAt[slot] = now.microseconds + timeUntilFull + FairShareLimiter.refillInterval
     return true
   }
 
   /// Gives back a token that this source took.
   mutating func giveBack(to source: Source, at now: Instant) {
-    all.giveBack(at: now)
+    totalBucket.giveBack(at: now)
     guard !fullAt.isEmpty else { return }
     let slot = slot(of: source, at: now)
-    fullAt[slot] = max(fullAt[slot] - FairShareLimiter.spacing, 0)
+    fullAt[slot] = max(fullAt[slot] - FairShareLimiter.refillInterval, 0)
   }
 
   /// The slot of a source in the table. A source that shares a slot with a flood shares its limit too. Without the key
   /// nobody can pick a victim's slot, and slots change every minute.
   private func slot(of source: Source, at now: Instant) -> Int {
     let minute = UInt64(bitPattern: now.microseconds / 60_000_000)
-    let hash = SipHash.hash(of: SipHash.hash(of: source.high, key: key) ^ source.low, key: key)
-    return Int(SipHash.hash(of: hash ^ minute, key: key) % UInt64(FairShareLimiter.slots))
+    var hash = SipHash.hash(of: source.high, key: key)
+    hash = SipHash.hash(of: hash ^ source.low, key: key)
+    hash = SipHash.hash(of: hash ^ minute, key: key)
+    return Int(hash % UInt64(FairShareLimiter.slotCount))
   }
 
   /// The party that a limit applies to.
@@ -71,14 +84,15 @@ struct FairShareLimiter: Equatable, Sendable {
     /// An address with its port.
     init(exactly address: Address) {
       high = address.high
+      // The hash folds the port into the lower 64 bits. Its key need not be secret.
       low = SipHash.hash(of: address.low, key: SecretKey(low: UInt64(address.port), high: 0))
     }
   }
 
   /// The number of slots, of eight bytes each. However many sources are forged, each slot gets a few tokens a second.
-  private static let slots = 1024
-  /// How many tokens one source may take from the reserve at once: a newcomer needs a `join`, a pull and two answers.
-  private static let perSource: Int64 = 4
+  private static let slotCount = 1024
+  /// How many tokens one source may take from the reserve at once: a newcomer needs a `join`, a pull and two responses.
+  private static let tokensPerSource: Int64 = 4
   /// The refill interval in microseconds. Newcomers retry each second, so a shorter one would only help a flood.
-  private static let spacing: Int64 = 1_000_000
+  private static let refillInterval: Int64 = 1_000_000
 }

@@ -11,19 +11,23 @@ package struct Generator: RandomNumberGenerator, Equatable, Sendable {
   package init(seed: UInt64) { state = seed }
 
   package mutating func next() -> UInt64 {
-    state &+= 0x9E37_79B9_7F4A_7C15
+    let goldenGamma: UInt64 = 0x9E37_79B9_7F4A_7C15
+    state &+= goldenGamma
     return Hash.mix(state)
   }
 
   /// A number in `0 ..< bound`; 0 when `bound` is 0. It multiplies (Lemire 2019) and never draws again, so the number
   /// of draws is known. The bias is below 2^-40 for any bound that a cluster can need.
   package mutating func below(_ bound: Int) -> Int {
-    Int(truncatingIfNeeded: next().multipliedFullWidth(by: UInt64(max(bound, 0))).high)
+    let product = next().multipliedFullWidth(by: UInt64(max(bound, 0)))
+    return Int(truncatingIfNeeded: product.high)
   }
 
   /// True with the given probability; always true from 1 up, and never at 0 or below.
   package mutating func chance(_ probability: Double) -> Bool {
-    Double(next() >> 11) * 0x1p-53 < probability
+    // The top 53 bits, which is a `Double`'s precision, scaled to `0 ..< 1`.
+    let uniform = Double(next() >> 11) * 0x1p-53
+    return uniform < probability
   }
 
   /// One of the choices, of which there must be at least one.
@@ -55,8 +59,10 @@ package enum Hash {
 
   /// FNV-1a over the bytes, then mixed. Always inlined, because a generic loop makes a call for each byte.
   @inline(__always) private static func fnv(_ bytes: some Sequence<UInt8>) -> UInt64 {
-    var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-    for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
+    let offsetBasis: UInt64 = 0xCBF2_9CE4_8422_2325
+    let prime: UInt64 = 0x100_0000_01B3
+    var hash = offsetBasis
+    for byte in bytes { hash = (hash ^ UInt64(byte)) &* prime }
     return mix(hash)
   }
 }

@@ -1,8 +1,9 @@
 // What a node does when datagrams come faster than it can handle them.
 //
-// A socket hands out its oldest datagram first, so a node that is seconds behind would answer only requests that have
-// timed out, and be suspected. So its owner drops old datagrams unread, which is many times quicker. As in CoDel (RFC
-// 8289), only a standing queue counts: a node that catches up at once loses nothing, nor does the end of a queue.
+// A socket hands out its oldest datagram first, so a node that is seconds behind would respond only to requests that
+// have timed out, and be suspected. So the node drops old datagrams unread, which is many times quicker. As in CoDel
+// (RFC 8289), only a standing queue counts: a node that catches up at once drops nothing. The read that empties the
+// queue is never dropped either.
 
 /// Decides when an overloaded node drops datagrams unread (`DropReason.stale`).
 package struct LoadShedder: Sendable {
@@ -10,8 +11,8 @@ package struct LoadShedder: Sendable {
   /// busy node of `unum local` could hold up the others on its loop.
   package static let batchSize = 16
 
-  /// Since when every read has returned a full batch.
-  private var since: Instant?
+  /// When the standing queue began; nil if the last read did not fill its batch.
+  private var backloggedSince: Instant?
 
   package init() {}
 
@@ -21,17 +22,22 @@ package struct LoadShedder: Sendable {
     -> Bool
   {
     guard count == LoadShedder.batchSize else {
-      since = nil
+      backloggedSince = nil
       return false
     }
     let age = age()
     let now = now()
-    if since == nil || age < LoadShedder.target / 2 { since = now }
-    return age > (now - (since ?? now) > LoadShedder.target ? LoadShedder.target : LoadShedder.longestWait)
+    let isQueueShort = age < LoadShedder.targetDelay / 2
+    if backloggedSince == nil || isQueueShort { backloggedSince = now }
+    if let backloggedSince, now - backloggedSince > LoadShedder.targetDelay {
+      // The queue is a standing one, so the stricter limit applies.
+      return age > LoadShedder.targetDelay
+    }
+    return age > LoadShedder.maximumDelay
   }
 
-  /// The longest queueing delay while the node is overloaded: short enough to answer before the probe fails.
-  private static let target: Duration = .milliseconds(200)
+  /// The longest queueing delay while the node is overloaded: short enough to ack a ping before the probe fails.
+  private static let targetDelay: Duration = .milliseconds(200)
   /// The longest queueing delay of any full batch. By then members have sent newer pings, and pushed newer news.
-  private static let longestWait: Duration = .seconds(1)
+  private static let maximumDelay: Duration = .seconds(1)
 }

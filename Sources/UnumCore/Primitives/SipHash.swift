@@ -1,6 +1,6 @@
 // Numbers that nobody can guess: a keyed one-way function, and the nonces made with it.
 //
-// We accept an answer because it repeats our request's nonce, so nonces must be unpredictable. `Generator` cannot make
+// We accept a response because it repeats our request's nonce, so nonces must be unpredictable. `Generator` cannot make
 // them: one output reveals its state. The system's randomness would put a system call into the core, and prevent
 // replay. SipHash-2-4 was made for short inputs and a secret key, takes some 20 ns and needs no library.
 
@@ -17,9 +17,8 @@ package struct SecretKey: Equatable, Sendable {
   /// A separate key for one purpose, so that one use reveals nothing about another. It hashes numbers at the end of the
   /// range, because the hashes of 1, 2, 3 … go out in the clear as nonces.
   package func derived(for purpose: UInt64) -> SecretKey {
-    SecretKey(
-      low: SipHash.hash(of: .max - purpose &* 2, key: self), high: SipHash.hash(of: .max - purpose &* 2 &- 1, key: self)
-    )
+    let input = UInt64.max - purpose &* 2
+    return SecretKey(low: SipHash.hash(of: input, key: self), high: SipHash.hash(of: input &- 1, key: self))
   }
 }
 
@@ -31,6 +30,7 @@ package struct SipHash: Equatable, Sendable {
   private var v3: UInt64
 
   private init(_ key: SecretKey) {
+    // The paper's constants: "somepseudorandomlygeneratedbytes" in ASCII.
     v0 = key.low ^ 0x736F_6D65_7073_6575
     v1 = key.high ^ 0x646F_7261_6E64_6F6D
     v2 = key.low ^ 0x6C79_6765_6E65_7261
@@ -49,6 +49,7 @@ package struct SipHash: Equatable, Sendable {
     var state = SipHash(key)
     state.compress(address.high)
     state.compress(address.low)
+    // 16 bytes of address, and 2 of port.
     return state.finish(length: 18, rest: UInt64(address.port))
   }
 
@@ -56,14 +57,14 @@ package struct SipHash: Equatable, Sendable {
   package static func hash(of bytes: ArraySlice<UInt8>, key: SecretKey) -> UInt64 {
     var state = SipHash(key)
     var word: UInt64 = 0
-    var filled: UInt64 = 0
+    var bytesInWord: UInt64 = 0
     for byte in bytes {
-      word |= UInt64(byte) << (8 * filled)
-      filled += 1
-      if filled == 8 {
+      word |= UInt64(byte) << (8 * bytesInWord)
+      bytesInWord += 1
+      if bytesInWord == 8 {
         state.compress(word)
         word = 0
-        filled = 0
+        bytesInWord = 0
       }
     }
     return state.finish(length: bytes.count, rest: word)
@@ -79,7 +80,8 @@ package struct SipHash: Equatable, Sendable {
 
   /// Absorbs the remaining bytes and the length, and runs the four final rounds.
   private mutating func finish(length: Int, rest: UInt64) -> UInt64 {
-    compress(UInt64(truncatingIfNeeded: length) << 56 | rest)
+    let lengthInTopByte = UInt64(truncatingIfNeeded: length) << 56
+    compress(lengthInTopByte | rest)
     v2 ^= 0xFF
     for _ in 0..<4 { round() }
     return v0 ^ v1 ^ v2 ^ v3
@@ -87,18 +89,18 @@ package struct SipHash: Equatable, Sendable {
 
   private mutating func round() {
     v0 &+= v1
-    v1 = SipHash.rotate(v1, 13) ^ v0
-    v0 = SipHash.rotate(v0, 32)
+    v1 = SipHash.rotateLeft(v1, 13) ^ v0
+    v0 = SipHash.rotateLeft(v0, 32)
     v2 &+= v3
-    v3 = SipHash.rotate(v3, 16) ^ v2
+    v3 = SipHash.rotateLeft(v3, 16) ^ v2
     v0 &+= v3
-    v3 = SipHash.rotate(v3, 21) ^ v0
+    v3 = SipHash.rotateLeft(v3, 21) ^ v0
     v2 &+= v1
-    v1 = SipHash.rotate(v1, 17) ^ v2
-    v2 = SipHash.rotate(v2, 32)
+    v1 = SipHash.rotateLeft(v1, 17) ^ v2
+    v2 = SipHash.rotateLeft(v2, 32)
   }
 
-  private static func rotate(_ word: UInt64, _ bits: UInt64) -> UInt64 { word << bits | word >> (64 - bits) }
+  private static func rotateLeft(_ word: UInt64, _ bits: UInt64) -> UInt64 { (word << bits) | (word >> (64 - bits)) }
 }
 
 /// The nonces of one process: the hashes of 1, 2, 3 … under its key. Knowing some says nothing about the others.
@@ -108,7 +110,7 @@ struct Nonces: Equatable, Sendable {
 
   init(key: SecretKey) { self.key = key }
 
-  /// The next nonce. It is never zero, which means that no answer is wanted.
+  /// The next nonce. It is never zero, which means that no response is wanted.
   mutating func next() -> UInt64 {
     count &+= 1
     return max(1, SipHash.hash(of: count, key: key))

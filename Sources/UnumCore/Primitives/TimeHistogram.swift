@@ -1,15 +1,14 @@
-// Durations, counted in fixed ranges from 0.1 ms to 10 s, which covers a round trip in a rack and a slow disk. Unlike
+// Durations, counted in fixed buckets from 0.1 ms to 10 s, which covers a round trip in a rack and a slow disk. Unlike
 // percentiles, counts can be added up across nodes and over time.
 
 package struct TimeHistogram: Equatable, Sendable {
-  /// The upper ends of the ranges, in microseconds. Anything longer than the last one falls into one more range.
+  /// The upper bounds of the buckets, in microseconds. Anything longer than the last one falls into one more bucket.
   package static let bounds: [Int64] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
-    5_000_000,
-    10_000_000,
+    5_000_000, 10_000_000,
   ]
 
-  /// How many durations fell into each range. Empty until the first is added.
+  /// How many durations fell into each bucket. Empty until the first is added.
   package private(set) var counts: [UInt64] = []
   package private(set) var sum = Duration.zero
 
@@ -20,9 +19,9 @@ package struct TimeHistogram: Equatable, Sendable {
   package mutating func add(_ duration: Duration) {
     if counts.isEmpty { counts = [UInt64](repeating: 0, count: TimeHistogram.bounds.count + 1) }
     let time = duration.microseconds
-    var range = 0
-    while range < TimeHistogram.bounds.count, TimeHistogram.bounds[range] < time { range += 1 }
-    counts[range] += 1
+    var bucket = 0
+    while bucket < TimeHistogram.bounds.count, TimeHistogram.bounds[bucket] < time { bucket += 1 }
+    counts[bucket] += 1
     sum += duration
   }
 }

@@ -2,24 +2,25 @@
 
 /// The body of a datagram of the kind `consensus`.
 package enum ConsensusMessage: Equatable, Sendable {
-  /// "Accept nothing from a lower ballot." Answered by `vote`.
+  /// "Accept nothing from a lower ballot." The response is `vote`.
   case prepare(Ballot)
-  /// "Store this state." Answered by `vote`.
+  /// "Store this state." The response is `vote`.
   case accept(Ballot, ConsensusState)
   /// "This is on my disk."
   case vote(VoterRecord)
   /// "A quorum has stored this state."
   case commit(ConsensusState)
-  /// "Put this into a round", from the voter with this disk to the proposer. Answered by `commit`.
+  /// "Put this into a round", from the voter with this disk to the proposer. The response is `commit`.
   case submit(identity: UInt64, Batch)
-  /// "What has your disk synced, and what is your status?" Answered by `pollAnswer`, without a sync. The answer repeats
-  /// the time by the sender's clock, as TCP's timestamps do, so that every copy of a poll measures its own round trip.
+  /// "What has your disk synced, and what is your status?" The response is `pollResponse`, which needs no sync. It
+  /// echoes `sentAt`, as TCP's timestamps do, so that every copy of a poll measures its own round trip.
   case poll(nonce: UInt64, sentAt: Instant)
   case pollAnswer(PollAnswer)
-  /// "Give me a forwarding token", from a node that does not vote. Answered by `forwardingToken`, with the same time.
+  /// "Give me a forwarding token", from a node that does not vote. The response is `forwardingToken`, which echoes
+  /// `sentAt`.
   case forwardingTokenWanted(sentAt: Instant)
   case forwardingToken(ForwardingToken, VoterView, askedAt: Instant)
-  /// "Submit this for me." Answered by `verdict`.
+  /// "Submit this for me." The response is `verdict`.
   case forward(ForwardedBatch)
   /// The batch's result, and a forwarding token for the next one.
   case verdict(ForwardID, BatchVerdict, ForwardingToken)
@@ -62,30 +63,30 @@ package struct PollAnswer: Equatable, Sendable {
   package var disk: DiskHealth
   /// Whether the voter's disk holds its seat in the latest state that it knows, and has synced some state.
   package var holdsSeat: Bool
-  /// Whether the voter proposes in the highest ballot, and hears enough voters to finish a round.
+  /// Whether the voter proposes in the highest ballot, and reaches enough voters to finish a round.
   package var isProposing: Bool
-  /// The seats that have recently answered the voter's own polls.
+  /// The seats that have recently responded to the voter's own polls.
   package var heard: SeatSet
-  /// Why no round can commit although enough voters answer, if the voter has found that.
+  /// Why no round can commit although enough voters respond, if the voter has found that.
   package var impasse: ConsensusProblem?
-  /// When the poll was sent, by the asker's clock.
+  /// When the poll was sent, by the poller's clock.
   package var askedAt = Instant.distantFuture
   /// The voter's distance to the farthest member of its nearest quorum; nil if it knows of no quorum.
   package var quorumDistance: Duration?
 
   package init(
-    nonce: UInt64, identity: UInt64, accepted: Ballot, round: UInt64, highest: Ballot, disk: DiskHealth,
-    holdsSeat: Bool, isProposing: Bool, heard: SeatSet, impasse: ConsensusProblem? = nil
+    nonce: UInt64, identity: UInt64, accepted: Ballot, round: UInt64, highest highestBallot: Ballot, disk: DiskHealth,
+    holdsSeat: Bool, isProposing: Bool, heard responsiveSeats: SeatSet, impasse: ConsensusProblem? = nil
   ) {
     self.nonce = nonce
     self.identity = identity
     self.accepted = accepted
     self.round = round
-    self.highest = highest
+    self.highest = highestBallot
     self.disk = disk
     self.holdsSeat = holdsSeat
     self.isProposing = isProposing
-    self.heard = heard
+    self.heard = responsiveSeats
     self.impasse = impasse
   }
 }
@@ -135,7 +136,7 @@ package struct ForwardID: Equatable, Sendable {
 package struct ForwardedBatch: Equatable, Sendable {
   package var id: ForwardID
   package var forwardingToken: ForwardingToken
-  /// How long the voter may take: whole milliseconds, up to `Settings.longestConsensusTimeout`.
+  /// How long the voter may take: whole milliseconds, up to `Settings.maximumConsensusTimeout`.
   package var timeout: Duration
   package var operations: [ConsensusOperation]
 
@@ -147,7 +148,7 @@ package struct ForwardedBatch: Equatable, Sendable {
   }
 }
 
-/// What became of a batch, as a voter tells the node that forwarded it. Each client's `Answer` follows from it.
+/// What became of a batch, as a voter tells the node that forwarded it. Each client's `RequestResult` follows from it.
 package enum BatchVerdict: Equatable, Sendable {
   /// The operations were applied, beginning with this stamp.
   case applied(before: Stamp)

@@ -13,29 +13,33 @@ package struct DatagramPreview: Sendable {
 
   /// Reads the fields; nil if the datagram is too short to name a sender.
   package init?(_ bytes: [UInt8]) {
-    guard bytes.count >= Wire.addressOffset + 7 else { return nil }
+    guard bytes.count >= Wire.addressOffset + Wire.ipv4AddressSize else { return nil }
     kind = Message.Kind(rawValue: bytes[Wire.kindOffset])
     isAuthoritative = bytes[Wire.flagsOffset] & Wire.authoritativeFlag != 0
     incarnation = bytes.integer(at: Wire.incarnationOffset)
     cookie = bytes.integer(at: Wire.cookieOffset)
     sender = DatagramPreview.address(bytes, at: Wire.addressOffset)
     let generation = bytes.integer(at: Wire.stampOffset)
-    var rest = WireDecoder(bytes, from: Wire.addressOffset + (sender.map(Wire.size) ?? 0), to: bytes.count)
-    stamp = Stamp(
-      generation: generation & ~Wire.timedBit, value: Int64(bitPattern: bytes.integer(at: Wire.stampOffset + 8)),
-      timer: try? rest.timer(announcedBy: generation))
+    let value = Int64(bitPattern: bytes.integer(at: Wire.stampOffset + 8))
+    var timerOffset = Wire.addressOffset
+    if let sender { timerOffset += Wire.size(of: sender) }
+    var decoder = WireDecoder(bytes, from: timerOffset, to: bytes.count)
+    let timer = try? decoder.timer(announcedBy: generation)
+    stamp = Stamp(generation: generation & ~Wire.timedBit, value: value, timer: timer)
   }
 
   private static func address(_ bytes: [UInt8], at offset: Int) -> Address? {
     func port(at offset: Int) -> UInt16 { UInt16(truncatingIfNeeded: bytes.integer(at: offset, size: 2)) }
-    switch bytes[offset] {
-    case 4:
-      let ipv4 = UInt32(truncatingIfNeeded: bytes.integer(at: offset + 1, size: 4))
-      return Address(ipv4: ipv4, port: port(at: offset + 5))
-    case 6 where bytes.count >= offset + 19:
-      return Address(
-        high: bytes.integer(at: offset + 1), low: bytes.integer(at: offset + 9),
-        port: port(at: offset + 17))
+    let family = bytes[offset]
+    let ipOffset = offset + 1
+    switch family {
+    case Wire.ipv4Family:
+      let ipv4 = UInt32(truncatingIfNeeded: bytes.integer(at: ipOffset, size: 4))
+      return Address(ipv4: ipv4, port: port(at: ipOffset + 4))
+    case Wire.ipv6Family where bytes.count >= offset + Wire.ipv6AddressSize:
+      let high = bytes.integer(at: ipOffset)
+      let low = bytes.integer(at: ipOffset + 8)
+      return Address(high: high, low: low, port: port(at: ipOffset + 16))
     default: return nil
     }
   }

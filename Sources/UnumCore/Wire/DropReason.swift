@@ -18,19 +18,19 @@ package enum DropReason: String, CaseIterable, Sendable {
   case encrypted = "encrypted"
   /// The datagram names an address that cannot be reached.
   case address = "address"
-  /// The datagram has an incarnation that no clock and no member can have made.
+  /// The datagram has an impossible incarnation.
   case incarnation = "incarnation"
-  /// A stamp, ballot or round is above the ceiling for members.
+  /// A stamp, ballot or round is above the ceiling for members (see `GenerationCeiling`).
   case stamp = "stamp"
   /// A notify is above the ceiling for unverified peers.
   case notify = "notify"
   /// The datagram came from an unverified peer whose rate limit was used up.
   case flood = "flood"
-  /// An answer matches no request of ours, or comes from a node that we did not ask.
+  /// A response matches no request of ours, or comes from a node that we did not ask.
   case unsolicited = "unsolicited"
   /// The request is allowed only from members, or only from voters.
   case notMember = "not_member"
-  /// The list has no room for another member.
+  /// The member list has no room for another member.
   case full = "full"
   /// The datagram is not encrypted, and our mode requires encryption.
   case unencrypted = "unencrypted"
@@ -43,7 +43,7 @@ package enum DropReason: String, CaseIterable, Sendable {
 }
 
 extension DropReason {
-  /// The position of this case among all, without a search.
+  /// The position of this case in `allCases`, without a search.
   var index: Int {
     switch self {
     case .oversized: 0

@@ -1,7 +1,7 @@
-// What a datagram says, in words, for the trace of a running node.
+// The description of a datagram, for the trace of a running node.
 
 extension Message {
-  /// One line with the sender's stamp, the request or answer, and the rumours.
+  /// One line with the sender's stamp, the request or response, and the rumours.
   package var inWords: String {
     var parts = ["\(sender.address) holds \(stamp.inWords)"]
     switch body {
@@ -10,18 +10,24 @@ extension Message {
     case .indirectAck(let target, _): parts.append("\(target) answered")
     case .notice(.unreachable): parts.append("nobody answers at your address")
     case .notice(.taken): parts.append("another process answers at your address")
-    case .page(let more): parts.append(more ? "more follows" : "that is all")
+    case .page(more: true): parts.append("more follows")
+    case .page(more: false): parts.append("that is all")
     case .consensus(let message): parts.append(message.inWords)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail, .pull: break
     }
-    if alarms != [] { parts.append("alarms: \(alarms?.names.joined(separator: " ") ?? "withheld")") }
-    return (parts + rumours.map(\.inWords)).joined(separator: "; ")
+    if alarms != [] {
+      let names = alarms?.names.joined(separator: " ") ?? "withheld"
+      parts.append("alarms: \(names)")
+    }
+    return (parts + rumours.map(\.rumourDescription)).joined(separator: "; ")
   }
 }
 
 extension Record {
-  fileprivate var inWords: String {
-    "\(address) is \(state.status.rawValue) at \(incarnation)" + (accuser.map { ", says \($0)" } ?? "")
-      + (hasEvidence ? ", with evidence" : "")
+  fileprivate var rumourDescription: String {
+    var text = "\(address) is \(state.status.rawValue) at \(incarnation)"
+    if let accuser { text += ", says \(accuser)" }
+    if hasEvidence { text += ", with evidence" }
+    return text
   }
 }

@@ -1,6 +1,6 @@
 // The content of one datagram. Each carries its sender, the sender's stamp and the digest of its member list, so any
-// traffic spreads the value and reveals differing lists; the kind adds a request or an answer. There are no compound
-// messages, as in memberlist: only rumours are worth bundling, and every datagram has room for them.
+// traffic spreads the value and reveals differing lists; the kind adds a request or a response. Unlike memberlist, we
+// have no compound messages: only rumours are worth bundling, and every datagram has room for them.
 
 /// One datagram, decoded.
 package struct Message: Equatable, Sendable {
@@ -12,17 +12,18 @@ package struct Message: Equatable, Sendable {
   package var timeLeft: Duration?
   /// The sender's digest of its active members (see `Membership`).
   package var digest: UInt64
-  /// The unguessable number that matches an answer to its request (see `Nonces`); zero if no answer is wanted.
+  /// The unguessable number that matches a response to its request (see `Nonces`); zero if no response is wanted.
   package var nonce: UInt64
   package var body: Body
-  /// In an `ack`: a nonce that the receiver may answer to get listed without a ping (see `AddressVerifier`). Zero means
+  /// In an `ack`: a nonce that the receiver may echo to get listed without a ping (see `AddressVerifier`). Zero means
   /// that the sender does not list the receiver, and has seen it at an address other than its own.
   package var challenge: UInt64?
-  /// In an `ack`: the sender's alarms. Nil if it has some, but withholds them, because it has not verified the receiver.
+  /// In an `ack`: the sender's alarms. Nil if it has some, but withholds them, because it has not verified the
+  /// receiver.
   package var alarms: AlarmSet? = []
   /// News of members, most urgent first.
   package var rumours: [Record]
-  /// The datagram's size with padding; 0 without. Requests are padded with zeros, so that answers may be as large.
+  /// The datagram's size with padding; 0 without. Requests are padded with zeros, so that responses may be as large.
   package var paddedSize = 0
 
   package init(sender: Sender, stamp: Stamp, digest: UInt64, nonce: UInt64 = 0, body: Body, rumours: [Record] = []) {
@@ -35,7 +36,7 @@ package struct Message: Equatable, Sendable {
   }
 
   /// Whether the sender left out its stamp. Datagrams to unverified peers have no room for a timer, so they leave out a
-  /// timed stamp, which would never end without it.
+  /// timed stamp, which would never expire without its timer.
   package var withholdsStamp: Bool { stamp == .least && !sender.isAuthoritative }
 
   /// The sender of a datagram, as it describes itself.
@@ -44,7 +45,7 @@ package struct Message: Equatable, Sendable {
     package var incarnation: UInt64
     /// Whether a newcomer may start from the sender's stamp (see `ReadinessGate`).
     package var isAuthoritative: Bool
-    /// Whether the sender asks for the receiver's own record in the answer.
+    /// Whether the sender asks for the receiver's own record in the response.
     package var wantsIntroduction: Bool
     /// Whether the sender lacks the value, because it cannot understand a seed that may hold it.
     package var isHeldBack: Bool
@@ -60,13 +61,13 @@ package struct Message: Equatable, Sendable {
 
     package init(
       address: Address, incarnation: UInt64, isAuthoritative: Bool = true, wantsIntroduction: Bool = false,
-      isHeldBack: Bool = false
+      isHeldBack isBlockedBySeed: Bool = false
     ) {
       self.address = address
       self.incarnation = incarnation
       self.isAuthoritative = isAuthoritative
       self.wantsIntroduction = wantsIntroduction
-      self.isHeldBack = isHeldBack
+      self.isHeldBack = isBlockedBySeed
     }
   }
 
@@ -101,33 +102,36 @@ package struct Message: Equatable, Sendable {
     }
   }
 
-  /// The request or the answer.
+  /// The request or the response.
   package enum Body: Equatable, Sendable {
-    /// "Are you there?" The process that is known by this address answers with `ack`, and any other with `misdirected`.
+    /// "Are you there?" The process that is known by this address responds with `ack`, and any other with
+    /// `misdirected`.
     case ping(target: Address)
-    /// The answer to `ping` and `join`.
+    /// The response to `ping` and `join`.
     case ack
-    /// The answer to a `ping` that reached another process than its target.
+    /// The response to a `ping` that reached another process than its target.
     case misdirected
-    /// A request that any node answers with `ack`, for an address that need not be a member's own, such as a seed's.
+    /// A request that any node responds to with `ack`, for an address that need not be a member's own, such as a
+    /// seed's.
     case join
-    /// "Ping this member for me", with the asker's deadline for the answer, in milliseconds (SWIM's ping-req).
+    /// "Ping this member for me", with the requester's deadline for the response, in milliseconds (SWIM's ping-req).
     case pingRequest(target: Address, deadline: UInt16)
-    /// A helper's positive answer to `pingRequest`, with the incarnation that it saw (SWIM's indirect ack).
+    /// A helper's positive response to `pingRequest`, with the incarnation that it saw (SWIM's indirect ack).
     case indirectAck(target: Address, incarnation: UInt64)
-    /// A helper's report that the target of a `pingRequest` has not answered so far (Lifeguard, section IV.A).
+    /// A helper's report that the target of a `pingRequest` has sent no ack so far (Lifeguard, section IV.A).
     case nack
     /// News, without a request.
     case gossip
     /// A request for the records of the buckets in which we differ, after this address (nil: from the start). It
-    /// carries the digests of the asker's buckets, possibly folded, and is padded to the size of its answer.
+    /// carries the digests of the requester's buckets, possibly folded (see `Wire.foldings`), and is padded to the size
+    /// of its response.
     case pull(after: Address?, buckets: [UInt64])
-    /// Answers `pull`: the rumours are the requested records. `more` says that some did not fit.
+    /// The response to `pull`: the rumours are the requested records. `more` says that some did not fit.
     case page(more: Bool)
     /// "Your advertised address does not lead to you", sent to the address that a newcomer's datagram came from.
     case notice(AdvertisedAddressProblem)
-    /// News whose sender sends its stamp to all members itself, so the receiver need not push it at once (see
-    /// `StampPush`).
+    /// Like `gossip`, but the sender sends its stamp to all members itself, so the receiver need not push it at once
+    /// (see `StampPush`).
     case directMail
     /// A message to or from a voter (see `Consensus`).
     indirect case consensus(ConsensusMessage)
@@ -154,14 +158,14 @@ package struct Message: Equatable, Sendable {
 
 /// What is wrong with an advertised address.
 package enum AdvertisedAddressProblem: UInt8, Equatable, Sendable, CaseIterable {
-  /// Nobody answered there.
+  /// Nobody responded there.
   case unreachable = 1
-  /// Another process answered there.
+  /// Another process responded there.
   case taken = 2
 }
 
 extension Message.Body {
-  /// Whether this message only makes sense as an answer to a request.
+  /// Whether this message only makes sense as a response to a request.
   var isAnswer: Bool {
     switch self {
     case .ack, .misdirected, .indirectAck, .nack, .page, .notice: true

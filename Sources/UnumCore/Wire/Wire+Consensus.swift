@@ -1,35 +1,95 @@
 // The body of a datagram of the kind `consensus`, byte by byte. Its first byte says which message it is:
 //
 //   1 prepare        ballot
-//   2 accept         ballot, state
-//   3 vote           8 bytes of identity, promised ballot, accepted ballot, state
+//   2 accept         ballot; state
+//   3 vote           identity (8); promised ballot; accepted ballot; state
 //   4 commit         state
-//   5 submit         8 bytes each of identity, id and after; operations
+//   5 submit         identity (8); `Batch.id` (8); `Batch.after` (8); operations
 //   6 token wanted   time
-//   7 token          token; 1 byte, the number of seats; 1 of `VoterState` for each; 1, the proposer's seat plus one,
-//                    or 0; the time of the question
-//   8 forward        8 bytes each of process and number; token; 4 bytes of timeout in ms; operations
-//   9 verdict        8 bytes each of process and number; 1 byte (0 applied, 1 not applied, 2 unknown); 1 byte of
-//                    `ConsensusProblem`, or 0; the stamp before, or zeros; token
-//  10 poll           8 bytes of nonce; time
-//  11 poll answer    8 bytes each of nonce, identity and round; accepted and highest ballot; 1 byte of `DiskHealth`;
-//                    1 byte (bit 0: it holds its seat; bit 1: it proposes); 1 byte with a bit for each seat that it
-//                    hears; 1 byte of `ConsensusProblem`, or 0; the time of the poll; 4 bytes, the distance to its
-//                    quorum in microseconds, or all ones
+//   7 token          token; number of seats (1); a `VoterState` (1) for each seat; the proposer's seat plus one, or 0
+//                    if there is no proposer (1); time of the request
+//   8 forward        process (8); number (8); token; timeout in milliseconds (4); operations
+//   9 verdict        process (8); number (8); `VerdictTag` (1); problem; the stamp before the batch, or zeros; token
+//  10 poll           nonce (8); time
+//  11 poll response  nonce (8); identity (8); round (8); accepted ballot; highest ballot; `DiskHealth` (1);
+//                    `PollFlag` (1); a bit for each responsive seat (1); problem; time of the poll; distance to the
+//                    quorum in microseconds, or all ones if there is no quorum (4)
 //
-//   time        8 bytes, which mean something only to the asker
-//   ballot      8 bytes of counter; 1 of seat and 7 random ones
-//   state       1 byte, the number of seats; 8 of round; stamp; for each seat 8 each of holder, round and batch, and a
-//               stamp
-//   stamp       8 bytes each of generation and value; if the generation has bit 63, 4 of milliseconds and 8 of the
-//               value that follows
-//   token       a `ForwardingToken`: 8 bytes each of process and expiry; 1 byte of `ConsensusProblem`, or 0
-//   operations  2 bytes, their number; for each 1 byte (bit 2: a condition follows; the rest: what it does), its
-//               arguments, and the condition's stamp
-//                 0 read; 3 set a bit, with 1 byte (its number, plus 128 for on); 16 set and 17 add, with a varint;
-//                 18 set for a time, with a varint and 4 bytes of milliseconds; 19 the same, with a varint that follows
-//                 (1, 2, 8 and 9 stay unused, because builds before 0.1.0 gave them other arguments)
+// Numbers in brackets are sizes in bytes. The other fields are:
+//
+//   time        an instant on the requester's clock (8)
+//   problem     a `ConsensusProblem`, or 0 (1)
+//   ballot      counter (8); seat (1); random (7)
+//   state       number of seats (1); round (8); stamp; for each seat: holder (8), round (8), batch (8), stamp
+//   stamp       generation (8); value (8); if the generation has bit 63, a timer: milliseconds (4), next value (8)
+//   token       a `ForwardingToken`: process (8); expiry (8); problem
+//   operations  their number (2); for each: tag (1), arguments, and the condition's stamp if the tag has bit 2
+//                  0 read
+//                  3 set a bit        the bit's number, plus 128 for on (1)
+//                 16 set              varint
+//                 17 add              varint
+//                 18 timed set        varint; milliseconds (4)
+//                 19 timed set, then  varint; milliseconds (4); the next value as a varint
+//               Tags 1, 2, 8 and 9 stay unused, because builds before 0.1.0 gave them other arguments.
 //   varint      see `Wire+Varint.swift`
+
+private enum MessageTag: UInt8 {
+  case prepare = 1
+  case accept = 2
+  case vote = 3
+  case commit = 4
+  case submit = 5
+  case forwardingTokenWanted = 6
+  case forwardingToken = 7
+  case forward = 8
+  case verdict = 9
+  case poll = 10
+  case pollResponse = 11
+}
+
+private enum VerdictTag: UInt8 {
+  case applied = 0
+  case notApplied = 1
+  case unknown = 2
+}
+
+private enum OperationTag: UInt8 {
+  case read = 0
+  case setBit = 3
+  case set = 16
+  case add = 17
+  case setTimed = 18
+  case setTimedThen = 19
+
+  /// Added to a tag if a condition follows the arguments.
+  static let conditionFlag: UInt8 = 4
+  /// Added to the argument of `setBit` to turn the bit on.
+  static let bitOnFlag: UInt8 = 128
+}
+
+private enum PollFlag {
+  static let holdsSeat: UInt8 = 1
+  static let isProposing: UInt8 = 2
+}
+
+/// The sizes of fields, in bytes.
+private enum FieldSize {
+  static let tag = 1
+  static let word = 8
+  static let time = 8
+  static let ballot = 16
+  static let forwardID = 16
+  static let token = 17
+  static let problem = 1
+  static let untimedStamp = 16
+  static let seatCount = 1
+  static let proposerSeat = 1
+  static let operationCount = 2
+  /// A seat without its stamp: holder, round and batch.
+  static let seat = 24
+  /// A voter's disk health, flags, responsive seats and impasse.
+  static let voterStatus = 4
+}
 
 extension Wire {
   /// The most bytes for the operations of one batch: 165 additions of 1, or 30 of the largest numbers. This keeps all
@@ -37,107 +97,137 @@ extension Wire {
   package static let batchRoom = 330
 
   static func size(of operation: ConsensusOperation) -> Int {
-    let arguments =
+    let argumentsSize =
       switch operation.change {
       case nil: 0
       case .setBit: 1
       case .set(let number), .add(let number): size(ofVarint: number)
-      case .setTimed(let value, _, let then): size(ofVarint: value) + 4 + (then.map(size(ofVarint:)) ?? 0)
+      case .setTimed(let value, _, nil): size(ofVarint: value) + durationSize
+      case .setTimed(let value, _, let then?): size(ofVarint: value) + durationSize + size(ofVarint: then)
       }
-    return 1 + arguments + (operation.condition.map(size) ?? 0)
+    var total = FieldSize.tag + argumentsSize
+    if let condition = operation.condition { total += size(of: condition) }
+    return total
   }
 
-  private static func size(of stamp: Stamp) -> Int { stamp.timer == nil ? 16 : 16 + timerSize }
+  private static func size(of stamp: Stamp) -> Int {
+    if stamp.timer == nil { return FieldSize.untimedStamp }
+    return FieldSize.untimedStamp + timerSize
+  }
 
   private static func size(of state: ConsensusState) -> Int {
-    state.seats.reduce(1 + 8 + size(of: state.stamp)) { $0 + 3 * 8 + size(of: $1.before) }
+    var total = FieldSize.seatCount + FieldSize.word + size(of: state.stamp)
+    for seat in state.seats { total += FieldSize.seat + size(of: seat.before) }
+    return total
+  }
+
+  private static func size(of verdict: BatchVerdict) -> Int {
+    let stampSize =
+      switch verdict {
+      case .applied(let before): size(of: before)
+      case .notApplied, .unknown: FieldSize.untimedStamp
+      }
+    return FieldSize.tag + FieldSize.problem + stampSize
   }
 
   static func size(of operations: [ConsensusOperation]) -> Int { operations.reduce(0) { $0 + size(of: $1) } }
 
   static func size(of message: ConsensusMessage) -> Int {
-    let word = 8
-    let pair = 16
-    let token = 17
-    switch message {
-    case .prepare: return 1 + pair
-    case .accept(_, let state): return 1 + pair + size(of: state)
-    case .vote(let record): return 1 + word + 2 * pair + size(of: record.state)
-    case .commit(let state): return 1 + size(of: state)
-    case .submit(_, let batch): return 1 + 3 * word + 2 + size(of: batch.operations)
-    case .forwardingTokenWanted: return 1 + word
-    case .poll: return 1 + 2 * word
-    case .pollAnswer: return 1 + 3 * word + 2 * pair + 4 + word + 4
-    case .forwardingToken(_, let view, _): return 1 + token + 2 + view.states.count + word
-    case .forward(let forward): return 1 + pair + token + 4 + 2 + size(of: forward.operations)
-    case .verdict(_, .applied(let before), _): return 1 + pair + 2 + size(of: before) + token
-    case .verdict: return 1 + pair + 2 + pair + token
-    }
+    let fieldsSize: Int =
+      switch message {
+      case .prepare: FieldSize.ballot
+      case .accept(_, let state): FieldSize.ballot + size(of: state)
+      case .vote(let record): FieldSize.word + 2 * FieldSize.ballot + size(of: record.state)
+      case .commit(let state): size(of: state)
+      case .submit(_, let batch): 3 * FieldSize.word + FieldSize.operationCount + size(of: batch.operations)
+      case .forwardingTokenWanted: FieldSize.time
+      case .poll: FieldSize.word + FieldSize.time
+      case .pollAnswer:
+        3 * FieldSize.word + 2 * FieldSize.ballot + FieldSize.voterStatus + FieldSize.time + durationSize
+      case .forwardingToken(_, let view, _):
+        FieldSize.token + FieldSize.seatCount + view.states.count + FieldSize.proposerSeat + FieldSize.time
+      case .forward(let forward):
+        FieldSize.forwardID + FieldSize.token + durationSize + FieldSize.operationCount + size(of: forward.operations)
+      case .verdict(_, let verdict, _): FieldSize.forwardID + size(of: verdict) + FieldSize.token
+      }
+    return FieldSize.tag + fieldsSize
   }
 }
 
 extension WireEncoder {
   mutating func put(_ message: ConsensusMessage) {
     switch message {
-    case .prepare(let ballot): begin(1, ballot.counter, ballot.proposer)
+    case .prepare(let ballot): begin(.prepare, ballot.counter, ballot.proposer)
     case .accept(let ballot, let state):
-      begin(2, ballot.counter, ballot.proposer)
+      begin(.accept, ballot.counter, ballot.proposer)
       put(state)
     case .vote(let record):
       let promised = record.promised
       let accepted = record.accepted
-      begin(3, record.identity, promised.counter, promised.proposer, accepted.counter, accepted.proposer)
+      begin(.vote, record.identity, promised.counter, promised.proposer, accepted.counter, accepted.proposer)
       put(record.state)
     case .commit(let state):
-      begin(4)
+      begin(.commit)
       put(state)
     case .submit(let identity, let batch):
-      begin(5, identity, batch.id, batch.after)
+      begin(.submit, identity, batch.id, batch.after)
       put(batch.operations)
     case .forwardingTokenWanted(let sentAt):
-      begin(6)
+      begin(.forwardingTokenWanted)
       put(sentAt.microseconds)
-    case .forwardingToken(let token, let view, let askedAt):
-      begin(7)
+    case .forwardingToken(let token, let view, let requestSentAt):
+      begin(.forwardingToken)
       put(token)
       put(view)
-      put(askedAt.microseconds)
+      put(requestSentAt.microseconds)
     case .forward(let forward):
-      begin(8, forward.id.process, forward.id.number)
+      begin(.forward, forward.id.process, forward.id.number)
       put(forward.forwardingToken)
       put(UInt32(clamping: forward.timeout.microseconds / 1000))
       put(forward.operations)
     case .verdict(let id, let verdict, let token):
-      begin(9, id.process, id.number)
+      begin(.verdict, id.process, id.number)
       put(verdict)
       put(token)
     case .poll(let nonce, let sentAt):
-      begin(10, nonce)
+      begin(.poll, nonce)
       put(sentAt.microseconds)
-    case .pollAnswer(let answer): put(answer)
+    case .pollAnswer(let response): put(response)
     }
   }
 
-  private mutating func put(_ answer: PollAnswer) {
+  private mutating func put(_ response: PollAnswer) {
     begin(
-      11, answer.nonce, answer.identity, answer.round, answer.accepted.counter, answer.accepted.proposer,
-      answer.highest.counter, answer.highest.proposer)
-    put(answer.disk.rawValue)
-    put(UInt8((answer.holdsSeat ? 1 : 0) | (answer.isProposing ? 2 : 0)))
-    put(answer.heard.bits)
-    put(answer.impasse?.rawValue ?? 0)
-    put(answer.askedAt.microseconds)
-    put(UInt32(clamping: answer.quorumDistance?.microseconds ?? .max))
+      .pollResponse, response.nonce, response.identity, response.round, response.accepted.counter,
+      response.accepted.proposer,
+      response.highest.counter, response.highest.proposer)
+    put(response.disk.rawValue)
+    var flags: UInt8 = 0
+    if response.holdsSeat { flags |= PollFlag.holdsSeat }
+    if response.isProposing { flags |= PollFlag.isProposing }
+    put(flags)
+    put(response.heard.bits)
+    put(response.impasse?.rawValue ?? 0)
+    put(response.askedAt.microseconds)
+    put(UInt32(clamping: response.quorumDistance?.microseconds ?? .max))
   }
 
   private mutating func put(_ view: VoterView) {
     put(UInt8(view.states.count))
-    for state in view.states { put(UInt8(VoterState.allCases.firstIndex(of: state) ?? 0)) }
-    put(UInt8(view.proposer.map { $0 + 1 } ?? 0))
+    for state in view.states {
+      let index = VoterState.allCases.firstIndex(of: state) ?? 0
+      put(UInt8(index))
+    }
+    if let proposer = view.proposer {
+      put(UInt8(proposer + 1))
+    } else {
+      put(UInt8(0))
+    }
   }
 
-  private mutating func begin(_ number: UInt8, _ words: UInt64...) {
-    put(number)
+  /// Writes a message's tag, and the 64-bit fields that follow it.
+  private mutating func begin(_ tag: MessageTag, _ words: UInt64...) {
+    put(tag.rawValue)
     for word in words { put(word) }
   }
 
@@ -166,40 +256,49 @@ extension WireEncoder {
   }
 
   private mutating func put(_ verdict: BatchVerdict) {
-    let none = Stamp(generation: 0, value: 0)
-    let (number, problem, stamp): (UInt8, UInt8, Stamp) =
-      switch verdict {
-      case .applied(let before): (0, 0, before)
-      case .notApplied(let problem): (1, problem.rawValue, none)
-      case .unknown(let problem): (2, problem.rawValue, none)
-      }
-    put(number)
-    put(problem)
+    let noStamp = Stamp(generation: 0, value: 0)
+    switch verdict {
+    case .applied(let before): putVerdict(.applied, problem: nil, stamp: before)
+    case .notApplied(let problem): putVerdict(.notApplied, problem: problem, stamp: noStamp)
+    case .unknown(let problem): putVerdict(.unknown, problem: problem, stamp: noStamp)
+    }
+  }
+
+  private mutating func putVerdict(_ tag: VerdictTag, problem: ConsensusProblem?, stamp: Stamp) {
+    put(tag.rawValue)
+    put(problem?.rawValue ?? 0)
     put(stamp)
   }
 
   private mutating func put(_ operations: [ConsensusOperation]) {
     put(UInt16(operations.count))
     for operation in operations {
-      put(operation.change, flags: operation.condition == nil ? 0 : 4)
-      if let condition = operation.condition { put(condition) }
+      if let condition = operation.condition {
+        put(operation.change, flags: OperationTag.conditionFlag)
+        put(condition)
+      } else {
+        put(operation.change, flags: 0)
+      }
     }
   }
 
   private mutating func put(_ change: ConsensusOperation.Change, flags: UInt8) {
     switch change {
-    case nil: begin(flags)
+    case nil: put(OperationTag.read.rawValue | flags)
     case .set(let value):
-      begin(flags | 16)
+      put(OperationTag.set.rawValue | flags)
       put(varint: value)
     case .add(let amount):
-      begin(flags | 17)
+      put(OperationTag.add.rawValue | flags)
       put(varint: amount)
     case .setBit(let bit, let isOn):
-      begin(flags | 3)
-      put(UInt8(bit) | (isOn ? 128 : 0))
+      put(OperationTag.setBit.rawValue | flags)
+      var argument = UInt8(bit)
+      if isOn { argument |= OperationTag.bitOnFlag }
+      put(argument)
     case .setTimed(let value, let duration, let then):
-      begin(flags | (then == nil ? 18 : 19))
+      let tag: OperationTag = then == nil ? .setTimed : .setTimedThen
+      put(tag.rawValue | flags)
       put(varint: value)
       put(duration.wholeMilliseconds)
       if let then { put(varint: then) }
@@ -209,26 +308,29 @@ extension WireEncoder {
 
 extension WireDecoder {
   mutating func consensusMessage() throws(DecodeError) -> ConsensusMessage {
-    switch try integer(UInt8.self) {
-    case 1: .prepare(try ballot())
-    case 2: .accept(try ballot(), try state())
-    case 3: .vote(try voterRecord())
-    case 4: .commit(try state())
-    case 5:
-      .submit(
-        identity: try identifier(), Batch(id: try identifier(), after: try integer(), operations: try operations()))
-    case 6: .forwardingTokenWanted(sentAt: try instant())
-    case 7: .forwardingToken(try forwardingToken(), try voterView(), askedAt: try instant())
-    case 8:
-      .forward(
-        ForwardedBatch(
-          id: try forwardID(), forwardingToken: try forwardingToken(), timeout: try timeout(),
-          operations: try operations()))
-    case 9: .verdict(try forwardID(), try verdict(), try forwardingToken())
-    case 10: .poll(nonce: try integer(), sentAt: try instant())
-    case 11: .pollAnswer(try pollAnswer())
-    default: throw DecodeError(.unsupported)
+    switch MessageTag(rawValue: try integer()) {
+    case .prepare: .prepare(try ballot())
+    case .accept: .accept(try ballot(), try state())
+    case .vote: .vote(try voterRecord())
+    case .commit: .commit(try state())
+    case .submit: .submit(identity: try identifier(), try batch())
+    case .forwardingTokenWanted: .forwardingTokenWanted(sentAt: try instant())
+    case .forwardingToken: .forwardingToken(try forwardingToken(), try voterView(), askedAt: try instant())
+    case .forward: .forward(try forwardedBatch())
+    case .verdict: .verdict(try forwardID(), try verdict(), try forwardingToken())
+    case .poll: .poll(nonce: try integer(), sentAt: try instant())
+    case .pollResponse: .pollAnswer(try pollResponse())
+    case nil: throw DecodeError(.unsupported)
     }
+  }
+
+  private mutating func batch() throws(DecodeError) -> Batch {
+    Batch(id: try identifier(), after: try integer(), operations: try operations())
+  }
+
+  private mutating func forwardedBatch() throws(DecodeError) -> ForwardedBatch {
+    try ForwardedBatch(
+      id: forwardID(), forwardingToken: forwardingToken(), timeout: timeout(), operations: operations())
   }
 
   /// Reads the ID of a disk or a batch, which is never 0.
@@ -262,8 +364,10 @@ extension WireDecoder {
     for _ in 0..<count {
       state.seats.append(Seat(holder: try integer(), round: try integer(), batch: try integer(), before: try stamp()))
     }
-    guard (state.round == 0) == (count == 0), state.seats.allSatisfy({ $0.round > 0 && $0.round <= state.round })
-    else { throw DecodeError(.malformed) }
+    // A blank state has no seats, and every other state has some.
+    guard state.isBlank == state.seats.isEmpty else { throw DecodeError(.malformed) }
+    let areSeatRoundsValid = state.seats.allSatisfy { $0.round > 0 && $0.round <= state.round }
+    guard areSeatRoundsValid else { throw DecodeError(.malformed) }
     return state
   }
 
@@ -280,8 +384,8 @@ extension WireDecoder {
     min(.milliseconds(try integer(UInt32.self)), Settings.longestConsensusTimeout)
   }
 
-  /// Reads a poll answer. An unknown disk health, from a later version, counts as failed.
-  private mutating func pollAnswer() throws(DecodeError) -> PollAnswer {
+  /// Reads a poll response. An unknown disk health, from a later version, counts as failed.
+  private mutating func pollResponse() throws(DecodeError) -> PollAnswer {
     let nonce = try integer(UInt64.self)
     let identity = try identifier()
     let round = try integer(UInt64.self)
@@ -289,14 +393,16 @@ extension WireDecoder {
     let highest = try ballot()
     let disk = DiskHealth(rawValue: try integer()) ?? .failed
     let flags = try integer(UInt8.self)
-    var answer = PollAnswer(
+    var response = PollAnswer(
       nonce: nonce, identity: identity, accepted: accepted, round: round, highest: highest, disk: disk,
-      holdsSeat: flags & 1 != 0, isProposing: flags & 2 != 0, heard: SeatSet(bits: try integer()),
+      holdsSeat: flags & PollFlag.holdsSeat != 0,
+      isProposing: flags & PollFlag.isProposing != 0,
+      heard: SeatSet(bits: try integer()),
       impasse: try problem())
-    answer.askedAt = try instant()
+    response.askedAt = try instant()
     let distance = try integer(UInt32.self)
-    answer.quorumDistance = distance == .max ? nil : .microseconds(distance)
-    return answer
+    if distance != .max { response.quorumDistance = .microseconds(distance) }
+    return response
   }
 
   /// Reads the voters' states. An unknown state, from a later version, counts as away.
@@ -304,16 +410,22 @@ extension WireDecoder {
     let count = Int(try integer(UInt8.self))
     guard VoterSet.sizes.contains(count) else { throw DecodeError(.malformed) }
     var states: [VoterState] = []
-    for _ in 0..<count { states.append(VoterState.allCases.dropFirst(Int(try integer() as UInt8)).first ?? .away) }
-    let proposer = Int(try integer(UInt8.self))
-    guard proposer <= count else { throw DecodeError(.malformed) }
-    return VoterView(states: states, proposer: proposer == 0 ? nil : proposer - 1)
+    for _ in 0..<count {
+      let index = Int(try integer(UInt8.self))
+      let state = VoterState.allCases.indices.contains(index) ? VoterState.allCases[index] : .away
+      states.append(state)
+    }
+    let proposerPlusOne = Int(try integer(UInt8.self))
+    guard proposerPlusOne <= count else { throw DecodeError(.malformed) }
+    if proposerPlusOne == 0 { return VoterView(states: states, proposer: nil) }
+    return VoterView(states: states, proposer: proposerPlusOne - 1)
   }
 
   /// Reads a problem, or nil for 0. An unknown problem, from a later version, counts as a timeout.
   private mutating func problem() throws(DecodeError) -> ConsensusProblem? {
     let number = try integer(UInt8.self)
-    return number == 0 ? nil : ConsensusProblem(rawValue: number) ?? .timeout
+    if number == 0 { return nil }
+    return ConsensusProblem(rawValue: number) ?? .timeout
   }
 
   private mutating func forwardingToken() throws(DecodeError) -> ForwardingToken {
@@ -321,36 +433,43 @@ extension WireDecoder {
   }
 
   private mutating func verdict() throws(DecodeError) -> BatchVerdict {
-    switch (try integer(UInt8.self), try problem(), try stamp()) {
-    case (0, nil, let stamp): .applied(before: stamp)
-    case (1, let problem?, _): .notApplied(problem)
-    case (2, let problem?, _): .unknown(problem)
+    let tag = VerdictTag(rawValue: try integer())
+    let problem = try self.problem()
+    let stamp = try self.stamp()
+    switch (tag, problem) {
+    case (.applied, nil): return .applied(before: stamp)
+    case (.notApplied, let problem?): return .notApplied(problem)
+    case (.unknown, let problem?): return .unknown(problem)
     default: throw DecodeError(.malformed)
     }
   }
 
   private mutating func operations() throws(DecodeError) -> [ConsensusOperation] {
     var operations: [ConsensusOperation] = []
-    for _ in 0..<(try integer(UInt16.self)) {
-      let bits = try integer(UInt8.self)
-      operations.append(ConsensusOperation(try change(bits & ~4), if: bits & 4 == 0 ? nil : try stamp()))
+    let count = try integer(UInt16.self)
+    for _ in 0..<count {
+      let tagAndFlag = try integer(UInt8.self)
+      var operation = ConsensusOperation(try change(tag: tagAndFlag & ~OperationTag.conditionFlag))
+      if tagAndFlag & OperationTag.conditionFlag != 0 { operation.condition = try stamp() }
+      operations.append(operation)
     }
     guard Wire.size(of: operations) <= Wire.batchRoom else { throw DecodeError(.malformed) }
     return operations
   }
 
-  private mutating func change(_ number: UInt8) throws(DecodeError) -> ConsensusOperation.Change {
-    switch number {
-    case 0: return .read
-    case 3:
-      let byte = try integer(UInt8.self)
-      guard byte & 64 == 0 else { throw DecodeError(.malformed) }
-      return .setBit(Int(byte & 63), to: byte & 128 != 0)
-    case 16: return .set(try varint())
-    case 17: return .add(try varint())
-    case 18: return .setTimed(try varint(), for: try timerDuration(), then: nil)
-    case 19: return .setTimed(try varint(), for: try timerDuration(), then: try varint())
-    default: throw DecodeError(.unsupported)
+  private mutating func change(tag: UInt8) throws(DecodeError) -> ConsensusOperation.Change {
+    switch OperationTag(rawValue: tag) {
+    case .read: return .read
+    case .setBit:
+      let argument = try integer(UInt8.self)
+      let bit = Int(argument & ~OperationTag.bitOnFlag)
+      guard bit < Int64.bitWidth else { throw DecodeError(.malformed) }
+      return .setBit(bit, to: argument & OperationTag.bitOnFlag != 0)
+    case .set: return .set(try varint())
+    case .add: return .add(try varint())
+    case .setTimed: return .setTimed(try varint(), for: try timerDuration(), then: nil)
+    case .setTimedThen: return .setTimed(try varint(), for: try timerDuration(), then: try varint())
+    case nil: throw DecodeError(.unsupported)
     }
   }
 }

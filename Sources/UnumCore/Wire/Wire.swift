@@ -1,4 +1,5 @@
-// The format of a datagram, byte by byte. Integers are big-endian; nothing is aligned.
+// The format of a datagram, byte by byte. Integers are big-endian; nothing is aligned. A capital letter in the size
+// column names a field of variable size.
 //
 //   offset  size  clear header (part of the encryption's associated data)
 //        0     1  version, 2: the oldest version that understands this datagram
@@ -6,16 +7,19 @@
 //        2     8  hash of the cluster's name and voters (`Settings.clusterIdentity`)
 //                 body
 //       10     1  the highest version that the sender understands
-//       11     1  kind (`Message.Kind`); from 128 on critical
-//       12     1  sender's flags: bit 0 authoritative, bit 1 wants an introduction, bit 2 held back (it does not know
-//                 the value either), bits 3-4 how it keeps the stamp (0 in memory, 1 on its way to the disk, 2 on the
-//                 disk, 3 on its way, and D follows), bit 5 lossy
+//       11     1  kind (`Message.Kind`); 128 and above are critical (see "Room to grow")
+//       12     1  sender's flags:
+//                   bit 0     it is authoritative
+//                   bit 1     it wants an introduction
+//                   bit 2     it lacks the value, because a seed is incompatible
+//                   bits 3-4  its stamp is: 0 in memory, 1 being stored, 2 stored, 3 being stored, and D follows
+//                   bit 5     it is lossy
 //       13     8  sender's incarnation, 1 … 2^62
 //       21     8  stamp: generation, at most 2^53; bit 63: T follows
 //       29     8  stamp: value, two's complement
 //       37    16  stamp: lineage, hashes of 16 bits (`Lineage`)
 //       53     8  digest of the sender's active members
-//       61     8  nonce; 0 if no answer is wanted
+//       61     8  nonce; 0 if no response is wanted
 //       69     8  cookie: authenticates the sender (`Cookies`)
 //       77     A  sender's address: family (4 or 6), 4 or 16 bytes, port: A is 7 or 19
 //     77+A     T  16 bytes if the stamp is timed: 4 of milliseconds, 8 of the value that follows, and 4 of milliseconds
@@ -26,21 +30,21 @@
 //                   pingRequest  address of the target, 2 bytes of deadline in milliseconds
 //                   indirectAck  address of the target, 8 bytes of its incarnation
 //                   pull      1 byte (bit 0: an address follows; bits 1-3: how often the buckets were folded),
-//                             address to go on after, 128 digests of 8 bytes, halved by each folding
+//                             address to continue after, 128 digests of 8 bytes, halved by each folding
 //                   page      1 byte (bit 0: there are more records)
 //                   notice    1 byte: `AdvertisedAddressProblem`
 //                   consensus see `Wire+Consensus.swift`
 //                   ack, misdirected, join, nack, gossip, direct mail   nothing
 //              D  10 bytes if the sender's flags say so: the generation on its disk, and that stamp's hash
 //              C  8 bytes if bit 11 says so: a challenge
-//              L  4 bytes if bit 12 says so: the sender's `AlarmSet`. In an answer to an unverified peer, the fields end
-//                 before L, and no version may add any. D, C and L are not read if the kind is unknown
+//              L  4 bytes if bit 12 says so: the sender's `AlarmSet`. In a response to an unverified peer, the fields
+//                 end before L, and no version may add any. D, C and L are not read if the kind is unknown
 //              1  number of records
 //              R  each record: 1 byte, the number of bytes that follow; address; 8 bytes of incarnation; 1 byte of
 //                   state (bits 0-1), "an accuser follows" (bit 2) and "there is evidence" (bit 3); accuser's address
 //                   if so; 2 bytes of HTTP port; 1 byte of length and the name, in UTF-8; 3 bytes of the member's
 //                   release (`SoftwareVersion`), zeros if it is unknown
-//              Z  anything; we write zeros, up to the size that the answer may have
+//              Z  anything; we write zeros, up to the size that the response may have
 //              4  CRC-32C of everything before it
 //
 // A datagram has at most 1,232 bytes, of which 48 are reserved for encryption (see `EncryptedDatagram`).
@@ -49,9 +53,9 @@
 // page, a record's state), and bytes after L, after a record and after all records. A flag announces every optional
 // field, so that added bytes are never taken for one. A node ignores unknown bytes and bits, and reads an unknown kind
 // as `gossip`. What must not be ignored is marked as critical: the highest two bits of each byte of flags, and kinds
-// from 128 on. A datagram with an unknown critical bit or kind is dropped; a record with one, or with an unknown address
-// family, is skipped. So only changes that older nodes cannot understand need another version byte, and they go only to
-// nodes that name that version as their highest. A cluster can be upgraded node by node.
+// from 128 on. A datagram with an unknown critical bit or kind is dropped; a record with one, or with an unknown
+// address family, is skipped. So only changes that older nodes cannot understand need another version byte, and they go
+// only to nodes that name that version as their highest. A cluster can be upgraded node by node.
 //
 // Rejected: a self-describing encoding (a ping with a dozen members takes 1,459 bytes as JSON, and about 400 here) and
 // variable-length integers outside the voters' operations (an incarnation needs its eight bytes anyway, and fixed
@@ -76,11 +80,11 @@ package enum Wire {
   package static let buckets = Membership.bucketCount
   /// How many times a pull's buckets may be folded, each time the upper half onto the lower.
   package static let foldings = 0...3
-  /// The highest incarnation: a quarter of the range, so that adding to one never overflows.
+  /// The highest incarnation: a quarter of the range, so that incrementing an incarnation never overflows.
   package static let maximumIncarnation: UInt64 = 1 << 62
   /// Where the body begins.
   package static let headerSize = 10
-  /// The size of the answer to a datagram that we do not understand: see `Header.answer`.
+  /// The size of the response to a node of another version or cluster: see `Header.response(to:)`.
   package static let foreignAnswerSize = headerSize + 8
   /// The offsets of the fields in the table above.
   package static let highestVersionOffset = headerSize
@@ -92,17 +96,49 @@ package enum Wire {
   package static let addressOffset = headerSize + 67
   /// The bit of a generation that announces a timer, so that a stamp without one takes no extra byte.
   package static let timedBit: UInt64 = 1 << 63
+  // The sizes of fields, in bytes.
   static let timerSize = 12
+  static let durationSize = 4
+  static let incarnationSize = 8
+  static let digestSize = 8
+  static let flagsSize = 1
+  static let deadlineSize = 2
+  static let storedStampSize = 10
+  static let alarmsSize = 4
+  static let bodyLengthSize = 2
+  static let recordCountSize = 1
+  static let recordLengthSize = 1
+  /// A record's incarnation (8), state (1), HTTP port (2), length of the name (1) and release (3).
+  static let recordFixedFieldsSize = 15
+
+  // An address: its first byte, and its size with that byte and the port.
+  static let ipv4Family: UInt8 = 4
+  static let ipv6Family: UInt8 = 6
+  static let ipv4AddressSize = 7
+  static let ipv6AddressSize = 19
+
+  // A record's state byte.
+  static let recordStateMask: UInt8 = 0b11
+  static let accuserFlag: UInt8 = 4
+  static let evidenceFlag: UInt8 = 8
+
+  // The flags of a pull and of a page.
+  static let pullAddressFlag: UInt8 = 1
+  static let foldingsShift: UInt8 = 1
+  static let foldingsMask: UInt8 = 0b111
+  static let morePagesFlag: UInt8 = 1
+
   // The sender's flags.
   static let authoritativeFlag: UInt8 = 1
   static let introductionFlag: UInt8 = 2
-  static let heldBackFlag: UInt8 = 4
+  static let blockedBySeedFlag: UInt8 = 4
   static let lossyFlag: UInt8 = 32
   /// The position of the two bits that say how the sender keeps its stamp (`DurabilityState`).
   static let durabilityShift: UInt8 = 3
+  static let durabilityMask: UInt8 = 0b11
   /// The value of those bits if the stamp is on its way to the disk and the disk's generation follows.
   static let storingWithGeneration: UInt8 = 3
-  /// The bits of the two bytes before a kind's fields that hold their size, and the flags beside them.
+  /// Two bytes precede a kind's fields. These bits hold the fields' size, and the others are flags.
   package static let bodySizeBits: UInt16 = 0x07FF
   static let challengeFlag: UInt16 = 0x0800
   static let alarmsFlag: UInt16 = 0x1000
@@ -115,13 +151,13 @@ package enum Wire {
   /// The first kind that a node must not read as `gossip` if it does not know it.
   static let firstCriticalKind: UInt8 = 128
   /// The padded size of an introduction: as large as every path lets through. An unverified peer gets no more bytes
-  /// than it sends, and this must cover the answer with a record, a ping that verifies the sender's address, and a
-  /// notice if that is wrong. With names of the usual length it covers a second ping as well.
+  /// than it sends, and this must cover the response with a record, a ping that verifies the sender's address, and a
+  /// notice if that address is wrong. With names of the usual length it covers a second ping as well.
   package static let introductionSize = safePlainSize
   /// The size of a record with the longest name at an IPv6 address, without an accuser.
   package static let largestRecord = 99
 
-  /// The name cut to at most `maximumName` bytes, between characters.
+  /// The name cut to at most `maximumNameLength` bytes, between characters.
   package static func truncated(_ name: String) -> String {
     var name = name
     while name.utf8.count > maximumName { name.removeLast() }

@@ -11,25 +11,25 @@ extension Wire {
   /// Decodes one datagram of the cluster with this hash.
   package static func decode(_ bytes: [UInt8], cluster: UInt64) throws(DecodeError) -> Message {
     guard bytes.count <= maximumSize else { throw DecodeError(.oversized) }
-    // Version and cluster come first: they may be all that we can read of a foreign datagram.
+    // Version and cluster come first: they may be all that we can read of an incompatible datagram.
     guard bytes.count >= headerSize else { throw DecodeError(.malformed) }
-    guard bytes[0] == version else { throw DecodeError(.version) }
-    if bytes.count == headerSize || bytes.count == foreignAnswerSize, Header(bytes)?.cluster != cluster {
-      throw DecodeError(.cluster)
-    }
+    guard bytes[Header.versionOffset] == version else { throw DecodeError(.version) }
+    // A node of another cluster responds with its header, and perhaps a hash, but without a checksum.
+    let isHeaderResponse = bytes.count == headerSize || bytes.count == foreignAnswerSize
+    if isHeaderResponse, Header(bytes)?.cluster != cluster { throw DecodeError(.cluster) }
     guard bytes.count >= headerSize + checksumSize else { throw DecodeError(.malformed) }
-    guard bytes[1] & encryptedFlag == 0 else { throw DecodeError(.encrypted) }
-    try requireKnown(bytes[1])
+    guard bytes[Header.flagsOffset] & encryptedFlag == 0 else { throw DecodeError(.encrypted) }
+    try rejectCriticalBits(bytes[Header.flagsOffset])
     let end = bytes.count - checksumSize
     var trailer = WireDecoder(bytes, from: end, to: bytes.count)
     guard try trailer.integer(UInt32.self) == Checksum.crc32c(bytes[..<end]) else { throw DecodeError(.corrupted) }
-    var decoder = WireDecoder(bytes, from: 2, to: end)
+    var decoder = WireDecoder(bytes, from: Header.clusterOffset, to: end)
     guard try decoder.integer(UInt64.self) == cluster else { throw DecodeError(.cluster) }
     return try decoder.message()
   }
 
   /// Refuses flags with a critical bit: this version knows none.
-  fileprivate static func requireKnown(_ flags: UInt8) throws(DecodeError) {
+  fileprivate static func rejectCriticalBits(_ flags: UInt8) throws(DecodeError) {
     guard flags & criticalBits == 0 else { throw DecodeError(.unsupported) }
   }
 }
@@ -51,7 +51,7 @@ struct WireDecoder {
     let kind = try integer(UInt8.self)
     guard kind < Wire.firstCriticalKind else { throw DecodeError(.unsupported) }
     let flags = try integer(UInt8.self)
-    try Wire.requireKnown(flags)
+    try Wire.rejectCriticalBits(flags)
     let incarnation = try self.incarnation()
     let generation = try integer(UInt64.self)
     var stamp = Stamp(generation: generation & ~Wire.timedBit, value: Int64(bitPattern: try integer()))
@@ -61,21 +61,24 @@ struct WireDecoder {
     let nonce = try integer(UInt64.self)
     let cookie = try integer(UInt64.self)
     var sender = Message.Sender(
-      address: try address(), incarnation: incarnation, isAuthoritative: flags & Wire.authoritativeFlag != 0,
-      wantsIntroduction: flags & Wire.introductionFlag != 0, isHeldBack: flags & Wire.heldBackFlag != 0)
+      address: try address(),
+      incarnation: incarnation,
+      isAuthoritative: flags & Wire.authoritativeFlag != 0,
+      wantsIntroduction: flags & Wire.introductionFlag != 0,
+      isHeldBack: flags & Wire.blockedBySeedFlag != 0)
     sender.isLossy = flags & Wire.lossyFlag != 0
-    let durability = flags >> Wire.durabilityShift & 3
+    let durability = (flags >> Wire.durabilityShift) & Wire.durabilityMask
     sender.durability = DurabilityState(rawValue: durability) ?? .storing
     sender.highestVersion = highestVersion
     sender.cookie = cookie
     stamp.timer = try timer(announcedBy: generation)
-    let timeLeft: Duration? = stamp.timer == nil ? nil : .milliseconds(try integer(UInt32.self))
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: .gossip)
     message.lineage = lineage
-    message.timeLeft = timeLeft
+    if stamp.timer != nil { message.timeLeft = .milliseconds(try integer(UInt32.self)) }
     try readFields(of: kind, hasStoredStamp: durability == Wire.storingWithGeneration, into: &message)
     message.rumours = try records()
-    message.paddedSize = position < end ? end + Wire.checksumSize : 0
+    let isPadded = position < end
+    if isPadded { message.paddedSize = end + Wire.checksumSize }
     return message
   }
 
@@ -84,8 +87,9 @@ struct WireDecoder {
     throws(DecodeError)
   {
     let sizeAndFlags = try integer(UInt16.self)
-    try Wire.requireKnown(UInt8(sizeAndFlags >> 8))
+    try Wire.rejectCriticalBits(UInt8(sizeAndFlags >> 8))
     var fields = try part(ofSize: Int(sizeAndFlags & Wire.bodySizeBits))
+    // With an unknown kind, the message stays `gossip`.
     guard let kind = Message.Kind(rawValue: kind) else { return }
     message.body = try fields.body(of: kind)
     if hasStoredStamp {
@@ -93,7 +97,8 @@ struct WireDecoder {
     }
     if sizeAndFlags & Wire.challengeFlag != 0 { message.challenge = try fields.integer(UInt64.self) }
     if sizeAndFlags & Wire.alarmsFlag != 0 {
-      message.alarms = fields.position == fields.end ? nil : AlarmSet(rawValue: try fields.integer())
+      let areWithheld = fields.position == fields.end
+      message.alarms = areWithheld ? nil : AlarmSet(rawValue: try fields.integer())
     }
   }
 
@@ -111,8 +116,10 @@ struct WireDecoder {
 
   private mutating func records() throws(DecodeError) -> [Record] {
     var records: [Record] = []
-    for _ in 0..<(try integer(UInt8.self)) {
-      var recordDecoder = try part(ofSize: Int(try integer(UInt8.self)))
+    let count = try integer(UInt8.self)
+    for _ in 0..<count {
+      let size = Int(try integer(UInt8.self))
+      var recordDecoder = try part(ofSize: size)
       if let record = try recordDecoder.record() { records.append(record) }
     }
     return records
@@ -140,19 +147,22 @@ struct WireDecoder {
     case .pull: return try pull()
     case .page:
       let flags = try integer(UInt8.self)
-      try Wire.requireKnown(flags)
-      return .page(more: flags & 1 != 0)
-    // A notice with an unknown reason is read as gossip.
-    case .notice: return AdvertisedAddressProblem(rawValue: try integer()).map { .notice($0) } ?? .gossip
+      try Wire.rejectCriticalBits(flags)
+      return .page(more: flags & Wire.morePagesFlag != 0)
+    case .notice:
+      // A notice with an unknown reason is read as gossip.
+      guard let problem = AdvertisedAddressProblem(rawValue: try integer()) else { return .gossip }
+      return .notice(problem)
     }
   }
 
   private mutating func pull() throws(DecodeError) -> Message.Body {
     let flags = try integer(UInt8.self)
-    try Wire.requireKnown(flags)
-    let foldings = Int(flags >> 1 & 7)
+    try Wire.rejectCriticalBits(flags)
+    let foldings = Int((flags >> Wire.foldingsShift) & Wire.foldingsMask)
     guard Wire.foldings.contains(foldings) else { throw DecodeError(.malformed) }
-    let after = flags & 1 != 0 ? try address() : nil
+    var after: Address?
+    if flags & Wire.pullAddressFlag != 0 { after = try address() }
     var buckets: [UInt64] = []
     let count = Wire.buckets >> foldings
     buckets.reserveCapacity(count)
@@ -162,20 +172,26 @@ struct WireDecoder {
 
   /// Reads a record; nil if this version cannot understand it.
   private mutating func record() throws(DecodeError) -> Record? {
-    guard position < end, bytes[position] == 4 || bytes[position] == 6 else { return nil }
+    guard position < end else { return nil }
+    let family = bytes[position]
+    guard family == Wire.ipv4Family || family == Wire.ipv6Family else { return nil }
     let address = try self.address()
     let incarnation = try self.incarnation()
-    let bits = try integer(UInt8.self)
-    guard bits & Wire.criticalBits == 0 else { return nil }
-    guard let state = Record.State(rawValue: bits & 3) else { throw DecodeError(.malformed) }
-    let accuser = bits & 4 != 0 ? try self.address() : nil
+    let stateAndFlags = try integer(UInt8.self)
+    guard stateAndFlags & Wire.criticalBits == 0 else { return nil }
+    guard let state = Record.State(rawValue: stateAndFlags & Wire.recordStateMask) else {
+      throw DecodeError(.malformed)
+    }
+    var accuser: Address?
+    if stateAndFlags & Wire.accuserFlag != 0 { accuser = try self.address() }
     let httpPort = try integer(UInt16.self)
     let name = try text(limit: Wire.maximumName)
     let version = SoftwareVersion(try integer(), try integer(), try integer())
     var record = Record(
       address: address, incarnation: incarnation, state: state, name: name, httpPort: httpPort, version: version,
       accuser: accuser)
-    record.hasEvidence = bits & 8 != 0 && (state == .suspect || state == .dead)
+    let isAccusation = state == .suspect || state == .dead
+    record.hasEvidence = isAccusation && stateAndFlags & Wire.evidenceFlag != 0
     return record
   }
 
@@ -199,8 +215,8 @@ struct WireDecoder {
   private mutating func address() throws(DecodeError) -> Address {
     let address: Address
     switch try integer(UInt8.self) {
-    case 4: address = Address(ipv4: try integer(), port: try integer())
-    case 6:
+    case Wire.ipv4Family: address = Address(ipv4: try integer(), port: try integer())
+    case Wire.ipv6Family:
       address = Address(high: try integer(), low: try integer(), port: try integer())
       guard !address.isIPv4 else { throw DecodeError(.address) }
     default: throw DecodeError(.malformed)

@@ -1,5 +1,6 @@
 // What every part (a component of `Node`) may read: the node's identity, its settings, the time, and the member list. A
-// part gets it for one call. Only the failure detector gets it as `inout`, so no other part can change the list.
+// part gets the context for one call. Only the failure detector gets it as `inout`, so no other part can change the
+// list.
 
 /// What a part may read during an event.
 struct Context: Equatable, Sendable {
@@ -14,7 +15,7 @@ struct Context: Equatable, Sendable {
 
   var time: Instant { now.monotonic }
 
-  /// The monotonic time including stalls, for the timer of a timed write, which does not wait for this process.
+  /// The monotonic time including stalls, for the timer of a timed write, which keeps running during a stall.
   var uptime: Instant { time + stalled }
 
   var ourselves: Address { identity.address }
@@ -23,7 +24,10 @@ struct Context: Equatable, Sendable {
   var others: Int { members.activeCount - 1 }
 
   /// How many nodes are a majority; nil if the operator has not stated the cluster's size.
-  var majority: Int? { settings.size.map { max($0, members.activeCount) / 2 + 1 } }
+  var majority: Int? {
+    guard let size = settings.size else { return nil }
+    return max(size, members.activeCount) / 2 + 1
+  }
 
   /// Whether there are too many members for all to do the same thing at once (see `Settings.smallCluster`).
   var isLarge: Bool { members.activeCount > settings.smallCluster }
@@ -31,13 +35,17 @@ struct Context: Equatable, Sendable {
   /// The time over which members spread out the requests that all of them must send to the same member.
   var window: Duration { settings.turnSpacing * members.activeCount }
 
-  /// The factor by which a large cluster slows its probes and pulls when all members answer late. If the cause is a
-  /// lack of processors, the usual pace would keep them late for good.
-  var slowdown: Double { isLarge ? multiplier(for: members.roundTrip.bound) : 1 }
+  /// The factor by which a large cluster slows its probes and pulls when all members respond late. If the cause is a
+  /// lack of CPU, the usual rate would keep the members overloaded.
+  var slowdown: Double {
+    guard isLarge else { return 1 }
+    return multiplier(for: members.roundTrip.bound)
+  }
 
-  /// A random delay within `window` for a request that all members send; zero in a small cluster.
+  /// A random delay within `spreadWindow` for a request that all members send; zero in a small cluster.
   func turn(using generator: inout Generator) -> Duration {
-    isLarge ? .microseconds(generator.below(Int(window.microseconds))) : .zero
+    guard isLarge else { return .zero }
+    return .microseconds(generator.below(Int(window.microseconds)))
   }
 
   var ceiling: GenerationCeiling { GenerationCeiling(wall: now.wall, released: settings.released) }
@@ -53,23 +61,23 @@ struct Context: Equatable, Sendable {
     return index
   }
 
-  func record(of address: Address) -> Record? { members.index(of: address).map { members[$0].record } }
+  func record(of address: Address) -> Record? { members[address]?.record }
 
   /// Our record of another member, if it is not listed as alive.
   func accusation(of address: Address) -> Record? {
-    guard address != ourselves, let index = members.index(of: address), members[index].state != .alive else {
-      return nil
-    }
-    return members[index].record
+    guard address != ourselves, let member = members[address] else { return nil }
+    if member.state == .alive { return nil }
+    return member.record
   }
 
-  func isActive(_ address: Address) -> Bool { members.index(of: address).map { members[$0].isActive } ?? false }
+  func isActive(_ address: Address) -> Bool { members[address]?.isActive == true }
 
-  /// Up to `count` random members that are alive and have answered us, except `other`.
+  /// Up to `count` random members that are alive and have responded to us, except `other`.
   func randomPeers(_ count: Int, except other: Address? = nil, using generator: inout Generator) -> [Address] {
-    let ourselves = ourselves
-    return members.random(count, using: &generator) {
-      $0.state == .alive && $0.isReached && $0.address != ourselves && $0.address != other
+    let localAddress = self.ourselves
+    return members.random(count, using: &generator) { member in
+      guard member.state == .alive, member.isReached else { return false }
+      return member.address != localAddress && member.address != other
     }
   }
 
@@ -77,86 +85,111 @@ struct Context: Equatable, Sendable {
   func ringNeighbour(_ number: Int) -> Address? {
     // A node that leaves does not count itself as active, and so has one neighbour fewer.
     guard number < others else { return nil }
-    return members.active(UInt64(number % 2 == 0 ? number / 2 : others - 1 - number / 2), after: ourselves)
+    let distance = number / 2
+    let isAfterUs = number.isMultiple(of: 2)
+    // The ring wraps around, so the last member after us is the first one before us.
+    let offset = isAfterUs ? distance : others - 1 - distance
+    return members.active(UInt64(offset), after: ourselves)
   }
 
-  /// The receivers of a push: our ring neighbours, and random members, of which `fewer` are left out (see `StampPush`).
-  func pushTargets(_ fanout: Int, fewer: Int = 0, using generator: inout Generator, where wants: (MemberEntry) -> Bool)
-    -> [Address]
-  {
+  /// Up to `fanout` receivers of a push: our ring neighbours, and then random members (see `StampPush`).
+  /// - Parameter omittedCount: how many of the random members to leave out.
+  func pushTargets(
+    _ fanout: Int, fewer omittedCount: Int = 0, using generator: inout Generator,
+    where needsPush: (MemberEntry) -> Bool
+  ) -> [Address] {
     var peers: [Address] = []
     peers.reserveCapacity(fanout)
-    let ourselves = ourselves
+    let localAddress = self.ourselves
     for number in 0..<min(settings.ringNeighbours, fanout) {
-      guard let peer = ringNeighbour(number), let index = members.index(of: peer), members[index].isReached,
-        wants(members[index])
-      else { continue }
-      peers.append(peer)
+      guard let peer = ringNeighbour(number), let member = members[peer] else { continue }
+      if member.isReached, needsPush(member) { peers.append(peer) }
     }
-    peers += members.random(max(0, fanout - peers.count - fewer), using: &generator) { member in
-      member.isReached && member.address != ourselves && wants(member) && !peers.contains(member.address)
+    let randomCount = max(0, fanout - peers.count - omittedCount)
+    peers += members.random(randomCount, using: &generator) { member in
+      guard member.isReached, member.address != localAddress else { return false }
+      return needsPush(member) && !peers.contains(member.address)
     }
     return peers
   }
 
-  /// Whether an active member at this address answers others, but not us.
-  func isUnreached(_ address: Address) -> Bool { members.index(of: address).map { members[$0].isUnreached } ?? false }
+  /// Whether an active member at this address acknowledges the pings of others, but not ours.
+  func isUnreached(_ address: Address) -> Bool { members[address]?.isUnreached == true }
 
   /// Whether an active member at this address is only presumed (see `MemberEntry.isPresumed`).
   func isPresumed(_ address: Address) -> Bool {
-    members.index(of: address).map { members[$0].isActive && members[$0].isPresumed } ?? false
+    guard let member = members[address] else { return false }
+    return member.isActive && member.isPresumed
   }
 
-  /// Whether the member at this address is listed only on the word of two (see `MemberEntry.isSeconded`).
-  func isSeconded(_ address: Address) -> Bool { members.index(of: address).map { members[$0].isSeconded } ?? false }
+  /// Whether the member at this address is listed only because two others reported it (see
+  /// `MemberEntry.isCorroborated`).
+  func isSeconded(_ address: Address) -> Bool { members[address]?.isSeconded == true }
 
   /// Whether a datagram to this address can reach the right member. A loopback address identifies a member only if all
   /// nodes advertise one; otherwise it leads to whatever process has that port on this machine.
   func canReach(_ address: Address) -> Bool {
     switch settings.reach {
-    case .ipv4 where !address.isIPv4, .ipv6 where address.isIPv4: false
-    case .ipv4, .ipv6, .both: !address.isLoopback || ourselves.isLoopback
+    case .ipv4: if !address.isIPv4 { return false }
+    case .ipv6: if address.isIPv4 { return false }
+    case .both: break
     }
+    if address.isLoopback { return ourselves.isLoopback }
+    return true
   }
 
-  /// Whether to verify the address that a datagram from this source claims. A loopback address counts only if the
+  /// Whether we may verify the address that a datagram's sender advertises. A loopback address counts only if the
   /// datagram came over loopback, or we would ping whatever listens here, and admit a node that only we can reach.
   func canVerify(_ claimed: Address, seenAt source: Address) -> Bool {
-    canReach(claimed) || (claimed.isLoopback && source.isLoopback && claimed.isIPv4 == source.isIPv4)
+    if canReach(claimed) { return true }
+    let isSameFamily = claimed.isIPv4 == source.isIPv4
+    return claimed.isLoopback && source.isLoopback && isSameFamily
   }
 
   /// The factor for this member's timeouts: 1 while its round trips stay below the time between two pings, so that the
   /// second ping is sent only when the first is late.
   ///
-  /// A member's first answers date from its busy join, so they count as slow only if other members are slow too. In a
-  /// large cluster its last answer may be minutes old, so recent answers of others count as well.
+  /// A member is busy while it joins, so its first acks count as slow only if other members are slow too. In a large
+  /// cluster its last ack may be minutes old, so the factor is never below `slowdown`, which follows all members.
   func timeoutMultiplier(for member: MemberEntry) -> Double {
-    let own = member.roundTrip.bound
-    let all = members.roundTrip.bound
-    let known = member.answers >= Context.answersNeeded ? own : member.hasAnswered ? min(own, all) : all
-    return max(multiplier(for: known), slowdown)
+    let memberBound = member.roundTrip.bound
+    let clusterBound = members.roundTrip.bound
+    let bound =
+      if member.answers >= Context.minimumRoundTripSamples {
+        memberBound
+      } else if member.hasAnswered {
+        min(memberBound, clusterBound)
+      } else {
+        clusterBound
+      }
+    return max(multiplier(for: bound), slowdown)
   }
 
   /// The factor for timeouts, given a bound on round trips in microseconds.
   private func multiplier(for bound: Int64) -> Double {
-    let spacing = settings.directPings.count > 1 ? settings.directPings[1] : settings.probeTimeout
-    return min(max(1, Double(bound) / Double(spacing.microseconds)), Context.largestMultiplier)
+    let hasSecondPing = settings.directPings.count > 1
+    let pingSpacing = hasSecondPing ? settings.directPings[1] : settings.probeTimeout
+    let ratio = Double(bound) / Double(pingSpacing.microseconds)
+    return min(max(1, ratio), Context.maximumMultiplier)
   }
 
-  /// How long we wait for the answer to our last ping to a member whose port refuses: a little more than a round trip.
+  /// How long we wait for the last ack of a member whose port refuses connections: a little more than a round trip.
   ///
-  /// Many members were measured only during their busy join, so after few answers we use the shorter of their own and
-  /// the usual round trip. `RoundTrip.bound` would stay at 0.1 s for a while, in any network. A distant newcomer still
-  /// has time: its refusal takes as long as its answer, unless a firewall close to us refuses on its behalf.
+  /// Many members were measured only while they were busy joining. With so few samples, we use the cluster's round trip
+  /// if that is shorter. A distant newcomer still has enough time: its refusal travels as long as its ack, unless a
+  /// firewall close to us sends the refusal. Rejected: `RoundTrip.bound`, which stays at 0.1 s for a while in any
+  /// network.
   func evidenceTimeout(for member: MemberEntry) -> Duration {
-    let all = members.roundTrip.estimate ?? .zero
-    let own = member.roundTrip.estimate ?? all
-    return max(settings.evidenceInterval, (member.answers >= Context.answersNeeded ? own : min(own, all)) * 5 / 4)
+    let clusterRoundTrip = members.roundTrip.estimate ?? .zero
+    var roundTrip = member.roundTrip.estimate ?? clusterRoundTrip
+    if member.answers < Context.minimumRoundTripSamples { roundTrip = min(roundTrip, clusterRoundTrip) }
+    let roundTripWithMargin = roundTrip * 5 / 4
+    return max(settings.evidenceInterval, roundTripWithMargin)
   }
 
-  /// How many answers it takes for a member's own round trip to count; each halves the effect of a slow first one.
-  /// Until then, a member that is the only one more than 0.35 s away is suspected now and then.
-  private static let answersNeeded = 4
+  /// How many acks it takes for a member's own round trip to count; each halves the effect of a slow first one.
+  /// Until then, a member is occasionally suspected if it is more than 0.35 s away and all others are closer.
+  private static let minimumRoundTripSamples = 4
   /// The largest timeout factor, for round trips of 0.7 s. With more, a probe could take minutes at the worst health.
-  private static let largestMultiplier = 10.0
+  private static let maximumMultiplier = 10.0
 }

@@ -1,8 +1,9 @@
 // A forced write takes the wall clock, in milliseconds since 1970, as its generation. No side of a partition gets that
 // far by counting writes, so the forced write wins over all earlier ones, unless a stamp there is ahead of the clock.
 //
-// Rejected: the clock in every write, which would end lineage, and let a wrong clock spoil clusters that never needed
-// one; and microseconds, which come so near the ceiling that a node with an unset clock would refuse the stamp.
+// Rejected: using the clock for every write. Lineage would no longer work, and a wrong clock could harm clusters that
+// never force a write. Also rejected: microseconds. They come so near the ceiling (see `GenerationCeiling`) that a node
+// with an unset clock would refuse the stamp.
 
 package enum ForcedWrite {
   /// Why a node makes a plain write instead.
@@ -13,17 +14,19 @@ package enum ForcedWrite {
     case stampAhead(milliseconds: UInt64)
   }
 
-  /// How many milliseconds a stamp may be ahead: what a burst of writes adds, or a good clock is off by.
+  /// How many milliseconds a stamp may be ahead of the clock. This allows for a burst of writes, or normal clock skew.
   static let tolerance: UInt64 = 1000
 
   static func generation(onTopOf latest: Stamp, _ context: Context) -> Result<UInt64, ObstacleError> {
     guard context.now.wall >= context.settings.released else { return .failure(.beforeRelease) }
-    let (held, clock) = (latest.lastGeneration, context.clockMilliseconds)
-    return held <= clock + tolerance
-      ? .success(max(held + 1, clock)) : .failure(.stampAhead(milliseconds: held - clock))
+    let generation = latest.lastGeneration
+    let clock = context.clockMilliseconds
+    guard generation <= clock + tolerance else { return .failure(.stampAhead(milliseconds: generation - clock)) }
+    return .success(max(generation + 1, clock))
   }
 
-  /// Whether a starting node may make this write without the cluster's stamp: it needs neither generation nor value.
+  /// Whether a starting node may make this write before it has the cluster's stamp, because the write depends on
+  /// neither the current generation nor the current value.
   static func standsAlone(_ write: Write, onTopOf latest: Stamp, _ context: Context) -> Bool {
     guard write.isForced, case .success = generation(onTopOf: latest, context) else { return false }
     return switch write.change {

@@ -1,20 +1,20 @@
 // A datagram that `Admission` has let in, as the other parts see it.
 
-/// A message that carries its sender's cookie, or answers our nonce.
+/// A message that has proved its origin: it carries its sender's cookie, or repeats the nonce of one of our requests.
 struct Incoming {
   let message: Message
   let source: Address
   /// The size of the datagram, in bytes.
   let size: Int
-  /// Our request that the message answers, even if another answer came before.
+  /// Our request that the message responds to, even if another response came before.
   let request: PendingRequests.Request?
   /// Whether the message carries the cookie of the member that it claims to come from.
   let hasCookie: Bool
-  /// Whether this is the first answer to that request. Networks duplicate datagrams.
+  /// Whether this is the first response to that request. Networks duplicate datagrams.
   var isFirstAnswer = false
   /// Whether this is the first notice about that request, which may follow its ack.
   var isFirstNotice = false
-  /// The sender's index in the member list, if `isOwnWord`. After the list changes, call `locate` again.
+  /// The sender's index in the member list, if `isFirstHand`. After the list changes, call `locate` again.
   private(set) var member: Int?
   /// The stamp that we knew the sender to hold before this datagram.
   var previousStamp: Stamp?
@@ -22,16 +22,19 @@ struct Incoming {
   /// The sender's advertised address.
   var sender: Address { message.sender.address }
 
-  /// Whether the message is known to come from that address. An answer to a `join` may come from any node.
+  /// Whether the message is known to come from that address. A response to a `join` may come from any node.
   var isOwnWord: Bool { hasCookie || request?.target == sender }
 
-  /// The request, if this is the first answer to it.
+  /// The request, if this is the first response to it.
   var answered: PendingRequests.Request? { isFirstAnswer ? request : nil }
 
   /// The purpose of the request, if this is the first ack for it.
-  var acknowledged: PendingRequests.Purpose? { message.body == .ack ? answered?.purpose : nil }
+  var acknowledged: PendingRequests.Purpose? {
+    guard message.body == .ack else { return nil }
+    return answered?.purpose
+  }
 
-  /// Where to answer: a member at its advertised address, and anybody else at the source.
+  /// Where to respond: the advertised address if the message is known to come from there, and otherwise its source.
   var replyAddress: Address { isOwnWord ? sender : source }
 
   /// Whether we merge the message's stamp, which we do unless it is above the ceiling.
@@ -39,10 +42,17 @@ struct Incoming {
 
   /// Finds the sender in the member list as it is now.
   @inline(__always)
-  mutating func locate(in context: Context) { member = isOwnWord ? context.members.index(of: sender) : nil }
+  mutating func locate(in context: Context) {
+    if isOwnWord {
+      member = context.members.index(of: sender)
+    } else {
+      member = nil
+    }
+  }
 
   /// The sender's index, if it has the incarnation that we list. Another incarnation may be another process.
   func listedProcess(in context: Context) -> Int? {
-    member.flatMap { context.members[$0].incarnation == message.sender.incarnation ? $0 : nil }
+    guard let member, context.members[member].incarnation == message.sender.incarnation else { return nil }
+    return member
   }
 }

@@ -11,35 +11,36 @@ struct MessageBuilder {
   /// - Parameter newsLimit: the largest datagram that paths are believed to carry, in bytes (see `PathMTU`).
   @inline(__always)
   init?(_ datagram: Outgoing, from envelope: consuming Message, newsLimit: @autoclosure () -> Int) {
-    let size = Wire.size(of: envelope)
-    let usual =
+    let envelopeSize = Wire.size(of: envelope)
+    let defaultLimit =
       switch datagram.body {
       // Only news may risk a size that some paths drop, because it is repeated to other members.
       case .gossip, .directMail: newsLimit()
       // Anti-amplification: no records in a notice, or in a ping that an unverified peer caused with a short datagram.
-      case .notice: size
-      case .ping: datagram.expectedRecord == 0 ? size : Wire.safePlainSize
-      case .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .pull, .page, .consensus: Wire.safePlainSize
+      case .notice: envelopeSize
+      case .ping where datagram.expectedRecord == 0: envelopeSize
+      case .ping, .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .pull, .page, .consensus:
+        Wire.safePlainSize
       }
-    // An answer may be as long as its request, and a later version's requests may be longer than our datagrams can be.
-    let limit = min(datagram.limit ?? usual, Wire.maximumPlainSize)
-    guard size <= limit else { return nil }
+    // A response may be as long as its request, and a later version's requests may be longer than our datagrams can be.
+    let limit = min(datagram.limit ?? defaultLimit, Wire.maximumPlainSize)
+    guard envelopeSize <= limit else { return nil }
     message = envelope
-    room = limit - size
-    // A request is padded to the size of its answer, to prevent amplification.
+    room = limit - envelopeSize
+    // A request is padded to the size of its response, to prevent amplification.
     if case .pull = datagram.body { message.paddedSize = limit }
     if datagram.introducesUs { message.paddedSize = Wire.introductionSize }
-    if let record = datagram.expectedRecord {
-      message.paddedSize = Wire.answerSize(from: datagram.destination) + record
+    if let recordSize = datagram.expectedRecord {
+      message.paddedSize = Wire.answerSize(from: datagram.destination) + recordSize
     }
   }
 
   /// Adds the accusation of the receiver, our own record for an introduction, and the datagram's records, if they fit.
   @inline(__always)
-  mutating func addRecords(of datagram: Outgoing, accusation: Record?, own: @autoclosure () -> Record) {
-    if let accusation { add(accusation, unless: nil) }
-    if datagram.introducesUs { add(own(), unless: accusation) }
-    for record in datagram.first { add(record, unless: accusation) }
+  mutating func addRecords(of datagram: Outgoing, accusation: Record?, own ownRecord: @autoclosure () -> Record) {
+    if let accusation { add(accusation, unlessEqualTo: nil) }
+    if datagram.introducesUs { add(ownRecord(), unlessEqualTo: accusation) }
+    for record in datagram.first { add(record, unlessEqualTo: accusation) }
   }
 
   /// Adds rumours that were chosen to fit into `room`. Nothing can be added after them.
@@ -49,7 +50,7 @@ struct MessageBuilder {
     room = 0
   }
 
-  private mutating func add(_ record: Record, unless accusation: Record?) {
+  private mutating func add(_ record: Record, unlessEqualTo accusation: Record?) {
     let size = Wire.size(of: record)
     guard size <= room, record != accusation else { return }
     room -= size

@@ -10,19 +10,20 @@ enum News: Equatable, Sendable {
   case changed(Address)
   /// The other members should hear this claim.
   case rumour(Rumour)
-  /// We have listed a member for the first time, and not merely because of a sample.
+  /// We have listed a member for the first time, other than through `presumed`.
   case newcomer(Rumour)
-  /// A member reports running nodes that we do not list as active. Unless we pulled them, all members hear of them now.
+  /// A member reports running nodes that we do not list as active. `isPulled` means that we asked for the records;
+  /// otherwise all members are receiving them at about the same time.
   case hints([Record], by: Address, isPulled: Bool)
-  /// The sample of a member's hints has answered, so we may list this hint too.
+  /// A random sample of a member's hints has acknowledged our pings, so we may list this hint without verifying it.
   case presumed(Record, by: Address)
-  /// A second member has named this newcomer, so we may list it until our own ping decides.
+  /// A second member has reported this newcomer, so we may list it until our own ping decides.
   case seconded(Record, by: Address)
-  /// A seconded member has missed the pings that were to verify it.
+  /// A corroborated member has missed the pings that were to verify it.
   case unanswered(Address)
   /// A listed member should be verified again, because of another member's claim or by our own choice (nil).
   case doubt(Address, by: Address?)
-  /// A helper reaches a node that does not answer us.
+  /// A helper reaches a node that does not acknowledge our pings.
   case reachedByHelper(Address, incarnation: UInt64, helper: Address)
   /// This monitored member needs a notify, to open our connection to it or to keep that from going idle.
   case notifyDue(Address)
@@ -34,13 +35,14 @@ enum News: Equatable, Sendable {
   case writeForced
   /// The voters have committed this stamp; `isOurs` if we proposed the round.
   case agreed(Stamp, isOurs: Bool)
-  /// The result of a client's operation. It goes as news so that the client is answered after its stamp is shown.
+  /// The result of a client's operation. It is news, not an effect, so that the stamp is published before the client
+  /// gets the result.
   case decided(RequestID, Answer)
   /// This stamp's timer has expired. The news is repeated until the voters have agreed on its end.
   case timerExpired(Stamp)
   /// The time left on the stamp's timer should be stored again.
   case timeLeftDue
-  /// The disk has not answered for `Settings.diskTimeout`.
+  /// The disk has not responded for `Settings.diskTimeout`.
   case diskHangs
 }
 

@@ -7,9 +7,9 @@
 struct Outgoing: Equatable, Sendable {
   var body: Message.Body
   var destination: Address
-  /// The purpose of a request, which then gets a nonce; nil for answers and for datagrams that want none.
+  /// The purpose of a request, which then gets a nonce; nil for responses and for datagrams that expect no response.
   var purpose: PendingRequests.Purpose?
-  /// The nonce that an answer repeats, or 0. A request gets its own nonce when it is sent.
+  /// The nonce that a response repeats, or 0. A request gets its own nonce when it is sent.
   var nonce: UInt64 = 0
   /// See `Message.challenge`.
   var challenge: UInt64?
@@ -20,38 +20,44 @@ struct Outgoing: Equatable, Sendable {
   var first: [Record] = []
   /// A size limit in place of the usual one, so that an unverified peer gets no more bytes than it sent.
   var limit: Int?
-  /// Whether it carries our record, asks for the receiver's, and is padded to cover the receiver's requests.
+  /// Whether the datagram carries our record, asks for the receiver's, and is padded to cover the receiver's requests.
   var introducesUs = false
-  /// The largest record that we expect from the receiver, if we ask for it. The request is padded to fit that answer.
+  /// The maximum size of the receiver's record, if we ask for it. The request is padded to the size of that response.
   var expectedRecord: Int?
-  /// Whether it goes without piggybacked rumours and without a timed stamp: its size was fixed beforehand, or its
-  /// receiver may not have verified us.
+  /// Whether the datagram goes without piggybacked rumours and without a timed stamp: its size was fixed beforehand, or
+  /// its receiver may not have verified us.
   var isBrief = false
 }
 
 extension Outgoing {
-  /// The answer to a ping or a `join`, with these records, and ours if it asks for that; nil for any other message.
+  /// Makes the response to a ping or a `join`; nil for any other message. The response carries `records`, and our own
+  /// record if the sender asked for it.
   init?(acknowledging message: Message, at destination: Address, with records: [Record] = [], _ context: Context) {
     switch message.body {
-    case .ping(let target): body = target == context.ourselves ? .ack : .misdirected
+    case .ping(let target) where target == context.ourselves: body = .ack
+    case .ping: body = .misdirected
     case .join: body = .ack
     default: return nil
     }
     self.destination = destination
     nonce = message.nonce
     recipient = message.sender.address
-    first = message.sender.wantsIntroduction ? records + [context.ownRecord] : records
+    first = records
+    if message.sender.wantsIntroduction { first += [context.ownRecord] }
   }
 
-  /// Sets `limit` to the size of this answer with the records and the challenge that fit into `room`, and returns it;
-  /// nil if there is no room even without them.
-  mutating func fit(into room: Int, from ourselves: Address, accusation: Record?) -> Int? {
-    var size = Wire.answerSize(from: ourselves) + Wire.size(of: body)
+  /// Limits this response to `room` bytes, leaving out the records and the challenge that do not fit.
+  /// - Returns: the response's size, which is now its `limit`; nil if not even an empty response fits.
+  mutating func fit(into room: Int, from localAddress: Address, accusation: Record?) -> Int? {
+    var size = Wire.answerSize(from: localAddress) + Wire.size(of: body)
     let room = min(room, Wire.maximumPlainSize)
     guard size <= room else { return nil }
-    for record in (accusation.map { [$0] } ?? []) + first where size + Wire.size(of: record) <= room {
-      size += Wire.size(of: record)
+    func reserveRoom(for record: Record) {
+      let recordSize = Wire.size(of: record)
+      if size + recordSize <= room { size += recordSize }
     }
+    if let accusation { reserveRoom(for: accusation) }
+    for record in first { reserveRoom(for: record) }
     if size + Wire.challengeSize > room { challenge = nil }
     if challenge != nil { size += Wire.challengeSize }
     limit = size
@@ -66,9 +72,9 @@ struct Outbox: Equatable, Sendable {
   var news: [News] = []
   /// The node's counters, which last from event to event.
   var counters = Counters()
-  /// The presumed members that `allowPing` has allowed a ping to in the interval that ends at `pingedUntil`.
-  private var pinged: [Address] = []
-  private var pingedUntil = Instant(microseconds: 0)
+  /// The presumed members that have been pinged in the current interval, which ends at `pingIntervalEnd`.
+  private var recentlyPinged: [Address] = []
+  private var pingIntervalEnd = Instant(microseconds: 0)
 
   /// How often a presumed member may be pinged: eight tries within a client's deadline, at most 500 bytes a second.
   private static let presumedPingInterval: Duration = .milliseconds(250)
@@ -85,34 +91,35 @@ struct Outbox: Equatable, Sendable {
     send(request)
   }
 
-  /// Asks these helpers to ping an address that does not answer us.
+  /// Asks these helpers to ping an address that does not acknowledge our own pings.
   mutating func ask(_ helpers: [Address], toPing target: Address, within timeout: Duration) {
-    let deadline = UInt16(clamping: max(timeout.microseconds / 1000, 1))
-    for helper in helpers { ask(.pingRequest(target: target, deadline: deadline), helper, for: .indirect(target)) }
+    let milliseconds = max(timeout.microseconds / 1000, 1)
+    let request = Message.Body.pingRequest(target: target, deadline: UInt16(clamping: milliseconds))
+    for helper in helpers { ask(request, helper, for: .indirect(target)) }
   }
 
   /// Whether a part that pings many times a second may ping this member now. A presumed member may be a third party
-  /// that a liar has named, so all parts together may send it only one ping in each interval.
+  /// that a malicious member has reported, so all parts together may send it only one ping in each interval.
   mutating func allowPing(to address: Address, _ context: Context) -> Bool {
     guard context.isPresumed(address) else { return true }
-    if pingedUntil <= context.time {
-      pinged = []
-      pingedUntil = context.time + Outbox.presumedPingInterval
+    if pingIntervalEnd <= context.time {
+      recentlyPinged = []
+      pingIntervalEnd = context.time + Outbox.presumedPingInterval
     }
-    guard !pinged.contains(address) else { return false }
-    pinged.append(address)
+    guard !recentlyPinged.contains(address) else { return false }
+    recentlyPinged.append(address)
     return true
   }
 
-  /// Asks whatever node is at this address to answer, and introduces us.
+  /// Asks whatever node is at this address to respond, and introduces us.
   mutating func join(_ address: Address, for purpose: PendingRequests.Purpose = .join) {
     guard address.isReachable else { return }
     ask(.join, address, for: purpose, introducesUs: true)
   }
 
   /// Tells a newcomer what is wrong with the address that it advertises.
-  mutating func notice(_ refused: AdvertisedAddressProblem, to source: Address, nonce: UInt64) {
-    send(Outgoing(body: .notice(refused), destination: source, nonce: nonce, isBrief: true))
+  mutating func notice(_ problem: AdvertisedAddressProblem, to source: Address, nonce: UInt64) {
+    send(Outgoing(body: .notice(problem), destination: source, nonce: nonce, isBrief: true))
   }
 
   mutating func emit(_ effect: Effect) {
@@ -127,17 +134,41 @@ struct Outbox: Equatable, Sendable {
 
   /// Orders the effects of a node in a cluster with voters, once its datagrams are among them.
   ///
-  /// Answers come before the reports of new values, so that the log knows which values were written here. Both come
-  /// before the datagrams, unless a round begins: then the other voters can sync it while we answer.
+  /// Clients' results come before the reports of new values, so that the log knows which values were written here. Both
+  /// come before the datagrams, unless a round begins: then the other voters can fsync it while we respond to clients.
   mutating func orderAgreedResults() {
-    let answers = effects.filter { if case .answer = $0 { true } else { false } }
-    guard !answers.isEmpty else { return }
-    let reportsValue = { (effect: Effect) in if case .report(let it) = effect { it.newStamp != nil } else { false } }
-    let results = answers + effects.filter(reportsValue)
-    effects.removeAll { if case .answer = $0 { true } else { reportsValue($0) } }
-    let beginsRound = effects.contains { if case .storeVotes = $0 { true } else { false } }
-    let firstDatagram = effects.firstIndex { if case .send = $0 { true } else { false } }
-    effects.insert(contentsOf: results, at: beginsRound ? effects.endIndex : firstDatagram ?? effects.endIndex)
+    let completions = effects.filter { $0.completesRequest }
+    guard !completions.isEmpty else { return }
+    let results = completions + effects.filter { $0.reportsNewValue }
+    effects.removeAll { $0.completesRequest || $0.reportsNewValue }
+    let beginsRound = effects.contains { $0.storesVotes }
+    if !beginsRound, let firstDatagram = effects.firstIndex(where: { $0.sendsDatagram }) {
+      effects.insert(contentsOf: results, at: firstDatagram)
+    } else {
+      effects.append(contentsOf: results)
+    }
+  }
+}
+
+extension Effect {
+  fileprivate var completesRequest: Bool {
+    guard case .answer = self else { return false }
+    return true
+  }
+
+  fileprivate var reportsNewValue: Bool {
+    guard case .report(let report) = self else { return false }
+    return report.newStamp != nil
+  }
+
+  fileprivate var storesVotes: Bool {
+    guard case .storeVotes = self else { return false }
+    return true
+  }
+
+  fileprivate var sendsDatagram: Bool {
+    guard case .send = self else { return false }
+    return true
   }
 }
 

@@ -1,6 +1,6 @@
-// Our requests and their targets. An answer counts only if it repeats a request's nonce and comes from its target. So
-// we can accept an answer from an unknown address, and forging an ack means guessing 64 bits. Requests stay for a while
-// after they time out: a late answer still shows that the sender is alive, and gives a round-trip time.
+// Our requests and their targets. A response counts only if it repeats a request's nonce and comes from its target. So
+// we can accept a response from an unknown address, and forging an ack means guessing 64 bits. Requests stay for a
+// while after they time out: a late response still shows that the sender is alive, and gives a round-trip time.
 
 /// The requests of the last few seconds, by nonce.
 struct PendingRequests: Equatable, Sendable {
@@ -40,8 +40,8 @@ struct PendingRequests: Equatable, Sendable {
     var asked: Instant
     /// The hash of the datagram, if it is a `join`: a node that does not understand us repeats the hash.
     var hash: UInt64?
-    var isAnswered = false
-    var isNoticed = false
+    var hasResponse = false
+    var hasNotice = false
   }
 
   private var list: [Request] = []
@@ -51,10 +51,14 @@ struct PendingRequests: Equatable, Sendable {
 
   /// Records a request and returns its nonce.
   mutating func ask(_ target: Address, for purpose: Purpose, at now: Instant) -> UInt64 {
-    forget(before: now - PendingRequests.memory)
+    forget(before: now - PendingRequests.retention)
     // While clients wait for copies, there are thousands of these pings a second, and probes need the room.
-    if purpose == .copy, list.count >= PendingRequests.capacity * 3 / 4 {
-      list.removeAll { $0.purpose == .copy && $0.isAnswered && now - $0.asked > PendingRequests.repeats }
+    let isNearlyFull = list.count >= PendingRequests.capacity * 3 / 4
+    if purpose == .copy, isNearlyFull {
+      list.removeAll { request in
+        guard request.purpose == .copy, request.hasResponse else { return false }
+        return now - request.asked > PendingRequests.duplicateWindow
+      }
     }
     let nonce = nonces.next()
     list.append(Request(nonce: nonce, target: target, purpose: purpose, asked: now))
@@ -63,21 +67,21 @@ struct PendingRequests: Equatable, Sendable {
 
   /// Records the hash of a `join` that was sent.
   mutating func sent(_ bytes: [UInt8], nonce: UInt64) {
-    if let index = list.lastIndex(where: { $0.nonce == nonce }) { list[index].hash = Hash.of(bytes) }
+    if let index = index(of: nonce) { list[index].hash = Hash.of(bytes) }
   }
 
-  /// The address that we contacted, if these bytes answer a `join` that was not understood. No other datagram is this
-  /// short. Another version may answer with a bare header, which names no `join` and so counts only for its source.
+  /// The address that we sent a `join` to, if these bytes are an incompatible peer's response to it. No other datagram
+  /// is this short. Another version may respond with a bare header, which identifies no `join`; then we use its source.
   func join(answeredBy bytes: [UInt8], from source: Address) -> Address? {
     if bytes.count == Wire.headerSize { return source }
     guard let hash = Header.requestHash(answeredBy: bytes) else { return nil }
     return list.last { $0.hash == hash }?.target
   }
 
-  /// The recent request with this nonce, answered or not.
+  /// The recent request with this nonce, whether or not it has had a response.
   func find(_ nonce: UInt64) -> Request? { list.last { $0.nonce == nonce } }
 
-  /// The request that this message answers; nil when it answers none of our requests to its sender.
+  /// The request that this message responds to; nil if it matches none of our requests to its sender.
   func find(answeredBy message: Message, from source: Address) -> Request? {
     guard message.body.isAnswer, let request = find(message.nonce) else { return nil }
     let isFromTarget = message.sender.address == request.target
@@ -89,8 +93,9 @@ struct PendingRequests: Equatable, Sendable {
     case (.ack, _): isExpected = isFromTarget
     case (.misdirected, .indirect), (.misdirected, .pull), (.misdirected, .join), (.misdirected, .reach):
       isExpected = false
+    // The response must come from the address that we pinged, but from a process that advertises another one.
     case (.misdirected, _): isExpected = source == request.target && !isFromTarget
-    case (.indirectAck(let target, _), .indirect(let asked)): isExpected = isFromTarget && target == asked
+    case (.indirectAck(let target, _), .indirect(let probed)): isExpected = isFromTarget && target == probed
     case (.nack, .indirect): isExpected = isFromTarget
     case (.page, .pull): isExpected = isFromTarget
     case (.notice, .join): isExpected = true
@@ -102,37 +107,42 @@ struct PendingRequests: Equatable, Sendable {
     return isExpected ? request : nil
   }
 
-  /// Marks the request as answered; false if it was already answered (the answer came twice) or is unknown.
+  /// Records a response to the request. Returns false if the response is a duplicate, or the request is unknown.
   mutating func answered(_ nonce: UInt64) -> Bool {
-    guard let index = list.lastIndex(where: { $0.nonce == nonce }), !list[index].isAnswered else { return false }
-    list[index].isAnswered = true
+    guard let index = index(of: nonce), !list[index].hasResponse else { return false }
+    list[index].hasResponse = true
     return true
   }
 
-  /// Marks that a notice answered the request, even after another answer; false if a notice already had.
+  /// Records a notice about the request, which may follow another response. Returns false unless it is the first
+  /// notice.
   mutating func noticed(_ nonce: UInt64) -> Bool {
-    guard let index = list.lastIndex(where: { $0.nonce == nonce }), !list[index].isNoticed else { return false }
-    list[index].isNoticed = true
+    guard let index = index(of: nonce), !list[index].hasNotice else { return false }
+    list[index].hasNotice = true
     return true
   }
 
-  /// Waits for another answer to the same request.
+  /// Waits for another response to the same request.
   mutating func reopen(_ nonce: UInt64) {
-    if let index = list.lastIndex(where: { $0.nonce == nonce }) { list[index].isAnswered = false }
+    if let index = index(of: nonce) { list[index].hasResponse = false }
   }
 
+  private func index(of nonce: UInt64) -> Int? { list.lastIndex { $0.nonce == nonce } }
+
+  /// Removes the requests that were sent before this instant, and makes room for one more.
   private mutating func forget(before instant: Instant) {
-    let kept = list.firstIndex { $0.asked >= instant } ?? list.count
-    let surplus = list.count + 1 - PendingRequests.capacity
-    let dropped = max(kept, surplus)
-    if dropped > 0 { list.removeFirst(dropped) }
+    let expiredCount = list.firstIndex { $0.asked >= instant } ?? list.count
+    let surplusCount = list.count + 1 - PendingRequests.capacity
+    let removedCount = max(expiredCount, surplusCount)
+    if removedCount > 0 { list.removeFirst(removedCount) }
   }
 
-  /// How long we remember a request: longer than a probe at the worst local health or the longest round trip, not both.
-  private static let memory: Duration = .seconds(5)
-  /// How long an answered `copy` request is kept under load, so that a duplicated answer is not counted as dropped.
-  private static let repeats: Duration = .milliseconds(100)
+  /// How long we remember a request. This covers a probe at the worst local health, or one at the longest round trip,
+  /// though not both at once.
+  private static let retention: Duration = .seconds(5)
+  /// How long an acknowledged `copy` request is kept under load, so that a duplicated ack is not counted as dropped.
+  private static let duplicateWindow: Duration = .milliseconds(100)
   /// The most requests that we remember; the oldest go first. A node sends a few dozen a second, and ten to each
-  /// suspect, so this holds 80 suspects for all of `memory`, or pings to hundreds of members until they answer.
+  /// suspect, so this holds 80 suspects for all of `retention`, or pings to hundreds of members until they respond.
   private static let capacity = 4096
 }

@@ -20,13 +20,14 @@ package struct ConsensusStatus: Equatable, Sendable {
   /// A member's role. An inactive member with the proposer's name is an earlier process, and not the proposer.
   func role(of member: Member) -> Member.Role {
     guard voters.contains(where: { $0.name == member.name }) else { return .follower }
-    // A ballot names a seat, and not which of two members with the same name began it.
+    // A ballot identifies only a seat, so we cannot tell which of two members with the same name is the proposer.
     guard !duplicated.contains(member.name) else { return .voter }
-    return member.name == proposer && member.isActive ? .proposer : .voter
+    let isProposer = member.name == proposer && member.isActive
+    return isProposer ? .proposer : .voter
   }
 }
 
-/// How many operations the voters have answered in each way.
+/// How many consensus operations have ended with each kind of result.
 package struct OutcomeCounts: Equatable, Sendable {
   package private(set) var done: UInt64 = 0
   package private(set) var conditionFailed: UInt64 = 0
@@ -45,7 +46,7 @@ package struct OutcomeCounts: Equatable, Sendable {
     case .timerRunning: timerRunning += 1
     case .notApplied: notApplied += 1
     case .unknown: unknown += 1
-    // These answers never come from the voters.
+    // These results never come from the voters.
     case .copied, .notAgreed, .aboveCeiling, .overloaded, .notReady, .notStored: break
     }
   }

@@ -9,7 +9,7 @@ package enum TrafficDirection: String, CaseIterable, Sendable {
 package struct Counters: Equatable, Sendable {
   private var datagrams = [UInt64](repeating: 0, count: Message.Kind.allCases.count * TrafficDirection.allCases.count)
   private var drops = [UInt64](repeating: 0, count: DropReason.allCases.count)
-  /// Probes that ended without an answer, direct or indirect.
+  /// Probes that ended without an ack, direct or indirect.
   package internal(set) var failedProbes: UInt64 = 0
   /// Accusations against this node that it refuted.
   package internal(set) var refutations: UInt64 = 0
@@ -47,12 +47,15 @@ package struct Counters: Equatable, Sendable {
   /// Records the round-trip time of one of our requests.
   mutating func answered(after time: Duration) { roundTrips.add(time) }
 
-  /// Counts the bytes of a header that was sent in answer to a node that we cannot understand.
+  /// Counts the bytes of a header that was sent in response to an incompatible peer.
   mutating func countHeader() { bytesSent += UInt64(Wire.foreignAnswerSize) }
 
   mutating func drop(_ reason: DropReason) { drops[reason.index] += 1 }
 
+  /// The index into `datagrams`, which has a row for each kind and a column for each direction. Kinds count from 1.
   private static func slot(_ kind: Message.Kind, _ direction: TrafficDirection) -> Int {
-    (Int(kind.rawValue) - 1) * TrafficDirection.allCases.count + (direction == .sent ? 0 : 1)
+    let row = Int(kind.rawValue) - 1
+    let column = direction == .sent ? 0 : 1
+    return row * TrafficDirection.allCases.count + column
   }
 }

@@ -4,13 +4,13 @@
 package enum Connectivity: Equatable, Sendable {
   /// The node shares the value with active members.
   case synchronised
-  /// The node needs no other: it is a majority by itself, or knows of no other.
+  /// The node needs no peers: it is a majority by itself, or knows of no other node.
   case first
   /// The node is cut off; see `Readiness.alone`.
   case alone
 }
 
-/// Whether a node may serve clients, and if not, why: the answer to `/readyz`. `Readiness` is its public summary.
+/// Whether a node may serve clients, and if not, why: the response to `/readyz`. `Readiness` is its public summary.
 package enum DetailedReadiness: Equatable, Sendable {
   /// The node is waiting for the cluster's stamp. Can move to: any other.
   case starting
@@ -21,13 +21,13 @@ package enum DetailedReadiness: Equatable, Sendable {
   case unreachable(AdvertisedAddressProblem, by: Address)
   /// An incompatible peer may hold the value, and nobody else has sent an authoritative stamp. Can move to: any other.
   case heldBack(IncompatiblePeer)
-  /// The node has met too few others to be sure that none holds a later value. Can move to: any other.
+  /// The node has been in contact with too few others to be sure that none holds a later value. Can move to: any other.
   case withoutMajority(met: Int, needed: Int)
   /// The node serves clients, but is a voter whose disk has no seat yet. Can move to: any other.
   case withoutSeat(Connectivity)
   /// The disk failed, for this reason: the node refuses writes, but keeps gossiping. An error lasts until a restart; a
-  /// disk that only timed out may recover. Readers are served as with a working disk; `serving` is nil if they would
-  /// not be. Can move to: any other.
+  /// disk that only timed out may recover. Reads are not affected: `serving` is the node's connectivity, or nil
+  /// if the node is unready for another reason too. Can move to: any other.
   case notStoring(String, serving: Connectivity?)
   /// The node was asked to stop: it announces that it is leaving, and drains its connections. Can move to: nothing.
   case leaving

@@ -9,14 +9,14 @@ package struct HealthSnapshot: Equatable, Sendable {
   package var activeCount: Int
   package var diskFailure: String?
   package var addressComplaint: AddressComplaint?
-  /// A seed that has lately answered in a way that we cannot understand, or else the member that holds us back.
+  /// A seed that has recently sent an incompatible response, or else the member that keeps this node from being ready.
   package var incompatiblePeer: IncompatiblePeer?
   package var consensus: ConsensusStatus?
   /// Why a write could not be forced now; nil if it could, and with voters.
   package var forceObstacle: ForcedWrite.ObstacleError?
   /// The stamp that the next write would be made on.
   package var latest: Stamp
-  /// Whether no seed has answered, although all have had time to.
+  /// Whether no seed has responded, although all seeds have had enough time.
   package var areSeedsSilent = false
   /// The active members that share the first name in `ConsensusStatus.duplicated`.
   package var duplicateVoters: [Address] = []
@@ -30,7 +30,7 @@ package struct HealthSnapshot: Equatable, Sendable {
     package var value: Int64
   }
 
-  /// A member that is dead by its datagrams, but answers notifies.
+  /// A member that the failure detector lists as dead, but that still responds to notifies over HTTP.
   package struct BlockedMember: Equatable, Sendable {
     package var name: String
     package var address: Address

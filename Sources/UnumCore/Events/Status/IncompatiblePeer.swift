@@ -11,7 +11,7 @@ package struct IncompatiblePeer: Equatable, Sendable {
     case otherKey
     /// A seed that does not encrypt its datagrams, although we require that.
     case noKey
-    /// A member that is held back itself, because it cannot understand one of its seeds.
+    /// A member that cannot learn the value either, because one of its own seeds is incompatible.
     case heldBack
   }
 
@@ -25,7 +25,12 @@ package struct IncompatiblePeer: Equatable, Sendable {
 
   /// Classifies the sender of a header; nil if it has our version and this cluster hash.
   init?(_ header: Header, from node: Address, to cluster: UInt64) {
-    guard header.version != Wire.version || header.cluster != cluster else { return nil }
-    self.init(header.version != Wire.version ? .version(header.version) : .cluster, node)
+    if header.version != Wire.version {
+      self.init(.version(header.version), node)
+    } else if header.cluster != cluster {
+      self.init(.cluster, node)
+    } else {
+      return nil
+    }
   }
 }

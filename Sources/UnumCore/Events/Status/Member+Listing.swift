@@ -2,47 +2,67 @@
 // name is active at another address. Both are computed on demand, or each new stamp would have to update all entries.
 
 extension Member {
-  /// All members in address order, compared with `stamp`, which this node has held since `changed`.
-  static func all(in members: Membership, ourselves: Address, stamp: Stamp, since changed: Instant, at now: Instant)
+  /// All members in address order, compared with `stamp`, which this node has held since `changedAt`.
+  static func all(
+    in members: Membership, ourselves localAddress: Address, stamp: Stamp, since changedAt: Instant, at now: Instant
+  )
     -> [Member]
   {
     let namesakes = Namesakes(in: members)
     return (0..<members.count).map { index in
       let member = members[index]
-      let isSelf = member.address == ourselves
-      let isReplaced = !member.isActive && namesakes.haveReplaced(member)
       var listed = Member(
-        name: member.name, address: member.address, httpPort: member.httpPort,
-        status: isReplaced && member.state == .dead ? .replaced : member.state.status, incarnation: member.incarnation,
-        stamp: isSelf ? stamp : member.stamp,
-        lastHeard: isSelf ? .zero : member.heard.map { max(now - $0, .zero) },
-        roundTrip: member.roundTrip.estimate,
-        convergence: isSelf ? nil : Convergence(of: member, against: stamp, since: changed), isSelf: isSelf,
-        version: member.version.text)
-      listed.timeGone = member.isActive || isReplaced ? nil : max(now - member.since, .zero)
+        name: member.name, address: member.address, httpPort: member.httpPort, status: member.state.status,
+        incarnation: member.incarnation, roundTrip: member.roundTrip.estimate,
+        isSelf: member.address == localAddress, version: member.version.text)
+      if listed.isSelf {
+        listed.stamp = stamp
+        listed.lastHeard = .zero
+      } else {
+        listed.stamp = member.stamp
+        listed.lastHeard = member.heard.map { max(now - $0, .zero) }
+        listed.convergence = Convergence(of: member, against: stamp, since: changedAt)
+      }
+      if member.isActive { return listed }
+
+      if namesakes.haveReplaced(member) {
+        if member.state == .dead { listed.status = .replaced }
+      } else {
+        listed.timeGone = max(now - member.since, .zero)
+      }
       return listed
     }
   }
 }
 
 extension Convergence {
-  /// Classifies a member, given that we have held this stamp since `changed`; nil if the member is not active.
-  init?(of member: MemberEntry, against stamp: Stamp, since changed: Instant) {
+  /// Classifies a member, given that we have held this stamp since `changedAt`; nil if the member is not active.
+  init?(of member: MemberEntry, against stamp: Stamp, since changedAt: Instant) {
     guard member.isActive else { return nil }
-    guard let held = member.stamp, let heard = member.heard else {
+    guard let memberStamp = member.stamp, let lastContact = member.heard else {
       self = .unheard
       return
     }
-    self = held.covers(stamp) ? .current : heard > changed ? .behind : .unheard
+    if memberStamp.covers(stamp) {
+      self = .current
+    } else if lastContact > changedAt {
+      self = .behind
+    } else {
+      self = .unheard
+    }
   }
 }
 
 extension Stamp {
-  /// Whether this is the other stamp or a later one. Nobody adopts an initial value, so a greater one is not later.
-  func covers(_ other: Stamp) -> Bool { self == other || self > other && generation > 0 }
+  /// Whether this stamp equals the other, or is a later write.
+  func covers(_ other: Stamp) -> Bool {
+    if self == other { return true }
+    // Generation 0 is a node's initial value. It may be greater, but it is not a write, and no other node adopts it.
+    return generation > 0 && self > other
+  }
 }
 
-/// How many active members other than ourselves are in each class of `Convergence`.
+/// How many other active members are in each class of `Convergence`.
 package struct ConvergenceCount: Equatable, Sendable {
   package var current = 0
   package var behind = 0

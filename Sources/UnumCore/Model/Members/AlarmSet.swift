@@ -7,13 +7,17 @@ package struct AlarmSet: OptionSet, Sendable {
   package init(rawValue: UInt32) { self.rawValue = rawValue }
 
   package init(kinds: [Alarm.Kind]) {
-    rawValue = kinds.compactMap(Alarm.Kind.allCases.firstIndex).reduce(0) { $0 | 1 << UInt32($1) }
+    var bits: UInt32 = 0
+    for (bit, kind) in Alarm.Kind.allCases.enumerated() where kinds.contains(kind) { bits |= 1 << bit }
+    rawValue = bits
   }
 
   package var names: [String] {
     let kinds = Alarm.Kind.allCases
-    return (0..<UInt32.bitWidth).filter { rawValue >> $0 & 1 == 1 }.map {
-      $0 < kinds.count ? kinds[$0].name : "alarm_\($0)"
+    let setBits = (0..<UInt32.bitWidth).filter { bit in contains(AlarmSet(rawValue: 1 << bit)) }
+    return setBits.map { bit in
+      guard bit < kinds.count else { return "alarm_\(bit)" }
+      return kinds[bit].name
     }
   }
 }

@@ -6,8 +6,8 @@
 struct Lifespan: Equatable, Sendable {
   /// When we listed the incarnation. It had begun by then.
   let start: Instant
-  /// When we sent the latest request that it has answered. The arrival of a datagram would prove nothing, because the
-  /// network may deliver it after its sender has moved.
+  /// When we sent the latest request that it has responded to. The arrival of a datagram would prove nothing, because
+  /// the network may deliver it after its sender has moved.
   private(set) var end: Instant
 
   init(from start: Instant) {
@@ -15,19 +15,22 @@ struct Lifespan: Equatable, Sendable {
     end = start
   }
 
-  mutating func extend(to asked: Instant) { end = max(end, asked) }
+  mutating func extend(to requestSentAt: Instant) { end = max(end, requestSentAt) }
 
   func contains(_ instant: Instant) -> Bool { start <= instant && instant < end }
 
-  /// An instant that as many of these lifespans as possible contain; the latest start among equally good ones.
+  /// The instant at which most of these lifespans overlap. In a tie, the latest start wins.
   static func mostSharedInstant(of lifespans: [Lifespan]) -> Instant {
     let lastStart = lifespans.lazy.map(\.start).max() ?? .distantFuture
-    guard lifespans.contains(where: { $0.end <= lastStart }) else { return lastStart }
+    let allOverlap = lifespans.allSatisfy { $0.end > lastStart }
+    if allOverlap { return lastStart }
     let ends = lifespans.map(\.end).filter { $0 <= lastStart }.sorted()
     var best = (instant: lastStart, count: 0)
     for (index, start) in lifespans.map(\.start).sorted().enumerated() {
-      let count = index + 1 - BinarySearch.first(below: ends.count) { ends[$0] > start }
-      if count >= best.count { best = (start, count) }
+      let started = index + 1
+      let ended = BinarySearch.first(below: ends.count) { ends[$0] > start }
+      let running = started - ended
+      if running >= best.count { best = (instant: start, count: running) }
     }
     return best.instant
   }

@@ -8,13 +8,13 @@
 struct MemberEntry: Equatable, Sendable {
   /// How we know that a member runs at its address (see `AddressVerifier`).
   enum Verification: Equatable, Sendable {
-    /// It was named together with a sample that has answered us. Can move to: `indirect`, `direct`.
+    /// It was reported in a batch, of which one random member has responded to us. Can move to: `indirect`, `direct`.
     case sampled
     /// Two members have named it, and our own ping is still to come. Can move to: `indirect`, `direct`.
     case seconded
-    /// It has answered a helper, but not us. Can move to: `direct`.
+    /// It has responded to a helper, but not us. Can move to: `direct`.
     case indirect
-    /// It has answered our nonce, with the cookie that marks its datagrams to us (see `Cookies`). Can move to:
+    /// It has responded to our nonce, with the cookie that marks its datagrams to us (see `Cookies`). Can move to:
     /// `indirect`, if only a helper reaches a later incarnation.
     case direct(cookie: UInt64)
   }
@@ -22,7 +22,7 @@ struct MemberEntry: Equatable, Sendable {
   let address: Address
   private(set) var httpPort: UInt16
   private(set) var state: Record.State
-  /// How many of our requests the member has answered, up to 255. Answers that were held up together count once.
+  /// How many of our pings the member has acknowledged, up to 255. Acks that were delayed together count once.
   private(set) var answers: UInt8 = 0
   /// Whether the member says that datagrams to and from it often get lost.
   private(set) var isLossy = false
@@ -30,14 +30,14 @@ struct MemberEntry: Equatable, Sendable {
   private(set) var durability = DurabilityState.inMemory
   private(set) var incarnation: UInt64
   private(set) var name: String
-  /// When the member entered this state. For a dead member that still answers notifies, the time of its last answer.
+  /// When the member entered this state. For a dead member that still accepts notifies, the time of the last one.
   private(set) var since: Instant
   /// When the member last became active. A refuted suspicion does not change that.
   private(set) var activeSince: Instant
   private(set) var lifespan: Lifespan
   private(set) var roundTrip = RoundTrip()
-  private var lastHeard = Instant.never
-  private var lastStamp = MemberEntry.noStamp
+  private var storedLastContact = Instant.never
+  private var storedStamp = MemberEntry.noStamp
   /// The member's release. It is declared here to fill the three bytes after the stamp.
   private(set) var version: SoftwareVersion
   private(set) var verification: Verification
@@ -46,7 +46,7 @@ struct MemberEntry: Equatable, Sendable {
   /// Whether the member's previous state was dead.
   private(set) var hasReturned = false
   /// Whether the member was last suspected soon after it joined or refuted.
-  private var isShaky = false
+  private var wasSuspectedSoon = false
   /// Whether the member was suspected twice in a row, each time soon after it joined or refuted. It is probably slow.
   private(set) var isFlapping = false
 
@@ -69,62 +69,74 @@ struct MemberEntry: Equatable, Sendable {
   }
 
   /// When we last received an authentic datagram from the member; nil if we never did.
-  var heard: Instant? { lastHeard == .never ? nil : lastHeard }
+  var heard: Instant? { storedLastContact == .never ? nil : storedLastContact }
 
   /// The greatest stamp that the member is known to have held in this incarnation; nil if none is known.
-  var stamp: Stamp? { lastStamp == MemberEntry.noStamp ? nil : lastStamp }
+  var stamp: Stamp? { storedStamp == MemberEntry.noStamp ? nil : storedStamp }
 
   /// Whether the member is not known to hold this stamp or a greater one.
-  func mayLack(_ stamp: Stamp) -> Bool { self.stamp.map { $0 < stamp } ?? true }
+  func mayLack(_ stamp: Stamp) -> Bool {
+    guard let knownStamp = self.stamp else { return true }
+    return knownStamp < stamp
+  }
 
   /// Whether the member is alive or suspect, and so is probed, pushed to and part of the digest.
-  var isActive: Bool { state < .dead }
+  var isActive: Bool { !state.isTombstone }
 
-  /// Whether the member has answered us at its address. Until then we list and ping it, and send it nothing else.
-  var isReached: Bool { if case .direct = verification { true } else { false } }
+  /// Whether the member has responded to us at its address. Until then we list and ping it, and send it nothing else.
+  var isReached: Bool {
+    guard case .direct = verification else { return false }
+    return true
+  }
 
-  /// Whether we list the member only on the word of others, until our first ping to it (see `AddressVerifier`).
+  /// Whether we list the member only because others have reported it, until our first ping to it (see
+  /// `AddressVerifier`).
   var isPresumed: Bool { verification == .sampled || verification == .seconded }
 
   /// Whether we presume an active member because two members have named it. Our own ping is then still to come.
   var isSeconded: Bool { isActive && verification == .seconded }
 
-  /// Whether others reach the member, but it has not answered us.
+  /// Whether others reach the member, but it has not responded to us.
   var isUnreached: Bool { isActive && verification == .indirect }
 
   /// Whether we may connect to the member's HTTP port.
   var mayBeDialled: Bool { isReached && httpPort != 0 }
 
-  /// Whether we may connect to the member's HTTP port, now or as soon as it answers the first ping.
+  /// Whether we may connect to the member's HTTP port, now or as soon as it acknowledges the first ping.
   var maySoonBeDialled: Bool { (isReached || isPresumed) && httpPort != 0 }
 
   var http: Address { address.with(port: httpPort) }
 
   /// Records a datagram from the member, with the durability of its stamp and whether its link is lossy.
   mutating func spoke(at now: Instant, durability: DurabilityState, isLossy: Bool = false) {
-    lastHeard = now
+    storedLastContact = now
     self.durability = durability
     self.isLossy = isLossy
   }
 
-  /// Records that the listed incarnation has answered a request that we sent at this time.
-  mutating func ran(after asked: Instant) { lifespan.extend(to: asked) }
+  /// Records that the listed incarnation has responded to a request that we sent at this time.
+  mutating func ran(after sentAt: Instant) { lifespan.extend(to: sentAt) }
 
   /// Records that the member holds this stamp, unless we know a greater one: datagrams may be reordered.
-  mutating func showed(_ stamp: Stamp) { lastStamp = max(self.stamp ?? stamp, stamp) }
+  mutating func showed(_ stamp: Stamp) {
+    if let knownStamp = self.stamp, stamp < knownStamp { return }
+    storedStamp = stamp
+  }
 
-  /// Restarts the lifetime of a dead member's tombstone when it answers a notify, so that the notifies go on.
-  mutating func keepTombstone(at now: Instant) { if state == .dead { since = now } }
+  /// Restarts the lifetime of a dead member's tombstone when it responds to a notify, so that the notifies go on.
+  mutating func keepTombstone(at now: Instant) {
+    if state == .dead { since = now }
+  }
 
-  mutating func forgetStamp() { lastStamp = MemberEntry.noStamp }
+  mutating func forgetStamp() { storedStamp = MemberEntry.noStamp }
 
   mutating func spokeFromElsewhere() { isElsewhere = true }
 
   /// Sets the version that the member itself has told us.
   mutating func learn(version: SoftwareVersion) { self.version = version }
 
-  /// Records that the member has answered us or a helper. A presumed member keeps its HTTP port only if it has reported
-  /// that port itself, so that no other node can choose where we post.
+  /// Records that the member has responded to us or a helper. A presumed member keeps its HTTP port only if it has
+  /// reported that port itself, so that no other node can choose where we post.
   mutating func markVerified(_ verification: Verification, hasOwnPort: Bool = false) {
     if isPresumed, !hasOwnPort { httpPort = 0 }
     self.verification = verification
@@ -132,10 +144,11 @@ struct MemberEntry: Equatable, Sendable {
 
   var hasAnswered: Bool { answers > 0 }
 
-  /// Records the round trip of an answer, and returns whether it counted (see `RoundTrip.measured`).
+  /// Records the round trip of an ack, and returns whether it counted (see `RoundTrip.addMeasurement`).
   @discardableResult
   mutating func answered(after elapsed: Duration, at now: Instant) -> Bool {
-    guard roundTrip.measured(elapsed, at: now) else { return false }
+    let wasCounted = roundTrip.measured(elapsed, at: now)
+    guard wasCounted else { return false }
     if answers < .max { answers += 1 }
     return true
   }
@@ -143,7 +156,8 @@ struct MemberEntry: Equatable, Sendable {
   /// Applies another record of the same member.
   mutating func apply(_ record: Record, at now: Instant) {
     assert(record.address == address)
-    if !isActive, record.state < .dead, now - since > MemberEntry.absence { roundTrip.interrupted(at: now) }
+    let isReturning = !isActive && !record.state.isTombstone
+    if isReturning, now - since > MemberEntry.minimumAbsence { roundTrip.interrupted(at: now) }
     if state == .alive, record.state == .suspect { updateFlapping(at: now) }
     if !isActive { activeSince = now }
     if state != record.state {
@@ -161,21 +175,24 @@ struct MemberEntry: Equatable, Sendable {
     lifespan = Lifespan(from: now)
   }
 
-  /// Whether we list the member as dead, or did until some time after this one.
-  func wasDead(after time: Instant) -> Bool { state == .dead || hasReturned && since > time }
+  /// Whether we list the member as dead, or did so at some point after `time`.
+  func wasDead(after time: Instant) -> Bool {
+    if state == .dead { return true }
+    return hasReturned && since > time
+  }
 
   private mutating func updateFlapping(at now: Instant) {
-    let isSoon = now - since < MemberEntry.steady
-    isFlapping = isShaky && isSoon
-    isShaky = isSoon
+    let isSuspectedSoon = now - since < MemberEntry.minimumStableTime
+    isFlapping = wasSuspectedSoon && isSuspectedSoon
+    wasSuspectedSoon = isSuspectedSoon
   }
 
   /// How long a member must stay alive to count as healthy again: two dozen probes.
-  private static let steady: Duration = .seconds(10)
+  private static let minimumStableTime: Duration = .seconds(10)
 
   /// How long a member must be inactive to count as really gone. A distant member that we declared dead before we knew
-  /// its round trip returns sooner, and its answers must count.
-  private static let absence: Duration = .seconds(3)
+  /// its round trip returns sooner, and its acks must count.
+  private static let minimumAbsence: Duration = .seconds(3)
 
   /// Stands for "no stamp". No node can hold this one: generations stay below 2^53 (see `GenerationCeiling`).
   private static let noStamp = Stamp(generation: .max, value: .min)
@@ -186,58 +203,66 @@ extension Instant {
   fileprivate static let never = Instant(microseconds: .min)
 }
 
-/// A smoothed round-trip time and how late answers tend to be, much as TCP keeps them (RFC 6298, section 2).
+/// A smoothed round-trip time and how late acks tend to be, much as TCP keeps them (RFC 6298, section 2).
 ///
-/// Unlike TCP's, the estimate falls fast, and an early answer is no deviation: a late answer may only mean that a
-/// machine was busy. Among a hundred members we measure each every 40 s, so by TCP's rule the slow answers during its
-/// join would inflate its bound for a quarter of an hour.
+/// Unlike TCP's, the estimate falls fast, and an early ack does not add to the deviation, because a late ack may only
+/// mean that a machine was busy. Among a hundred members we measure each every 40 s, so by TCP's rule the slow acks
+/// during its join would inflate its bound for a quarter of an hour.
 struct RoundTrip: Equatable, Sendable {
   /// The round trip expected of an unknown member, in microseconds: the time between two pings of a probe.
   private static let expected: Int64 = 70_000
-  /// The cap on a measurement, in microseconds. No real answer takes a minute, and a minute fits into 32 bits.
-  private static let longest: Int64 = 60_000_000
+  /// The cap on a measurement, in microseconds. No real ack takes a minute, and a minute fits into 32 bits.
+  private static let maximumMeasurement: Int64 = 60_000_000
   /// The smoothed round trip in microseconds; 0 means "not measured".
   private var smoothed: Int32 = 0
   private var deviation: Int32 = 0
   /// When the last delay ended. Requests sent before then may have been delayed together.
-  private var heldUpUntil = Instant.never
+  private var delayedUntil = Instant.never
 
   /// The smoothed round trip; nil until it has been measured.
   var estimate: Duration? { smoothed == 0 ? nil : .microseconds(smoothed) }
 
-  /// The time within which all but a few answers come, in microseconds: the estimate plus four deviations; 0 when
-  /// nothing is known. On a steady link we add an eighth, or each answer would race with the next ping.
-  var bound: Int64 { Int64(smoothed) + max(4 * Int64(deviation), Int64(smoothed) / 8) }
+  /// The time within which all but a few acks come, in microseconds: the estimate plus four deviations; 0 when
+  /// nothing is known. On a steady link we add an eighth, or each ack would race with the next ping.
+  var bound: Int64 {
+    let margin = max(4 * Int64(deviation), Int64(smoothed) / 8)
+    return Int64(smoothed) + margin
+  }
 
   /// Applies one measurement, and returns whether it counted. A slower one moves the estimate by an eighth, and its
   /// lateness moves the deviation by a quarter; a faster one moves the estimate by half.
   ///
-  /// Answers that waited in the socket of a stopped process say nothing about the network, and would make us wait for
-  /// minutes. So a measurement counts for at most twice what was expected, and after a slow answer, another counts only
-  /// if we asked for it later. If the network really is slow, the estimate reflects that after a few requests.
+  /// Acks that waited in the socket of a stopped process say nothing about the network, and would make us wait for
+  /// minutes. So a measurement counts for at most twice what was expected, and after a slow ack, another slow one
+  /// counts only if its ping was sent afterwards. If the network really is slow, the estimate reflects that after a few
+  /// requests.
   @discardableResult
   mutating func measured(_ duration: Duration, at now: Instant) -> Bool {
-    let measured = min(duration.microseconds, RoundTrip.longest)
-    let most = max(bound, RoundTrip.expected)
-    // The first measurement always counts.
-    if smoothed != 0, measured > RoundTrip.expected, now < heldUpUntil + duration { return false }
-    if measured > most { heldUpUntil = now }
+    let measured = min(duration.microseconds, RoundTrip.maximumMeasurement)
+    let expectedBound = max(bound, RoundTrip.expected)
+    let isFirstMeasurement = smoothed == 0
+    if !isFirstMeasurement, measured > RoundTrip.expected {
+      let wasSentDuringDelay = now < delayedUntil + duration
+      if wasSentDuringDelay { return false }
+    }
+    if measured > expectedBound { delayedUntil = now }
     // The measurement and both averages are at most a minute, so neither conversion can fail.
-    let sample = Int32(min(max(1, measured), 2 * most))
-    if smoothed == 0 {
+    let sample = Int32(min(max(1, measured), 2 * expectedBound))
+    if isFirstMeasurement {
       smoothed = sample
       deviation = sample / 2
     } else if sample < smoothed {
       deviation -= deviation / 4
       smoothed -= (smoothed - sample + 1) / 2
     } else {
-      deviation += (sample - smoothed - deviation) / 4
-      smoothed += (sample - smoothed) / 8
+      let lateness = sample - smoothed
+      deviation += (lateness - deviation) / 4
+      smoothed += lateness / 8
     }
     return true
   }
 
-  /// Ignores the answers to earlier requests when a machine comes back. Our kernel has queued those requests, so their
-  /// answers take as long as the machine was gone, and counting them would delay the next death by seconds.
-  mutating func interrupted(at now: Instant) { heldUpUntil = now }
+  /// Ignores the acks of earlier pings when a machine comes back. Our kernel has queued those pings, so their acks take
+  /// as long as the machine was gone, and counting them would delay the next death by seconds.
+  mutating func interrupted(at now: Instant) { delayedUntil = now }
 }

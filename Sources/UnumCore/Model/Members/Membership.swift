@@ -10,7 +10,7 @@
 /// The members of the cluster, sorted by address, this node among them.
 package struct Membership: Equatable, Sendable {
   private var list: [MemberEntry]
-  private var gone = TombstoneIndex()
+  private var tombstoneIndex = TombstoneIndex()
   /// How many buckets addresses are divided into: as many digests as fit into a pull with the longest header. With
   /// fewer, pages would carry more records that both sides already hold.
   package static let bucketCount = 128
@@ -23,16 +23,16 @@ package struct Membership: Equatable, Sendable {
   /// The round trip to all members together, used for members that were not measured yet.
   private(set) var roundTrip = RoundTrip()
 
-  init(ourselves: MemberEntry) {
-    list = [ourselves]
-    account(for: ourselves, adding: true)
+  init(ourselves localMember: MemberEntry) {
+    list = [localMember]
+    updateDigest(for: localMember, adding: true)
   }
 
   var count: Int { list.count }
   var capacity: Int { list.capacity }
-  var tombstones: Int { gone.count }
+  var tombstones: Int { tombstoneIndex.count }
   /// Active members, this node included.
-  var activeCount: Int { list.count - gone.count }
+  var activeCount: Int { list.count - tombstoneIndex.count }
   /// The member at this index. It is borrowed and not copied, because most callers read one or two fields.
   subscript(index: Int) -> MemberEntry { _read { yield list[index] } }
 
@@ -49,7 +49,8 @@ package struct Membership: Equatable, Sendable {
 
   func index(of address: Address) -> Int? {
     let index = insertionIndex(of: address)
-    return index < list.count && list[index].address == address ? index : nil
+    guard index < list.count, list[index].address == address else { return nil }
+    return index
   }
 
   /// The position of the first member whose address is this one or greater.
@@ -63,8 +64,8 @@ package struct Membership: Equatable, Sendable {
     if list.count == list.capacity { makeRoom() }
     list.insert(member, at: index)
     changes &+= 1
-    gone.inserted(at: index, isTombstone: !member.isActive)
-    account(for: member, adding: true)
+    tombstoneIndex.inserted(at: index, isTombstone: !member.isActive)
+    updateDigest(for: member, adding: true)
     return index
   }
 
@@ -75,16 +76,16 @@ package struct Membership: Equatable, Sendable {
   mutating func remove(at index: Int) {
     let member = list.remove(at: index)
     changes &+= 1
-    gone.removed(at: index)
-    account(for: member, adding: false)
+    tombstoneIndex.removed(at: index)
+    updateDigest(for: member, adding: false)
   }
 
   mutating func update(at index: Int, to record: Record, since now: Instant) {
-    account(for: list[index], adding: false)
+    updateDigest(for: list[index], adding: false)
     changes &+= 1
     list[index].apply(record, at: now)
-    gone.set(at: index, isTombstone: !list[index].isActive)
-    account(for: list[index], adding: true)
+    tombstoneIndex.set(at: index, isTombstone: !list[index].isActive)
+    updateDigest(for: list[index], adding: true)
   }
 
   /// Changes our own observations of a member; the digest covers none of them.
@@ -95,15 +96,18 @@ package struct Membership: Equatable, Sendable {
     assert(list[index].address == address)
   }
 
-  /// Records the round trip of a member's answer, for that member and for all together.
+  /// Records the round trip of a member's ack, for that member and for all together.
   mutating func answered(at index: Int, after elapsed: Duration, at now: Instant) {
-    guard list[index].answered(after: elapsed, at: now) else { return }
+    let wasCounted = list[index].answered(after: elapsed, at: now)
+    guard wasCounted else { return }
     roundTrip.measured(elapsed, at: now)
   }
 
   /// Forgets that members hold stamps of a generation above this one.
   mutating func forgetStamps(above ceiling: UInt64) {
-    for index in list.indices where list[index].stamp?.generation ?? 0 > ceiling { list[index].forgetStamp() }
+    for index in list.indices {
+      if let stamp = list[index].stamp, stamp.generation > ceiling { list[index].forgetStamp() }
+    }
   }
 
   /// The greatest stamp up to this generation that an active member holds; nil if we know none.
@@ -122,7 +126,7 @@ package struct Membership: Equatable, Sendable {
     return folded
   }
 
-  private mutating func account(for member: MemberEntry, adding: Bool) {
+  private mutating func updateDigest(for member: MemberEntry, adding: Bool) {
     guard member.isActive else { return }
     let hash = Membership.hash(of: member.address)
     let value = Hash.mix(hash ^ Hash.mix(member.incarnation))
@@ -143,14 +147,16 @@ package struct Membership: Equatable, Sendable {
 
 extension Membership {
   /// The active member with this number, counted from zero in address order.
-  func active(_ number: Int) -> Address { list[gone.position(ofActive: number)].address }
+  func active(_ number: Int) -> Address { list[tombstoneIndex.position(ofActive: number)].address }
 
-  /// The active member `places` + 1 places after this address, wrapping around; never the one at the address itself.
-  func active(_ places: UInt64, after address: Address) -> Address? {
+  /// An active member after this address: the next one for offset 0, and so on. It wraps around, skipping the address.
+  func active(_ offset: UInt64, after address: Address) -> Address? {
     guard activeCount > 1, let index = index(of: address) else { return nil }
-    // The first active member after it, or after its position if it is not active itself.
-    let next = index - gone.before(index) + (list[index].isActive ? 1 : 0)
-    return active((next + Int(places % UInt64(activeCount - 1))) % activeCount)
+    // Number the active members from zero, and find the first one after the address.
+    var successor = index - tombstoneIndex.before(index)
+    if list[index].isActive { successor += 1 }
+    let steps = Int(offset % UInt64(activeCount - 1))
+    return active((successor + steps) % activeCount)
   }
 
   /// The addresses of all active members except this one, in address order.
@@ -164,28 +170,34 @@ extension Membership {
 
   /// The active, reached members other than `address` that may lack this stamp. Lossy ones appear `copies` times.
   func lacking(_ stamp: Stamp, except address: Address, copies: Int) -> [Address] {
-    var everyone: [Address] = []
+    var receivers: [Address] = []
     var lossy: [Address] = []
-    everyone.reserveCapacity(activeCount)
-    for member in list where member.isActive && member.isReached && member.address != address && member.mayLack(stamp) {
-      everyone.append(member.address)
+    receivers.reserveCapacity(activeCount)
+    for member in list where member.isActive && member.isReached {
+      guard member.address != address, member.mayLack(stamp) else { continue }
+      receivers.append(member.address)
       if member.isLossy { lossy.append(member.address) }
     }
-    if !lossy.isEmpty { for _ in 1..<copies { everyone += lossy } }
-    return everyone
+    if lossy.isEmpty { return receivers }
+    for _ in 1..<copies { receivers += lossy }
+    return receivers
   }
 
-  /// Whether we may list one more member on others' reports alone: at most a quarter of the others, or a single one in
+  /// Whether we may list one more indirect-only member: at most a quarter of the others, or a single one in
   /// a small cluster. So an attacker cannot fill the list with fake members.
   var mayListUnreached: Bool {
-    // This count includes ourselves.
-    let unreached = list.indices.count { list[$0].isUnreached }
-    return unreached <= max(1, (activeCount - 1) / 4)
+    // Our own entry is counted too, so this is the number that there would be with one more.
+    let indirectOnlyCount = list.indices.count { list[$0].isUnreached }
+    let limit = max(1, (activeCount - 1) / 4)
+    return indirectOnlyCount <= limit
   }
 
-  /// Whether we may list one more member on the word of two: at most an eighth of the active ones. So fakes cannot
+  /// Whether we may list one more corroborated member: at most an eighth of the active ones. So fakes cannot
   /// outnumber the real members, of which a write may need a majority.
-  var mayListSeconded: Bool { list.indices.count { list[$0].isSeconded } < activeCount / 8 }
+  var mayListSeconded: Bool {
+    let corroboratedCount = list.indices.count { list[$0].isSeconded }
+    return corroboratedCount < activeCount / 8
+  }
 
   /// Up to `count` different active members that satisfy the condition, each choice equally likely.
   ///
@@ -198,26 +210,26 @@ extension Membership {
     // Draw at random only from a long list. Scanning a short one is quicker.
     if activeCount > draws {
       for _ in 0..<draws where chosen.count < count {
-        let index = gone.position(ofActive: generator.below(activeCount))
+        let index = tombstoneIndex.position(ofActive: generator.below(activeCount))
         // Read in place: copying a member into a constant costs more than everything else here.
         if qualifies(list[index]), !chosen.contains(list[index].address) { chosen.append(list[index].address) }
       }
     }
     guard chosen.count < count else { return chosen }
-    // Algorithm R (Vitter 1985): each of the rest takes a place with its fair chance among those seen so far.
-    let drawn = chosen.count
-    var seen = 0
+    // Fill the remaining slots by reservoir sampling (Algorithm R, Vitter 1985).
+    let drawnCount = chosen.count
+    var candidatesSeen = 0
     for number in 0..<activeCount {
-      let index = gone.position(ofActive: number)
+      let index = tombstoneIndex.position(ofActive: number)
       guard qualifies(list[index]) else { continue }
       let address = list[index].address
-      guard !chosen[..<drawn].contains(address) else { continue }
-      seen += 1
+      guard !chosen[..<drawnCount].contains(address) else { continue }
+      candidatesSeen += 1
       if chosen.count < count {
         chosen.append(address)
       } else {
-        let place = drawn + generator.below(seen)
-        if place < count { chosen[place] = address }
+        let slot = drawnCount + generator.below(candidatesSeen)
+        if slot < count { chosen[slot] = address }
       }
     }
     return chosen

@@ -1,16 +1,22 @@
-// Merging a claim about a member: one pure function from the record held, the claim and its sender to a change.
+// Decides what a claim (a gossiped `Record`) changes in our member list. This is a pure function, and
+// `FailureDetector+Claims.swift` applies its result.
 //
-// Five rules apply on top of SWIM's order of claims (see `Record`). A death that others report becomes a suspicion (see
-// `Suspicion`). A report that an unlisted or gone member runs is only a hint, which we check (see `AddressVerifier`).
-// An incarnation that no clock can have reached counts only from the member itself, so we ping it. If a sender accuses
-// a member that has left, it missed the announcement, so we tell it. And a tombstone of an unknown member is dropped,
-// or each node that forgot one would learn it again from another, and it would never expire.
+// A claim replaces our record if it outranks that record (SWIM, section 4.2; see `Record`). A claim is *first-hand* if
+// it comes from the member that it describes. Unum adds five rules to SWIM's:
+//
+// 1. A reported death only makes the member suspect, until our own pings confirm it (see `Suspicion`).
+// 2. A second-hand claim that an unlisted, dead or departed member is running is only a *hint*. We ping the address
+//    before we believe it (see `AddressVerifier`).
+// 3. Incarnations start at the wall clock. One that is far in the future counts only first-hand, so we ping the member.
+// 4. A sender that accuses a member that has left must have missed the announcement, so we send it our record.
+// 5. We ignore a tombstone (a dead or left record) of an unlisted member. Otherwise each node that forgot the tombstone
+//    would learn it again from another, and it would never expire.
 
 /// The result of merging a claim.
 enum MergeResult: Equatable, Sendable {
   /// The claim says nothing new.
   case known
-  /// The sender lacks the record that we hold, and should be told.
+  /// The sender lacks our current record, and should be told.
   case outdated
   /// The claim is older than our record, but only says that the member is alive: the sender need not be told.
   case outdatedButAlive
@@ -18,7 +24,7 @@ enum MergeResult: Equatable, Sendable {
   case implausible
   /// The claim is about an unlisted member at an address that our datagrams cannot reach.
   case unreachable
-  /// The sender says that a member runs which we do not list, or list as dead or left: we check for ourselves.
+  /// The sender reports that an unlisted, dead or departed member is running. We verify that ourselves.
   case hint
   /// A new member, reported by itself.
   case newcomer
@@ -26,60 +32,80 @@ enum MergeResult: Equatable, Sendable {
   case alive
   /// The member tells us its name and its HTTP port, which we had only from an earlier incarnation.
   case introduced
-  /// The member becomes suspect, or suspect at a higher incarnation.
+  /// The member becomes suspect, or suspect at a higher incarnation. `isConfirmed` means that it was reported dead.
   case suspect(isConfirmed: Bool)
   /// One more member accuses a suspect.
   case confirmed(by: Address)
   /// Another member declared a suspect dead.
   case confirmedFully
-  /// A member that is already dead or left here died in a later incarnation, which we then list as dead.
+  /// We list the member as dead or left, and a later incarnation of it has died too.
   case stillDead
   /// The member left gracefully.
   case left
 
-  /// Merges a claim about another member with the record that we hold, which is nil if the member is not listed.
+  /// Merges a claim about another member with our current record, which is nil if the member is not listed.
   /// - Parameters:
-  ///   - isOwnWord: the claim comes from the member itself, with its cookie or in answer to our nonce.
-  ///   - ceiling: the highest incarnation that we accept from others.
-  init(_ claim: Record, over held: Record?, isOwnWord: Bool, ceiling: UInt64, isReachable: Bool) {
-    // If we hold that incarnation, it came from the member itself, and our own clock may be wrong.
-    if !isOwnWord, claim.incarnation > max(ceiling, held?.incarnation ?? 0) {
+  ///   - isFirstHand: whether the claim is known to come from the member itself.
+  ///   - ceiling: the highest incarnation that we accept second-hand.
+  ///   - isReachable: whether our socket can send to the member's address.
+  init(_ claim: Record, over current: Record?, isOwnWord isFirstHand: Bool, ceiling: UInt64, isReachable: Bool) {
+    // The listed incarnation is always plausible: it came from the member itself, and our own clock may be wrong.
+    let maximumPlausible = max(ceiling, current?.incarnation ?? 0)
+    if !isFirstHand, claim.incarnation > maximumPlausible {
       self = .implausible
-    } else if let held {
-      self = MergeResult.over(held, claim, isOwnWord: isOwnWord)
-    } else if claim.state >= .dead {
-      self = .known
+    } else if let current {
+      self = MergeResult.merge(claim, over: current, isFirstHand: isFirstHand)
     } else {
-      // A member may mention a neighbour that we can't reach, and which would never leave our list.
-      self = isOwnWord ? .newcomer : isReachable ? .hint : .unreachable
+      self = MergeResult.mergeUnlisted(claim, isFirstHand: isFirstHand, isReachable: isReachable)
     }
   }
 
-  private static func over(_ held: Record, _ claim: Record, isOwnWord: Bool) -> MergeResult {
-    let isAccusation = claim.state == .suspect || claim.state == .dead
-    // A sender that missed the leave would list the member as dead until it forgets the member.
-    let missedLeave = isAccusation && held.state == .left && claim.incarnation == held.incarnation
-    if claim.incarnation < held.incarnation || missedLeave {
+  private static func mergeUnlisted(_ claim: Record, isFirstHand: Bool, isReachable: Bool) -> MergeResult {
+    if claim.state.isTombstone { return .known }
+    if isFirstHand { return .newcomer }
+    // A member may mention a neighbour that we can't reach, and which would never leave our list.
+    return isReachable ? .hint : .unreachable
+  }
+
+  private static func merge(_ claim: Record, over current: Record, isFirstHand: Bool) -> MergeResult {
+    if claim.incarnation < current.incarnation {
       return claim.state == .alive ? .outdatedButAlive : .outdated
     }
+    // Unless we tell it, a sender that missed the leave lists the member as dead until it forgets the member.
+    let hasLeft = current.state == .left && claim.incarnation == current.incarnation
+    if hasLeft, claim.state.isAccusation { return .outdated }
+
     switch claim.state {
-    case .alive:
-      if !isOwnWord, held.state >= .dead { return .hint }
-      if claim.outranks(held) { return .alive }
-      let isSame = claim.name == held.name && claim.httpPort == held.httpPort
-      return isOwnWord && !isSame ? .introduced : .known
-    case .suspect:
-      if claim.outranks(held) { return held.state >= .dead ? .hint : .suspect(isConfirmed: false) }
-      guard held.state == .suspect, let accuser = claim.accuser else { return .known }
-      return .confirmed(by: accuser)
-    case .dead:
-      guard claim.outranks(held) else { return .known }
-      switch held.state {
-      case .alive: return .suspect(isConfirmed: true)
-      case .suspect: return claim.incarnation == held.incarnation ? .confirmedFully : .suspect(isConfirmed: true)
-      case .dead, .left: return .stillDead
-      }
-    case .left: return claim.outranks(held) ? .left : .known
+    case .alive: return mergeAlive(claim, over: current, isFirstHand: isFirstHand)
+    case .suspect: return mergeSuspect(claim, over: current)
+    case .dead: return mergeDead(claim, over: current)
+    case .left: return claim.outranks(current) ? .left : .known
     }
+  }
+
+  private static func mergeAlive(_ claim: Record, over current: Record, isFirstHand: Bool) -> MergeResult {
+    if !isFirstHand, current.state.isTombstone { return .hint }
+    if claim.outranks(current) { return .alive }
+    let hasNewDetails = claim.name != current.name || claim.httpPort != current.httpPort
+    if isFirstHand, hasNewDetails { return .introduced }
+    return .known
+  }
+
+  private static func mergeSuspect(_ claim: Record, over current: Record) -> MergeResult {
+    if claim.outranks(current) {
+      // A suspect in a later incarnation than our tombstone may be running again.
+      if current.state.isTombstone { return .hint }
+      return .suspect(isConfirmed: false)
+    }
+    if current.state == .suspect, let accuser = claim.accuser { return .confirmed(by: accuser) }
+    return .known
+  }
+
+  private static func mergeDead(_ claim: Record, over current: Record) -> MergeResult {
+    guard claim.outranks(current) else { return .known }
+    if current.state.isTombstone { return .stillDead }
+    let isAlreadySuspect = current.state == .suspect && claim.incarnation == current.incarnation
+    if isAlreadySuspect { return .confirmedFully }
+    return .suspect(isConfirmed: true)
   }
 }

@@ -1,4 +1,4 @@
-// Tells a member that has restarted at another address from one that only shared its name with others.
+// Distinguishes a member that has restarted at another address from one that only shared its name with others.
 
 /// The active members that have the names of dead or departed ones.
 struct Namesakes {
@@ -13,24 +13,28 @@ struct Namesakes {
 
   init(in members: Membership) {
     guard members.tombstones > 0 else { return }
-    let all = 0..<members.count
-    entries = all.filter { !members[$0].isActive }.map { members[$0].name }.sorted().map { Entry(name: $0) }
-    for member in all.lazy.map({ members[$0] }) where member.isActive {
+    let indices = 0..<members.count
+    let tombstoneNames = indices.filter { !members[$0].isActive }.map { members[$0].name }
+    entries = tombstoneNames.sorted().map { Entry(name: $0) }
+    for memberIndex in indices where members[memberIndex].isActive {
+      let member = members[memberIndex]
       guard let index = index(of: member.name) else { continue }
       entries[index].highestIncarnation = max(entries[index].highestIncarnation, member.incarnation)
       entries[index].firstListed = min(entries[index].firstListed, member.activeSince)
     }
   }
 
-  /// Whether a later process has this inactive member's name, and the member has not answered since any was listed.
+  /// Whether a later process has taken over this inactive member's name. If the member still responded after a namesake
+  /// was listed, the two ran at the same time, and are different nodes.
   func haveReplaced(_ member: MemberEntry) -> Bool {
     guard let index = index(of: member.name) else { return false }
-    let hasAnswered = member.lifespan.end > max(member.lifespan.start, entries[index].firstListed)
-    return entries[index].highestIncarnation > member.incarnation && !hasAnswered
+    let ranAlongside = member.lifespan.end > max(member.lifespan.start, entries[index].firstListed)
+    return entries[index].highestIncarnation > member.incarnation && !ranAlongside
   }
 
   private func index(of name: String) -> Int? {
     let index = BinarySearch.first(below: entries.count) { entries[$0].name >= name }
-    return index < entries.count && entries[index].name == name ? index : nil
+    guard index < entries.count, entries[index].name == name else { return nil }
+    return index
   }
 }

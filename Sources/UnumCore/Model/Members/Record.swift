@@ -1,7 +1,8 @@
 // A claim about a member, and the order in which one claim replaces another.
 //
-// The order is SWIM's (section 4.2): a higher incarnation replaces a lower one, and within an incarnation the worse
-// state replaces the better one. Accusers are not part of that order, or merging would drop confirmations as known.
+// An incarnation is a number that only the member itself raises, when it restarts or refutes a suspicion. The order is
+// SWIM's (section 4.2): a higher incarnation replaces a lower one, and within an incarnation the worse state replaces
+// the better one. The order ignores accusers, so `MergeResult` counts a further accuser separately, as a confirmation.
 
 /// A claim about one member: the unit of gossip.
 package struct Record: Equatable, Sendable {
@@ -12,9 +13,9 @@ package struct Record: Equatable, Sendable {
   package var httpPort: UInt16
   /// The release that the member runs in this incarnation.
   package var version: SoftwareVersion
-  /// The accuser, when the state is suspect or dead; otherwise nil.
+  /// The member that suspected this one or declared it dead; nil in the other states.
   package var accuser: Address?
-  /// Whether a node saw its connection to the accused end, and the port refuse another one (see `ConnectionMonitor`).
+  /// Whether a node lost its connection to this member, and was refused a new one (see `ConnectionMonitor`).
   package var hasEvidence = false
 
   package init(
@@ -37,28 +38,34 @@ package struct Record: Equatable, Sendable {
       httpPort: identity.httpPort, version: identity.version)
   }
 
-  /// The claimed state of a member, in the order in which one claim outranks another of the same incarnation. Only the
-  /// member itself can raise its incarnation and so return from any of them.
+  /// The claimed state of a member, from best to worst. Only a higher incarnation leads back to a better state.
   package enum State: UInt8, Comparable, CaseIterable, Sendable {
-    /// The member runs. Can move to: suspect, dead, left.
+    /// The member is running. Can move to: suspect, dead, left.
     case alive = 0
-    /// The member did not answer. Can move to: dead, left, and alive by a higher incarnation.
+    /// The member has failed a probe. Can move to: dead, left, and alive by a higher incarnation.
     case suspect
     /// Some member's suspicion timer ran out. Can move to: left, and alive by a higher incarnation.
     case dead
     /// The member left gracefully. Can move to: alive or dead, by a higher incarnation.
     case left
 
-    package static func < (left: State, right: State) -> Bool { left.rawValue < right.rawValue }
+    package static func < (lhs: State, rhs: State) -> Bool { lhs.rawValue < rhs.rawValue }
   }
 
   /// Whether this claim replaces the other: by incarnation, and then by state.
   package func outranks(_ other: Record) -> Bool {
-    (incarnation, state) > (other.incarnation, other.state)
+    if incarnation != other.incarnation { return incarnation > other.incarnation }
+    return state > other.state
   }
 }
 
 extension Record.State {
+  /// Whether the state says that the member has failed, or may have.
+  var isAccusation: Bool { self == .suspect || self == .dead }
+
+  /// Whether the member is gone. Its record stays for a while, so that late rumours cannot bring it back.
+  var isTombstone: Bool { self == .dead || self == .left }
+
   /// The state as shown to users.
   var status: MemberStatus {
     switch self {
@@ -71,6 +78,9 @@ extension Record.State {
 }
 
 extension Now {
-  /// The incarnation of a process that starts now: its wall clock, capped at the year 2255 to leave room for refuting.
-  var firstIncarnation: UInt64 { min(max(wall, 1), 1 << 53) }
+  /// The incarnation of a process that starts now. It is the wall clock, so it outranks those of earlier processes.
+  var firstIncarnation: UInt64 { min(max(wall, 1), Now.maximumFirstIncarnation) }
+
+  /// The year 2255, in microseconds since 1970. The range above it is left for refutations.
+  private static let maximumFirstIncarnation: UInt64 = 1 << 53
 }

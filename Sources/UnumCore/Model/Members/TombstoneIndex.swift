@@ -1,4 +1,5 @@
-// Finds active members quickly in a list that also holds tombstones. After a rollout, nine in ten entries may be those.
+// Finds active members quickly in a list that also holds tombstones, the entries of dead and departed members. After a
+// rollout, nine in ten entries may be tombstones.
 //
 // With the tombstones' sorted positions, the n-th active member is found in logarithmic time, and a list without any
 // has no overhead. Two separate lists would not do, because pages of anti-entropy are slices of one.
@@ -36,6 +37,10 @@ struct TombstoneIndex: Equatable, Sendable {
     let index = before(position)
     let wasTombstone = index < positions.count && positions[index] == position
     guard isTombstone != wasTombstone else { return }
-    if isTombstone { positions.insert(position, at: index) } else { positions.remove(at: index) }
+    if isTombstone {
+      positions.insert(position, at: index)
+    } else {
+      positions.remove(at: index)
+    }
   }
 }

@@ -5,14 +5,14 @@
 // newcomers could push the cluster out of the list.
 
 struct TombstonePolicy {
-  private let ourselves: Address
+  private let localAddress: Address
   private let lifetime: Duration
   private let capacity: Int
   private let ceiling: UInt64
 
   /// - Parameter ceiling: the highest incarnation that we accept from others.
-  init(ourselves: Address, _ settings: Settings, ceiling: UInt64) {
-    self.ourselves = ourselves
+  init(ourselves localAddress: Address, _ settings: Settings, ceiling: UInt64) {
+    self.localAddress = localAddress
     self.ceiling = ceiling
     lifetime = settings.tombstoneLifetime
     capacity = settings.maximumMembers
@@ -31,19 +31,22 @@ struct TombstonePolicy {
   func forgetExpired(in members: inout Membership, at now: Instant) -> [MemberEntry] {
     guard members.tombstones > 0 else { return [] }
     var forgotten: [MemberEntry] = []
-    for index in (0..<members.count).reversed() where mayRemove(members[index]) && isExpired(members[index], at: now) {
+    for index in (0..<members.count).reversed() where mayRemove(members[index]) {
+      guard isExpired(members[index], at: now) else { continue }
       forgotten.append(members[index])
       members.remove(at: index)
     }
     return forgotten
   }
 
-  private func mayRemove(_ member: MemberEntry) -> Bool { !member.isActive && member.address != ourselves }
+  private func mayRemove(_ member: MemberEntry) -> Bool { !member.isActive && member.address != localAddress }
 
   private func isExpired(_ member: MemberEntry, at now: Instant) -> Bool {
     // The member's next process starts with a lower incarnation, which an implausibly high tombstone would keep out.
     let isImplausible = member.incarnation > ceiling
-    return now - member.since > (isImplausible ? min(lifetime, TombstonePolicy.implausibleLifetime) : lifetime)
+    let age = now - member.since
+    if isImplausible, age > TombstonePolicy.implausibleLifetime { return true }
+    return age > lifetime
   }
 
   /// The lifetime of a tombstone with an implausible incarnation: longer than rumours travel, but far below an hour.

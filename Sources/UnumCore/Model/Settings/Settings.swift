@@ -4,9 +4,9 @@
 // `UNUM_FIGURES=1 swift test -c release --filter FiguresTests`). A probe's times are multiplied by the local health and
 // by a factor from the measured round trips, so that a slow network widens them without configuration.
 //
-// With all defaults, every node lists a crashed member as dead after 1.19 to 1.24 s in the median and 1.8 to 2.0 s in
-// 99 %, at 5, 20 and 50 nodes, without loss and at 20 %. An idle node sends 683 bytes a second in 5 packets (headers
-// included, HTTP left out), 1.4 KB at 20 % loss.
+// With all defaults, every node lists a crashed member as dead after 1.19 to 1.24 s (median) or 1.8 to 2.0 s (p99), at
+// 5, 20 and 50 nodes, without loss and at 20 %. An idle node sends 683 bytes a second in 5 packets (headers included,
+// HTTP left out), 1.4 KB at 20 % loss.
 
 /// A node's identity. It changes only if the node moves to another address (`Event.moved`).
 package struct Identity: Equatable, Sendable {
@@ -47,7 +47,7 @@ package struct Settings: Equatable, Sendable {
   /// How long a sync may take before the disk stops counting towards a quorum. With less, clients that would wait for
   /// slow disks would be refused; with more, the other voters would not know within ten seconds.
   package var maximumSyncTime: Duration = .seconds(8)
-  /// How long a voter's answer counts: several polls, so that loss or a busy machine makes no client fail. With more,
+  /// How long a voter's response counts: several polls, so that loss or a busy machine makes no client fail. With more,
   /// an operator would wait longer than ten seconds to see an outage at a node that does not vote.
   package var quorumWindow: Duration = .seconds(4)
 
@@ -65,15 +65,15 @@ package struct Settings: Equatable, Sendable {
 
   // MARK: Size
 
-  /// The most active members of a small cluster, in which all act at once, because that is quickest: a write goes to
-  /// all by direct mail (Demers et al. 1987), and all ping a suspect, which gets 630 pings a second. In a larger
-  /// cluster members take turns, so that nobody's load grows with the cluster.
+  /// The maximum size of a small cluster, counting active members. In a small cluster all members act at once, because
+  /// that is quickest: a write goes to all by direct mail (Demers et al. 1987), and all ping a suspect, which gets 630
+  /// pings a second. In a larger cluster members take turns, so that nobody's load grows with the cluster.
   ///
   /// At 200 writes a second on 50 nodes, direct mail takes a quarter of the datagrams that fan-out takes, and a write
   /// is on all nodes after 1.0 ms instead of 2.6.
   package var smallCluster = 64
   /// How many members of a large cluster ping a suspect, on average, besides its accuser (see `Suspicion`). It takes
-  /// three to end a suspicion early, and one suspect in seventy has fewer.
+  /// three witnesses to end a suspicion early, and one suspect in seventy has fewer.
   package var witnesses = 8
   /// The time per member over which a large cluster spreads its pings to one member. That member gets 500 pings a
   /// second, and all of a thousand members know of a death two seconds after the first.
@@ -81,25 +81,26 @@ package struct Settings: Equatable, Sendable {
 
   // MARK: Probing (SWIM, section 3.1)
 
-  /// The time between two probes. At n = 20, half of it finds a crash 0.3 s earlier in the median (0.79 s) and 0.7 s
-  /// earlier in 99 % (1.09 s), for twice the idle traffic and 2.5 times the false suspicions at 20 % loss; twice the
-  /// period takes 0.7 and 1.3 s longer.
+  /// The time between two probes. With 20 nodes, halving it detects a crash 0.3 s earlier in the median (0.79 s) and
+  /// 0.7 s earlier at p99 (1.09 s). That costs twice the idle traffic, and 2.5 times the false suspicions at 20 % loss.
+  /// Doubling it adds 0.7 s to the median and 1.3 s to p99.
   package var period: Duration = .milliseconds(400)
   /// Whether every second probe takes a member in address order, by the wall clock, instead of the next of SWIM's
   /// shuffled list (section 4.3). A crashed member is then first probed after 0.7 periods instead of 1.0 on average,
-  /// and 2.3 instead of 4.4 in 99 % (n = 20): all list it as dead after 1.8 s instead of 2.3 in 99 %, at no cost.
+  /// and 2.3 instead of 4.4 at p99 (20 nodes). The p99 until all list it as dead falls from 2.3 s to 1.8 s, at no cost.
   package var probesInOrder = true
   /// When within a probe the target is pinged. With four pings a running member rarely fails a probe (0.36^4, 1.7 %, at
-  /// 20 % loss each way; far less with the indirect ones), and the last three cost nothing when the first is answered.
-  /// At 40 or 100 ms apart, detection is the same within chance, but false suspicions at 20 % loss rise by 20 and 27 %.
+  /// 20 % loss each way; far less with the indirect ones), and the last three cost nothing when the first is
+  /// acknowledged. At 40 or 100 ms apart, detection is the same within chance, but false suspicions at 20 % loss rise
+  /// by 20 and 27 %.
   package var directPings: [Duration] = [.zero, .milliseconds(70), .milliseconds(140), .milliseconds(210)]
   /// When within a probe helpers are asked. Asking earlier would bother them about members that are only a little late.
   package var indirectPings: [Duration] = [.milliseconds(100), .milliseconds(200)]
   /// How many helpers are asked at each try. Three rarely all fail; more cost packets when machines are slow.
   package var helpers = 3
-  /// When a probe without an answer has failed. This leaves the last ping 140 ms, and must be below the period.
+  /// When a probe without an ack has failed. This leaves the last ping 140 ms, and must be below the period.
   package var probeTimeout: Duration = .milliseconds(350)
-  /// The share of the asker's deadline after which a helper sends a nack (Lifeguard, section IV.A).
+  /// The share of the requester's deadline after which a helper sends a nack (Lifeguard, section IV.A).
   package var nackShare = 0.8
   /// The upper bound of the local health. At worst everything is slower by this factor plus one (Lifeguard's S is 8).
   package var maximumLocalHealth = 8
@@ -107,8 +108,9 @@ package struct Settings: Equatable, Sendable {
   // MARK: Suspicion (SWIM, section 4.2; Lifeguard, section IV.B)
 
   /// How long a fully confirmed suspect has to refute. Five of our pings fit in, one more than a death needs; at 0.4 s
-  /// and below, those pings decide. 0.7 s would find a crash 0.2 s later in the median and 0.4 s later in 99 %
-  /// (2.18 s). Less would tolerate shorter pauses: now a member survives any stop below 0.85 s (probe plus this).
+  /// and below, the time for those pings becomes the limit. 0.7 s would find a crash 0.2 s later in the median and 0.4
+  /// s later at p99 (2.18 s). Less would tolerate shorter pauses: now a member survives any pause below 0.85 s
+  /// (`probeTimeout` plus this).
   package var suspicionMinimum: Duration = .milliseconds(500)
   /// How long a suspect with a single accuser has to refute. Doubling or halving it changes nothing at n = 20, because
   /// other members confirm with their own pings before it ends.
@@ -120,11 +122,12 @@ package struct Settings: Equatable, Sendable {
   /// How many members of a small cluster ping a suspect at once, on average; the others start one interval later. Six
   /// are enough to tell the accused within a round trip, and its refutation usually spares the rest.
   package var suspectPingers = 6
-  /// How many of our own pings must stay unanswered before we declare a death. At 20 % loss each way a running member
+  /// How many of our own pings must be missed before we declare a death. At 20 % loss each way a running member
   /// misses four with probability 1.7 %, and it also has to fail to refute: none was declared dead in 720 simulated
   /// node-hours.
   package var pingsBeforeDeath = 4
-  /// The most pings that a quick death can require: enough for 28 % loss each way. At 20 %, twelve are needed.
+  /// The maximum of missed pings that we require of a member whose port refuses: enough for 28 % loss each way. At 20
+  /// %, twelve are needed.
   static let mostPingsNeeded = 16
 
   // MARK: Evidence (see `ConnectionMonitor`)
@@ -132,17 +135,19 @@ package struct Settings: Equatable, Sendable {
   /// How many members this node keeps a connection to; 0 for none. With three, detection falls back to probes only if
   /// all three monitors of a killed member end with it, or have just lost their connections to it.
   package var monitoredMembers = 3
-  /// The time between two pings to a member whose port refuses. Four of them decide, or more if datagrams get lost. So
-  /// a machine whose port refuses connections may be busy for four times this long without being declared dead.
+  /// The time between two pings to a member whose port refuses. Four missed pings prove a death, or more if datagrams
+  /// get lost. So a machine whose port refuses connections may be busy for four times this long without being declared
+  /// dead.
   package var evidenceInterval: Duration = .milliseconds(10)
 
   // MARK: Dissemination (SWIM, section 4.1)
 
-  /// A rumour is piggybacked on this many times log2(n + 1) packets. Two reaches every member, with room to spare.
+  /// Each rumour is piggybacked on `rumourFactor` * log2(n + 1) packets. Two reaches every member, with room to spare.
   package var rumourFactor = 2
-  /// The most members that one push goes to. At 200 writes a second on 50 nodes, 99 % of writes are on all nodes within
-  /// 3.4 ms, and at 20 % loss 0.7 % are lost. Three give 4.3 ms and 4 %, for a quarter fewer packets; two give 6.7 ms
-  /// and 27 % (`Tests/Benchmarks/results/streams.csv`). With more, most packets go to members that know already.
+  /// The maximum number of members that one push goes to. At 200 writes a second on 50 nodes, 99 % of writes are on all
+  /// nodes within 3.4 ms, and at 20 % loss 0.7 % are lost. A fan-out of three gives 4.3 ms and 4 %, for a quarter fewer
+  /// packets; two gives 6.7 ms and 27 % (`Tests/Benchmarks/results/streams.csv`). With more, most packets go to members
+  /// that know already.
   package var fanout = 4
   /// How many receivers of a push are neighbours in address order, alternately after and before us. Without any, one
   /// first round in fifty misses a node: 99 % of writes are on 20 nodes after 13 ms instead of 2.7, and at 200 a second
@@ -152,10 +157,11 @@ package struct Settings: Equatable, Sendable {
   /// When the pushes of one change go out; a newer stamp replaces it and starts over. The repeats make up for loss:
   /// without them, a node that missed a write would wait for the next probe, a few hundred milliseconds later.
   package var pushes: [Duration] = [.zero, .milliseconds(10), .milliseconds(30)]
-  /// The least time between a round and the first round of a newer stamp, of which only the newest is sent: about a
-  /// datagram's latency. At ten times as long, half of all writes would wait at 200 a second.
+  /// The minimum time from one round of pushes to the first round of a newer stamp. Of several stamps in that time,
+  /// only the newest is sent. It is about a datagram's latency. At ten times as long, half of all writes would wait at
+  /// 200 a second.
   package var pushSpacing: Duration = .milliseconds(1)
-  /// The least time between a round and a repeat.
+  /// The minimum time between a round and a repeat.
   package var pushInterval: Duration = .milliseconds(10)
   /// Pushes a second in the long run: enough for the first rounds of 200 writes a second in the whole cluster. With
   /// 100, eight writes a second would use all of it, and at 50 a second 19 % are lost at 5 nodes and 32 % at 20. It
@@ -178,7 +184,8 @@ package struct Settings: Equatable, Sendable {
   /// as soon, so an eighth of the pushes is enough.
   package var replyRate = 100
   package var replyBurst = 60
-  /// How often to notify over HTTP: a fallback, and all that the Go tutorial's program understands.
+  /// How often to notify over HTTP: a fallback for UDP, and the only message that the Go tutorial's program
+  /// understands.
   package var notifyInterval: Duration = .seconds(2)
   /// How many members each notify goes to.
   package var notifyFanout = 2
@@ -187,16 +194,16 @@ package struct Settings: Equatable, Sendable {
 
   /// How long digests must differ before we act on it. Shorter differences are rumours still on their way.
   package var mismatchGrace: Duration = .seconds(2)
-  /// The least time between two pulls.
+  /// The minimum time between two pulls.
   package var pullInterval: Duration = .seconds(1)
   /// The longest wait between pulls. Each useless pull doubles the wait, in case two lists cannot converge.
   package var pullBackoff: Duration = .seconds(60)
   /// How long we wait for a page before we request it again.
   package var pageTimeout: Duration = .milliseconds(200)
-  /// How often we request one page before we ask another peer.
+  /// How many times we request one page before we ask another peer.
   package var pageTries = 3
 
-  /// How long datagrams stay small after a page came only on a second, small request. If paths lose large datagrams,
+  /// How long datagrams stay small after a large page was lost and a small one arrived. If paths lose large datagrams,
   /// one pull in this time is lost; if the page was lost by chance, long lists take three times the packets.
   package var smallPathLifetime: Duration = .seconds(60)
 
@@ -211,19 +218,19 @@ package struct Settings: Equatable, Sendable {
   /// How long dead and left members stay listed. It must be longer than rumours live and other members stall, or a
   /// forgotten member returns as alive for a moment. Its address stays in the address book all the same.
   package var tombstoneLifetime: Duration = .seconds(3600)
-  /// The most members that are listed, dead ones included. 10,000 take 2 MB: 152 bytes each, 24 for their place in
-  /// the probe order, and spare room for an eighth more.
+  /// The maximum number of members that are listed, dead ones included. 10,000 take 2 MB: 152 bytes each, 24 for their
+  /// place in the probe order, and spare room for an eighth more.
   package var maximumMembers = 10_000
   /// The base rate per second of `SourceRateLimiter`. It limits datagrams from known addresses, from unknown ones and
-  /// from foreign nodes; proven addresses, before fair shares apply; and, scaled, the addresses that members mention.
+  /// from incompatible nodes. The limits for proven addresses and for hints are also derived from it.
   package var unverifiedPeerRate = 100
   /// How many newcomers above that limit are challenged each second to prove their address. A challenge has 190 bytes,
   /// and a join 500. A flood of forged joins at this rate (2 MB/s) keeps no real node out; at ten times the rate, a
   /// real node needs ten tries. More would send over 750 KB/s to forged addresses, and cost over 4 % of a core.
   package var challengeRate = 4000
-  /// How many newcomers that answered a challenge are admitted each second, and how many pings of unverified peers are
-  /// answered. The newcomers are real, and an answer is no longer than its ping, so both cost some microseconds each.
-  /// With 100, a thousand nodes that start with one seed take ten seconds longer to learn of each other.
+  /// How many newcomers that responded to a challenge are admitted each second, and how many pings of unverified peers
+  /// are acknowledged. The newcomers are real, and an ack is no longer than its ping, so both cost some microseconds
+  /// each. With 100, a thousand nodes that start with one seed take ten seconds longer to learn of each other.
   package var newcomerRate = 1000
   /// How late a call must be to count as a stall of this process. Schedulers of busy machines stay below 100 ms.
   package var stallThreshold: Duration = .milliseconds(200)
@@ -234,12 +241,13 @@ package struct Settings: Equatable, Sendable {
   package var joinTimeout: Duration = .seconds(3)
   /// How long a node waits for look-ups that hang: the C library gives up on three name servers after this time.
   package var lookUpTimeout: Duration = .seconds(30)
-  /// How long the writes of a node without seeds wait. Members that miss it contact it every second, so a restarted
-  /// node learns the generation before it writes. More would delay the first writes of a node that really is alone.
+  /// How long the writes of a node without seeds wait. Members that have lost this node contact it every second, so a
+  /// restarted node learns the generation before it writes. More would delay the first writes of a node that really is
+  /// alone.
   package var firstStampTimeout: Duration = .milliseconds(1500)
   /// Whether to become ready after those waits even without a majority (`--alone`), at the risk of losing the value.
   package var startsAlone = false
-  /// Whether this node has a disk. Then its own writes are shown and answered only once they are on the disk.
+  /// Whether this node has a disk. Then its own writes are visible and confirmed only once they are on the disk.
   package var hasDisk = false
   /// How many clients may wait for copies of their writes: as many as HTTP allows. Each datagram from a member is
   /// checked against all of them, so more would slow the node down.
@@ -255,9 +263,9 @@ package struct Settings: Equatable, Sendable {
 
   /// How often members and state are reported; zero means never.
   package var reportInterval: Duration = .seconds(5)
-  /// The least time between reports that are caused by changes.
+  /// The minimum time between reports that are caused by changes.
   package var reportSpacing: Duration = .seconds(1)
-  /// The most members that a report lists in full; above that, it lists only those that changed.
+  /// The maximum number of members that a report lists in full; above that, it lists only those that changed.
   package var reportedMembers = 32
 
   /// The release date in microseconds since 1970 (2026-11-21): the earliest time that a correct clock can show.

@@ -7,7 +7,8 @@ package struct VoterSet: Equatable, Sendable {
   package let names: [String]
   package let initial: Stamp
 
-  /// The allowed numbers of voters. An even number tolerates no more failures, and a disk's record has room for five.
+  /// The allowed numbers of voters. An even number tolerates no more failures than the odd number below it, and a
+  /// disk's record has room for five.
   package static let sizes = [1, 3, 5]
 
   /// Takes one, three or five different names, in any order.

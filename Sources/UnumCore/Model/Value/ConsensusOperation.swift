@@ -14,7 +14,8 @@ package struct ConsensusOperation: Equatable, Sendable {
     self.condition = condition
   }
 
-  /// Converts a write. The condition's generation is capped at what a datagram may carry; it fails either way.
+  /// Converts a write. The condition's generation is capped at what a datagram may carry. No stamp has so high a
+  /// generation, so the cap does not change the result.
   package init(_ write: Write) {
     let condition = write.condition.map {
       Stamp(generation: min($0.generation, Stamp.maximumGeneration), value: $0.value, timer: $0.timer)
@@ -29,18 +30,18 @@ extension ConsensusOperation.Change {
 
 /// Why the voters did not decide. The raw value is the byte on the wire.
 package enum ConsensusProblem: UInt8, CaseIterable, Sendable {
-  /// Fewer than a quorum of the voters have recently answered with a working disk.
+  /// Fewer than a quorum of the voters have recently responded with a working disk.
   case noMajority = 1
   /// The voters have not bootstrapped yet, which needs all of them at once.
   case notBootstrapped
   /// This voter's disk is new, and has no seat yet. Getting one takes a quorum of the others, and waits while another
   /// live member has the same name.
   case noSeat
-  /// Too many voters have lost their disks, or one has during the bootstrap. Waiting does not help.
+  /// Too many voters have lost their disks, or one has lost its disk during the bootstrap. Waiting does not help.
   case disksLost
-  /// The voters did not answer in time.
+  /// The voters did not respond in time.
   case timeout
-  /// The voters that answer hold an older stamp than nodes show: a disk was restored from a copy, or a member lies.
+  /// The voters that respond hold an older stamp than nodes show: a disk was restored from a copy, or a member lies.
   /// They wait for a voter that holds the newer one.
   case belowKnown
 

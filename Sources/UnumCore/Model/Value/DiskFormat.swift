@@ -2,21 +2,22 @@
 // tests can damage it in every way that a disk can.
 //
 // There are three slots, written in turn. A crash tears at most the one being written; the one before may be only in
-// the kernel's memory, if its process was killed before it synced; the third is certainly on the disk. A slot is a block
-// of 4 KiB, and the file has two copies of the slots, at 0 and at 64 KiB, with zeros between them. So one lost block
-// brings back no older value, even where a page has 64 KiB, as on some arm64 systems. Integers are little-endian.
+// the kernel's memory, if its process was killed before it synced; the third is certainly on the disk. A slot is a
+// block of 4 KiB, and the file has two copies of the slots, at 0 and at 64 KiB, with zeros between them. So losing one
+// block never brings back an older value, even where a page has 64 KiB, as on some arm64 systems. Integers are
+// little-endian.
 //
 //   offset  size  record
 //        0     8  magic, "unum" and the format's version
 //        8     8  hash of the cluster's name and voters (`Settings.clusterIdentity`)
-//       16    16  identity of the store, drawn at each start until it has voted
+//       16    16  identity of the store, drawn anew at each start until the node has voted
 //       32     8  sequence number: rises by one with each record
 //       40     8  stamp: generation
 //       48     8  stamp: value
 //       56    16  stamp: lineage
 //       72   256  a voter's record (`VoterRecord.words`), filled up with zeros; all zeros if it has never voted
 //      328    16  stamp: timer, as milliseconds and the value that follows; zeros without one
-//      344     8  the milliseconds that were left of it
+//      344     8  the milliseconds that were left on that timer
 //      352    96  the timers of the stamps in the voter's record, in their order
 //      448    56  zeros
 //      504     8  SipHash-2-4 of everything before it
@@ -48,6 +49,25 @@ package struct DiskFormat: Sendable {
     case otherCluster
   }
 
+  /// Where each field of a record begins, as in the table above.
+  private enum Offset {
+    static let magic = 0
+    static let cluster = 8
+    static let identityLow = 16
+    static let identityHigh = 24
+    static let sequence = 32
+    static let generation = 40
+    static let value = 48
+    static let recentLineage = 56
+    static let olderLineage = 64
+    static let votes = 72
+    static let timer = 328
+    static let timeLeft = 344
+    static let acceptedTimer = 352
+    static let seatTimers = 368
+    static let checksum = 504
+  }
+
   /// The length of every store.
   package static let size = copyDistance + copySize
   /// The smallest unit that disks and file systems write, and lose. Each holds one copy of a record.
@@ -59,8 +79,8 @@ package struct DiskFormat: Sendable {
   /// The largest page that a system may lose as a whole.
   private static let copyDistance = 65_536
   private static let recordSize = 512
-  private static let timerOffset = 328
-  private static let checksumOffset = recordSize - 8
+  private static let wordSize = 8
+  private static let timerSize = 2 * wordSize
   /// "unum", version 1.
   private static let magic: UInt64 = 0x0000_0001_6D75_6E75
   /// The checksum's key. It guards only against accidents, so it is no secret.
@@ -73,7 +93,7 @@ package struct DiskFormat: Sendable {
   package init(cluster: UInt64, identityLow: UInt64, identityHigh: UInt64) {
     last = Entry(
       cluster: cluster, identityLow: identityLow, identityHigh: identityHigh, sequence: 0, stamp: .initial,
-      lineage: .unknown, votes: VoterRecord(identity: identityLow | 1))
+      lineage: .unknown, votes: VoterRecord(identity: DiskFormat.voterIdentity(from: identityLow)))
   }
 
   /// Continues after a file's newest record. `isDamaged` reports a record torn by a crash, which loses nothing.
@@ -85,8 +105,11 @@ package struct DiskFormat: Sendable {
     let records = offsets.compactMap { record(in: bytes[$0..<$0 + recordSize]) }
     guard let newest = records.max(by: { $0.sequence < $1.sequence }) else { throw .unreadable }
     guard records.allSatisfy({ $0.cluster == cluster }) else { throw .otherCluster }
-    return (DiskFormat(last: newest), records.count < offsets.count)
+    return (DiskFormat(last: newest), isDamaged: records.count < offsets.count)
   }
+
+  /// Sets the lowest bit, so that a voter's identity is never `Seat.vacant`.
+  private static func voterIdentity(from identityLow: UInt64) -> UInt64 { identityLow | 1 }
 
   private init(last: Entry) { self.last = last }
 
@@ -109,25 +132,33 @@ package struct DiskFormat: Sendable {
     last.sequence += 1
     last.stamp = stamp
     last.lineage = lineage
-    last.timeLeft = stamp.timer.map { timeLeft ?? $0.duration }
-    last.votes = votes ?? last.votes
-    return (Int(last.sequence % UInt64(DiskFormat.slots)) * DiskFormat.blockSize, block)
+    if let timer = stamp.timer {
+      last.timeLeft = timeLeft ?? timer.duration
+    } else {
+      last.timeLeft = nil
+    }
+    if let votes { last.votes = votes }
+    let slot = Int(last.sequence % UInt64(DiskFormat.slots))
+    return (offset: slot * DiskFormat.blockSize, block: block)
   }
 
   /// Repeats the last record. A new process writes and syncs it first, because the record may not be on the disk yet.
   ///
   /// A store that has neither promised nor accepted anything takes the given identity, which the caller draws at
-  /// random. It may be one of many copies, as from a machine image, and must not pass for another copy that has voted.
-  /// Older slots cannot bring the old identity back: they have no votes either, so a start from them draws again.
+  /// random. It may be one of many copies, as from a machine image, and must not be mistaken for another copy that has
+  /// voted. Older slots cannot bring the old identity back: they have no votes either, so a start from them draws
+  /// again.
   package mutating func again(identityLow: UInt64, identityHigh: UInt64) -> (offset: Int, block: [UInt8]) {
-    if last.votes == VoterRecord(identity: last.votes.identity) {
+    let hasNeverVoted = last.votes == VoterRecord(identity: last.votes.identity)
+    if hasNeverVoted {
       last.identityLow = identityLow
       last.identityHigh = identityHigh
-      last.votes.identity = identityLow | 1
+      last.votes.identity = DiskFormat.voterIdentity(from: identityLow)
     }
     return next(last.stamp, last.lineage, timeLeft: last.timeLeft)
   }
 
+  /// The last record, encoded and padded to a whole block.
   private var block: [UInt8] {
     var record: [UInt8] = []
     record.reserveCapacity(DiskFormat.blockSize)
@@ -136,40 +167,67 @@ package struct DiskFormat: Sendable {
       UInt64(bitPattern: last.stamp.value), last.lineage.recent, last.lineage.older,
     ]
     for field in fields + last.votes.words { DiskFormat.append(field, to: &record) }
-    record.append(contentsOf: repeatElement(0, count: DiskFormat.timerOffset - record.count))
-    let timer = last.stamp.timerWords + [UInt64(last.timeLeft?.wholeMilliseconds ?? 0)]
-    for field in timer + last.votes.state.stamps.flatMap(\.timerWords) { DiskFormat.append(field, to: &record) }
-    record.append(contentsOf: repeatElement(0, count: DiskFormat.checksumOffset - record.count))
+    DiskFormat.pad(&record, to: Offset.timer)
+    for field in last.stamp.timerWords { DiskFormat.append(field, to: &record) }
+    DiskFormat.append(UInt64(last.timeLeft?.wholeMilliseconds ?? 0), to: &record)
+    for field in last.votes.state.stamps.flatMap(\.timerWords) { DiskFormat.append(field, to: &record) }
+    DiskFormat.pad(&record, to: Offset.checksum)
     DiskFormat.append(SipHash.hash(of: record[...], key: DiskFormat.key), to: &record)
-    record.append(contentsOf: repeatElement(0, count: DiskFormat.blockSize - record.count))
+    DiskFormat.pad(&record, to: DiskFormat.blockSize)
     return record
+  }
+
+  private static func pad(_ bytes: inout [UInt8], to size: Int) {
+    bytes.append(contentsOf: repeatElement(0, count: size - bytes.count))
   }
 
   private static func append(_ word: UInt64, to bytes: inout [UInt8]) {
     for shift in stride(from: 0, to: 64, by: 8) { bytes.append(UInt8(truncatingIfNeeded: word >> UInt64(shift))) }
   }
 
+  /// Decodes one record; nil if it is damaged.
   private static func record(in bytes: ArraySlice<UInt8>) -> Entry? {
-    let word = { (offset: Int) in
-      (0..<8).reversed().reduce(0 as UInt64) { $0 << 8 | UInt64(bytes[bytes.startIndex + offset + $1]) }
+    func word(at offset: Int) -> UInt64 {
+      let start = bytes.startIndex + offset
+      let highestByteFirst = bytes[start..<start + wordSize].reversed()
+      return highestByteFirst.reduce(0) { value, byte in (value << 8) | UInt64(byte) }
     }
-    guard word(0) == magic, word(checksumOffset) == SipHash.hash(of: bytes.prefix(checksumOffset), key: key) else {
-      return nil
+    func timer(at offset: Int) -> Stamp.Timer? {
+      Stamp.Timer(duration: .milliseconds(word(at: offset)), then: Int64(bitPattern: word(at: offset + wordSize)))
     }
-    let timer = { (offset: Int) in
-      Stamp.Timer(duration: .milliseconds(word(offset)), then: Int64(bitPattern: word(offset + 8)))
+
+    guard word(at: Offset.magic) == magic else { return nil }
+    let checksum = SipHash.hash(of: bytes.prefix(Offset.checksum), key: key)
+    guard word(at: Offset.checksum) == checksum else { return nil }
+
+    let value = Int64(bitPattern: word(at: Offset.value))
+    let stamp = Stamp(generation: word(at: Offset.generation), value: value, timer: timer(at: Offset.timer))
+    var timeLeft: Duration?
+    if stamp.timer != nil { timeLeft = .milliseconds(word(at: Offset.timeLeft)) }
+
+    let identityLow = word(at: Offset.identityLow)
+    let voteWords = stride(from: Offset.votes, to: Offset.timer, by: wordSize).map(word(at:))
+    var votes = VoterRecord(identity: voterIdentity(from: identityLow), words: voteWords)
+    votes.state.stamp.timer = timer(at: Offset.acceptedTimer)
+    for seat in votes.state.seats.indices {
+      votes.state.seats[seat].before.timer = timer(at: Offset.seatTimers + seat * timerSize)
     }
-    let stamp = Stamp(generation: word(40), value: Int64(bitPattern: word(48)), timer: timer(timerOffset))
-    var votes = VoterRecord(identity: word(16) | 1, words: stride(from: 72, to: timerOffset, by: 8).map(word))
-    votes.state.stamp.timer = timer(352)
-    for seat in votes.state.seats.indices { votes.state.seats[seat].before.timer = timer(368 + 16 * seat) }
+
     return Entry(
-      cluster: word(8), identityLow: word(16), identityHigh: word(24), sequence: word(32), stamp: stamp,
-      lineage: Lineage(recent: word(56), older: word(64)),
-      timeLeft: stamp.timer == nil ? nil : .milliseconds(word(344)), votes: votes)
+      cluster: word(at: Offset.cluster),
+      identityLow: identityLow,
+      identityHigh: word(at: Offset.identityHigh),
+      sequence: word(at: Offset.sequence),
+      stamp: stamp,
+      lineage: Lineage(recent: word(at: Offset.recentLineage), older: word(at: Offset.olderLineage)),
+      timeLeft: timeLeft,
+      votes: votes)
   }
 }
 
 extension Stamp {
-  fileprivate var timerWords: [UInt64] { [UInt64(timer?.milliseconds ?? 0), UInt64(bitPattern: timer?.then ?? 0)] }
+  fileprivate var timerWords: [UInt64] {
+    guard let timer else { return [0, 0] }
+    return [UInt64(timer.milliseconds), UInt64(bitPattern: timer.then)]
+  }
 }

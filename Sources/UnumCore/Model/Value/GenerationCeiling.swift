@@ -1,13 +1,13 @@
 // What depends on wall clocks, and how wrong they may be.
 //
 // Two limits depend on them: the highest generation that we accept, because an absurd one would freeze the value; and
-// the highest incarnation that we accept from others, because an absurd one would keep a member out. Otherwise only the
-// order of half of the probes uses them, and forced writes, which need right clocks to win in their true order. For all
-// else, each clock may be wrong by this much, so two may differ by twice as much:
+// the highest incarnation that we accept from others, because an absurd one would keep a member out. Wall clocks have
+// only two other uses: they order half of the probes, and they order forced writes. Forced writes win in their true
+// order only if the clocks are right. Apart from that, this is what happens if each clock is wrong by up to:
 //
 //   a day    nothing is lost: joining, detection and writes work as with correct clocks
-//   a year   all nodes converge on one value and one list, but may have to ask for what others would tell them
-//   more     they may refuse each other's generations, and report it (`SkewReporter`); once the clocks are set
+//   a year   all nodes converge on one value and one list, but may have to verify second-hand news themselves
+//   more     nodes may refuse each other's generations, and report it (`SkewReporter`); once the clocks are set
 //            right, they continue without a restart (`Replica.checkCeiling`)
 //
 // A clock before the day of the release counts as that day: many machines start in 1970. Rejected: limits relative to
@@ -25,7 +25,7 @@ package struct GenerationCeiling: Equatable, Sendable {
     effectiveClock = min(max(wall, released), GenerationCeiling.latestClock)
   }
 
-  /// The ceiling for stamps from outside the cluster (`/notify`): the clock plus a day. Honest clients never get there.
+  /// The ceiling for stamps from outside the cluster (`/notify`): the clock plus a day. Honest clients never reach it.
   package var forUnverifiedPeers: UInt64 { effectiveClock + GenerationCeiling.day }
 
   /// The ceiling for stamps from members and for our own writes. A node whose clock is a year behind accepts a stamp
@@ -34,7 +34,7 @@ package struct GenerationCeiling: Equatable, Sendable {
   package var forMembers: UInt64 { effectiveClock + 2 * GenerationCeiling.year + 2 * GenerationCeiling.day }
 
   /// The highest incarnation that we accept from anyone but the member itself. We check a higher one by pinging the
-  /// member, and then accept what others say about the incarnation that it shows.
+  /// member, and then accept what others say about the incarnation in its ack.
   package var forHearsay: UInt64 { effectiveClock + GenerationCeiling.day }
 
   /// The highest incarnation that a member can start with while both its clock and ours are within a day of the truth.

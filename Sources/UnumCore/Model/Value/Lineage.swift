@@ -4,12 +4,12 @@
 // where the two diverged, and so knows which of its writes were overwritten.
 //
 // Each hash has 16 bits. An ancestor always matches its hash, so it is never taken for overwritten; a concurrent stamp
-// matches once in 65,535 times and is then missed. Whole stamps would add 128 bytes to a ping of 100, and fewer, longer
-// hashes would not cover an ordinary partition with eight writes a side.
+// matches once in 65,535 times and is then missed. Whole stamps would add 128 bytes to a 100-byte ping, and fewer,
+// longer hashes would not cover an ordinary partition with eight writes a side.
 //
-// A forced write skips generations, so its parent takes five entries: a zero, its hash, and its generation in 48 bits.
+// A forced write skips generations, so its parent takes five entries: a zero, its hash, and three for its generation.
 // No other lineage has an entry after a zero. Each write on top shifts these entries along: the parent is still named
-// after three writes, and the force can be recognised after six.
+// after three writes, and the forced write can be recognised after six.
 
 /// The ancestors of a stamp, as far as they are known.
 package struct Lineage: Equatable, Hashable, Sendable {
@@ -21,6 +21,7 @@ package struct Lineage: Equatable, Hashable, Sendable {
 
   /// How many generations back a lineage reaches.
   package static let reach: UInt64 = 8
+  private static let entriesPerForcedWrite: UInt64 = 5
 
   /// The hashes of the stamps one to four generations before, the latest in the lowest 16 bits; 0 where it is unknown.
   package var recent: UInt64
@@ -39,47 +40,72 @@ package struct Lineage: Equatable, Hashable, Sendable {
 
   /// The hash by which a lineage names a stamp: 1 to 65,535.
   package static func hash(of stamp: Stamp) -> UInt16 {
-    var mixed = Hash.mix(Hash.mix(stamp.generation) ^ UInt64(bitPattern: stamp.value))
+    var mixed = Hash.mix(stamp.generation)
+    mixed = Hash.mix(mixed ^ UInt64(bitPattern: stamp.value))
     if let timer = stamp.timer {
-      mixed = Hash.mix(Hash.mix(mixed ^ UInt64(timer.milliseconds)) ^ UInt64(bitPattern: timer.then))
+      mixed = Hash.mix(mixed ^ UInt64(timer.milliseconds))
+      mixed = Hash.mix(mixed ^ UInt64(bitPattern: timer.then))
     }
     return UInt16(truncatingIfNeeded: mixed % 65_535) + 1
   }
 
   /// The lineage of a write on top of `stamp`, given that this is the lineage of `stamp`.
   package func child(of stamp: Stamp) -> Lineage {
-    Lineage(recent: recent << 16 | UInt64(Lineage.hash(of: stamp)), older: older << 16 | recent >> 48)
+    // All entries move back by one, and the parent's hash becomes the first.
+    let parentHash = UInt64(Lineage.hash(of: stamp))
+    let fourthEntry = recent >> 48
+    return Lineage(recent: (recent << 16) | parentHash, older: (older << 16) | fourthEntry)
   }
 
-  /// Like `child(of:)`, for a forced write. The parent is at most a second ahead of a clock, so its generation fits.
+  /// Like `child(of:)`, for a forced write. The parent is at most a second ahead of a clock, so its generation fits
+  /// into three entries.
   func forcedChild(of stamp: Stamp) -> Lineage {
-    Lineage(
-      recent: stamp.generation << 32 | UInt64(Lineage.hash(of: stamp)) << 16,
-      older: recent << 16 | stamp.generation >> 32)
+    // Entry 1 stays zero, which marks the forced write.
+    let parentHash = UInt64(Lineage.hash(of: stamp)) << 16  // entry 2
+    let generationLow = stamp.generation << 32  // entries 3 and 4
+    let generationHigh = stamp.generation >> 32  // entry 5
+    let earlierEntries = recent << 16  // entries 6 to 8
+    return Lineage(recent: generationLow | parentHash, older: earlierEntries | generationHigh)
   }
 
-  /// Decodes the lineage of a stamp of this generation: its ancestors, and the generations of the forced writes among
-  /// them and the stamp. Both lists begin with the latest.
+  /// Decodes the lineage of a stamp of this generation.
+  /// - Returns: the stamp's ancestors, and the generations that were forced, which may include the stamp's own. Both
+  ///   lists begin with the latest.
   func decoded(at generation: UInt64) -> (ancestors: [Ancestor], forced: [UInt64]) {
     guard self != .unknown else { return ([], []) }
     var ancestors: [Ancestor] = []
     ancestors.reserveCapacity(Int(Lineage.reach))
     var forced: [UInt64] = []
     var position: UInt64 = 1
-    while case let child = ancestors.last?.generation ?? generation, child > 0 {
+    var childGeneration = generation
+    while childGeneration > 0 {
+      let parent: Ancestor
       if entry(position) != 0 {
-        ancestors.append(Ancestor(generation: child - 1, hash: entry(position)))
+        parent = Ancestor(generation: childGeneration - 1, hash: entry(position))
         position += 1
-        continue
+      } else {
+        // A zero ends the lineage, unless a hash follows it.
+        let wasForced = entry(position + 1) != 0
+        guard wasForced else { break }
+        forced.append(childGeneration)
+        guard let decoded = parentOfForcedWrite(at: position), decoded.generation < childGeneration else { break }
+        parent = decoded
+        position += Lineage.entriesPerForcedWrite
       }
-      guard entry(position + 1) != 0 else { break }
-      forced.append(child)
-      let parent = (position + 2...position + 4).reversed().reduce(UInt64(0)) { $0 << 16 | UInt64(entry($1)) }
-      guard position + 4 <= Lineage.reach, parent < child else { break }
-      ancestors.append(Ancestor(generation: parent, hash: entry(position + 1)))
-      position += 5
+      ancestors.append(parent)
+      childGeneration = parent.generation
     }
     return (ancestors, forced)
+  }
+
+  /// Decodes the entries that `forcedChild(of:)` wrote; nil if later writes have shifted some of them out.
+  private func parentOfForcedWrite(at position: UInt64) -> Ancestor? {
+    let lastPosition = position + Lineage.entriesPerForcedWrite - 1
+    guard lastPosition <= Lineage.reach else { return nil }
+    var generation = UInt64(entry(position + 2))
+    generation |= UInt64(entry(position + 3)) << 16
+    generation |= UInt64(entry(position + 4)) << 32
+    return Ancestor(generation: generation, hash: entry(position + 1))
   }
 
   /// The hash of the stamp this many generations before, unless a forced write came since; 0 where it is unknown.
@@ -95,9 +121,10 @@ package struct Lineage: Equatable, Hashable, Sendable {
 extension Lineage.Ancestor {
   init(_ stamp: Stamp) { self.init(generation: stamp.generation, hash: Lineage.hash(of: stamp)) }
 
-  /// Whether this is that stamp, or a greater one with the same value and timer.
+  /// Whether this ancestor is `stamp`, or a later stamp with the same value and timer.
   func repeats(_ stamp: Stamp) -> Bool {
-    generation >= stamp.generation
-      && self == Self(Stamp(generation: generation, value: stamp.value, timer: stamp.timer))
+    guard generation >= stamp.generation else { return false }
+    let repeated = Stamp(generation: generation, value: stamp.value, timer: stamp.timer)
+    return hash == Lineage.hash(of: repeated)
   }
 }

@@ -17,18 +17,19 @@ package struct StampWithLineage: Equatable, Sendable {
   /// What replaces this write when its time is up; nil without a timer.
   var end: StampWithLineage? { stamp.end.map { StampWithLineage($0, lineage.child(of: stamp)) } }
 
-  /// The next write on top of this one. It skips the generation of a timed write's end, so that it beats the end that a
-  /// cut-off node makes on its own.
+  /// The next write on top of this one. After a timed write it skips one generation: a partitioned node uses that one
+  /// for the timer's `end`, and the new write must win against it.
   func next(_ value: Int64, timer: Stamp.Timer? = nil) -> StampWithLineage {
     let base = end ?? self
-    return StampWithLineage(
-      Stamp(generation: base.generation + 1, value: value, timer: timer), base.lineage.child(of: base.stamp))
+    let nextStamp = Stamp(generation: base.generation + 1, value: value, timer: timer)
+    return StampWithLineage(nextStamp, base.lineage.child(of: base.stamp))
   }
 
-  /// A forced write on top of this one. If it repeats a forced write, which it keeps anyway, it names that write's
-  /// parent. So when many hosts force one value at once, each of their stamps shows what came before them all.
+  /// A forced write on top of this one. Forcing the same value again overwrites nothing, so the lineage stays as it is.
+  /// When many hosts force one value at once, each of their stamps then shows what came before them all.
   func forcing(_ new: Stamp) -> StampWithLineage {
-    if lineage.isForced, new.value == stamp.value, new.timer == stamp.timer { return StampWithLineage(new, lineage) }
+    let hasSameContent = new.value == stamp.value && new.timer == stamp.timer
+    if lineage.isForced, hasSameContent { return StampWithLineage(new, lineage) }
     let base = end ?? self
     return StampWithLineage(new, base.lineage.forcedChild(of: base.stamp))
   }

@@ -1,5 +1,5 @@
 // What the voters agree on, and what each of them keeps on its disk. There is no log: the state is the stamp, and a
-// receipt for each voter's last batch.
+// receipt for each voter's last batch. A receipt says in which round the batch was applied, and to which stamp.
 
 /// A Paxos ballot. Ballots are ordered by counter, then by seat, then by a random number.
 package struct Ballot: Comparable, Sendable {
@@ -14,13 +14,17 @@ package struct Ballot: Comparable, Sendable {
   }
 
   package init(counter: UInt64, seat: Int, random: UInt64) {
-    self.init(counter: counter, proposer: UInt64(seat) << 56 | random >> 8)
+    let highestByte = UInt64(seat) << Ballot.seatShift
+    let lowerBytes = random >> 8
+    self.init(counter: counter, proposer: highestByte | lowerBytes)
   }
+
+  private static let seatShift = 56
 
   /// The lowest ballot, which no proposer uses.
   package static let zero = Ballot(counter: 0, proposer: 0)
 
-  package var seat: Int { Int(proposer >> 56) }
+  package var seat: Int { Int(proposer >> Ballot.seatShift) }
 
   package static func < (left: Ballot, right: Ballot) -> Bool {
     (left.counter, left.proposer) < (right.counter, right.proposer)
@@ -33,7 +37,7 @@ package struct Seat: Equatable, Sendable {
   package var holder: UInt64
   /// The round that last changed this seat.
   package var round: UInt64
-  /// The holder's batch in that round; 0 if the round changed the holder.
+  /// The ID of the holder's batch in that round; 0 if the round changed the holder.
   package var batch: UInt64
   /// The stamp before that batch.
   package var before: Stamp
@@ -64,12 +68,27 @@ package struct ConsensusState: Equatable, Sendable {
 
   package static let blank = ConsensusState(round: 0, stamp: Stamp(generation: 0, value: 0), seats: [])
 
+  /// Whether this is the state of a new disk, which has accepted nothing.
+  var isBlank: Bool { round == 0 }
+  /// Whether this is the first round, which gives each voter's disk its seat.
+  var isBootstrap: Bool { round == 1 }
+  var isPastBootstrap: Bool { round > 1 }
+
   /// How many of this state's seats must vote for it. The bootstrap needs all, or two new disks could bootstrap a
   /// second cluster beside one that they know nothing of.
-  package var quorum: Int { round == 1 ? seats.count : seats.count / 2 + 1 }
+  package var quorum: Int {
+    if isBootstrap { return seats.count }
+    return seats.count / 2 + 1
+  }
 
   /// The disk that holds a seat; `Seat.vacant` if none does, as in round 0.
-  func holder(of seat: Int) -> UInt64 { seat < seats.count ? seats[seat].holder : Seat.vacant }
+  func holder(of seat: Int) -> UInt64 {
+    guard seat < seats.count else { return Seat.vacant }
+    return seats[seat].holder
+  }
+
+  /// The seat that the disk with this identity holds, if any.
+  func seat(heldBy identity: UInt64) -> Int? { seats.firstIndex { $0.holder == identity } }
 
   /// The stamp, and then the one in each seat's receipt.
   var stamps: [Stamp] { [stamp] + seats.map(\.before) }
@@ -86,7 +105,7 @@ package struct SeatSet: Equatable, Sendable {
 
   var count: Int { bits.nonzeroBitCount }
 
-  func contains(_ seat: Int) -> Bool { bits >> seat & 1 == 1 }
+  func contains(_ seat: Int) -> Bool { bits & (1 << seat) != 0 }
   func subtracting(_ other: SeatSet) -> SeatSet { SeatSet(bits: bits & ~other.bits) }
   mutating func insert(_ seat: Int) { bits |= 1 << seat }
 }
@@ -94,7 +113,7 @@ package struct SeatSet: Equatable, Sendable {
 /// What a voter has on its disk, and sends as its vote.
 package struct VoterRecord: Equatable, Sendable {
   /// A random number, drawn at each start until the disk has voted, and never `Seat.vacant`. An emptied disk has
-  /// forgotten its promises, and must not pass for the old one.
+  /// forgotten its promises, and must not be mistaken for the old one.
   package var identity: UInt64
   /// The highest ballot that the voter has promised. It accepts no lower one.
   package var promised = Ballot.zero
@@ -109,7 +128,7 @@ package struct VoterRecord: Equatable, Sendable {
   func isNewer(than other: VoterRecord) -> Bool { (accepted, state.round) > (other.accepted, other.state.round) }
 }
 
-// The record as words on the disk. Timers are stored separately (see `DiskFormat`).
+// The record as 64-bit words on the disk. Timers are stored separately (see `DiskFormat`).
 extension VoterRecord {
   /// All fields but the identity: seven words, and five for each seat.
   var words: [UInt64] { [promised.counter, promised.proposer, accepted.counter, accepted.proposer] + state.words }
@@ -124,9 +143,12 @@ extension VoterRecord {
 }
 
 extension ConsensusState {
+  private static let wordsBeforeSeats = 3
+  private static let wordsPerSeat = 5
+
   var words: [UInt64] {
     var words = [round, stamp.generation, UInt64(bitPattern: stamp.value)]
-    words.reserveCapacity(3 + 5 * seats.count)
+    words.reserveCapacity(Self.wordsBeforeSeats + Self.wordsPerSeat * seats.count)
     for seat in seats {
       words += [seat.holder, seat.round, seat.batch, seat.before.generation, UInt64(bitPattern: seat.before.value)]
     }
@@ -135,10 +157,15 @@ extension ConsensusState {
 
   /// Reads at least three words. Zeros after the last seat are padding: every seat has a round.
   init(words: [UInt64]) {
-    let stamp = { (index: Int) in Stamp(generation: words[index], value: Int64(bitPattern: words[index + 1])) }
-    let seats = stride(from: 3, through: words.count - 5, by: 5).prefix { words[$0 + 1] > 0 }.map { index in
-      Seat(holder: words[index], round: words[index + 1], batch: words[index + 2], before: stamp(index + 3))
+    func stamp(at index: Int) -> Stamp { Stamp(generation: words[index], value: Int64(bitPattern: words[index + 1])) }
+
+    var seats: [Seat] = []
+    for start in stride(from: Self.wordsBeforeSeats, through: words.count - Self.wordsPerSeat, by: Self.wordsPerSeat) {
+      let seat = Seat(
+        holder: words[start], round: words[start + 1], batch: words[start + 2], before: stamp(at: start + 3))
+      guard seat.round > 0 else { break }
+      seats.append(seat)
     }
-    self.init(round: words[0], stamp: stamp(1), seats: seats)
+    self.init(round: words[0], stamp: stamp(at: 1), seats: seats)
   }
 }

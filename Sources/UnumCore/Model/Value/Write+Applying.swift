@@ -4,7 +4,8 @@ extension Write.Change {
   /// Why a change cannot be made to a stamp.
   enum ApplyError: Error {
     case overflow
-    /// An addition or a single bit would also have to change the value that follows the timer.
+    /// Adding or setting a bit is refused during a timed write: it would also have to change the value that follows the
+    /// timer.
     case timerRunning
   }
 
@@ -13,10 +14,14 @@ extension Write.Change {
     switch self {
     case .set(let value): return (value, nil)
     case .setTimed(let value, let duration, let then):
-      return (value, Stamp.Timer(duration: duration, then: then ?? stamp.timer?.then ?? stamp.value))
+      // By default, go back to the value that the stamp would have had in the end.
+      let lastingValue = stamp.timer?.then ?? stamp.value
+      return (value, Stamp.Timer(duration: duration, then: then ?? lastingValue))
     case .setBit(let bit, let isOn):
       guard stamp.timer == nil else { throw .timerRunning }
-      return (isOn ? stamp.value | 1 << bit : stamp.value & ~(1 << bit), nil)
+      let mask: Int64 = 1 << bit
+      if isOn { return (stamp.value | mask, nil) }
+      return (stamp.value & ~mask, nil)
     case .add(let amount):
       guard stamp.timer == nil else { throw .timerRunning }
       let (sum, overflows) = stamp.value.addingReportingOverflow(amount)

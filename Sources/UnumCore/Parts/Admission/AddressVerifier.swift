@@ -1,55 +1,86 @@
-// Address validation: an address gets nothing but pings until it has answered our own nonce.
+// Address validation: an address gets nothing but pings until it has echoed a nonce of ours.
 //
 // Anybody who sends datagrams may claim any address, and a member may mention anybody. If we believed either, one
 // attacker could fill every list with fake members and have the whole cluster send to a third party. So we ping the
-// address first, and the answer, which carries the member's own record, makes it a member here.
+// address first, and the ack, which carries the member's own record, makes it a member here.
 //
-// An address that has never answered gets as little as possible: a ping just as long as the answer that we want. Pings
+// An address that has never responded gets as little as possible: a ping just as long as the ack that we want. Pings
 // to an address that an unverified peer claims are limited by the size of its claim, to prevent amplification. An
 // address that a member mentions gets two pings, followed by a pause. Each kind of address has its own capacity, so
 // that no kind crowds out another.
 //
-// Two nodes verify each other in three datagrams: the answer to a ping carries a challenge, which the asker answers in
-// turn. In a large cluster even that is too much for all pairs. There we ping one random *sample* of the new members
-// that a datagram mentions. If it answers, we *presume* the others: we list them, and our first ordinary ping to each
-// verifies it. If it does not, we ping them all. So fake members are listed only together with real newcomers, which an
-// attacker would have to run, and they fail their first probe. Until then, newcomers may pull them too.
+// Two nodes verify each other in three datagrams: the ack of a ping carries a challenge, which is acknowledged in turn.
+// In a large cluster even that is too much for all pairs. So in two cases we *presume* a member: we list it before it
+// has responded to us.
 //
-// All members of a large cluster hear of a newcomer at once, and their pings take turns for seconds. So we also presume
-// a newcomer that a second member names, which makes it *seconded*. Our ping still goes out in its turn, and if the
-// address does not answer, we suspect it. Two liars can list fakes in this way, but only an eighth of the list, and
-// each only until it has missed our pings and those of our helpers.
+// - *Sampled*: of the new members that a datagram mentions, we ping a random one, the sample. If the sample responds,
+//   we list the others, and our first ordinary ping to each verifies it. If not, we ping them all. So fake members are
+//   listed only together with real newcomers, which an attacker would have to run. Fakes fail their first probe,
+//   although newcomers may learn of them from us until then.
+// - *Corroborated*: all members hear of a newcomer at once, so they spread their pings over seconds (`Context.turn`).
+//   Meanwhile we list the newcomer if a second member names it. If it then misses our ping, we suspect it. Two liars
+//   can list fakes in this way, but only an eighth of the list, and each only until it has missed our own and indirect
+//   pings.
 
 struct AddressVerifier: Equatable, Sendable {
   /// Why we verify an address.
   enum Reason: Equatable, Sendable {
-    /// The member is listed, or has just answered, and something about it is in doubt.
+    /// The member is listed, or has just responded, and something about it is in doubt.
     case known
     /// A datagram with an unknown cookie uses a member's address: the member may have restarted.
     case unrecognised
     /// A newcomer claims the address.
     case claimed
+    /// A member has mentioned the address. Its record is called a hint.
     case told(by: Address)
+
+    /// The member that mentioned the address, if that is the reason.
+    fileprivate var reporter: Address? {
+      guard case .told(let reporter) = self else { return nil }
+      return reporter
+    }
+
+    fileprivate var pool: Pool {
+      switch self {
+      case .known, .unrecognised: .members
+      case .claimed: .claims
+      case .told: .hints
+      }
+    }
+
+    /// A stronger reason replaces a weaker one for the same address.
+    fileprivate var strength: Int {
+      switch self {
+      case .unrecognised, .told: 0
+      case .claimed: 1
+      case .known: 2
+      }
+    }
   }
 
   /// An unverified peer's claim to an address.
   struct Claim: Equatable, Sendable {
     var incarnation: UInt64
     var source: Address
-    /// The nonce of the newcomer's `join`, which a notice must repeat; nil when it sent something else, or a short one.
+    /// The nonce of the newcomer's `join`, which a notice must repeat; nil if it sent no `join`, or too short a one.
     var join: UInt64?
     /// How many more bytes we may send for this claim.
     var credit = 0
 
-    /// Whether a process other than the claimant answered at the address. The claimant may have refuted a few
-    /// accusations meanwhile, each of which raises its incarnation by one.
-    fileprivate func isAnother(than sender: Message.Sender, at address: Address) -> Bool {
-      let isClaimant = sender.incarnation >= incarnation && sender.incarnation - incarnation < 16
-      return !isClaimant && source != address
+    /// The claimant may refute a few accusations before its ack, each of which raises its incarnation by one.
+    private static let maximumRefutations: UInt64 = 15
+
+    /// Returns `.taken` if the ack from the claimed address was sent by a process other than the claimant.
+    fileprivate func problem(afterAckFrom sender: Message.Sender) -> AdvertisedAddressProblem? {
+      if source == sender.address { return nil }
+      guard sender.incarnation >= incarnation else { return .taken }
+      let refutations = sender.incarnation - incarnation
+      return refutations > Claim.maximumRefutations ? .taken : nil
     }
   }
 
-  private struct Waiting: Equatable, Sendable {
+  /// A hint that we list without a ping if `sample` responds.
+  private struct SampledHint: Equatable, Sendable {
     let hint: Record
     let sample: Address
   }
@@ -58,41 +89,45 @@ struct AddressVerifier: Equatable, Sendable {
     let address: Address
     var reason: Reason
     var claim: Claim?
-    /// The size of the record that we expect in the answer.
+    /// The size of the record that we expect in the ack.
     var recordSize: Int
-    var tries = 0
-    var next: Instant
+    /// The pings sent so far. For a hint, the request to helpers that follows them counts as one more.
+    var attempts = 0
+    /// When we ping next, or give up.
+    var deadline: Instant
     /// Whether all members are verifying this address now, so that each ping waits for our turn.
     var takesTurns = false
-    /// The hint and its sample, if a sample stands for this address.
-    var waiting: Waiting?
+    var sampled: SampledHint?
 
     /// The length of a ping that asks for the record.
     var pingSize: Int { Wire.answerSize(from: address) + recordSize }
 
-    /// Whether to ping once more. At 20 % loss, one address in twenty fails three tries.
+    /// Whether we verify the address because a member has mentioned it.
+    var isHint: Bool { reason.pool == .hints }
+
+    /// Whether to ping once more.
     var mayPing: Bool {
       switch reason {
-      case .known: tries < 3
-      case .unrecognised: tries < 1
-      case .claimed: tries < 3 && (claim?.credit ?? 0) >= pingSize
-      case .told: tries < 2
+      case .known: return attempts < AddressVerifier.maximumPings
+      case .unrecognised: return attempts == 0
+      case .claimed:
+        let credit = claim?.credit ?? 0
+        return attempts < AddressVerifier.maximumPings && credit >= pingSize
+      case .told: return attempts < AddressVerifier.pingsPerHint
       }
     }
   }
 
-  private var list: [Entry] = []
+  private var entries: [Entry] = []
 
-  var count: Int { list.count }
+  var count: Int { entries.count }
 
   /// When the next ping is due, or when we give up on the next address.
   private(set) var deadline = Instant.distantFuture
 
   /// Whether a member mentioned this address, and it has missed our pings.
   func isUnreached(_ address: Address) -> Bool {
-    list.contains { entry in
-      if case .told = entry.reason { entry.address == address && entry.tries > 2 } else { false }
-    }
+    entries.contains { $0.isHint && $0.address == address && $0.attempts > AddressVerifier.pingsPerHint }
   }
 
   /// Verifies an address, unless that is under way already. Returns whether this began a verification.
@@ -105,27 +140,27 @@ struct AddressVerifier: Equatable, Sendable {
     after delay: Duration = .zero, _ context: Context
   ) -> Bool {
     guard address != context.ourselves else { return false }
-    if let index = list.firstIndex(where: { $0.address == address }) {
+    if let index = entries.firstIndex(where: { $0.address == address }) {
       renew(index, because: reason, claim, recordSize, at: context.time)
       return false
     }
-    guard
-      list.count(where: { AddressVerifier.pool(of: $0.reason) == AddressVerifier.pool(of: reason) }) < capacity(reason)
-    else { return false }
-    list.append(
+    let entriesInPool = entries.count { $0.reason.pool == reason.pool }
+    guard entriesInPool < reason.pool.capacity else { return false }
+    entries.append(
       Entry(
-        address: address, reason: reason, claim: claim, recordSize: recordSize, next: context.time + delay,
+        address: address, reason: reason, claim: claim, recordSize: recordSize, deadline: context.time + delay,
         takesTurns: delay > .zero))
     deadline = min(deadline, context.time + delay)
     return true
   }
 
-  /// Whether this teller seconds a newcomer: another member has named it before, and our ping still waits for its turn.
-  func isSeconded(_ hint: Record, by teller: Address, _ context: Context) -> Bool {
-    guard let entry = list.first(where: { $0.address == hint.address }), case .told(let first) = entry.reason else {
-      return false
-    }
-    return first != teller && entry.takesTurns && entry.tries == 0 && AddressVerifier.mayPresume(hint, context)
+  /// Whether this reporter corroborates a newcomer: another member has named it before, and our ping still waits for
+  /// its turn.
+  func isSeconded(_ hint: Record, by reporter: Address, _ context: Context) -> Bool {
+    guard let entry = entries.first(where: { $0.address == hint.address }) else { return false }
+    guard let firstReporter = entry.reason.reporter, firstReporter != reporter else { return false }
+    let isWaitingForTurn = entry.takesTurns && entry.attempts == 0
+    return isWaitingForTurn && AddressVerifier.mayPresume(hint, context)
   }
 
   /// Goes on pinging a member that only helpers reach, as after a failed verification. Its next probe may be minutes
@@ -133,38 +168,43 @@ struct AddressVerifier: Equatable, Sendable {
   mutating func retry(_ member: Address, reachedBy helper: Address, _ context: Context) {
     let reason = Reason.told(by: helper)
     let pause = max(AddressVerifier.pause, context.window)
-    guard count < capacity(reason) / 2, verify(member, because: reason, after: pause, context) else { return }
-    list[list.count - 1].tries = 3
+    guard count < reason.pool.capacity / 2 else { return }
+    let wasAdded = verify(member, because: reason, after: pause, context)
+    guard wasAdded else { return }
+    // Skip the first pings and the request to helpers.
+    entries[entries.count - 1].attempts = AddressVerifier.pingsPerHint + 1
   }
 
   /// Ends a verification without a result.
   mutating func cancel(_ address: Address) {
-    list.removeAll { $0.address == address }
-    schedule()
+    entries.removeAll { $0.address == address }
+    updateDeadline()
   }
 
-  /// Whether this hint may be listed before its address has answered: never if we hold a tombstone of the address.
+  /// Whether this hint may be listed before its address has responded: never if we hold a tombstone of the address.
   private static func mayPresume(_ hint: Record, _ context: Context) -> Bool {
     hint.state == .alive && hint.incarnation <= context.ceiling.forHearsay
-      && context.members.index(of: hint.address) == nil
+      && !context.members.contains(hint.address)
   }
 
-  /// In a large cluster, pings one of these newly reported members first. If it answers, the others are listed
+  /// In a large cluster, pings one of these newly reported members first. If it responds, the others are listed
   /// unverified. The cluster must already have half the size of a large one, or an attacker could add fakes to any.
   mutating func sample(_ hints: [Record], _ context: Context, using generator: inout Generator) {
-    let listed = context.members.activeCount
-    let small = context.settings.smallCluster
+    let activeCount = context.members.activeCount
+    let smallClusterSize = context.settings.smallCluster
     let hints = hints.filter { AddressVerifier.mayPresume($0, context) }
-    guard hints.count > 1, listed > small / 2, listed + hints.count > small else { return }
+    let wouldBeLarge = activeCount + hints.count > smallClusterSize
+    guard hints.count > 1, wouldBeLarge, activeCount > smallClusterSize / 2 else { return }
     let sample = generator.pick(hints).address
-    guard let asked = list.last(where: { $0.address == sample })?.next else { return }
+    guard let samplePingAt = entries.last(where: { $0.address == sample })?.deadline else { return }
     for hint in hints where hint.address != sample {
-      guard let index = list.lastIndex(where: { $0.address == hint.address }) else { continue }
-      list[index].waiting = Waiting(hint: hint, sample: sample)
+      guard let index = entries.lastIndex(where: { $0.address == hint.address }) else { continue }
+      entries[index].sampled = SampledHint(hint: hint, sample: sample)
       // Leave the sample time for both of its pings.
-      list[index].next = max(list[index].next, asked) + AddressVerifier.interval(context) * 2
+      entries[index].deadline =
+        max(entries[index].deadline, samplePingAt) + AddressVerifier.interval(context) * AddressVerifier.pingsPerHint
     }
-    schedule()
+    updateDeadline()
   }
 
   /// Updates a verification whose address comes up again. Only the first claimant learns the result, and a stronger
@@ -173,75 +213,73 @@ struct AddressVerifier: Equatable, Sendable {
     _ index: Int, because reason: Reason, _ claim: Claim?, _ recordSize: Int, at now: Instant
   ) {
     if let claim {
-      if let former = list[index].claim {
-        guard former.source == claim.source else { return }
-        list[index].claim?.incarnation = claim.incarnation
-        list[index].claim?.join = claim.join ?? former.join
-        list[index].claim?.credit += claim.credit
+      if let existing = entries[index].claim {
+        guard existing.source == claim.source else { return }
+        entries[index].claim?.incarnation = claim.incarnation
+        entries[index].claim?.join = claim.join ?? existing.join
+        entries[index].claim?.credit += claim.credit
       } else {
-        list[index].claim = claim
+        entries[index].claim = claim
       }
     }
-    let isBetter: Bool
-    switch (list[index].reason, reason) {
-    case (.unrecognised, .known), (.unrecognised, .claimed), (.told, .known), (.told, .claimed), (.claimed, .known):
-      isBetter = true
-    default: isBetter = false
-    }
-    guard isBetter else { return }
-    let mayPingNow = !list[index].mayPing || list[index].tries == 0
-    list[index].reason = reason
-    list[index].recordSize = recordSize
-    list[index].tries = 0
-    if mayPingNow { list[index].next = now }
-    deadline = min(deadline, list[index].next)
+    guard reason.strength > entries[index].reason.strength else { return }
+    let isBetweenPings = entries[index].attempts > 0 && entries[index].mayPing
+    entries[index].reason = reason
+    entries[index].recordSize = recordSize
+    entries[index].attempts = 0
+    if !isBetweenPings { entries[index].deadline = now }
+    deadline = min(deadline, entries[index].deadline)
   }
 
   /// Pings the addresses that are due, or gives up on them. It handles a limited number per event, because after a
   /// flood and a stall all are due at once.
-  /// - Returns: the reported addresses that do not answer us. Other members may reach them.
+  /// - Returns: the reported addresses that do not respond to us. Other members may reach them.
   mutating func advance(_ context: Context, into outbox: inout Outbox) -> [Address] {
     let now = context.time
     guard deadline <= now else { return [] }
-    var over: [Entry] = []
-    var unreached: [Address] = []
-    var left = AddressVerifier.datagramsPerEvent
-    for index in list.indices where list[index].next <= now && left > 0 {
-      left -= 1
-      if list[index].mayPing {
+    var failed: [Entry] = []
+    var silent: [Address] = []
+    var datagramsLeft = AddressVerifier.datagramsPerEvent
+    for index in entries.indices where entries[index].deadline <= now && datagramsLeft > 0 {
+      datagramsLeft -= 1
+      if entries[index].mayPing {
         ping(index, into: &outbox)
-        list[index].next = now + max(AddressVerifier.interval(context), list[index].takesTurns ? context.window : .zero)
-      } else if case .told = list[index].reason, list[index].tries == 2 {
-        // We pause, so that repeated hearsay cannot make us ping it all the time.
-        list[index].tries += 1
-        list[index].next = now + AddressVerifier.pause
-        unreached.append(list[index].address)
-        left -= context.settings.helpers - 1
-      } else if case .told = list[index].reason, context.isUnreached(list[index].address) {
+        var interval = AddressVerifier.interval(context)
+        if entries[index].takesTurns { interval = max(interval, context.window) }
+        entries[index].deadline = now + interval
+      } else if entries[index].isHint, entries[index].attempts == AddressVerifier.pingsPerHint {
+        // Keep the entry during a pause, so that repeated hints cannot make us ping the address all the time.
+        entries[index].attempts += 1
+        entries[index].deadline = now + AddressVerifier.pause
+        silent.append(entries[index].address)
+        // The caller sends a request to each helper. One datagram was counted above.
+        datagramsLeft -= context.settings.helpers - 1
+      } else if entries[index].isHint, context.isUnreached(entries[index].address) {
         // Other members reach this address, so our pings may have been lost by chance. Keep pinging, with backoff.
-        let pause = AddressVerifier.pause * min(max(list[index].tries - 6, 1), AddressVerifier.longestPause)
-        list[index].next = now + max(pause, context.window)
+        let factor = max(entries[index].attempts - AddressVerifier.attemptsBeforeBackoff, 1)
+        let pause = AddressVerifier.pause * min(factor, AddressVerifier.maximumPauseFactor)
+        entries[index].deadline = now + max(pause, context.window)
         ping(index, into: &outbox)
       } else {
-        over.append(list[index])
+        failed.append(entries[index])
       }
     }
-    for entry in over { conclude(entry, with: .unreachable, context, into: &outbox) }
-    schedule()
-    return unreached
+    for entry in failed { conclude(entry, with: .unreachable, context, into: &outbox) }
+    updateDeadline()
+    return silent
   }
 
   private mutating func ping(_ index: Int, into outbox: inout Outbox) {
-    let entry = list[index]
-    list[index].tries += 1
-    list[index].claim?.credit -= entry.pingSize
+    let entry = entries[index]
+    entries[index].attempts += 1
+    entries[index].claim?.credit -= entry.pingSize
     var request = Outgoing(body: .ping(target: entry.address), destination: entry.address, purpose: .verification)
     request.isBrief = true
     switch entry.reason {
     case .known: request.introducesUs = true
     // The datagram that caused this ping leaves no budget for a record.
     case .unrecognised: request.expectedRecord = 0
-    // The claim's budget covers this size, but not a tombstone of the address. Our ack carries that.
+    // The claim's budget covers only this size. If we hold a tombstone of the address, it goes in our ack instead.
     case .claimed:
       request.expectedRecord = entry.recordSize
       request.limit = entry.pingSize
@@ -250,98 +288,103 @@ struct AddressVerifier: Equatable, Sendable {
     outbox.send(request)
   }
 
-  /// Handles the answer to a verifying ping. If it had the member's record, the member is listed by now; otherwise we
+  /// Handles the ack to a verifying ping. If it had the member's record, the member is listed by now; otherwise we
   /// send a longer ping, now that the address is proven. If another node claimed the address, that node gets a notice.
   /// - Returns: the member that told us of the address, if one did.
   mutating func answered(by sender: Message.Sender, _ context: Context, into outbox: inout Outbox) -> Address? {
-    guard let index = list.firstIndex(where: { $0.address == sender.address }) else { return nil }
-    let entry = list[index]
-    // This answer itself gave a new reason to ask, and that request is still to come.
-    if entry.reason == .known, entry.tries == 0 { return nil }
-    let isAnother = entry.claim.map { $0.isAnother(than: sender, at: entry.address) } ?? false
+    guard let index = entries.firstIndex(where: { $0.address == sender.address }) else { return nil }
+    let entry = entries[index]
+    // Merging this ack has just started a new verification, whose ping has yet to be sent.
+    if entry.reason == .known, entry.attempts == 0 { return nil }
     if context.isActive(sender.address) || entry.reason == .known {
-      conclude(entry, with: isAnother ? .taken : nil, context, into: &outbox)
+      let problem = entry.claim?.problem(afterAckFrom: sender)
+      conclude(entry, with: problem, context, into: &outbox)
     } else {
-      list[index].reason = .known
-      list[index].tries = 0
-      list[index].next = context.time
+      entries[index].reason = .known
+      entries[index].attempts = 0
+      entries[index].deadline = context.time
     }
-    schedule()
-    if case .told(let teller) = entry.reason { return teller }
-    return nil
+    updateDeadline()
+    return entry.reason.reporter
   }
 
-  /// Ends the verification of a hint about an address that has proved itself, perhaps by a challenge before our ping,
-  /// and of the hints that it is the sample for. Returns the member that told us of each.
+  /// Removes the hints that a verified address settles: the hint about the address itself, which may have passed a
+  /// challenge before our ping, and the hints whose sample it is. Returns the reporter of each.
   mutating func settleHints(by address: Address, _ context: Context, into outbox: inout Outbox) -> [Address] {
-    var tellers: [Address] = []
-    list.removeAll { entry in
-      guard case .told(let teller) = entry.reason, entry.address == address || entry.waiting?.sample == address,
-        !context.isSeconded(entry.address)
-      else { return false }
-      tellers.append(teller)
-      if let hint = entry.waiting?.hint, entry.tries == 0, context.members.index(of: hint.address) == nil {
-        outbox.tell(.presumed(hint, by: teller))
+    var reporters: [Address] = []
+    entries.removeAll { entry in
+      guard let reporter = entry.reason.reporter else { return false }
+      guard entry.address == address || entry.sampled?.sample == address else { return false }
+      // A corroborated member is listed already, and still has to acknowledge our own ping.
+      if context.isSeconded(entry.address) { return false }
+      reporters.append(reporter)
+      if let hint = entry.sampled?.hint, entry.attempts == 0, !context.members.contains(hint.address) {
+        outbox.tell(.presumed(hint, by: reporter))
       }
       return true
     }
-    if !tellers.isEmpty { schedule() }
-    return tellers
+    if !reporters.isEmpty { updateDeadline() }
+    return reporters
   }
 
-  /// Ends a verification because another process answered at the address.
+  /// Ends a verification because another process responded at the address.
   mutating func misdirected(_ address: Address, _ context: Context, into outbox: inout Outbox) {
-    guard let entry = list.first(where: { $0.address == address }) else { return }
+    guard let entry = entries.first(where: { $0.address == address }) else { return }
     conclude(entry, with: .taken, context, into: &outbox)
-    schedule()
+    updateDeadline()
   }
 
+  /// Removes the entry. If there is a problem with the address, the newcomer that claimed it gets a notice.
   private mutating func conclude(
-    _ entry: Entry, with refused: AdvertisedAddressProblem?, _ context: Context, into outbox: inout Outbox
+    _ entry: Entry, with problem: AdvertisedAddressProblem?, _ context: Context, into outbox: inout Outbox
   ) {
-    list.removeAll { $0.address == entry.address }
+    entries.removeAll { $0.address == entry.address }
     if context.isSeconded(entry.address) { outbox.tell(.unanswered(entry.address)) }
-    guard let refused, let claim = entry.claim, let nonce = claim.join else { return }
-    outbox.notice(refused, to: claim.source, nonce: nonce)
+    guard let problem, let claim = entry.claim, let nonce = claim.join else { return }
+    outbox.notice(problem, to: claim.source, nonce: nonce)
   }
 
-  private mutating func schedule() { deadline = list.reduce(.distantFuture) { min($0, $1.next) } }
+  private mutating func updateDeadline() { deadline = entries.reduce(.distantFuture) { min($0, $1.deadline) } }
 
   // MARK: Limits
 
-  private static func pool(of reason: Reason) -> Int {
-    switch reason {
-    case .known, .unrecognised: 0
-    case .claimed: 1
-    case .told: 2
+  /// Verifications that share a capacity.
+  fileprivate enum Pool {
+    case members, claims, hints
+
+    /// How many verifications may be under way. A claim takes one round trip, or three intervals without an ack, and a
+    /// newcomer that finds no room tries again. `SourceRateLimiter` limits hints, and one without an ack stays a
+    /// second.
+    var capacity: Int {
+      switch self {
+      case .members: 192
+      case .claims: 320
+      case .hints: 512
+      }
     }
   }
 
-  /// How many verifications of this kind may be under way. A claim takes one round trip, or three intervals if nobody
-  /// answers, and a newcomer that finds no room comes again. Answers limit what members mention (`SourceRateLimiter`),
-  /// and an address that does not answer stays here for a second.
-  private func capacity(_ reason: Reason) -> Int {
-    switch reason {
-    case .known, .unrecognised: 192
-    case .claimed: 320
-    case .told: 512
-    }
-  }
+  /// The pings for a known or claimed address. At 20 % loss, one address in twenty misses all three.
+  private static let maximumPings = 3
+  /// The pings for an address that a member has mentioned, before we ask helpers.
+  private static let pingsPerHint = 2
+  /// Each attempt beyond this number adds one `pause` between the pings of an indirect-only member.
+  private static let attemptsBeforeBackoff = 6
+  private static let minimumInterval: Duration = .milliseconds(200)
 
-  private static let interval: Duration = .milliseconds(200)
-
-  /// The time between two pings, which grows with the round trips. While many nodes start on one machine, answers are
+  /// The time between two pings, which grows with the round trips. While many nodes start on one machine, acks are
   /// late, and early retries and requests to helpers would make up two thirds of all verification traffic.
   private static func interval(_ context: Context) -> Duration {
-    max(interval, min(.microseconds(context.members.roundTrip.bound), pause))
+    let roundTrip = Duration.microseconds(context.members.roundTrip.bound)
+    return max(minimumInterval, min(roundTrip, pause))
   }
 
-  /// The pause after an address has missed its pings. A new member that answers late is found a second later, and an
+  /// The pause after an address has missed its pings. A new member that responds late is found a second later, and an
   /// unused address gets two pings in that time.
   private static let pause: Duration = .seconds(1)
   /// The longest pause between two pings of a member that only others reach, as a multiple of `pause`. At 20 % loss,
-  /// both of the first two pings go unanswered one time in eight, and the next ones find the member within seconds.
-  private static let longestPause = 10
+  /// both of the first two pings go unacknowledged one time in eight, and the next ones find the member within seconds.
+  private static let maximumPauseFactor = 10
   /// How many datagrams one event sends for verifications: a full list takes some thirty events.
   private static let datagramsPerEvent = 32
 }

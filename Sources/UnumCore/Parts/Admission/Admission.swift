@@ -1,27 +1,29 @@
 // Admission control: classifies each incoming datagram as a member's, an unverified peer's, or one to drop.
 //
-// We accept datagrams that carry their sender's cookie, wherever they come from, and answers to our nonces. Every other
-// sender is an unverified peer: we merge nothing that it says, and we verify the address that it claims.
-// `SourceRateLimiter` decides whether we process its datagram, and `AmplificationLimit` how many bytes we send in
-// return: never more than it sent, so nobody can use us to amplify an attack.
+// We accept datagrams that carry their sender's cookie (see `Cookies`), wherever they come from, and responses that
+// echo one of our nonces. Every other sender is an unverified peer: we merge nothing that it says, and we verify the
+// address that it claims. `SourceRateLimiter` decides whether we process its datagram, and `AmplificationLimit` how
+// many bytes we send in return: never more than it sent, so nobody can use us to amplify an attack.
 //
-// These legitimate races are ignored: an answer that comes twice (networks duplicate); an answer after five seconds
-// (its request is forgotten); a page of an abandoned pull; our own datagram coming back (we are one of our seeds); a
-// nack for a probe that has ended; a `misdirected` from an address whose owner has just changed.
+// These races are legitimate, and we ignore their datagrams:
+// - a response that arrives twice, or after five seconds, when its request is forgotten
+// - a page of an abandoned pull, or a nack for a probe that has ended
+// - our own datagram coming back, because we are one of our seeds
+// - a `misdirected` from an address whose owner has just changed
 
 struct Admission: Equatable, Sendable {
   enum Classification {
     case member(Incoming)
-    /// The peer may get an answer, and its address a ping; see `serve`.
+    /// The peer may get a response, and its address a ping; see `serve`.
     case unverifiedPeer(UnverifiedPeer)
     /// Our own `join` to this address came back.
     case ownJoin(to: Address)
     /// The owner of the address that we advertise says that it is not ours.
     case notice(AdvertisedAddressProblem, by: Address)
-    /// Our `join` was answered by a node of another version or cluster.
+    /// A node of another version or cluster has responded to our `join`.
     case foreignAnswer(IncompatiblePeer)
     case unreadable(DropReason)
-    /// The datagram has been dropped or answered, and concerns no other part.
+    /// The datagram has been dropped or fully handled, and concerns no other part.
     case nothing
   }
 
@@ -30,7 +32,7 @@ struct Admission: Equatable, Sendable {
     let message: Message
     let source: Address
     let budget: AmplificationLimit
-    /// Where answers go: the source, or the active member that the peer claims to be, since that member may have
+    /// Where responses go: the source, or the active member that the peer claims to be, since that member may have
     /// restarted behind a port mapping.
     let replyAddress: Address
   }
@@ -62,29 +64,32 @@ struct Admission: Equatable, Sendable {
     } catch {
       guard error.reason == .version || error.reason == .cluster else { return .unreadable(error.reason) }
       outbox.counters.drop(error.reason)
-      return screenForeign(bytes, from: source, at: context.time, into: &outbox)
+      return screenIncompatible(bytes, from: source, at: context.time, into: &outbox)
     }
     outbox.counters.count(message.body.kind, .received, bytes: bytes.count)
     guard source.isReachable else { return drop(.address, into: &outbox) }
     let sender = message.sender.address
     if sender == context.ourselves { return screenOwn(message, source, size: bytes.count, context, into: &outbox) }
-    let request = requests.find(answeredBy: message, from: source) ?? challenge(answeredBy: message, context, &outbox)
-    if request == nil, message.body.isAnswer, !rateLimiter.isChallenge(message.nonce, to: sender, at: context.time) {
-      outbox.counters.drop(.unsolicited)
+    let request =
+      requests.find(answeredBy: message, from: source) ?? challenge(acknowledgedBy: message, context, &outbox)
+    if request == nil, message.body.isAnswer {
+      let matchesChallenge = rateLimiter.isChallenge(message.nonce, to: sender, at: context.time)
+      if !matchesChallenge { outbox.counters.drop(.unsolicited) }
     }
-    // A dead member's address may lead elsewhere by now, so the member returns only when it answers there.
-    let isLost = source != sender && !context.isActive(sender)
-    let hasCookie = !isLost && Admission.recognizes(message.sender.cookie, of: sender, context)
+    // A dead member's address may belong to somebody else by now, so its cookie counts only from that address.
+    let mayUseCookie = source == sender || context.isActive(sender)
+    let hasCookie = mayUseCookie && Admission.recognizes(message.sender.cookie, of: sender, context)
     guard hasCookie || request != nil else {
-      let isKnown = source == sender && (context.members.index(of: source) != nil || isContacted(source))
+      var isKnown = false
+      if source == sender { isKnown = context.members.contains(source) || isContacted(source) }
       return screenUnverifiedPeer(message, source, size: bytes.count, isKnown: isKnown, context, into: &outbox)
     }
     var incoming = Incoming(message: message, source: source, size: bytes.count, request: request, hasCookie: hasCookie)
     if let request {
       outbox.emit(.confirmFresh)
-      incoming.isFirstNotice = message.body.kind == .notice && requests.noticed(request.nonce)
+      if message.body.kind == .notice { incoming.isFirstNotice = requests.noticed(request.nonce) }
       incoming.isFirstAnswer = requests.answered(request.nonce)
-      // A positive answer may still follow a nack, so the request stays open.
+      // An indirect ack may still follow a nack, so the request stays open.
       if incoming.isFirstAnswer, message.body == .nack { requests.reopen(request.nonce) }
     }
     return .member(incoming)
@@ -96,14 +101,14 @@ struct Admission: Equatable, Sendable {
     return context.members[index].verification == .direct(cookie: cookie)
   }
 
-  /// Answers a node of another version or cluster with our header, so that it learns of the mismatch too. This applies
-  /// even to a member's address: the member may just have been upgraded, and a node that understands us ignores the
-  /// header. We never answer such an answer, or two nodes would exchange them for ever.
-  private mutating func screenForeign(
+  /// Responds to a node of another version or cluster with our header, so that it learns of the mismatch too. This
+  /// applies even to a member's address: the member may just have been upgraded, and a node that understands us ignores
+  /// the header. We never respond to such a header, or two nodes would exchange them for ever.
+  private mutating func screenIncompatible(
     _ bytes: [UInt8], from source: Address, at now: Instant, into outbox: inout Outbox
   ) -> Classification {
     guard source.isReachable, let header = Header(bytes) else { return .nothing }
-    if bytes.count > Wire.foreignAnswerSize, rateLimiter.admitsForeign(source, at: now) {
+    if bytes.count > Wire.foreignAnswerSize, rateLimiter.admitsIncompatible(source, at: now) {
       outbox.counters.countHeader()
       outbox.emit(.send(Header(cluster: cluster).answer(to: bytes), to: source))
     }
@@ -118,16 +123,19 @@ struct Admission: Equatable, Sendable {
     _ message: Message, _ source: Address, size: Int, _ context: Context, into outbox: inout Outbox
   ) -> Classification {
     let request = requests.find(message.nonce)
-    if case .notice(let refused) = message.body, let request, [.join, .reach].contains(request.purpose) {
-      return requests.noticed(request.nonce) ? .notice(refused, by: source) : .nothing
+    if case .notice(let problem) = message.body, let request, [.join, .reach].contains(request.purpose) {
+      let isFirstNotice = requests.noticed(request.nonce)
+      guard isFirstNotice else { return .nothing }
+      return .notice(problem, by: source)
     }
     if message.sender.incarnation == context.ownIncarnation {
       guard message.body == .join, let request else { return .nothing }
       return .ownJoin(to: request.target)
     }
-    guard message.body == .join, size >= Wire.introductionSize, source != context.ourselves,
-      rateLimiter.admits(source, isKnown: false, at: context.time)
-    else { return drop(.address, into: &outbox) }
+    // Another process advertises our address. If it is trying to join, tell it that the address is taken.
+    let isFullJoin = message.body == .join && size >= Wire.introductionSize
+    guard isFullJoin, source != context.ourselves else { return drop(.address, into: &outbox) }
+    guard rateLimiter.admits(source, isKnown: false, at: context.time) else { return drop(.address, into: &outbox) }
     outbox.notice(.taken, to: source, nonce: message.nonce)
     return .nothing
   }
@@ -145,98 +153,117 @@ struct Admission: Equatable, Sendable {
   ) -> Classification {
     guard !message.body.isAnswer else { return .nothing }
     // A long ping may make us verify its sender, and that has its own rate limit.
-    let isPing = message.body.kind == .ping && size < Wire.introductionSize
-    guard rateLimiter.admits(source, isKnown: isKnown, isPing: isPing, at: context.time) else {
-      return challenge(message, from: source, size: size, context, into: &outbox)
+    let isShortPing = message.body.kind == .ping && size < Wire.introductionSize
+    guard rateLimiter.admits(source, isKnown: isKnown, isPing: isShortPing, at: context.time) else {
+      return sendChallenge(after: message, from: source, size: size, context, into: &outbox)
     }
     guard message.body.kind != .pingRequest else { return drop(.notMember, into: &outbox) }
     let address = message.sender.address
     let budget = AmplificationLimit(
-      message, size: size, isListed: context.members.index(of: address) != nil, ourselves: context.ourselves)
-    let replyAddress = context.isActive(address) && message.body != .join ? address : source
+      message, size: size, isListed: context.members.contains(address), ourselves: context.ourselves)
+    let claimsToBeMember = context.isActive(address) && message.body != .join
+    let replyAddress = claimsToBeMember ? address : source
     return .unverifiedPeer(UnverifiedPeer(message: message, source: source, budget: budget, replyAddress: replyAddress))
   }
 
-  /// Answers an unverified peer, and spends what is left of its budget on verifying the address that it claims.
+  /// Responds to an unverified peer, and spends what is left of its budget on verifying the address that it claims.
   /// - Parameters:
-  ///   - page: the answer, if the peer has sent a pull.
-  ///   - accusation: our record of the member that the peer claims to be, unless that is alive. Any answer carries it.
+  ///   - page: the response, if the peer has sent a pull.
+  ///   - accusation: our record of the member that the peer claims to be, unless that is alive. Any response carries
+  ///     it.
   mutating func serve(
     _ peer: UnverifiedPeer, page: Outgoing?, accusation: Record?, _ context: Context,
     into outbox: inout Outbox
   ) {
     let sender = peer.message.sender
     let budget = peer.budget
-    var answer = page ?? Outgoing(acknowledging: peer.message, at: peer.replyAddress, context)
-    answer?.isBrief = true
-    if peer.message.body == .join { answer?.first += Admission.contacts(for: sender.address, context) }
-    if answer?.body == .ack, mayChallenge(peer, context) {
-      // The answer goes to the source, and can prove no other address.
-      answer?.challenge =
-        peer.source == sender.address ? rateLimiter.challenge(inAnswerTo: sender.address, at: context.time) : 0
-    }
-    let spent = answer?.fit(into: budget.answer, from: context.ourselves, accusation: accusation)
-    if let answer, spent != nil { outbox.send(answer) }
+    let responseSize = respond(to: peer, page: page, accusation: accusation, context, into: &outbox)
     guard context.canVerify(sender.address, seenAt: peer.source) else {
       outbox.counters.drop(.address)
-      if let join = budget.join { outbox.notice(.unreachable, to: peer.source, nonce: join) }
+      if let nonce = budget.join { outbox.notice(.unreachable, to: peer.source, nonce: nonce) }
       return
     }
-    if let record = budget.expectedRecord {
+    if let recordSize = budget.expectedRecord {
       let claim = AddressVerifier.Claim(
         incarnation: sender.incarnation, source: peer.source, join: budget.join,
-        credit: budget.credit(after: spent ?? 0))
-      verifications.verify(sender.address, because: .claimed, claim: claim, expecting: record, context)
-    } else if budget.paysForPing(after: spent ?? 0) {
+        credit: budget.credit(after: responseSize))
+      verifications.verify(sender.address, because: .claimed, claim: claim, expecting: recordSize, context)
+    } else if budget.paysForPing(after: responseSize) {
       verifications.verify(sender.address, because: .unrecognised, context)
     }
   }
 
-  /// Two more members for a newcomer to a large cluster to contact, in case its seed is too busy to answer again.
+  /// Sends the page or an ack, if the peer's budget allows it. Returns the number of bytes sent.
+  private func respond(
+    to peer: UnverifiedPeer, page: Outgoing?, accusation: Record?, _ context: Context, into outbox: inout Outbox
+  ) -> Int {
+    guard var response = page ?? Outgoing(acknowledging: peer.message, at: peer.replyAddress, context) else { return 0 }
+    let claimedAddress = peer.message.sender.address
+    response.isBrief = true
+    if peer.message.body == .join { response.first += Admission.contacts(for: claimedAddress, context) }
+    if response.body == .ack, mayChallenge(peer, context) {
+      if peer.source == claimedAddress {
+        response.challenge = rateLimiter.challenge(inResponseTo: claimedAddress, at: context.time)
+      } else {
+        // The ack goes to the source, so a challenge in it could not prove the claimed address.
+        response.challenge = Admission.challengeUnavailable
+      }
+    }
+    let size = response.fit(into: peer.budget.answer, from: context.ourselves, accusation: accusation)
+    guard let size else { return 0 }
+    outbox.send(response)
+    return size
+  }
+
+  /// Sent in place of a challenge. It asks the peer for a long ping, which gives us the budget to verify its address.
+  private static let challengeUnavailable: UInt64 = 0
+
+  /// Two more members for a newcomer to a large cluster to contact, in case its seed is too busy to respond again.
   private static func contacts(for newcomer: Address, _ context: Context) -> [Record] {
     guard context.isLarge, !context.isActive(newcomer) else { return [] }
     return (0..<2).compactMap { number in
-      context.members.active(Hash.mix(Membership.hash(of: newcomer) &+ number), after: context.ourselves)
-        .flatMap(context.record)
+      let offset = Hash.mix(Membership.hash(of: newcomer) &+ UInt64(number))
+      guard let contact = context.members.active(offset, after: context.ourselves) else { return nil }
+      return context.record(of: contact)
     }
   }
 
   /// Whether to put a challenge into our ack: the peer is verifying us, and its ping is too short to pay for ours.
   private func mayChallenge(_ peer: UnverifiedPeer, _ context: Context) -> Bool {
     let sender = peer.message.sender
-    return sender.wantsIntroduction && peer.budget.expectedRecord == nil
-      && Admission.isNew(sender.address, context)
-      && context.canVerify(sender.address, seenAt: peer.source)
+    guard sender.wantsIntroduction, peer.budget.expectedRecord == nil else { return false }
+    return Admission.isUnverified(sender.address, context) && context.canVerify(sender.address, seenAt: peer.source)
   }
 
   /// Whether this address has yet to be verified.
-  private static func isNew(_ address: Address, _ context: Context) -> Bool {
+  private static func isUnverified(_ address: Address, _ context: Context) -> Bool {
     !context.isActive(address) || context.isPresumed(address)
   }
 
   /// Challenges a rate-limited newcomer to prove its address. Its `join` is longer than the challenge.
-  private mutating func challenge(
-    _ message: Message, from source: Address, size: Int, _ context: Context, into outbox: inout Outbox
+  private mutating func sendChallenge(
+    after message: Message, from source: Address, size: Int, _ context: Context, into outbox: inout Outbox
   ) -> Classification {
     let address = message.sender.address
-    guard message.body == .join, size >= Wire.introductionSize, !context.isActive(address),
-      context.canVerify(address, seenAt: source),
-      let nonce = rateLimiter.challenge(address, from: source, at: context.time)
-    else { return drop(.flood, into: &outbox) }
+    let isFullJoin = message.body == .join && size >= Wire.introductionSize
+    let isNewcomer = isFullJoin && !context.isActive(address)
+    guard isNewcomer, context.canVerify(address, seenAt: source) else { return drop(.flood, into: &outbox) }
+    let nonce = rateLimiter.challenge(address, from: source, at: context.time)
+    guard let nonce else { return drop(.flood, into: &outbox) }
     var ping = Outgoing(body: .ping(target: address), destination: address, nonce: nonce)
     ping.isBrief = true
-    // Do not trust the size in the `join`: a forger could use a short name and leave no room for the answer.
+    // Do not trust the size in the `join`: a forger could use a short name and leave no room for the response.
     ping.expectedRecord = Wire.largestRecord
     outbox.send(ping)
     return .nothing
   }
 
-  /// Rebuilds the challenge that this message answers; nil if it answers none, or if too many others answer theirs.
+  /// Rebuilds the challenge that this message acknowledges; nil if there is none, or if the rate limit is reached.
   private mutating func challenge(
-    answeredBy message: Message, _ context: Context, _ outbox: inout Outbox
+    acknowledgedBy message: Message, _ context: Context, _ outbox: inout Outbox
   ) -> PendingRequests.Request? {
     let address = message.sender.address
-    guard message.body == .ack, Admission.isNew(address, context),
+    guard message.body == .ack, Admission.isUnverified(address, context),
       rateLimiter.isChallenge(message.nonce, to: address, at: context.time)
     else { return nil }
     guard rateLimiter.admitsProven(address, at: context.time) else {
@@ -248,32 +275,33 @@ struct Admission: Equatable, Sendable {
 
   // MARK: Members
 
-  /// Handles an answer to one of our requests, after its claims are merged.
+  /// Handles a response to one of our requests, after its claims are merged.
   mutating func receive(answer incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     let sender = incoming.message.sender
-    if let request = incoming.answered { answered(request, by: incoming, context, into: &outbox) }
+    if let request = incoming.answered { responseReceived(to: request, incoming, context, into: &outbox) }
     guard incoming.request?.purpose == .verification, context.isActive(sender.address) else { return }
-    for teller in verifications.settleHints(by: sender.address, context, into: &outbox) {
-      rateLimiter.returnHearsay(to: teller, at: context.time)
+    for reporter in verifications.settleHints(by: sender.address, context, into: &outbox) {
+      rateLimiter.refundHint(to: reporter, at: context.time)
     }
   }
 
-  private mutating func answered(
-    _ request: PendingRequests.Request, by incoming: Incoming, _ context: Context, into outbox: inout Outbox
+  private mutating func responseReceived(
+    to request: PendingRequests.Request, _ incoming: Incoming, _ context: Context, into outbox: inout Outbox
   ) {
     if let challenge = incoming.message.challenge, incoming.isOwnWord {
-      answer(challenge, of: incoming.sender, context, into: &outbox)
+      acknowledge(challenge, of: incoming.sender, context, into: &outbox)
     }
     switch (incoming.message.body, request.purpose) {
     case (.ack, .verification):
-      let teller = verifications.answered(by: incoming.message.sender, context, into: &outbox)
-      if let teller { rateLimiter.returnHearsay(to: teller, at: context.time) }
+      let reporter = verifications.answered(by: incoming.message.sender, context, into: &outbox)
+      if let reporter { rateLimiter.refundHint(to: reporter, at: context.time) }
     case (.misdirected, .verification): verifications.misdirected(request.target, context, into: &outbox)
-    // Either we contacted that node under an alias, or we list it as dead and it is about to object.
+    // Either we contacted that node under an alias, or we list it as dead and it is about to refute.
     case (.ack, .join) where !context.isActive(incoming.sender):
       guard context.canVerify(incoming.sender, seenAt: incoming.source) else { return outbox.counters.drop(.address) }
-      let isNew = context.members.index(of: incoming.sender) == nil
-      verifications.verify(incoming.sender, because: isNew ? .told(by: request.target) : .known, context)
+      let isListed = context.members.contains(incoming.sender)
+      let reason: AddressVerifier.Reason = isListed ? .known : .told(by: request.target)
+      verifications.verify(incoming.sender, because: reason, context)
     case (.indirectAck(let target, let incarnation), _) where verifications.isUnreached(target):
       outbox.tell(.reachedByHelper(target, incarnation: incarnation, helper: incoming.sender))
     case (.indirectAck(let target, _), _) where context.isUnreached(target):
@@ -282,10 +310,10 @@ struct Admission: Equatable, Sendable {
     }
   }
 
-  /// Answers the challenge in a member's ack, so that the member can list us. A challenge of zero means that it could
-  /// not make one; then we send a long ping, which gives it the budget to verify us.
-  private func answer(_ challenge: UInt64, of member: Address, _ context: Context, into outbox: inout Outbox) {
-    guard challenge != 0 else {
+  /// Acknowledges the challenge in a member's ack, so that the member can list us. If the member could not make a
+  /// challenge, we send a long ping, which gives it the budget to verify us.
+  private func acknowledge(_ challenge: UInt64, of member: Address, _ context: Context, into outbox: inout Outbox) {
+    guard challenge != Admission.challengeUnavailable else {
       return outbox.ask(.ping(target: member), member, for: .verification, introducesUs: true)
     }
     outbox.send(
@@ -295,52 +323,60 @@ struct Admission: Equatable, Sendable {
   /// Verifies the addresses in a member's hints, or in a large cluster a sample of them.
   /// - Parameter isPulled: whether we asked for the hints. If not, all members hear them now, so we wait for our turn.
   mutating func verify(
-    _ hints: [Record], toldBy teller: Address, isPulled: Bool, _ context: Context, using generator: inout Generator,
+    _ hints: [Record], toldBy reporter: Address, isPulled: Bool, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
-    let new = hints.filter { hint in
+    var newHints: [Record] = []
+    for hint in hints {
       let delay = isPulled ? .zero : context.turn(using: &generator)
-      return verify(hint, toldBy: teller, after: delay, context, into: &outbox)
+      let isNew = verify(hint, reportedBy: reporter, after: delay, context, into: &outbox)
+      if isNew { newHints.append(hint) }
     }
-    verifications.sample(new, context, using: &generator)
+    verifications.sample(newHints, context, using: &generator)
   }
 
-  /// Begins to verify one hint if the teller's share allows it. Returns whether that began a new verification.
+  /// Begins to verify one hint if the reporter's share allows it. Returns whether that began a new verification.
   private mutating func verify(
-    _ hint: Record, toldBy teller: Address, after delay: Duration, _ context: Context, into outbox: inout Outbox
+    _ hint: Record, reportedBy reporter: Address, after delay: Duration, _ context: Context, into outbox: inout Outbox
   ) -> Bool {
-    let refusal: DropReason? =
-      !context.canReach(hint.address)
-      ? .address : rateLimiter.admitsHearsay(from: teller, at: context.time) ? nil : .flood
-    if let refusal {
-      outbox.counters.drop(refusal)
+    guard context.canReach(hint.address) else {
+      outbox.counters.drop(.address)
+      return false
+    }
+    guard rateLimiter.admitsHint(from: reporter, at: context.time) else {
+      outbox.counters.drop(.flood)
       return false
     }
     let isNew = verifications.verify(
-      hint.address, because: .told(by: teller), expecting: Admission.room(for: hint), after: delay, context)
-    guard !isNew else { return true }
-    rateLimiter.returnHearsay(to: teller, at: context.time)
-    if verifications.isSeconded(hint, by: teller, context) { outbox.tell(.seconded(hint, by: teller)) }
+      hint.address, because: .told(by: reporter), expecting: Admission.room(for: hint), after: delay, context)
+    if isNew { return true }
+    rateLimiter.refundHint(to: reporter, at: context.time)
+    if verifications.isSeconded(hint, by: reporter, context) { outbox.tell(.seconded(hint, by: reporter)) }
     return false
   }
 
-  /// The bytes that a member needs to answer with this record and a challenge.
+  /// The bytes that a member needs to respond with this record and a challenge.
   private static func room(for record: Record) -> Int {
     var record = record
     record.accuser = nil
     return Wire.size(of: record) + Wire.challengeSize
   }
 
-  /// Verifies a listed member again. If a teller is the reason, this waits for our turn and uses the teller's share.
+  /// Verifies a listed member again. If another member's report is the reason, this waits for our turn and uses the
+  /// reporter's share.
   mutating func reverify(
-    _ member: Address, becauseOf teller: Address?, _ context: Context, using generator: inout Generator
+    _ member: Address, becauseOf reporter: Address?, _ context: Context, using generator: inout Generator
   ) {
-    if let teller, !rateLimiter.admitsHearsay(from: teller, at: context.time) { return }
-    verifications.verify(
-      member, because: .known, after: teller == nil ? .zero : context.turn(using: &generator), context)
+    var delay = Duration.zero
+    if let reporter {
+      guard rateLimiter.admitsHint(from: reporter, at: context.time) else { return }
+      delay = context.turn(using: &generator)
+    }
+    verifications.verify(member, because: .known, after: delay, context)
   }
 
-  /// Leaves a seconded member that has become suspect to the pings of that suspicion. All members would send it both.
+  /// Stops verifying a corroborated member that has become suspect. The suspicion pings it now, and otherwise it would
+  /// get both kinds of ping from every member.
   mutating func memberChanged(_ member: Address, _ context: Context) {
     if context.isSeconded(member) { verifications.cancel(member) }
   }
@@ -349,25 +385,25 @@ struct Admission: Equatable, Sendable {
 
   var deadline: Instant { verifications.deadline }
 
-  /// Pings the addresses that are due, and asks members whether they reach those that do not answer us.
+  /// Pings the addresses that are due, and asks members whether they reach those that do not respond to us.
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
     for address in verifications.advance(context, into: &outbox) {
       // One helper is enough in a large cluster: all members may be asking, and each helper pings the address.
-      let helpers = context.randomPeers(context.isLarge ? 1 : context.settings.helpers, using: &generator)
+      let helperCount = context.isLarge ? 1 : context.settings.helpers
+      let helpers = context.randomPeers(helperCount, using: &generator)
       outbox.ask(helpers, toPing: address, within: context.settings.probeTimeout)
     }
   }
 
-  /// Prepares a datagram for sending. A request gets a new nonce, which will identify its answer, and any ping to a
+  /// Prepares a datagram for sending. A request gets a new nonce, which will identify its response, and any ping to a
   /// presumed member also asks for that member's record.
   @inline(__always)
   mutating func prepare(_ datagram: inout Outgoing, _ context: Context) {
     if let purpose = datagram.purpose {
       datagram.nonce = requests.ask(datagram.destination, for: purpose, at: context.time)
     }
-    guard case .ping(let target) = datagram.body, !datagram.isBrief, let index = context.members.index(of: target),
-      context.members[index].isPresumed
-    else { return }
+    guard case .ping(let target) = datagram.body, !datagram.isBrief else { return }
+    guard let index = context.members.index(of: target), context.members[index].isPresumed else { return }
     datagram.expectedRecord = Admission.room(for: context.members[index].record)
     datagram.isBrief = true
   }

@@ -1,20 +1,20 @@
 // Rate limits for unverified peers, divided into shares so that a flood exhausts only its sender's share.
 //
-//   known       datagrams from a seed's, an address book entry's or a dead member's address: these heal partitions
-//   unknown     datagrams from anywhere else: newcomers, and senders that pretend to be one
-//   pings       pings from anywhere: everybody who hears of us asks us, and an answer costs little
-//   hearsay     addresses that we verify because a member mentions them; an answer gives the share back
-//   challenges  newcomers that find no room in the share for unknown senders
-//   proven      addresses that answered a challenge
-//   foreign     nodes of another version or another cluster, which get a header of ours
+//   known         datagrams from a seed's, an address book entry's or a dead member's address: these heal partitions
+//   unknown       datagrams from anywhere else: newcomers, and senders that pretend to be one
+//   pings         pings from anywhere: every node that hears of us pings us, and an ack costs little
+//   hints         addresses that we verify because a member mentions them; an ack refunds the token
+//   challenges    newcomers that find no room in the share for unknown senders
+//   proven        addresses that acknowledged a challenge
+//   incompatible  nodes of another version or another cluster, to which we send only our header
 //
-// Answers to our nonces need no share. Sources can be forged, so a flood that seems to come from everywhere can exhaust
-// the share for unknown senders. But a forger cannot answer at the address that it forges. So we challenge a newcomer
-// whose share is used up: for its `join` of 500 bytes we send a ping of 190 bytes to the address that it claims, with a
-// keyed hash of that address and the time as its nonce. That takes no memory, so we can send many. A newcomer that
-// answers with its record becomes a member. SYN cookies do the same for TCP (Bernstein 1996).
+// Responses to our nonces need no share. Sources can be forged, so a flood that seems to come from everywhere can
+// exhaust the share for unknown senders. But a forger cannot respond at the address that it forges. So we challenge a
+// newcomer whose share is used up: for its `join` of 500 bytes we send a ping of 190 bytes to the address that it
+// claims, with a keyed hash of that address and the time as its nonce. That takes no memory, so we can send many. A
+// newcomer that responds with its record becomes a member. SYN cookies do the same for TCP (Bernstein 1996).
 //
-// A member that mentions others uses up its share only for those that do not answer. So an honest member can introduce
+// A member that mentions others uses up its share only for those that do not respond. So an honest member can introduce
 // a thousand others in a moment, and a malicious one is cut off after about a hundred.
 //
 // Rejected: one share for all, with which 3,000 small datagrams a second keep newcomers out for minutes.
@@ -25,23 +25,25 @@ struct SourceRateLimiter: Equatable, Sendable {
   private var pings: FairShareLimiter
   private var challenges: FairShareLimiter
   private var proven: FairShareLimiter
-  private var hearsay: FairShareLimiter
-  private var foreign: FairShareLimiter
-  private var challenged = ChallengeCounts()
+  private var hints: FairShareLimiter
+  private var incompatible: FairShareLimiter
+  private var challengeCounts = ChallengeCounts()
   private let key: SecretKey
 
-  /// Takes the key that makes the challenges and decides which sources share a slot.
+  /// Takes the key that makes the challenges and decides which sources share a limit.
   init(key: SecretKey, at now: Instant, _ settings: Settings) {
     let rate = settings.unverifiedPeerRate
     self.key = key
     known = FairShareLimiter(perSecond: rate, key: key.derived(for: 1), at: now)
     unknown = FairShareLimiter(perSecond: rate, key: key.derived(for: 2), at: now)
     challenges = FairShareLimiter(perSecond: settings.challengeRate, key: key.derived(for: 3), at: now)
-    // Limit proven sources too, because one machine can answer challenges on thousands of ports.
+    // Limit proven sources too, because one machine can acknowledge challenges on thousands of ports.
     proven = FairShareLimiter(perSecond: settings.newcomerRate, openRate: rate, key: key.derived(for: 4), at: now)
-    hearsay = FairShareLimiter(
-      perSecond: rate / SourceRateLimiter.hearsayRateDivisor, burst: rate * 9 / 5, key: key.derived(for: 5), at: now)
-    foreign = FairShareLimiter(perSecond: rate, key: key.derived(for: 6), at: now)
+    let hintRate = rate / SourceRateLimiter.hintRateDivisor
+    // Nearly twice the usual burst, so that one member may mention two pages of addresses.
+    let hintBurst = rate * 9 / 5
+    hints = FairShareLimiter(perSecond: hintRate, burst: hintBurst, key: key.derived(for: 5), at: now)
+    incompatible = FairShareLimiter(perSecond: rate, key: key.derived(for: 6), at: now)
     pings = FairShareLimiter(perSecond: settings.newcomerRate, key: key.derived(for: 7), at: now)
   }
 
@@ -50,27 +52,29 @@ struct SourceRateLimiter: Equatable, Sendable {
   mutating func admits(_ source: Address, isKnown: Bool, isPing: Bool = false, at now: Instant) -> Bool {
     if isKnown, known.take(for: FairShareLimiter.Source(exactly: source), at: now) { return true }
     let machine = FairShareLimiter.Source(machineAt: source)
-    return isPing ? pings.take(for: machine, at: now) : !isKnown && unknown.take(for: machine, at: now)
+    if isPing { return pings.take(for: machine, at: now) }
+    if isKnown { return false }
+    return unknown.take(for: machine, at: now)
   }
 
   /// Whether to verify an address because this member mentions it.
-  mutating func admitsHearsay(from member: Address, at now: Instant) -> Bool {
-    hearsay.take(for: FairShareLimiter.Source(exactly: member), at: now)
+  mutating func admitsHint(from member: Address, at now: Instant) -> Bool {
+    hints.take(for: FairShareLimiter.Source(exactly: member), at: now)
   }
 
-  /// Refunds a member's share, because the address that it mentioned has answered or needs no ping.
-  mutating func returnHearsay(to member: Address, at now: Instant) {
-    hearsay.giveBack(to: FairShareLimiter.Source(exactly: member), at: now)
+  /// Refunds a member's share, because the address that it mentioned has responded or needs no ping.
+  mutating func refundHint(to member: Address, at now: Instant) {
+    hints.giveBack(to: FairShareLimiter.Source(exactly: member), at: now)
   }
 
-  /// Whether to admit an address that answered a challenge.
+  /// Whether to admit an address that responded to a challenge.
   mutating func admitsProven(_ address: Address, at now: Instant) -> Bool {
     proven.take(for: FairShareLimiter.Source(machineAt: address), at: now)
   }
 
-  /// Whether to answer a node that we cannot understand.
-  mutating func admitsForeign(_ source: Address, at now: Instant) -> Bool {
-    foreign.take(for: FairShareLimiter.Source(machineAt: source), at: now)
+  /// Whether to respond to a node that we cannot understand.
+  mutating func admitsIncompatible(_ source: Address, at now: Instant) -> Bool {
+    incompatible.take(for: FairShareLimiter.Source(machineAt: source), at: now)
   }
 
   /// The nonce of a challenge to the address that a datagram from this source claims; nil when the limit is used up.
@@ -78,15 +82,14 @@ struct SourceRateLimiter: Equatable, Sendable {
     let slot = SourceRateLimiter.slot(of: now)
     let nonce = nonce(for: address, in: slot)
     // Only challenges that are sent count.
-    guard challenged.hasRoom(for: nonce, in: slot),
-      challenges.take(for: FairShareLimiter.Source(machineAt: source), at: now)
-    else { return nil }
-    challenged.count(nonce)
+    guard challengeCounts.hasRoom(for: nonce, in: slot) else { return nil }
+    guard challenges.take(for: FairShareLimiter.Source(machineAt: source), at: now) else { return nil }
+    challengeCounts.count(nonce)
     return nonce
   }
 
-  /// The nonce of a challenge that is piggybacked on an answer to this address, and so costs no datagram.
-  func challenge(inAnswerTo address: Address, at now: Instant) -> UInt64 {
+  /// The nonce of a challenge that is piggybacked on a response to this address, and so costs no datagram.
+  func challenge(inResponseTo address: Address, at now: Instant) -> UInt64 {
     nonce(for: address, in: SourceRateLimiter.slot(of: now))
   }
 
@@ -97,19 +100,22 @@ struct SourceRateLimiter: Equatable, Sendable {
   }
 
   private func nonce(for address: Address, in slot: UInt64) -> UInt64 {
-    max(1, SipHash.hash(of: SipHash.hash(of: address, key: key) ^ slot, key: key))
+    let addressHash = SipHash.hash(of: address, key: key)
+    // Zero stands for "no challenge".
+    return max(1, SipHash.hash(of: addressHash ^ slot, key: key))
   }
 
   /// The number of the current four-second slot. A challenge is valid in its own slot and the next.
-  private static func slot(of now: Instant) -> UInt64 { UInt64(bitPattern: now.microseconds / 4_000_000) }
+  private static func slot(of now: Instant) -> UInt64 { UInt64(bitPattern: now.microseconds / microsecondsPerSlot) }
 
-  /// How many times more slowly the hearsay share refills. Its burst is nearly twice that of the others, so that one
-  /// member may mention two pages of addresses, and each answer is refunded. The rate is low because the kernel holds
+  private static let microsecondsPerSlot: Int64 = 4_000_000
+
+  /// How many times more slowly the share for hints refills than the others. The rate is low because the kernel holds
   /// datagrams to an unused address in our subnet for three seconds, in buffer space that members need.
-  private static let hearsayRateDivisor = 8
+  private static let hintRateDivisor = 8
 }
 
-/// How many times each address was challenged in the present slot.
+/// How many times each address was challenged in the current time slot.
 ///
 /// Without a limit, an attacker that claims a third party's address could have it pinged thousands of times a second.
 /// All challenges to one address in a slot are the same, so a few are enough, and a forged claim keeps nobody out. An
@@ -122,19 +128,19 @@ private struct ChallengeCounts: Equatable, Sendable {
 
   /// The most challenges to one address in a slot: one a second on average, of 190 bytes each. With fewer, a newcomer
   /// would be kept out where half of them get lost.
-  private static let perSlot: UInt8 = 4
+  private static let maximumPerSlot: UInt8 = 4
   /// The size of the table, a power of two: about the number of challenges in a slot (`Settings.challengeRate`).
-  private static let places = 16_384
+  private static let tableSize = 16_384
 
   mutating func hasRoom(for nonce: UInt64, in slot: UInt64) -> Bool {
     if slot != self.slot || counts.isEmpty {
       self.slot = slot
-      counts = Array(repeating: 0, count: ChallengeCounts.places)
+      counts = Array(repeating: 0, count: ChallengeCounts.tableSize)
     }
-    return counts[place(of: nonce)] < ChallengeCounts.perSlot
+    return counts[index(of: nonce)] < ChallengeCounts.maximumPerSlot
   }
 
-  mutating func count(_ nonce: UInt64) { counts[place(of: nonce)] += 1 }
+  mutating func count(_ nonce: UInt64) { counts[index(of: nonce)] += 1 }
 
-  private func place(of nonce: UInt64) -> Int { Int(truncatingIfNeeded: nonce) & (ChallengeCounts.places - 1) }
+  private func index(of nonce: UInt64) -> Int { Int(nonce % UInt64(ChallengeCounts.tableSize)) }
 }

@@ -1,5 +1,5 @@
-// The acceptor of Paxos: a voter's durable state. It always answers with the record that its disk has synced, so no
-// answer can be true now and false after a power cut.
+// The acceptor of Paxos: a voter's durable state. It always responds with the record that its disk has synced, so no
+// response can be true now and false after a power cut.
 //
 // One record is on its way to the disk at a time, always the newest. The stamp that the node shows is stored with it,
 // because storing that separately would sync twice in each round.
@@ -11,14 +11,15 @@ struct Acceptor: Equatable, Sendable {
   private(set) var record: VoterRecord
   private var inFlight: VoterRecord?
   /// The seats that are owed a vote once the latest record is synced.
-  private var owed: [Int] = []
-  /// The last shown stamp that was stored, and when to store a newer one even if the record has not changed.
-  private var stamp: Stamp
+  private var seatsAwaitingVote: [Int] = []
+  /// The shown stamp as it was last sent to the disk.
+  private var storedStamp: Stamp
+  /// When to store the shown stamp even if the record has not changed.
   private var storeAt = Instant.distantFuture
   /// When the record in flight went to the disk.
   private var storingSince = Instant.distantFuture
   private var lastSyncTime = Duration.zero
-  /// When a disk that has not answered counts as hung.
+  /// When a disk that has not responded counts as hung.
   private var diskDeadline = Instant.distantFuture
   private var hasFailed = false
   private let maximumSyncTime: Duration
@@ -27,39 +28,42 @@ struct Acceptor: Equatable, Sendable {
   init(_ record: VoterRecord, shown: Stamp, _ settings: Settings) {
     synced = record
     self.record = record
-    stamp = shown
+    storedStamp = shown
     maximumSyncTime = settings.maximumSyncTime
     diskTimeout = settings.diskTimeout
   }
 
   mutating func prepare(_ ballot: Ballot, from seat: Int, into output: inout ConsensusOutput) {
     record.promised = max(record.promised, ballot)
-    answer(seat, into: &output)
+    vote(to: seat, into: &output)
   }
 
   mutating func accept(_ state: ConsensusState, in ballot: Ballot, from seat: Int, into output: inout ConsensusOutput) {
-    if ballot >= record.promised, (ballot, state.round) > (record.accepted, record.state.round) {
+    let isNewer = (ballot, state.round) > (record.accepted, record.state.round)
+    if ballot >= record.promised, isNewer {
       record.promised = ballot
       record.accepted = ballot
       record.state = state
     }
-    answer(seat, into: &output)
+    vote(to: seat, into: &output)
   }
 
-  private mutating func answer(_ seat: Int, into output: inout ConsensusOutput) {
+  /// Sends our vote at once if the disk has the latest record, and otherwise after the sync.
+  private mutating func vote(to seat: Int, into output: inout ConsensusOutput) {
     if record == synced { return output.send(.vote(synced), to: seat) }
-    if !owed.contains(seat) { owed.append(seat) }
+    if !seatsAwaitingVote.contains(seat) { seatsAwaitingVote.append(seat) }
   }
 
   func health(at now: Instant) -> DiskHealth {
     if hasFailed { return .failed }
-    return inFlight != nil && now - storingSince >= maximumSyncTime ? .hung : .working
+    if inFlight != nil, now - storingSince >= maximumSyncTime { return .hung }
+    return .working
   }
 
-  /// When a round that began at `start` should have ended, given our own disk's speed. A batch may have to wait for the
-  /// previous round and for a stored stamp, and the other disks may be a little slower.
+  /// When a round that began at `start` should have ended, given our own disk's speed.
   func expectedRoundEnd(startedAt start: Instant) -> Instant {
-    inFlight == nil ? start + lastSyncTime * 4 : storingSince + maximumSyncTime
+    if inFlight != nil { return storingSince + maximumSyncTime }
+    return start + lastSyncTime * Acceptor.syncsPerRound
   }
 
   var deadline: Instant { inFlight == nil ? storeAt : diskDeadline }
@@ -71,7 +75,7 @@ struct Acceptor: Equatable, Sendable {
       outbox.tell(.diskHangs)
     }
     guard !hasFailed, inFlight == nil else { return }
-    if shown != stamp { storeAt = min(storeAt, now + Acceptor.stampDelay) }
+    if shown != storedStamp { storeAt = min(storeAt, now + Acceptor.stampDelay) }
     guard record != synced || storeAt <= now else { return }
     precondition(record.identity == synced.identity, "a running voter keeps its disk")
     precondition(record.promised >= synced.promised, "a promise never falls")
@@ -79,7 +83,7 @@ struct Acceptor: Equatable, Sendable {
     // Only an assertion: both ballots may come from the disk, and reading a record does not compare them.
     assert(record.accepted <= record.promised, "to accept a ballot is to promise it")
     inFlight = record
-    stamp = shown
+    storedStamp = shown
     storeAt = .distantFuture
     storingSince = now
     diskDeadline = now + diskTimeout
@@ -87,7 +91,9 @@ struct Acceptor: Equatable, Sendable {
   }
 
   /// Stores the shown stamp again, to update its time left.
-  mutating func storeAgain(at now: Instant) { if !hasFailed { storeAt = now } }
+  mutating func storeAgain(at now: Instant) {
+    if !hasFailed { storeAt = now }
+  }
 
   mutating func stored(at now: Instant, into output: inout ConsensusOutput) {
     guard let stored = inFlight else { return }
@@ -95,8 +101,8 @@ struct Acceptor: Equatable, Sendable {
     lastSyncTime = min(now - storingSince, maximumSyncTime)
     inFlight = nil
     diskDeadline = .distantFuture
-    for seat in owed { output.send(.vote(synced), to: seat) }
-    if record == synced { owed.removeAll(keepingCapacity: true) }
+    for seat in seatsAwaitingVote { output.send(.vote(synced), to: seat) }
+    if record == synced { seatsAwaitingVote.removeAll(keepingCapacity: true) }
   }
 
   /// Records a disk error. This is final: the acceptor votes for nothing new.
@@ -107,6 +113,9 @@ struct Acceptor: Equatable, Sendable {
     diskDeadline = .distantFuture
   }
 
+  /// How many syncs we allow for a round. Besides its own sync, a batch may have to wait for the previous round and for
+  /// a stored stamp, and the other disks may be a little slower.
+  private static let syncsPerRound = 4
   /// How long a new shown stamp waits to share the next round's sync. It is short, because a restarted voter shows its
   /// stored stamp until it hears from another. A client that writes in a loop always starts the next round sooner.
   private static let stampDelay: Duration = .milliseconds(100)

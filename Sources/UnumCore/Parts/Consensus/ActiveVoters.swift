@@ -5,10 +5,11 @@ struct ActiveVoters: Equatable, Sendable {
   let voters: VoterSet
   /// The addresses for each seat. Our own is among them if we vote, even while we leave.
   private(set) var addresses: [[Address]]
-  private var changes: Int?
-  /// When to recheck names, and how many members have had their turn.
-  private(set) var askAt = Instant.distantFuture
-  private var asked: UInt64 = 0
+  /// The member list's count of changes when we last read the list.
+  private var seenChanges: Int?
+  private(set) var nextNameCheck = Instant.distantFuture
+  /// Our position in the round robin of `verifyNames`: how many members have had their turn.
+  private var checkedCount: UInt64 = 0
 
   init(_ voters: VoterSet) {
     self.voters = voters
@@ -22,60 +23,70 @@ struct ActiveVoters: Equatable, Sendable {
 
   func isDuplicated(_ seat: Int) -> Bool { addresses[seat].count > 1 }
 
-  func isStale(_ context: Context) -> Bool { changes != context.members.changes }
+  /// Whether no active member has this seat's name.
+  func isAway(_ seat: Int) -> Bool { addresses[seat].isEmpty }
 
-  /// Rereads the member list if it has changed, and returns whether a voter's address has.
+  func isStale(_ context: Context) -> Bool { seenChanges != context.members.changes }
+
+  /// Rereads the member list if it has changed, and returns whether any voter's address has changed.
   mutating func update(_ context: Context) -> Bool {
     guard isStale(context) else { return false }
-    let before = addresses
-    changes = context.members.changes
+    let previousAddresses = addresses
+    seenChanges = context.members.changes
     addresses = voters.names.map { _ in [] }
-    if let own = voters.seat(of: context.identity.name) { addresses[own] = [context.ourselves] }
+    if let ownSeat = voters.seat(of: context.identity.name) { addresses[ownSeat] = [context.ourselves] }
     for index in 0..<context.members.count {
       let member = context.members[index]
-      guard member.isActive, member.address != context.ourselves, let seat = voters.seat(of: member.name),
-        addresses[seat].count < ActiveVoters.maximumDuplicates
-      else { continue }
-      addresses[seat].append(member.address)
+      guard member.isActive, member.address != context.ourselves else { continue }
+      guard let seat = voters.seat(of: member.name) else { continue }
+      if addresses[seat].count < ActiveVoters.maximumDuplicates { addresses[seat].append(member.address) }
     }
-    return addresses != before
+    return addresses != previousAddresses
   }
 
   /// Verifies the names of members that share a voter's name, and of all members in turn while no majority is listed.
   /// If we heard of a member from others and our pings were lost, we may list it under an earlier process's name, or
   /// under none. Without this check, a voter might never get its seat, or we might never find that voter.
   mutating func verifyNames(_ context: Context, into outbox: inout Outbox) {
-    guard !hasMajority || addresses.contains(where: { $0.count > 1 }) else { return askAt = .distantFuture }
-    askAt = min(askAt, context.time + ActiveVoters.askInterval)
-    guard askAt <= context.time else { return }
-    askAt = context.time + ActiveVoters.askInterval
-    let turns = hasMajority ? 0 : UInt64(min(ActiveVoters.askedAtOnce, context.members.activeCount))
-    let others = (asked..<asked + turns).compactMap { context.members.active($0, after: context.ourselves) }
-    asked += turns
-    for address in duplicated.flatMap({ addresses[$0] }) + others where address != context.ourselves {
-      guard let index = context.members.index(of: address), context.members[index].isReached else { continue }
+    let hasDuplicates = addresses.contains { $0.count > 1 }
+    if hasMajority, !hasDuplicates {
+      nextNameCheck = .distantFuture
+      return
+    }
+    nextNameCheck = min(nextNameCheck, context.time + ActiveVoters.nameCheckInterval)
+    guard nextNameCheck <= context.time else { return }
+    nextNameCheck = context.time + ActiveVoters.nameCheckInterval
+    var candidates = duplicated.flatMap { addresses[$0] }
+    if !hasMajority {
+      let count = UInt64(min(ActiveVoters.membersPerCheck, context.members.activeCount))
+      let turns = checkedCount..<checkedCount + count
+      candidates += turns.compactMap { context.members.active($0, after: context.ourselves) }
+      checkedCount += count
+    }
+    for address in candidates where address != context.ourselves {
+      guard let member = context.members[address], member.isReached else { continue }
       outbox.tell(.doubt(address, by: nil))
     }
   }
 
-  /// Sends a message to a member. An address that has never answered gets a ping instead, and the message is resent
-  /// later. Otherwise a liar could give a third party a voter's name, and have every round sent there.
+  /// Sends a message to a member. An address that has never responded gets a ping instead, and the message is resent
+  /// later. Otherwise a malicious member could give a third party a voter's name, and have every round sent there.
   func send(_ message: ConsensusMessage, to address: Address, _ context: Context, into outbox: inout Outbox) {
-    guard let index = context.members.index(of: address) else { return }
-    if context.members[index].isReached {
+    guard let member = context.members[address] else { return }
+    if member.isReached {
       return outbox.send(Outgoing(body: .consensus(message), destination: address))
     }
     // Suspects are pinged anyway.
-    let member = context.members[index]
-    guard member.isPresumed, member.state == .alive, outbox.allowPing(to: address, context) else { return }
+    guard member.isPresumed, member.state == .alive else { return }
+    guard outbox.allowPing(to: address, context) else { return }
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 
-  /// How often to recheck voters' names: twice before duplicates raise an alarm. It is no shorter, because all
-  /// nodes keep asking about a real duplicate.
-  private static let askInterval: Duration = .seconds(2)
+  /// How often to recheck voters' names: two checks fit in before a duplicate raises an alarm. A shorter interval would
+  /// add traffic, because all nodes keep checking a real duplicate.
+  private static let nameCheckInterval: Duration = .seconds(2)
   /// How many members are rechecked at a time. That covers most clusters in one or two turns, and costs 2 kB/s.
-  private static let askedAtOnce = 8
+  private static let membersPerCheck = 8
   /// The most addresses for one seat: a voter, its predecessor that is not yet known to be dead, and two mistakes. If a
   /// whole fleet has been given one name, a round must not go to all of it.
   private static let maximumDuplicates = 4

@@ -1,12 +1,15 @@
-// Submits a voter's operations, each at most once. One batch is in flight, and its result is in the voter's seat of the
-// committed state.
+// Submits a voter's operations, each at most once. One batch is in flight at a time. Its result is the receipt in the
+// voter's `Seat` of the committed state.
 //
 // There is no election. A voter sends its batch to whoever has begun the highest ballot, and after the takeover timeout
 // it begins a higher one. That timeout doubles with each new ballot until the batch is decided, so however slow the
-// disks are, some ballot lasts long enough. A voter whose own disk is slow waits longer, or voters whose disks all turn
-// slow would keep taking over from each other. So does a voter that is far from the proposer, or it would take the role
-// from the site that has the quorum. Rejected: letting the failure detector choose the proposer (a machine that
-// vanishes is dead only after a second, and one whose disk hangs never is).
+// disks are, some ballot lasts long enough. A voter waits longer in two cases:
+//
+//   - Its own disk is slow. Otherwise voters whose disks all turn slow would keep taking over from each other.
+//   - It is far from the proposer. Otherwise it would take the role from the site that has the quorum.
+//
+// Rejected: letting the failure detector choose the proposer. It takes a second to declare a vanished machine dead, and
+// never notices a hung disk.
 
 struct BatchSubmitter: Equatable, Sendable {
   var pending = PendingOperations()
@@ -15,17 +18,17 @@ struct BatchSubmitter: Equatable, Sendable {
   private var batch: Batch?
   /// The last state that we know to be decided.
   private(set) var committed = ConsensusState.blank
-  private var takeoverTimeout = BatchSubmitter.shortestTimeout
-  /// The latency of the slowest recent batch, which on a busy machine is many times that of the last one. `slowestAt`
-  /// is when a batch last took more than half as long.
-  private var slowest = Duration.zero
-  private var slowestAt = Instant(microseconds: 0)
+  private var takeoverTimeout = BatchSubmitter.minimumTimeout
+  /// The latency of the slowest recent batch, which on a busy machine is many times that of the last one.
+  private var peakLatency = Duration.zero
+  /// When a batch last took more than half of `peakLatency`.
+  private var peakLatencyAt = Instant(microseconds: 0)
   /// Stretches the timeout by up to a half, so that two voters seldom take over together.
   private var jitter = 1.0
   /// When we began to wait for a round from the present proposer. It outlasts a batch whose clients have given up:
   /// under load, batches expire quickly, and if each began the wait anew, we would never take over.
   private var waitingSince: Instant?
-  private var sentFirstAt = Instant.distantFuture
+  private var firstSentAt = Instant.distantFuture
   private var sendAt = Instant.distantFuture
 
   init(seat: Int, identity: UInt64) {
@@ -41,22 +44,29 @@ struct BatchSubmitter: Equatable, Sendable {
   /// Begins a batch with the waiting operations. Even an empty one takes a round, or claims our seat.
   mutating func beginBatch(at now: Instant, using generator: inout Generator) {
     precondition(isIdle, "one batch at a time, because a seat holds one receipt")
-    batch = Batch(id: generator.next() | 1, after: isSeated ? committed.round : 0, operations: pending.beginBatch())
+    let nonzeroID = generator.next() | 1
+    // A batch after round 0 is never applied, and only claims our seat.
+    let lastRound = isSeated ? committed.round : 0
+    batch = Batch(id: nonzeroID, after: lastRound, operations: pending.beginBatch())
     if waitingSince == nil { beginWait(at: now, using: &generator) }
-    sentFirstAt = now
+    firstSentAt = now
     sendAt = now
   }
 
   private mutating func beginWait(at now: Instant, using generator: inout Generator) {
     waitingSince = now
-    jitter = 1 + Double(generator.below(500)) / 1000
+    let upToOneHalf = Double(generator.below(500)) / 1000
+    jitter = 1 + upToOneHalf
   }
 
   mutating func proposerChanged(at now: Instant, using generator: inout Generator) {
-    if waitingSince != nil { takeoverTimeout = min(takeoverTimeout * 2, BatchSubmitter.longestTimeout) }
-    guard batch != nil else { return waitingSince = nil }
+    if waitingSince != nil { takeoverTimeout = min(takeoverTimeout * 2, Self.maximumTimeout) }
+    guard batch != nil else {
+      waitingSince = nil
+      return
+    }
     beginWait(at: now, using: &generator)
-    sentFirstAt = now
+    firstSentAt = now
     sendAt = now
   }
 
@@ -68,62 +78,78 @@ struct BatchSubmitter: Equatable, Sendable {
     mayHaveProposer: @autoclosure () -> Bool, networkTime: Duration, expectedRoundEnd: (Instant) -> Instant
   ) -> Instant {
     guard let waitingSince else { return .distantFuture }
-    let timeout = min(max(takeoverTimeout, networkTime * 2), BatchSubmitter.longestTimeout)
-    let time = max(waitingSince + max(timeout, slowest * 4) * jitter, expectedRoundEnd(waitingSince))
-    let withoutProposer = waitingSince + min(timeout, BatchSubmitter.timeoutWithoutProposer) * jitter
-    return time > withoutProposer && !mayHaveProposer() ? withoutProposer : time
+    let uncappedTimeout = max(takeoverTimeout, networkTime * 2)
+    let timeout = min(uncappedTimeout, Self.maximumTimeout)
+    let timeoutUnderLoad = max(timeout, peakLatency * Self.latencyMultiplier)
+    let withProposer = max(waitingSince + timeoutUnderLoad * jitter, expectedRoundEnd(waitingSince))
+    let withoutProposer = waitingSince + min(timeout, Self.timeoutWithoutProposer) * jitter
+    if withoutProposer < withProposer, !mayHaveProposer() { return withoutProposer }
+    return withProposer
   }
 
   mutating func send(to proposer: Int, at now: Instant, into output: inout ConsensusOutput) {
     guard let batch, sendAt <= now else { return }
-    sendAt = now + min(max(takeoverTimeout, now - sentFirstAt) / 2, BatchSubmitter.longestResend)
+    let elapsed = now - firstSentAt
+    let resendDelay = max(takeoverTimeout, elapsed) / 2
+    sendAt = now + min(resendDelay, Self.maximumResendDelay)
     output.send(.submit(identity: identity, batch), to: proposer)
   }
 
   /// Applies a newer commit. If our seat has a new receipt in it, the batch is decided.
   mutating func learn(_ state: ConsensusState, endsImpasse: Bool, at now: Instant, into output: inout ConsensusOutput) {
     precondition(state.round > committed.round, "the committed round never falls")
-    let after = batch?.after ?? committed.round
+    let previousRound = batch?.after ?? committed.round
     let receipt = state.seats[seat]
     committed = state
-    guard isSeated, receipt.round > after else { return }
+    guard isSeated, receipt.round > previousRound else { return }
     if let batch { decide(batch, by: receipt, into: &output) }
     if let waitingSince {
       // The wait for a seat, or for the end of an impasse, says nothing about how long a round takes.
-      let taken = after == 0 || endsImpasse ? .zero : now - waitingSince
-      takeoverTimeout = min(max(taken * 4, BatchSubmitter.shortestTimeout), BatchSubmitter.longestTimeout)
-      updateSlowest(with: taken, at: now)
+      let isUntypical = previousRound == 0 || endsImpasse
+      let latency = isUntypical ? .zero : now - waitingSince
+      let uncappedTimeout = max(latency * Self.latencyMultiplier, Self.minimumTimeout)
+      takeoverTimeout = min(uncappedTimeout, Self.maximumTimeout)
+      updatePeakLatency(with: latency, at: now)
     }
     waitingSince = nil
     dropBatch()
   }
 
-  private mutating func updateSlowest(with taken: Duration, at now: Instant) {
-    guard taken * 2 > slowest || slowestAt + BatchSubmitter.memory <= now else { return }
-    slowest = min(slowestAt + BatchSubmitter.memory <= now ? taken : max(taken, slowest), BatchSubmitter.longestDelay)
-    slowestAt = now
+  private mutating func updatePeakLatency(with latency: Duration, at now: Instant) {
+    let hasPeakExpired = peakLatencyAt + Self.peakLifetime <= now
+    let isNearPeak = latency * 2 > peakLatency
+    guard hasPeakExpired || isNearPeak else { return }
+    let newPeak = hasPeakExpired ? latency : max(latency, peakLatency)
+    peakLatency = min(newPeak, Self.maximumPeakLatency)
+    peakLatencyAt = now
   }
 
   private mutating func decide(_ batch: Batch, by receipt: Seat, into output: inout ConsensusOutput) {
     if receipt.batch == batch.id {
       pending.endBatch(.applied(before: receipt.before), into: &output)
     } else if receipt.batch != 0 || batch.after == 0 {
+      // Either the receipt is for another batch, or ours only claimed the seat. So ours can never be applied.
       pending.retryBatch()
     } else {
-      // Our seat was vacated and filled meanwhile, and the receipt went with it.
+      // Our seat was vacated and filled meanwhile, which erased the receipt.
       pending.endBatch(.unknown(.noSeat), into: &output)
     }
   }
 
   mutating func expire(at now: Instant, because problem: ConsensusProblem, into output: inout ConsensusOutput) {
-    pending.expire(at: now, because: problem, mayBeApplied: batch?.after != 0, into: &output)
+    let onlyClaimsSeat = batch?.after == 0
+    pending.expire(at: now, because: problem, mayBeApplied: !onlyClaimsSeat, into: &output)
   }
 
   /// Gives up on a batch that no client waits for, unless it is an empty one that can still get its round.
   mutating func dropUnwantedBatch(canBeginRound: Bool) {
     guard !pending.isInFlight else { return }
-    if !canBeginRound { waitingSince = nil }
-    if !canBeginRound || batch?.operations.isEmpty == false { dropBatch() }
+    if !canBeginRound {
+      waitingSince = nil
+      dropBatch()
+    } else if let batch, !batch.operations.isEmpty {
+      dropBatch()
+    }
   }
 
   private mutating func dropBatch() {
@@ -131,17 +157,19 @@ struct BatchSubmitter: Equatable, Sendable {
     sendAt = .distantFuture
   }
 
+  /// The takeover timeout as a multiple of a batch's latency.
+  private static let latencyMultiplier = 4
   /// The shortest takeover timeout: above a busy machine's delays, and too short for clients to notice.
-  private static let shortestTimeout: Duration = .milliseconds(20)
+  private static let minimumTimeout: Duration = .milliseconds(20)
   /// How long a slow batch is remembered: on a machine that stays busy, the next slow batch comes within this time.
-  private static let memory: Duration = .seconds(30)
-  /// The cap on `slowest`, so that a hung proposer delays a takeover by a third of a second at most.
-  private static let longestDelay: Duration = .milliseconds(50)
+  private static let peakLifetime: Duration = .seconds(30)
+  /// The cap on `peakLatency`, so that a hung proposer delays a takeover by a third of a second at most.
+  private static let maximumPeakLatency: Duration = .milliseconds(50)
   /// The longest takeover timeout: a new ballot may take four syncs, each of which may take the usual 30 s of
   /// `Settings.diskTimeout`.
-  private static let longestTimeout: Duration = .seconds(120)
+  private static let maximumTimeout: Duration = .seconds(120)
   /// The longest timeout if nobody proposes: two round trips around the world, to hear of another voter's takeover.
   private static let timeoutWithoutProposer: Duration = .seconds(1)
   /// The longest wait before a resend, so that several tries fit into a client's deadline.
-  private static let longestResend: Duration = .milliseconds(500)
+  private static let maximumResendDelay: Duration = .milliseconds(500)
 }

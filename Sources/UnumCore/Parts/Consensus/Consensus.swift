@@ -1,17 +1,20 @@
-// Consensus: with voters, every operation takes effect at most once, in one order, and is answered once a majority of
-// them has it on disk. This file validates messages, routes them between the roles, and answers clients.
+// Consensus: with voters, every operation takes effect at most once, in one order, and completes once a majority of
+// them has it on disk. This file validates messages, routes them between the roles, and gives clients their results.
 //
-//   a client's operation waits with others              PendingOperations
-//   at a node that does not vote, they go to a voter    Forwarder, ForwardDeduplicator
-//   reads end there, if a poll confirms the state       VoterPoller
-//   the voter sends them to the proposer as a batch     BatchSubmitter
-//   the proposer applies it, and asks all to store that Proposer
-//   they answer once their disks have it                Acceptor
-//   a commit tells the voter, and gossip all the others BatchSubmitter, Replica
+//   1. A client's operation is queued.                                PendingOperations
+//   2. A node that does not vote forwards its queue to a voter.       Forwarder, ForwardDeduplicator
+//   3. The voter completes reads, if a poll confirms its state.       VoterPoller
+//   4. It submits all other operations to the proposer, as a batch.   BatchSubmitter
+//   5. The proposer applies the batch, and proposes the new state.    Proposer
+//   6. Each voter votes once its disk has that state.                 Acceptor
+//   7. The voters learn of the commit, and gossip the new stamp.      BatchSubmitter, Replica
 //
 // `QuorumMonitor` at a voter, and `VoterSurvey` at other nodes, measure whether any of that can work now.
 //
 // Events only record their input. Work begins in `advance`, after the last queued event, so that they share a round.
+//
+// Throughout this folder, `shown` is the stamp that the node shows to its readers. It is always a committed one, but
+// may have come by gossip. A seat is a voter's position in `--voters`, and is held by one disk (see `Seat`).
 
 /// A node's part in consensus, as a voter or as a forwarder.
 struct Consensus: Equatable, Sendable {
@@ -20,18 +23,18 @@ struct Consensus: Equatable, Sendable {
   private(set) var voter: Voter?
   private var forwarder: Forwarder?
   private var outcomes = OutcomeCounts()
-  /// The end of the start-up grace period, in which voters that we have not met yet do not make operations fail.
-  private var settledAt: Instant
-  private var dueAt: Instant
-  /// Whether the node had heard what the cluster holds, or had waited long enough for that, at the last `advance`.
+  /// The end of the start-up grace period, in which operations wait for missing voters instead of failing.
+  private var gracePeriodEnd: Instant
+  private var nextAdvance: Instant
+  /// Whether the node had learnt the cluster's value, or had waited long enough for that, at the last `advance`.
   private var isAuthoritative = false
   /// Whether we have submitted the end of a timed write, and wait for its outcome.
   private var isEndingTimer = false
 
   init(_ voters: VoterSet, votes: VoterRecord?, shown: Stamp, _ context: Context, using generator: inout Generator) {
     activeVoters = ActiveVoters(voters)
-    settledAt = context.time + context.settings.consensusTimeout
-    dueAt = context.time
+    gracePeriodEnd = context.time + context.settings.consensusTimeout
+    nextAdvance = context.time
     guard let seat = voters.seat(of: context.identity.name) else {
       forwarder = Forwarder(process: generator.next(), at: context.time)
       return
@@ -44,10 +47,13 @@ struct Consensus: Equatable, Sendable {
     voter?.problem(activeVoters, shown: shown) ?? forwarder?.survey.problem
   }
 
-  /// Whether this voter's disk still needs its seat in a bootstrapped cluster. Just after the start, we assume such a
-  /// cluster. An orchestrator must not take the node for a working voter, and go on to replace the next one.
+  /// Whether the cluster is bootstrapped, but this voter's disk has no seat yet. An orchestrator must not mistake such
+  /// a node for a working voter, and go on to replace the next one.
   func awaitsSeat(shown: Stamp, at now: Instant) -> Bool {
-    voter?.hasHeldSeat == false && (now < settledAt || voter?.isBootstrapped(activeVoters, shown: shown) == true)
+    guard voter?.hasHeldSeat == false else { return false }
+    // Just after the start, we assume that the cluster is bootstrapped.
+    if now < gracePeriodEnd { return true }
+    return voter?.isBootstrapped(activeVoters, shown: shown) == true
   }
 
   /// Whether a majority of the voters is among the active members.
@@ -57,7 +63,9 @@ struct Consensus: Equatable, Sendable {
   }
 
   private var view: VoterView {
-    voter?.view(activeVoters) ?? forwarder?.survey.view(activeVoters) ?? VoterView(states: [], proposer: nil)
+    if let measured = voter?.view(activeVoters) { return measured }
+    if let reported = forwarder?.survey.view(activeVoters) { return reported }
+    return VoterView(states: [], proposer: nil)
   }
 
   private var voters: [VoterStatus] {
@@ -67,8 +75,12 @@ struct Consensus: Equatable, Sendable {
   func status(shown: Stamp) -> ConsensusStatus {
     let names = activeVoters.voters.names
     return ConsensusStatus(
-      voters: voters, duplicated: activeVoters.duplicated.map { names[$0] }, proposer: view.proposer.map { names[$0] },
-      problem: problem(shown: shown), ballot: voter?.highest.counter ?? 0, round: voter?.submitter.committed.round ?? 0,
+      voters: voters,
+      duplicated: activeVoters.duplicated.map { names[$0] },
+      proposer: view.proposer.map { names[$0] },
+      problem: problem(shown: shown),
+      ballot: voter?.highest.counter ?? 0,
+      round: voter?.submitter.committed.round ?? 0,
       outcomes: outcomes)
   }
 
@@ -80,13 +92,14 @@ struct Consensus: Equatable, Sendable {
   ) {
     switch readiness {
     case .starting, .ready, .withoutSeat: break
-    // The others no longer talk to a node that leaves.
+    // A leaving node refuses too, because the other members no longer talk to it.
     case .leaving, .unreachable, .heldBack, .withoutMajority, .notStoring:
       return outbox.emit(.answer(request, .notReady(readiness)))
     }
     guard hasRoom(context) else { return outbox.emit(.answer(request, .overloaded)) }
-    let time = min(timeout ?? context.settings.consensusTimeout, Settings.longestConsensusTimeout)
-    add(OperationGroup(owner: .client(request), operations: [operation], deadline: context.time + time), context)
+    let requestedTimeout = timeout ?? context.settings.consensusTimeout
+    let deadline = context.time + min(requestedTimeout, Settings.longestConsensusTimeout)
+    add(OperationGroup(owner: .client(request), operations: [operation], deadline: deadline), context)
   }
 
   /// Submits the end of a timed write. Every voter submits it as a conditional write, so only the first is applied, and
@@ -95,46 +108,49 @@ struct Consensus: Equatable, Sendable {
     guard voter.exists, !isEndingTimer, let timer = stamp.timer else { return }
     isEndingTimer = true
     let deadline = context.time + context.settings.consensusTimeout
-    add(
-      OperationGroup(owner: .timer, operations: [ConsensusOperation(.set(timer.then), if: stamp)], deadline: deadline),
-      context)
+    let operation = ConsensusOperation(.set(timer.then), if: stamp)
+    add(OperationGroup(owner: .timer, operations: [operation], deadline: deadline), context)
   }
 
   private func hasRoom(_ context: Context) -> Bool {
-    (voter?.pendingCount ?? forwarder?.pending.count ?? 0) < context.settings.maximumWaitingWrites
+    let pendingCount = voter?.pendingCount ?? forwarder?.pending.count ?? 0
+    return pendingCount < context.settings.maximumWaitingWrites
   }
 
   private mutating func add(_ group: OperationGroup, _ context: Context) {
     voter?.add(group)
     forwarder?.pending.add(group)
-    dueAt = context.time
+    nextAdvance = context.time
   }
 
-  /// Takes a message from a listed member. Members without a voter's name may only forward.
+  /// Handles a message from a listed member. Members without a voter's name may only forward.
   mutating func receive(
     _ message: ConsensusMessage, _ incoming: Incoming, shown: Stamp, _ context: Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
-    // Another incarnation may have another name. We are verifying it, and it will resend the message.
-    guard let member = incoming.listedProcess(in: context) else { return }
+    // Ignore an incarnation that we do not list, because it may have another name. We are already verifying it, and it
+    // will resend the message.
+    guard let senderIndex = incoming.listedProcess(in: context) else { return }
     updateActiveVoters(context)
     var output = ConsensusOutput()
-    switch (message, activeVoters.voters.seat(of: context.members[member].name)) {
-    case (.forwardingTokenWanted(let sentAt), _):
+    let senderSeat = activeVoters.voters.seat(of: context.members[senderIndex].name)
+    switch message {
+    case .forwardingTokenWanted(let sentAt):
       voter?.measure(activeVoters, at: context.time)
       guard let token = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
       output.send(.forwardingToken(token, view, askedAt: sentAt), toNode: incoming.sender)
-    case (.forward(let forward), _): take(forward, from: incoming.sender, context, into: &output)
-    case (_, nil): return refuse(incoming, as: .notMember, into: &outbox)
-    // An inactive member does not count as a duplicate name, so it could take the seat from a running voter.
-    case (.submit, _) where !context.members[member].isActive: return
-    case (_, let seat?):
+    case .forward(let forward):
+      receiveForwarded(forward, from: incoming.sender, context, into: &output)
+    default:
+      guard let seat = senderSeat else { return refuse(incoming, as: .notMember, into: &outbox) }
+      // An inactive member does not count as a duplicate name, so its batch could take the seat from a running voter.
+      if case .submit = message, !context.members[senderIndex].isActive { return }
       guard isPlausible(message, from: seat, context) else { return refuse(incoming, as: .stamp, into: &outbox) }
       voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
       forwarder?.receive(message, from: incoming.sender, context, into: &output)
     }
     deliver(&output, shown: shown, context, using: &generator, into: &outbox)
-    dueAt = context.time
+    nextAdvance = context.time
   }
 
   /// Drops a message, and verifies its sender again: we may list it under the name of an earlier process.
@@ -143,7 +159,7 @@ struct Consensus: Equatable, Sendable {
     outbox.tell(.doubt(incoming.sender, by: incoming.sender))
   }
 
-  private mutating func take(
+  private mutating func receiveForwarded(
     _ forward: ForwardedBatch, from node: Address, _ context: Context, into output: inout ConsensusOutput
   ) {
     let group = OperationGroup(
@@ -160,20 +176,20 @@ struct Consensus: Equatable, Sendable {
   /// Whether a message fits our list of voters. Ballots and rounds must be within the ceiling of generations, so that a
   /// higher one is always possible.
   private func isPlausible(_ message: ConsensusMessage, from seat: Int, _ context: Context) -> Bool {
-    let seats = activeVoters.voters.names.count
+    let seatCount = activeVoters.voters.names.count
     let ceiling = context.ceiling.forMembers
-    let isBallot = { (ballot: Ballot) in ballot.seat < seats && ballot.counter <= ceiling }
-    let isState = { (state: ConsensusState) in
-      state.seats.count == seats && max(state.round, state.stamp.generation) <= ceiling
+    let isValidBallot = { (ballot: Ballot) in ballot.seat < seatCount && ballot.counter <= ceiling }
+    let isValidState = { (state: ConsensusState) in
+      state.seats.count == seatCount && max(state.round, state.stamp.generation) <= ceiling
     }
     return switch message {
-    case .prepare(let ballot): isBallot(ballot) && ballot.seat == seat
-    case .accept(let ballot, let state): isBallot(ballot) && ballot.seat == seat && isState(state)
-    case .vote(let record): isBallot(record.promised) && (record.state.round == 0 || isState(record.state))
-    case .commit(let state): isState(state)
+    case .prepare(let ballot): isValidBallot(ballot) && ballot.seat == seat
+    case .accept(let ballot, let state): isValidBallot(ballot) && ballot.seat == seat && isValidState(state)
+    case .vote(let record): isValidBallot(record.promised) && (record.state.isBlank || isValidState(record.state))
+    case .commit(let state): isValidState(state)
     case .submit(_, let batch): batch.after <= ceiling
-    case .pollAnswer(let answer): isBallot(answer.highest)
-    case .forwardingToken(_, let view, _): view.states.count == seats
+    case .pollAnswer(let response): isValidBallot(response.highest)
+    case .forwardingToken(_, let view, _): view.states.count == seatCount
     case .poll, .forwardingTokenWanted, .forward, .verdict: true
     }
   }
@@ -185,39 +201,41 @@ struct Consensus: Equatable, Sendable {
     updateActiveVoters(context)
     voter?.acceptor.stored(at: context.time, into: &output)
     deliver(&output, shown: shown, context, using: &generator, into: &outbox)
-    dueAt = context.time
+    nextAdvance = context.time
   }
 
   private mutating func updateActiveVoters(_ context: Context) {
     guard activeVoters.update(context) else { return }
     voter?.addressesChanged(at: context.time)
     forwarder?.addressesChanged(context)
-    dueAt = context.time
+    nextAdvance = context.time
   }
 
   mutating func drain() { voter?.deduplicator.isClosing = true }
 
   mutating func storeFailed(at now: Instant) {
     voter?.acceptor.storeFailed()
-    dueAt = now
+    nextAdvance = now
   }
 
   /// On a voter, stores the shown stamp again, to update the time left on its timer.
   mutating func storeAgain(at now: Instant) {
     voter?.acceptor.storeAgain(at: now)
-    dueAt = now
+    nextAdvance = now
   }
 
-  mutating func stampChanged(at now: Instant) { dueAt = now }
+  mutating func stampChanged(at now: Instant) { nextAdvance = now }
 
   // MARK: Time
 
   @inline(__always)
   func deadline(isAuthoritative: Bool, _ context: Context) -> Instant {
-    activeVoters.isStale(context) || isAuthoritative != self.isAuthoritative ? context.time : dueAt
+    let hasInputChanged = activeVoters.isStale(context) || isAuthoritative != self.isAuthoritative
+    return hasInputChanged ? context.time : nextAdvance
   }
 
-  /// Runs all roles, and delivers their output. `timeLeft` is that of the shown stamp's timer, for a voter's disk.
+  /// Runs all roles, and delivers their output.
+  /// - Parameter timeLeft: the time left on the shown stamp's timer, which a voter stores on its disk.
   mutating func advance(
     shown: Stamp, timeLeft: Duration?, isAuthoritative: Bool, _ context: Context,
     using generator: inout Generator,
@@ -227,27 +245,29 @@ struct Consensus: Equatable, Sendable {
     self.isAuthoritative = isAuthoritative
     updateActiveVoters(context)
     var output = ConsensusOutput()
-    forwarder?.advance(activeVoters, mayRefuse: settledAt <= now, context, into: &output)
+    forwarder?.advance(activeVoters, mayRefuse: gracePeriodEnd <= now, context, into: &output)
     if voter.exists { advanceVoter(shown: shown, context, using: &generator, &output, &outbox) }
     deliver(&output, shown: shown, context, using: &generator, into: &outbox)
     voter?.acceptor.advance(shown: shown, timeLeft: timeLeft, at: now, into: &outbox)
-    if problem(shown: shown) == nil { settledAt = min(settledAt, now) }
+    // The grace period ends early once consensus works.
+    if problem(shown: shown) == nil { gracePeriodEnd = min(gracePeriodEnd, now) }
     activeVoters.verifyNames(context, into: &outbox)
-    let role =
-      voter?.deadline(activeVoters, shown: shown, isAuthoritative: isAuthoritative, now: now) ?? forwarder?.deadline
-      ?? now
-    dueAt = min(activeVoters.askAt, role, now < settledAt ? settledAt : .distantFuture)
+    let voterDeadline = voter?.deadline(activeVoters, shown: shown, isAuthoritative: isAuthoritative, now: now)
+    let roleDeadline = voterDeadline ?? forwarder?.deadline ?? now
+    nextAdvance = min(activeVoters.nextNameCheck, roleDeadline)
+    if now < gracePeriodEnd { nextAdvance = min(nextAdvance, gracePeriodEnd) }
   }
 
-  /// Runs the poller, the submitter and the proposer, in that order, so that our own batch makes our own next round.
+  /// Runs the poller, the submitter and the proposer, in that order, so that our own batch is in time for the round
+  /// that we propose.
   private mutating func advanceVoter(
     shown: Stamp, _ context: Context, using generator: inout Generator, _ output: inout ConsensusOutput,
     _ outbox: inout Outbox
   ) {
     let now = context.time
     voter?.measure(activeVoters, at: now)
-    if settledAt <= now, let problem = problem(shown: shown), voter?.refusesAtOnce(problem) == true {
-      voter?.refuseWaiting(because: problem, into: &output)
+    if gracePeriodEnd <= now, let problem = problem(shown: shown) {
+      voter?.refuseWaitingIfLasting(problem, into: &output)
     }
     voter?.poll(activeVoters, shown: shown, isAuthoritative: isAuthoritative, at: now, into: &output)
     deliver(&output, shown: shown, context, using: &generator, into: &outbox)
@@ -265,19 +285,22 @@ struct Consensus: Equatable, Sendable {
     into outbox: inout Outbox
   ) {
     while !output.isEmpty {
-      let due = output
+      let current = output
       output = ConsensusOutput()
-      for (group, verdict) in due.verdicts { give(verdict, on: group, shown: shown, context, &output, &outbox) }
-      for (message, recipient) in due.messages {
+      for (group, verdict) in current.verdicts {
+        deliverVerdict(verdict, on: group, shown: shown, context, &output, &outbox)
+      }
+      for (message, recipient) in current.messages {
         if case .vote(let vote) = message {
           precondition(vote == voter?.acceptor.synced, "a vote is on the disk first")
         }
         for address in addresses(of: recipient) {
-          guard address == context.ourselves, let seat = voter?.seat else {
+          if address == context.ourselves, let seat = voter?.seat {
+            voter?.receive(
+              message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
+          } else {
             activeVoters.send(message, to: address, context, into: &outbox)
-            continue
           }
-          voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
         }
       }
     }
@@ -291,7 +314,7 @@ struct Consensus: Equatable, Sendable {
     }
   }
 
-  private mutating func give(
+  private mutating func deliverVerdict(
     _ verdict: BatchVerdict, on group: OperationGroup, shown: Stamp, _ context: Context,
     _ output: inout ConsensusOutput, _ outbox: inout Outbox
   ) {
@@ -301,6 +324,7 @@ struct Consensus: Equatable, Sendable {
       guard let token = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
       output.send(.verdict(id, verdict, token), toNode: node)
     case .client(let request):
+      // A client's group has exactly one operation.
       let outcome = group.operations[0].outcome(of: verdict)
       outcomes.count(outcome)
       outbox.tell(.decided(request, outcome))
@@ -314,7 +338,9 @@ extension ConsensusOperation {
     switch verdict {
     case .applied(var stamp): apply(to: &stamp)
     case .notApplied(let problem): .notApplied(problem)
-    case .unknown(let problem): change == .read ? .notApplied(problem) : .unknown(problem)
+    // A read has no effect, so its outcome is never in doubt.
+    case .unknown(let problem) where change == .read: .notApplied(problem)
+    case .unknown(let problem): .unknown(problem)
     }
   }
 }

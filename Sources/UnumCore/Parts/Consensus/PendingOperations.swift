@@ -1,7 +1,7 @@
 // The queue of operations that wait for the voters, at a voter or at a forwarder.
 //
 // One batch is in flight at a time, and whatever comes meanwhile shares the next. An operation that never left the
-// queue has certainly not been applied; for one in flight, only the batch's verdict can tell.
+// queue has certainly not been applied; for one in flight, only the batch's result (`BatchVerdict`) can tell.
 
 /// Operations of one owner, which stay together in a batch.
 struct OperationGroup: Equatable, Sendable {
@@ -15,7 +15,8 @@ struct OperationGroup: Equatable, Sendable {
   let owner: Owner
   let operations: [ConsensusOperation]
   let deadline: Instant
-  /// Whether the group timed out in flight, and has had its verdict. Later groups of its batch still count its effect.
+  /// Whether the group timed out in flight, and has had its verdict. It stays in its batch, because the results of
+  /// later groups depend on its operations.
   var isExpired = false
 }
 
@@ -23,19 +24,19 @@ struct OperationGroup: Equatable, Sendable {
 struct PendingOperations: Equatable, Sendable {
   private var waiting: [OperationGroup] = []
   private var inFlight: [OperationGroup] = []
-  /// A lower bound of the groups' deadlines. Each client chooses its own, so we search for the next only at this time.
-  private var earliest = Instant.distantFuture
+  /// A lower bound of the groups' deadlines. Deadlines are in no order, so we scan them only once this time has come.
+  private var earliestDeadline = Instant.distantFuture
 
   var count: Int { waiting.count + inFlight.count }
   var isWaiting: Bool { !waiting.isEmpty }
   /// Whether anybody still waits for the batch in flight.
   var isInFlight: Bool { !inFlight.isEmpty }
-  var deadline: Instant { count == 0 ? .distantFuture : earliest }
+  var deadline: Instant { count == 0 ? .distantFuture : earliestDeadline }
   /// When the last client of the batch in flight gives up.
   var batchDeadline: Instant? { inFlight.lazy.map(\.deadline).max() }
 
   mutating func add(_ group: OperationGroup) {
-    earliest = min(deadline, group.deadline)
+    earliestDeadline = min(deadline, group.deadline)
     waiting.append(group)
   }
 
@@ -43,11 +44,11 @@ struct PendingOperations: Equatable, Sendable {
   mutating func beginBatch() -> [ConsensusOperation] {
     precondition(!isInFlight, "one batch at a time")
     var room = Wire.batchRoom
-    let taken = waiting.prefix { group in
+    let fittingGroups = waiting.prefix { group in
       room -= Wire.size(of: group.operations)
       return room >= 0
     }
-    inFlight = Array(taken)
+    inFlight = Array(fittingGroups)
     waiting.removeFirst(inFlight.count)
     return inFlight.flatMap(\.operations)
   }
@@ -57,6 +58,7 @@ struct PendingOperations: Equatable, Sendable {
     var verdict = verdict
     for group in inFlight {
       if !group.isExpired { output.decide(group, verdict) }
+      // The next group starts from the stamp that this group's operations produce.
       guard case .applied(var stamp) = verdict else { continue }
       for operation in group.operations { _ = operation.apply(to: &stamp) }
       verdict = .applied(before: stamp)
@@ -70,7 +72,7 @@ struct PendingOperations: Equatable, Sendable {
     return inFlight.filter { !$0.isExpired }
   }
 
-  /// Puts the batch's groups back into the queue. Only for a batch that has had no effect, and never can have.
+  /// Puts the batch's groups back into the queue. Call this only for a batch that can never take effect.
   mutating func retryBatch() {
     let pending = takeBatch()
     waiting.insert(contentsOf: pending, at: 0)
@@ -80,14 +82,16 @@ struct PendingOperations: Equatable, Sendable {
   mutating func expire(
     at now: Instant, because problem: ConsensusProblem, mayBeApplied: Bool, into output: inout ConsensusOutput
   ) {
+    let inFlightVerdict: BatchVerdict = mayBeApplied ? .unknown(problem) : .notApplied(problem)
     for index in inFlight.indices where !inFlight[index].isExpired && inFlight[index].deadline <= now {
-      output.decide(inFlight[index], mayBeApplied ? .unknown(problem) : .notApplied(problem))
+      output.decide(inFlight[index], inFlightVerdict)
       inFlight[index].isExpired = true
     }
     if inFlight.allSatisfy(\.isExpired) { inFlight = [] }
     for group in waiting where group.deadline <= now { output.decide(group, .notApplied(problem)) }
     waiting.removeAll { $0.deadline <= now }
-    earliest = (inFlight + waiting).lazy.filter { !$0.isExpired }.map(\.deadline).min() ?? .distantFuture
+    let remaining = (inFlight + waiting).lazy.filter { !$0.isExpired }
+    earliestDeadline = remaining.map(\.deadline).min() ?? .distantFuture
   }
 
   mutating func refuseWaiting(because problem: ConsensusProblem, into output: inout ConsensusOutput) {

@@ -1,11 +1,11 @@
 // One ballot of a proposer: CASPaxos (Rystsov 2018, section 2.2), which prepares once and then keeps its ballot
 // (section 2.2.1), so that a round takes one round trip and one sync.
 //
-// A quorum is a majority of the seats of the very state that it is about, counted by disk and not by name. Seats change
-// as in Schultz et al. 2021 ("Design and analysis of a logless dynamic reconfiguration protocol", section 3): one at a
-// time, so that old and new majorities overlap, and only after this ballot has committed a round. To replace a disk is
-// two such changes, after a round which shows that the others can do without it. `Tests/Models` shows what goes wrong
-// with each shortcut.
+// Each state lists which disk holds each seat (see `Seat`). The quorum for a state is a majority of those disks,
+// whatever their voters are called. Seats change as in Schultz et al. 2021 ("Design and analysis of a logless dynamic
+// reconfiguration protocol", section 3): one at a time, so that old and new majorities overlap, and only after this
+// ballot has committed a round. A new disk claims its seat by submitting a batch (see `processClaims`). `Tests/Models`
+// shows what goes wrong with each shortcut.
 //
 // Paxos assumes that a disk never forgets. A disk that was restored from a backup has forgotten, and a majority may
 // then offer a state that is older than what clients have seen. So we build on no state whose stamp is below the one
@@ -37,28 +37,28 @@ struct Proposer: Equatable, Sendable {
   /// The stamp that the node showed when this ballot began.
   private let shownAtStart: Stamp
   private var promises: [Promise] = []
-  /// The state that is being voted on, and its seats that have stored it.
+  /// The state that is being voted on, and the seats that have stored it.
   private var proposal: ConsensusState?
   private var votes = SeatSet()
   /// The seats that another disk had claimed when that proposal was made.
-  private var claimed = SeatSet()
-  /// The claimed seats without which the last round was committed. Only the very next round may vacate them: a state
+  private var claimedSeats = SeatSet()
+  /// The claimed seats whose votes the last round did not need. Only the very next round may vacate them: a state
   /// that the remaining disks cannot commit would stop all writes, even when the old disk comes back.
-  private var vacatable = SeatSet()
+  private var vacatableSeats = SeatSet()
   /// The last state that this ballot has decided.
   private(set) var committed: ConsensusState?
-  /// Batches for the next round, and claims that are waiting for the present one.
+  /// Batches for the next round, and claims to seats that need another round.
   private var inbox: [Submission] = []
-  private var askedAt: Instant
-  private var resends = Backoff(from: Proposer.shortestResend, to: Proposer.longestResend)
+  private var sentAt: Instant
+  private var resendBackoff = Backoff(from: Proposer.minimumResendDelay, to: Proposer.maximumResendDelay)
   /// When to resend the prepare or the proposal.
   private(set) var deadline: Instant
 
   init(_ ballot: Ballot, shown: Stamp, at now: Instant, into output: inout ConsensusOutput) {
     self.ballot = ballot
     shownAtStart = shown
-    askedAt = now
-    deadline = now + resends.wait()
+    sentAt = now
+    deadline = now + resendBackoff.wait()
     output.broadcast(.prepare(ballot))
   }
 
@@ -79,165 +79,213 @@ struct Proposer: Equatable, Sendable {
       if promises.count == Proposer.capacity { promises.removeFirst() }
       promises.append(Promise(seat: seat, record: record))
     }
-    guard let state = proposal, record.accepted == ballot, record.state.round == state.round,
-      let held = state.seats.firstIndex(where: { $0.holder == record.identity })
-    else { return }
-    votes.insert(held)
+    guard let state = proposal else { return }
+    let hasAcceptedProposal = record.accepted == ballot && record.state.round == state.round
+    guard hasAcceptedProposal, let heldSeat = state.seat(heldBy: record.identity) else { return }
+    votes.insert(heldSeat)
     guard votes.count >= state.quorum else { return }
     committed = state
     proposal = nil
     deadline = .distantFuture
-    vacatable = claimed.subtracting(votes)
-    let pace = min(max((now - askedAt) * 2, Proposer.shortestResend), Proposer.longestResend)
-    resends = Backoff(from: pace, to: Proposer.longestResend)
+    vacatableSeats = claimedSeats.subtracting(votes)
+    let roundTime = now - sentAt
+    let firstDelay = min(max(roundTime * 2, Proposer.minimumResendDelay), Proposer.maximumResendDelay)
+    resendBackoff = Backoff(from: firstDelay, to: Proposer.maximumResendDelay)
     output.broadcast(.commit(state))
   }
 
   // MARK: Rounds
 
-  /// Begins a round if there is a reason, and resends if an answer is late. `shown` is the stamp that the node shows.
-  /// - Parameter hasQuorum: whether a quorum answers now. The first voters of a slow round may be gone.
+  /// Begins a round if there is a reason, and resends if a response is late. `shown` is the stamp that the node shows.
+  /// - Parameter hasQuorum: whether a quorum responds now. If not, no seat may be vacated: those who voted early in a
+  ///   slow round may have gone since.
   mutating func advance(
     _ activeVoters: ActiveVoters, shown: Stamp, hasQuorum: Bool, at now: Instant, into output: inout ConsensusOutput
-  )
-    -> Blocker?
-  {
-    if !hasQuorum { vacatable = SeatSet() }
-    let blocker = proposal == nil ? blocker(activeVoters, shown: shown) : nil
-    guard blocker != .overtaken else { return blocker }
-    if proposal == nil, blocker == nil,
-      let state = isPreparing ? first(activeVoters) : following(activeVoters, into: &output)
-    {
-      precondition(state.round > committed?.round ?? 0, "the rounds of a ballot rise")
-      precondition(state.stamp >= committed?.stamp ?? state.stamp, "the stamps of a ballot never fall")
-      precondition(state.round <= 2 || state.stamp >= shown, "no round after the bootstrap is below the shown stamp")
-      proposal = state
-      votes = SeatSet()
-      promises = []
-      askedAt = now
-      deadline = now
-      resends.reset()
+  ) -> Blocker? {
+    if !hasQuorum { vacatableSeats = SeatSet() }
+    var blocker: Blocker?
+    if proposal == nil {
+      blocker = findBlocker(activeVoters, shown: shown)
+      if blocker == .overtaken { return blocker }
+      if blocker == nil { beginRoundIfReady(activeVoters, shown: shown, at: now, into: &output) }
     }
     if deadline <= now {
-      deadline = now + resends.wait()
-      output.broadcast(proposal.map { .accept(ballot, $0) } ?? .prepare(ballot))
+      deadline = now + resendBackoff.wait()
+      if let proposal {
+        output.broadcast(.accept(ballot, proposal))
+      } else {
+        output.broadcast(.prepare(ballot))
+      }
     }
     return blocker
   }
 
-  private func blocker(_ activeVoters: ActiveVoters, shown: Stamp) -> Blocker? {
-    if let committed { return committed.stamp < shown && !inbox.isEmpty ? .overtaken : nil }
-    let newest = newest
-    guard newest.round > 0 else {
-      return shown > activeVoters.voters.initial && bootstrap(activeVoters) != nil ? .impasse(.disksLost) : nil
-    }
-    guard hasPromises(for: newest) else {
-      return mayGetPromises(for: newest, activeVoters) ? nil : .impasse(.disksLost)
-    }
-    if newest.stamp < shownAtStart { return .impasse(.belowKnown) }
-    return newest.stamp < shown ? .overtaken : nil
+  private mutating func beginRoundIfReady(
+    _ activeVoters: ActiveVoters, shown: Stamp, at now: Instant, into output: inout ConsensusOutput
+  ) {
+    let state = isPreparing ? firstProposal(activeVoters) : nextProposal(activeVoters, into: &output)
+    guard let state else { return }
+    let committedRound = committed?.round ?? 0
+    precondition(state.round > committedRound, "the rounds of a ballot rise")
+    if let committed { precondition(state.stamp >= committed.stamp, "the stamps of a ballot never fall") }
+    // The bootstrap is round 1, and round 2 finishes it.
+    precondition(state.round <= 2 || state.stamp >= shown, "no round after the bootstrap is below the shown stamp")
+    proposal = state
+    votes = SeatSet()
+    promises = []
+    sentAt = now
+    deadline = now
+    resendBackoff.reset()
   }
 
-  private var newest: ConsensusState { promises.max { $1.record.isNewer(than: $0.record) }?.record.state ?? .blank }
+  private func findBlocker(_ activeVoters: ActiveVoters, shown: Stamp) -> Blocker? {
+    if let committed {
+      if committed.stamp < shown, !inbox.isEmpty { return .overtaken }
+      return nil
+    }
+    let newest = newestAcceptedState
+    if newest.isBlank {
+      // If all disks are blank although a value was written, then all disks have been lost.
+      let hasBeenWritten = shown > activeVoters.voters.initial
+      if hasBeenWritten, bootstrapState(activeVoters) != nil { return .impasse(.disksLost) }
+      return nil
+    }
+    guard hasQuorumOfPromises(for: newest) else {
+      if mayGetPromises(for: newest, activeVoters) { return nil }
+      return .impasse(.disksLost)
+    }
+    if newest.stamp < shownAtStart { return .impasse(.belowKnown) }
+    if newest.stamp < shown { return .overtaken }
+    return nil
+  }
+
+  /// The newest state that any of the promises has accepted.
+  private var newestAcceptedState: ConsensusState {
+    let newestPromise = promises.max { $1.record.isNewer(than: $0.record) }
+    return newestPromise?.record.state ?? .blank
+  }
 
   private func hasPromised(_ holder: UInt64) -> Bool { promises.contains { $0.record.identity == holder } }
 
-  private func hasPromises(for state: ConsensusState) -> Bool {
+  private func hasQuorumOfPromises(for state: ConsensusState) -> Bool {
     state.seats.count { hasPromised($0.holder) } >= state.quorum
   }
 
-  /// Whether a quorum of this state can still promise: false if too many names have answered from other disks.
+  /// Whether a quorum of this state can still promise: false if too many voters have responded from other disks.
   private func mayGetPromises(for state: ConsensusState, _ activeVoters: ActiveVoters) -> Bool {
-    let possible = state.seats.enumerated().count { index, seat in
-      let isReplaced = !activeVoters.isDuplicated(index) && promises.contains { $0.seat == index }
-      return hasPromised(seat.holder) || seat.holder != Seat.vacant && !isReplaced
+    let possiblePromises = state.seats.enumerated().count { index, seat in
+      if hasPromised(seat.holder) { return true }
+      if seat.holder == Seat.vacant { return false }
+      // Of several members with this name, another one may have the seat's disk.
+      if activeVoters.isDuplicated(index) { return true }
+      let hasOtherDiskPromised = promises.contains { $0.seat == index }
+      return !hasOtherDiskPromised
     }
-    return possible >= state.quorum
+    return possiblePromises >= state.quorum
   }
 
   /// The first proposal of this ballot; nil while promises are missing.
-  private mutating func first(_ activeVoters: ActiveVoters) -> ConsensusState? {
-    let newest = newest
-    guard newest.round > 0 else { return bootstrap(activeVoters) }
-    guard hasPromises(for: newest) else { return nil }
+  private mutating func firstProposal(_ activeVoters: ActiveVoters) -> ConsensusState? {
+    let newest = newestAcceptedState
+    if newest.isBlank { return bootstrapState(activeVoters) }
+    guard hasQuorumOfPromises(for: newest) else { return nil }
     // A bootstrap may be unfinished, and nothing may be built on it before all have stored it.
-    return newest.round == 1 ? newest : change(newest, activeVoters, mayReconfigure: false)
+    if newest.isBootstrap { return newest }
+    return makeState(after: newest, activeVoters, mayReconfigure: false)
   }
 
-  private func bootstrap(_ activeVoters: ActiveVoters) -> ConsensusState? {
-    let seats = activeVoters.voters.names.indices.compactMap { seat in
-      promises.last { $0.seat == seat && !activeVoters.isDuplicated(seat) }.map {
-        Seat(holder: $0.record.identity, round: 1)
-      }
+  /// The state of round 1, which seats every voter's disk; nil until all have promised, or while a name is duplicated.
+  private func bootstrapState(_ activeVoters: ActiveVoters) -> ConsensusState? {
+    var seats: [Seat] = []
+    for seat in activeVoters.voters.names.indices {
+      if activeVoters.isDuplicated(seat) { return nil }
+      guard let promise = promises.last(where: { $0.seat == seat }) else { return nil }
+      seats.append(Seat(holder: promise.record.identity, round: 1))
     }
-    return seats.count == activeVoters.voters.names.count
-      ? ConsensusState(round: 1, stamp: activeVoters.voters.initial, seats: seats) : nil
+    return ConsensusState(round: 1, stamp: activeVoters.voters.initial, seats: seats)
   }
 
   /// The next proposal; nil if there is no reason for one.
-  private mutating func following(_ activeVoters: ActiveVoters, into output: inout ConsensusOutput) -> ConsensusState? {
-    guard let committed, !inbox.isEmpty || committed.round == 1 else { return nil }
-    let senders = inbox
-    let state = change(committed, activeVoters, mayReconfigure: committed.round > 1)
-    // An empty second round lets later ballots begin with a majority.
-    if state.seats != committed.seats || committed.round == 1 || claimed.count > 0 { return state }
-    // The senders have missed a commit.
-    for sender in senders { output.send(.commit(committed), to: sender.seat) }
+  private mutating func nextProposal(_ activeVoters: ActiveVoters, into output: inout ConsensusOutput)
+    -> ConsensusState?
+  {
+    guard let committed else { return nil }
+    // The bootstrap always gets a second round, even an empty one, so that later ballots need only a majority.
+    let needsSecondRound = committed.isBootstrap
+    guard needsSecondRound || !inbox.isEmpty else { return nil }
+    let submissions = inbox
+    let state = makeState(after: committed, activeVoters, mayReconfigure: committed.isPastBootstrap)
+    let makesProgress = state.seats != committed.seats || claimedSeats.count > 0
+    if needsSecondRound || makesProgress { return state }
+    // The submissions change nothing, so their senders have missed a commit.
+    for submission in submissions { output.send(.commit(committed), to: submission.seat) }
     return nil
   }
 
   /// The state after this one: at most one batch for each seat, and at most one seat vacated or filled.
-  private mutating func change(_ old: ConsensusState, _ activeVoters: ActiveVoters, mayReconfigure: Bool)
+  private mutating func makeState(after old: ConsensusState, _ activeVoters: ActiveVoters, mayReconfigure: Bool)
     -> ConsensusState
   {
     var new = old
     // After a restored disk, a submitter may know a higher round than ours. The new round must be above that too.
-    new.round = inbox.reduce(old.round) { max($0, $1.batch.after) } + 1
+    let highestKnownRound = inbox.reduce(old.round) { max($0, $1.batch.after) }
+    new.round = highestKnownRound + 1
     var claims: [Submission] = []
     for submission in inbox {
       let seat = new.seats[submission.seat]
-      if seat.holder == submission.identity, seat.round <= submission.batch.after {
+      let isFromHolder = seat.holder == submission.identity
+      let knowsLastReceipt = seat.round <= submission.batch.after
+      if isFromHolder, knowsLastReceipt {
         new.seats[submission.seat] = Seat(
           holder: seat.holder, round: new.round, batch: submission.batch.id, before: new.stamp)
         for operation in submission.batch.operations { _ = operation.apply(to: &new.stamp) }
-      } else if !activeVoters.isDuplicated(submission.seat),
-        !new.seats.contains(where: { $0.holder == submission.identity })
-      {
+      } else if new.seat(heldBy: submission.identity) == nil, !activeVoters.isDuplicated(submission.seat) {
         claims.append(submission)
       }
     }
     inbox.removeAll(keepingCapacity: true)
-    consider(claims, in: &new, mayReconfigure: mayReconfigure)
+    processClaims(claims, in: &new, mayReconfigure: mayReconfigure)
+    let changedSeats = zip(old.seats, new.seats).count { $0.holder != $1.holder }
+    let maximumChangedSeats = mayReconfigure ? 1 : 0
     precondition(
-      zip(old.seats, new.seats).count { $0.holder != $1.holder } <= (mayReconfigure ? 1 : 0),
+      changedSeats <= maximumChangedSeats,
       "at most one seat changes, and none in a ballot's first round, so that old and new quorums overlap")
     return new
   }
 
   /// Fills or vacates one seat that a new disk claims. Replacing a disk takes three rounds: the first shows that a
   /// quorum can commit without the seat, the second vacates the seat, and the third fills it.
-  private mutating func consider(_ claims: [Submission], in state: inout ConsensusState, mayReconfigure: Bool) {
+  private mutating func processClaims(_ claims: [Submission], in state: inout ConsensusState, mayReconfigure: Bool) {
     var mayReconfigure = mayReconfigure
-    let wasClaimed = claimed
-    claimed = SeatSet()
-    for claim in claims where state.seats[claim.seat].round < state.round {
-      let isVacant = state.seats[claim.seat].holder == Seat.vacant
-      if mayReconfigure, isVacant || vacatable.contains(claim.seat) {
-        state.seats[claim.seat] = Seat(holder: isVacant ? claim.identity : Seat.vacant, round: state.round)
+    let previouslyClaimed = claimedSeats
+    claimedSeats = SeatSet()
+    for claim in claims {
+      let hasChangedInThisRound = state.seats[claim.seat].round >= state.round
+      if hasChangedInThisRound { continue }
+      if state.seats[claim.seat].holder == Seat.vacant {
+        // The third round: fill the seat.
+        guard mayReconfigure else { continue }
+        state.seats[claim.seat] = Seat(holder: claim.identity, round: state.round)
         mayReconfigure = false
-        if !isVacant { inbox.append(claim) }
-      } else if !isVacant, !wasClaimed.contains(claim.seat), state.holderCount > state.quorum {
-        claimed.insert(claim.seat)
+      } else if mayReconfigure, vacatableSeats.contains(claim.seat) {
+        // The second round: vacate the seat.
+        state.seats[claim.seat] = Seat(holder: Seat.vacant, round: state.round)
+        mayReconfigure = false
+        inbox.append(claim)
+      } else if !previouslyClaimed.contains(claim.seat), state.holderCount > state.quorum {
+        // The first round: the other holders are enough for a quorum, so see whether they can commit.
+        claimedSeats.insert(claim.seat)
         inbox.append(claim)
       }
     }
-    vacatable = SeatSet()
+    vacatableSeats = SeatSet()
   }
 
-  /// The most promises, and the most batches, that we keep: five voters, and some that have their names by mistake.
+  /// The most promises, and the most batches, that we keep: five voters, and some members that have a voter's name by
+  /// mistake.
   private static let capacity = 16
   /// The shortest wait before a resend: half the time after which other voters take over.
-  private static let shortestResend: Duration = .milliseconds(10)
-  /// The longest wait before a resend, and so before a voter that comes back is asked.
-  private static let longestResend: Duration = .milliseconds(250)
+  private static let minimumResendDelay: Duration = .milliseconds(10)
+  /// The longest wait before a resend. A voter that comes back gets our request within this time.
+  private static let maximumResendDelay: Duration = .milliseconds(250)
 }

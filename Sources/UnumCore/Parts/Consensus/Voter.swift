@@ -1,4 +1,5 @@
 // A node whose name is in `--voters`: an acceptor, a submitter and a poller, and at times the proposer.
+// `Consensus.swift` shows how these roles work together, and explains seats and the shown stamp.
 
 /// Combines the roles of one voter, and keeps track of the highest ballot.
 struct Voter: Equatable, Sendable {
@@ -11,9 +12,9 @@ struct Voter: Equatable, Sendable {
   private var monitor: QuorumMonitor
   /// The highest ballot that we have seen. Batches go to its seat.
   private(set) var highest: Ballot
-  /// Whether our disk has been seen to hold our seat in a round after the bootstrap.
+  /// Whether we have seen a round after the bootstrap in which our disk held our seat.
   private var wasSeated: Bool
-  /// Why no round can commit although enough voters answer, as our last attempt has shown.
+  /// Why no round can commit although enough voters respond, as our last attempt has shown.
   private var impasse: ConsensusProblem?
   /// The earliest time for the next takeover from a distant proposer.
   private var mayPreemptAt: Instant
@@ -30,69 +31,78 @@ struct Voter: Equatable, Sendable {
     monitor = QuorumMonitor(ownSeat: seat, voters, window: settings.quorumWindow)
     highest = record.promised
     mayPreemptAt = now
-    wasSeated = record.state.round > 1 && record.state.holder(of: seat) == record.identity
+    wasSeated = record.state.isPastBootstrap && record.state.holder(of: seat) == record.identity
   }
 
-  // MARK: What it knows
+  // MARK: State
 
   var identity: UInt64 { acceptor.record.identity }
 
   /// The latest state that we have accepted or seen committed.
-  private var known: ConsensusState {
-    submitter.committed.round > acceptor.record.state.round ? submitter.committed : acceptor.record.state
+  private var latestState: ConsensusState {
+    if submitter.committed.round > acceptor.record.state.round { return submitter.committed }
+    return acceptor.record.state
   }
 
-  private var holdsSeat: Bool { known.holder(of: seat) == identity }
+  private var holdsSeat: Bool { latestState.holder(of: seat) == identity }
 
   /// Whether our disk has a state. A commit may give us the seat before that, and a restart could then lose it.
-  private var hasSyncedState: Bool { acceptor.synced.state.round > 0 }
+  private var hasSyncedState: Bool { !acceptor.synced.state.isBlank }
 
   /// Whether our disk has had our seat, and would still have it after a restart.
   var hasHeldSeat: Bool { wasSeated && hasSyncedState }
 
-  /// Whether anything shows that the voters have all met, and finished the bootstrap.
+  /// Whether we have any evidence that the voters have finished the bootstrap.
   func isBootstrapped(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
-    known.round > 1 || shown > activeVoters.voters.initial || monitor.hasSeenBootstrapped
+    latestState.isPastBootstrap || shown > activeVoters.voters.initial || monitor.hasSeenBootstrapped
   }
 
+  /// Why operations would fail now; nil if they should succeed.
   func problem(_ activeVoters: ActiveVoters, shown: Stamp) -> ConsensusProblem? {
-    if let impasse = impasse ?? monitor.impasse(in: highest), monitor.canBeginRound { return impasse }
+    let knownImpasse = impasse ?? monitor.impasse(in: highest)
+    if let knownImpasse, monitor.canBeginRound { return knownImpasse }
     guard isBootstrapped(activeVoters, shown: shown) else { return .notBootstrapped }
-    guard monitor.hasQuorum(of: known, activeVoters) else {
-      return holdsSeat && monitor.hasLostDisks(of: known, activeVoters) ? .disksLost : .noMajority
+    guard monitor.hasQuorum(of: latestState, activeVoters) else {
+      if holdsSeat, monitor.hasLostDisks(of: latestState, activeVoters) { return .disksLost }
+      return .noMajority
     }
-    return holdsSeat ? nil : .noSeat
+    guard holdsSeat else { return .noSeat }
+    return nil
   }
 
-  /// Whether to refuse operations at once, because with this problem they would wait in vain.
-  func refusesAtOnce(_ problem: ConsensusProblem) -> Bool {
-    problem.isLasting || problem == .notBootstrapped && !monitor.canBeginRound
-  }
-
-  /// A token for a forwarder. It names a problem if our own disk does not work, as each read would then need a round.
+  /// A token for a forwarder (see `Forwarder`).
   func forwardingToken(_ activeVoters: ActiveVoters, shown: Stamp, _ context: Context) -> ForwardingToken {
-    let hasDisk = acceptor.health(at: context.time) == .working
-    return deduplicator.forwardingToken(problem(activeVoters, shown: shown) ?? (hasDisk ? nil : .timeout), context)
+    var problem = problem(activeVoters, shown: shown)
+    // Send forwarders elsewhere while our own disk does not work, because each read would then need a round.
+    if problem == nil, acceptor.health(at: context.time) != .working { problem = .timeout }
+    return deduplicator.forwardingToken(problem, context)
   }
 
   func view(_ activeVoters: ActiveVoters) -> VoterView {
-    let hasProposer = monitor.hasQuorum(of: known, activeVoters) && mayHaveProposer(activeVoters)
-    return VoterView(
-      states: activeVoters.addresses.indices.map { monitor.state(of: $0, in: known, activeVoters) },
-      proposer: hasProposer ? highest.seat : nil)
+    let hasProposer = monitor.hasQuorum(of: latestState, activeVoters) && mayHaveProposer(activeVoters)
+    let proposerSeat = hasProposer ? highest.seat : nil
+    let states = activeVoters.addresses.indices.map { monitor.state(of: $0, in: latestState, activeVoters) }
+    return VoterView(states: states, proposer: proposerSeat)
   }
 
   private func mayHaveProposer(_ activeVoters: ActiveVoters) -> Bool {
     proposer.exists || monitor.mayHaveProposer(in: highest, activeVoters)
   }
 
-  private func answer(to nonce: UInt64, sentAt: Instant, at now: Instant) -> PollAnswer {
-    var answer = PollAnswer(
-      nonce: nonce, identity: identity, accepted: acceptor.synced.accepted, round: acceptor.synced.state.round,
-      highest: highest, disk: acceptor.health(at: now), holdsSeat: holdsSeat && hasSyncedState,
-      isProposing: proposer.exists && monitor.canBeginRound, heard: monitor.heard, impasse: impasse)
-    answer.askedAt = sentAt
-    return answer
+  private func pollResponse(nonce: UInt64, sentAt: Instant, at now: Instant) -> PollAnswer {
+    var response = PollAnswer(
+      nonce: nonce,
+      identity: identity,
+      accepted: acceptor.synced.accepted,
+      round: acceptor.synced.state.round,
+      highest: highest,
+      disk: acceptor.health(at: now),
+      holdsSeat: holdsSeat && hasSyncedState,
+      isProposing: proposer.exists && monitor.canBeginRound,
+      heard: monitor.responsiveSeats,
+      impasse: impasse)
+    response.askedAt = sentAt
+    return response
   }
 
   // MARK: Clients
@@ -100,10 +110,17 @@ struct Voter: Equatable, Sendable {
   var pendingCount: Int { submitter.pending.count + poller.reads.count }
 
   mutating func add(_ group: OperationGroup) {
-    if group.operations.areReads { poller.reads.add(group) } else { submitter.pending.add(group) }
+    if group.operations.areReads {
+      poller.reads.add(group)
+    } else {
+      submitter.pending.add(group)
+    }
   }
 
-  mutating func refuseWaiting(because problem: ConsensusProblem, into output: inout ConsensusOutput) {
+  /// Refuses the waiting operations at once, if with this problem they would wait in vain.
+  mutating func refuseWaitingIfLasting(_ problem: ConsensusProblem, into output: inout ConsensusOutput) {
+    let isBootstrapStalled = problem == .notBootstrapped && !monitor.canBeginRound
+    guard problem.isLasting || isBootstrapStalled else { return }
     submitter.pending.refuseWaiting(because: problem, into: &output)
     // A poll has no side effects, so its reads can be refused while it is still in flight.
     poller.reads.retryBatch()
@@ -119,27 +136,28 @@ struct Voter: Equatable, Sendable {
   ) {
     switch message {
     case .prepare(let ballot):
-      see(ballot, at: now, using: &generator)
+      recordBallot(ballot, at: now, using: &generator)
       acceptor.prepare(ballot, from: sender, into: &output)
     case .accept(let ballot, let state):
-      see(ballot, at: now, using: &generator)
+      recordBallot(ballot, at: now, using: &generator)
       acceptor.accept(state, in: ballot, from: sender, into: &output)
     case .vote(let record):
-      see(record.promised, at: now, using: &generator)
-      monitor.renewAnswer(after: record, from: sender, at: now)
-      let isFirst = proposer?.committed == nil
+      recordBallot(record.promised, at: now, using: &generator)
+      monitor.renewResponse(after: record, from: sender, at: now)
+      let hadCommitted = proposer?.committed != nil
       proposer?.voted(record, in: sender, at: now, into: &output)
-      if isFirst, proposer?.committed != nil { outbox.report(.consensus(.proposing(ballot: highest.counter))) }
+      let isFirstCommit = !hadCommitted && proposer?.committed != nil
+      if isFirstCommit { outbox.report(.consensus(.proposing(ballot: highest.counter))) }
     case .commit(let state): learn(state, isOurs: sender == seat, at: now, into: &output, &outbox)
     case .submit(let identity, let batch): proposer?.submitted(batch, by: identity, in: sender)
     case .poll(let nonce, let sentAt):
-      var answer = answer(to: nonce, sentAt: sentAt, at: now)
-      answer.quorumDistance = monitor.quorumDistance(of: known, activeVoters)
-      output.send(.pollAnswer(answer), to: sender)
-    case .pollAnswer(let answer):
-      see(answer.highest, at: now, using: &generator)
-      monitor.storeAnswer(answer, from: sender, activeVoters, at: now)
-      switch poller.receive(answer, from: sender, of: activeVoters.addresses.count, at: now, into: &output) {
+      var response = pollResponse(nonce: nonce, sentAt: sentAt, at: now)
+      response.quorumDistance = monitor.quorumDistance(of: latestState, activeVoters)
+      output.send(.pollAnswer(response), to: sender)
+    case .pollAnswer(let response):
+      recordBallot(response.highest, at: now, using: &generator)
+      monitor.recordResponse(response, from: sender, activeVoters, at: now)
+      switch poller.receive(response, from: sender, of: activeVoters.addresses.count, at: now, into: &output) {
       case .committed(let state):
         learn(state, isOurs: false, at: now, into: &output, &outbox)
         impasse = nil
@@ -149,7 +167,9 @@ struct Voter: Equatable, Sendable {
     case .forwardingTokenWanted, .forwardingToken, .forward, .verdict: break
     }
     precondition(highest >= acceptor.record.promised, "our next ballot is above our own promise")
-    precondition(proposer?.ballot ?? highest == highest, "we propose only in the highest ballot that we have seen")
+    if let ownBallot = proposer?.ballot {
+      precondition(ownBallot == highest, "we propose only in the highest ballot that we have seen")
+    }
   }
 
   private mutating func learn(
@@ -161,11 +181,12 @@ struct Voter: Equatable, Sendable {
     submitter.learn(state, endsImpasse: impasse != nil, at: now, into: &output)
     impasse = nil
     monitor.forgetImpasses()
-    if submitter.isSeated, state.round > 1 { wasSeated = true }
+    if submitter.isSeated, state.isPastBootstrap { wasSeated = true }
     if submitter.isSeated, !hadSeat { outbox.report(.consensus(.seated)) }
   }
 
-  private mutating func see(_ ballot: Ballot, at now: Instant, using generator: inout Generator) {
+  /// Keeps the highest ballot. A higher ballot than our own ends our time as the proposer.
+  private mutating func recordBallot(_ ballot: Ballot, at now: Instant, using generator: inout Generator) {
     guard ballot > highest else { return }
     highest = ballot
     proposer = nil
@@ -176,55 +197,73 @@ struct Voter: Equatable, Sendable {
 
   // MARK: Time
 
-  /// Whether we need a round although no client waits: to get our seat, to see whether an impasse has ended, to catch
-  /// up, or to publish a stamp that we have accepted but nobody shows. That stamp's proposer may have answered a client
-  /// and died. We do not take over from a proposer that other voters still reach.
+  /// Whether we need a round although no client waits.
   private func wantsRound(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
-    if !submitter.isSeated || !wasSeated || acceptor.record.state.round == 0 || impasse != nil { return true }
-    if isBehind(shown: shown) { return monitor.heard.contains(highest.seat) || !mayHaveProposer(activeVoters) }
-    return acceptor.record.state.stamp > shown && !mayHaveProposer(activeVoters)
+    let isSeatEstablished = submitter.isSeated && wasSeated && !acceptor.record.state.isBlank
+    guard isSeatEstablished else { return true }
+    // A round shows whether an impasse has ended.
+    if impasse != nil { return true }
+    if isBehind(shown: shown) {
+      // Catch up, but do not take over from a proposer that only other voters reach.
+      let reachesProposer = monitor.responsiveSeats.contains(highest.seat)
+      return reachesProposer || !mayHaveProposer(activeVoters)
+    }
+    // Publish a stamp that we have accepted but nobody shows. Its proposer may have confirmed it to a client and died.
+    let hasUnpublishedStamp = acceptor.record.state.stamp > shown
+    return hasUnpublishedStamp && !mayHaveProposer(activeVoters)
   }
 
-  /// Whether we have missed a round. It may have taken our seat, so until we know we cannot say who can vote.
-  private func isBehind(shown: Stamp) -> Bool { known.stamp < shown || monitor.hasSeenNewer(than: acceptor.record) }
-
-  /// Whether to begin a batch now.
-  private func hasBatch(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
-    submitter.isIdle && monitor.canBeginRound && (submitter.pending.isWaiting || wantsRound(activeVoters, shown: shown))
+  /// Whether we have missed a round. That round may have changed the seats, so we cannot tell who can vote.
+  private func isBehind(shown: Stamp) -> Bool {
+    latestState.stamp < shown || monitor.hasSeenNewer(than: acceptor.record)
   }
 
-  /// When to begin a ballot. Never before the node is authoritative: it does not know yet which stamp to stay above.
-  /// The very first ballot waits for all voters, as the bootstrap does. Until then no disk has promised anything, so
-  /// each may still be copied.
+  private func shouldBeginBatch(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
+    guard submitter.isIdle, monitor.canBeginRound else { return false }
+    return submitter.pending.isWaiting || wantsRound(activeVoters, shown: shown)
+  }
+
+  private func mayBeginBallot(_ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool) -> Bool {
+    // Until the node is authoritative, it does not know which stamp its proposals must stay above.
+    guard isAuthoritative else { return false }
+    guard !proposer.exists, monitor.canBeginRound else { return false }
+    let isFirstBallot = highest.counter == 0
+    guard isFirstBallot else { return true }
+    // The very first ballot waits for all voters, as the bootstrap does. Until then no disk has promised anything, so
+    // it is still safe to copy a disk.
+    let reachesAllVoters = monitor.responsiveSeats.count == activeVoters.addresses.count
+    return reachesAllVoters || isBootstrapped(activeVoters, shown: shown)
+  }
+
+  /// When to begin a ballot of our own.
   private func takeoverTime(_ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool) -> Instant {
-    guard !proposer.exists, isAuthoritative, monitor.canBeginRound,
-      highest.counter > 0 || monitor.heard.count == activeVoters.addresses.count
-        || isBootstrapped(activeVoters, shown: shown)
-    else { return .distantFuture }
-    let timeout = submitter.takeoverTime(
+    guard mayBeginBallot(activeVoters, shown: shown, isAuthoritative: isAuthoritative) else { return .distantFuture }
+    let timeoutAt = submitter.takeoverTime(
       mayHaveProposer: mayHaveProposer(activeVoters), networkTime: monitor.networkTime(in: highest),
       expectedRoundEnd: acceptor.expectedRoundEnd)
-    return wantsToPreempt(activeVoters) ? min(timeout, mayPreemptAt) : timeout
+    guard wantsToPreempt(activeVoters) else { return timeoutAt }
+    return min(timeoutAt, mayPreemptAt)
   }
 
   /// Whether our waiting clients would be served much faster if we were the proposer.
   private func wantsToPreempt(_ activeVoters: ActiveVoters) -> Bool {
     submitter.pending.isInFlight
-      && monitor.isProposerFar(in: highest, ours: monitor.quorumDistance(of: known, activeVoters))
+      && monitor.isProposerFar(in: highest, ownDistance: monitor.quorumDistance(of: latestState, activeVoters))
   }
 
   func deadline(_ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, now: Instant) -> Instant {
-    guard !hasBatch(activeVoters, shown: shown) else { return now }
-    let roles = min(acceptor.deadline, submitter.deadline, proposer?.deadline ?? .distantFuture)
+    if shouldBeginBatch(activeVoters, shown: shown) { return now }
+    let roundDeadline = min(acceptor.deadline, submitter.deadline, proposer?.deadline ?? .distantFuture)
     return min(
-      roles, poller.deadline(mayRead: isAuthoritative, now: now),
+      roundDeadline, poller.deadline(mayRead: isAuthoritative, now: now),
       takeoverTime(activeVoters, shown: shown, isAuthoritative: isAuthoritative))
   }
 
   /// Brings what we know of the voters, ourselves included, up to date.
   mutating func measure(_ activeVoters: ActiveVoters, at now: Instant) {
     monitor.expire(activeVoters, at: now)
-    monitor.storeAnswer(answer(to: 0, sentAt: now, at: now), from: seat, activeVoters, at: now)
+    let ownResponse = pollResponse(nonce: 0, sentAt: now, at: now)
+    monitor.recordResponse(ownResponse, from: seat, activeVoters, at: now)
   }
 
   mutating func poll(
@@ -232,13 +271,13 @@ struct Voter: Equatable, Sendable {
     into output: inout ConsensusOutput
   ) {
     if poller.reads.deadline <= now {
-      poller.reads.expire(
-        at: now, because: problem(activeVoters, shown: shown) ?? .timeout, mayBeApplied: false, into: &output)
+      let reason = problem(activeVoters, shown: shown) ?? .timeout
+      poller.reads.expire(at: now, because: reason, mayBeApplied: false, into: &output)
     }
     poller.advance(
       acceptor.synced, shown: shown, mayRead: isAuthoritative, seats: activeVoters.addresses.count, at: now,
       into: &output)
-    for group in poller.takeUnanswerable(expected: monitor.heard) { submitter.pending.add(group) }
+    for group in poller.takeReadsNeedingRound(expected: monitor.responsiveSeats) { submitter.pending.add(group) }
   }
 
   mutating func submit(
@@ -246,10 +285,11 @@ struct Voter: Equatable, Sendable {
     using generator: inout Generator, into output: inout ConsensusOutput
   ) {
     if submitter.pending.deadline <= now {
-      submitter.expire(at: now, because: problem(activeVoters, shown: shown) ?? .timeout, into: &output)
+      let reason = problem(activeVoters, shown: shown) ?? .timeout
+      submitter.expire(at: now, because: reason, into: &output)
     }
     submitter.dropUnwantedBatch(canBeginRound: monitor.canBeginRound)
-    if hasBatch(activeVoters, shown: shown) { submitter.beginBatch(at: now, using: &generator) }
+    if shouldBeginBatch(activeVoters, shown: shown) { submitter.beginBatch(at: now, using: &generator) }
     if takeoverTime(activeVoters, shown: shown, isAuthoritative: isAuthoritative) <= now {
       if mayPreemptAt <= now, wantsToPreempt(activeVoters) { mayPreemptAt = now + Voter.preemptionInterval }
       beginBallot(shown: shown, at: now, using: &generator, into: &output)
@@ -262,7 +302,7 @@ struct Voter: Equatable, Sendable {
     into output: inout ConsensusOutput
   ) {
     guard proposer.exists else { return }
-    let hasQuorum = monitor.hasQuorum(of: known, activeVoters)
+    let hasQuorum = monitor.hasQuorum(of: latestState, activeVoters)
     switch proposer?.advance(activeVoters, shown: shown, hasQuorum: hasQuorum, at: now, into: &output) {
     case .overtaken: beginBallot(shown: shown, at: now, using: &generator, into: &output)
     case .impasse(let problem): impasse = problem
@@ -273,10 +313,11 @@ struct Voter: Equatable, Sendable {
   private mutating func beginBallot(
     shown: Stamp, at now: Instant, using generator: inout Generator, into output: inout ConsensusOutput
   ) {
-    see(Ballot(counter: highest.counter + 1, seat: seat, random: generator.next()), at: now, using: &generator)
+    let ballot = Ballot(counter: highest.counter + 1, seat: seat, random: generator.next())
+    recordBallot(ballot, at: now, using: &generator)
     proposer = Proposer(highest, shown: shown, at: now, into: &output)
   }
 
-  /// The least time between our takeovers from a far proposer. It bounds the cost of distances that keep changing.
+  /// The minimum time between our takeovers from a distant proposer. It limits takeovers while round trips fluctuate.
   private static let preemptionInterval: Duration = .seconds(10)
 }

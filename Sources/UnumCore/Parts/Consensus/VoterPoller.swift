@@ -1,11 +1,12 @@
 // Polls: a voter asks all voters what their disks have synced. That takes one round trip and no sync.
 //
-// If a majority of the seats of our own state answer with that very state, it is committed, and no later one was
-// committed before the poll began. So its stamp answers the reads that waited then. A read never joins a poll that has
-// begun, and each poll has a nonce of its own, because an older answer says nothing about now. Reads that a poll cannot
-// answer go through a round, like writes.
+// If a quorum responds with the very state that our own disk has, then that state is committed, and no later one was
+// committed before the poll began. So its stamp is the result of the reads that were waiting then. A read never joins a
+// poll that has begun, and each poll has a nonce of its own, because an older response may be out of date. Reads that a
+// poll cannot confirm go through a round, like writes.
 //
-// A voter that has no reads polls each second, so that `QuorumMonitor` knows who can vote, and how far away.
+// A voter that has no reads polls each second, so that `QuorumMonitor` knows who can vote, and how far away each voter
+// is.
 
 struct VoterPoller: Equatable, Sendable {
   enum Finding: Equatable {
@@ -20,39 +21,40 @@ struct VoterPoller: Equatable, Sendable {
     let record: VoterRecord
     let shown: Stamp
     let start: Instant
-    var answered = SeatSet()
-    /// The seats of our state whose disks hold that state.
-    var matching = SeatSet()
+    var respondedSeats = SeatSet()
+    /// The seats whose disks have synced the same state as `record`.
+    var matchingSeats = SeatSet()
     var hasResent = false
 
-    var isConfirmed: Bool { record.state.round > 1 && matching.count >= record.state.quorum }
+    var isConfirmed: Bool { record.state.isPastBootstrap && matchingSeats.count >= record.state.quorum }
   }
 
   var reads = PendingOperations()
   private var poll: Poll?
   private var nonce: UInt64
-  private var nextAt: Instant
+  private var nextPollAt: Instant
   /// Whether the next poll is resent as quickly as one that carries reads.
   private var isUrgent = true
   private var resendAt = Instant.distantFuture
-  private var resends = VoterPoller.idleResends
-  /// When to resend an urgent poll for the first time.
-  private var firstResend = VoterPoller.shortestResend
+  private var resendBackoff = VoterPoller.idleBackoff
+  /// The wait before the first resend of an urgent poll.
+  private var firstResendDelay = VoterPoller.minimumResendDelay
 
-  /// Takes a random first nonce, so that an answer to an earlier process cannot match.
+  /// Takes a random first nonce, so that a response to an earlier process cannot match.
   init(nonce: UInt64, at now: Instant) {
     self.nonce = nonce
-    nextAt = now
+    nextPollAt = now
   }
 
   func deadline(mayRead: Bool, now: Instant) -> Instant {
-    guard !reads.isInFlight else { return min(reads.deadline, resendAt) }
-    return mayRead && reads.isWaiting ? now : min(reads.deadline, resendAt, nextAt)
+    if reads.isInFlight { return min(reads.deadline, resendAt) }
+    if mayRead, reads.isWaiting { return now }
+    return min(reads.deadline, resendAt, nextPollAt)
   }
 
   /// Polls at once, because the voters' addresses have changed.
   mutating func pollSoon(at now: Instant) {
-    nextAt = now
+    nextPollAt = now
     isUrgent = true
   }
 
@@ -61,65 +63,76 @@ struct VoterPoller: Equatable, Sendable {
     _ record: VoterRecord, shown: Stamp, mayRead: Bool, seats: Int, at now: Instant, into output: inout ConsensusOutput
   ) {
     let hasReads = mayRead && reads.isWaiting
-    if !reads.isInFlight, hasReads || nextAt <= now {
-      if hasReads { _ = reads.beginBatch() }
-      nonce &+= 1
-      poll = Poll(nonce: nonce, record: record, shown: shown, start: now)
-      resends =
-        hasReads || isUrgent ? Backoff(from: firstResend, to: VoterPoller.longestResend) : VoterPoller.idleResends
-      nextAt = now + VoterPoller.interval
-      isUrgent = false
+    let wantsPoll = hasReads || nextPollAt <= now
+    if wantsPoll, !reads.isInFlight {
+      beginPoll(record, shown: shown, hasReads: hasReads, at: now)
     } else if resendAt <= now {
       poll?.hasResent = true
     } else {
       return
     }
-    resendAt = now + resends.wait()
-    for seat in 0..<seats where poll?.answered.contains(seat) != true {
+    resendAt = now + resendBackoff.wait()
+    let respondedSeats = poll?.respondedSeats ?? SeatSet()
+    for seat in 0..<seats where !respondedSeats.contains(seat) {
       output.send(.poll(nonce: nonce, sentAt: now), to: seat)
     }
   }
 
-  /// Counts an answer, and answers the reads if it completes a majority.
+  private mutating func beginPoll(_ record: VoterRecord, shown: Stamp, hasReads: Bool, at now: Instant) {
+    if hasReads { _ = reads.beginBatch() }
+    nonce &+= 1
+    poll = Poll(nonce: nonce, record: record, shown: shown, start: now)
+    if hasReads || isUrgent {
+      resendBackoff = Backoff(from: firstResendDelay, to: VoterPoller.maximumResendDelay)
+    } else {
+      resendBackoff = VoterPoller.idleBackoff
+    }
+    nextPollAt = now + VoterPoller.interval
+    isUrgent = false
+  }
+
+  /// Counts a response. Once a quorum has confirmed our state, the reads get their result.
   mutating func receive(
-    _ answer: PollAnswer, from seat: Int, of seats: Int, at now: Instant, into output: inout ConsensusOutput
-  )
-    -> Finding?
-  {
-    guard var poll, answer.nonce == poll.nonce else { return nil }
+    _ response: PollAnswer, from seat: Int, of seats: Int, at now: Instant, into output: inout ConsensusOutput
+  ) -> Finding? {
+    guard var poll, response.nonce == poll.nonce else { return nil }
     let wasConfirmed = poll.isConfirmed
     let state = poll.record.state
-    poll.answered.insert(seat)
-    if answer.accepted == poll.record.accepted, answer.round == state.round,
-      let held = state.seats.firstIndex(where: { $0.holder == answer.identity })
-    {
-      poll.matching.insert(held)
+    poll.respondedSeats.insert(seat)
+    let hasSameState = response.accepted == poll.record.accepted && response.round == state.round
+    if hasSameState, let heldSeat = state.seat(heldBy: response.identity) {
+      poll.matchingSeats.insert(heldSeat)
     }
     self.poll = poll
-    if poll.answered.count == seats { resendAt = .distantFuture }
+    if poll.respondedSeats.count == seats { resendAt = .distantFuture }
     guard poll.isConfirmed, !wasConfirmed else { return nil }
     guard state.stamp >= poll.shown else { return .belowKnown }
-    firstResend = min(max((now - poll.start) * 2, VoterPoller.shortestResend), VoterPoller.longestResend)
+    let roundTrip = now - poll.start
+    firstResendDelay = min(max(roundTrip * 2, VoterPoller.minimumResendDelay), VoterPoller.maximumResendDelay)
     reads.endBatch(.applied(before: state.stamp), into: &output)
     return .committed(state)
   }
 
   /// Removes and returns the reads of a poll that is unlikely to reach a quorum. They need a round instead.
-  /// - Parameter expected: the seats that have answered lately. We do not wait for the others.
-  mutating func takeUnanswerable(expected: @autoclosure () -> SeatSet) -> [OperationGroup] {
+  /// - Parameter expected: the seats that have responded lately. We do not wait for the others.
+  mutating func takeReadsNeedingRound(expected: @autoclosure () -> SeatSet) -> [OperationGroup] {
     guard reads.isInFlight, let poll else { return [] }
     let state = poll.record.state
-    guard state.round > 1, state.stamp >= poll.shown else { return reads.takeBatch() }
-    guard poll.answered.count > poll.matching.count else { return [] }
-    let possible = poll.matching.count + expected().subtracting(poll.answered).count
-    return possible < state.quorum || poll.hasResent ? reads.takeBatch() : []
+    let canServeReads = state.isPastBootstrap && state.stamp >= poll.shown
+    guard canServeReads else { return reads.takeBatch() }
+    let hasMismatch = poll.respondedSeats.count > poll.matchingSeats.count
+    guard hasMismatch else { return [] }
+    let outstandingSeats = expected().subtracting(poll.respondedSeats)
+    let canReachQuorum = poll.matchingSeats.count + outstandingSeats.count >= state.quorum
+    if canReachQuorum, !poll.hasResent { return [] }
+    return reads.takeBatch()
   }
 
   /// How often an idle voter polls. Each poll is two small datagrams for each other voter.
   static let interval: Duration = .seconds(1)
   /// The shortest wait before a resend: a lost datagram should cost a read no more than it costs a write.
-  private static let shortestResend: Duration = .milliseconds(10)
+  private static let minimumResendDelay: Duration = .milliseconds(10)
   /// The longest wait before a resend: a dozen tries must fail before a voter counts as cut off.
-  private static let longestResend: Duration = .milliseconds(250)
-  private static let idleResends = Backoff(from: longestResend, to: longestResend)
+  private static let maximumResendDelay: Duration = .milliseconds(250)
+  private static let idleBackoff = Backoff(from: maximumResendDelay, to: maximumResendDelay)
 }

@@ -1,89 +1,109 @@
-// A follower's view of which voters can vote now. The follower asks the voters every few seconds, and each answers with
-// a forwarding token and with what it has measured itself (`QuorumMonitor`).
+// Which voters can vote now, as seen by a node that does not vote. The node asks the voters every few seconds, and each
+// responds with a forwarding token and with what it has measured itself (`QuorumMonitor`).
 
 struct VoterSurvey: Equatable, Sendable {
   private struct Report: Equatable, Sendable {
     let voter: Address
     var view: VoterView
     var problem: ConsensusProblem?
-    var until: Instant
+    var expiresAt: Instant
 
-    /// Ranks reports, the best highest: first a voter that can take operations, then the one that hears most others.
-    var rank: Int { (problem == nil ? 10 : 0) + view.states.count { $0 == .voting } }
+    /// Higher is better. A voter that can take operations comes first, and then the one that reaches most others.
+    var rank: Int {
+      let votingCount = view.states.count { $0 == .voting }
+      guard problem == nil else { return votingCount }
+      return votingCount + Report.healthyBonus
+    }
+
+    /// More than the number of voters can ever be.
+    private static let healthyBonus = 10
   }
 
-  /// The last report of each voter that we reach, the latest last.
+  /// The latest report of each voter that we reach, in order of arrival.
   private var reports: [Report] = []
-  private var askAt: Instant
-  /// When the last answer expires, even if its voter is gone by then.
+  private var nextSurvey: Instant
+  /// When the last response expires, even if its voter is gone by then.
   private var silentAt: Instant
 
   init(at now: Instant) {
-    askAt = now
+    nextSurvey = now
     silentAt = now
   }
 
-  /// Whether no voter has answered for a while, or none is left to ask.
+  /// Whether no voter has responded for a while, or none is left to ask.
   func isSilent(_ activeVoters: ActiveVoters, at now: Instant) -> Bool {
     silentAt <= now || activeVoters.addresses.allSatisfy(\.isEmpty)
   }
 
-  var deadline: Instant { reports.reduce(askAt) { min($0, $1.until) } }
+  var deadline: Instant { reports.reduce(nextSurvey) { min($0, $1.expiresAt) } }
 
-  private var best: Report? { reports.reversed().max { $0.rank < $1.rank } }
+  /// The report with the highest rank; the newest one if there is a tie.
+  private var bestReport: Report? { reports.reversed().max { $0.rank < $1.rank } }
 
   /// Why operations would fail now, at the best voter that we reach.
-  var problem: ConsensusProblem? { best.map(\.problem) ?? .noMajority }
+  var problem: ConsensusProblem? {
+    guard let bestReport else { return .noMajority }
+    return bestReport.problem
+  }
 
-  /// The best voter's view, except that a voter that we know to be gone is away.
+  /// The best voter's view, corrected for the voters that are no longer active members.
   func view(_ activeVoters: ActiveVoters) -> VoterView {
-    let view = best?.view
-    let states = activeVoters.addresses.indices.map {
-      activeVoters.addresses[$0].isEmpty ? .away : view?.states[$0] ?? .cutOff
+    let view = bestReport?.view
+    let states = activeVoters.addresses.indices.map { seat -> VoterState in
+      if activeVoters.isAway(seat) { return .away }
+      return view?.states[seat] ?? .cutOff
     }
-    return VoterView(states: states, proposer: view?.proposer.flatMap { states[$0] == .away ? nil : $0 })
+    guard let proposer = view?.proposer, states[proposer] != .away else {
+      return VoterView(states: states, proposer: nil)
+    }
+    return VoterView(states: states, proposer: proposer)
   }
 
   /// Whether to keep waiting for this voter: false if it is silent, or has lost its quorum while another has one.
   func isWorthWaiting(for voter: Address) -> Bool {
     guard let report = reports.first(where: { $0.voter == voter }) else { return false }
-    return report.problem?.isLasting != true || problem != nil
+    guard let reportedProblem = report.problem, reportedProblem.isLasting else { return true }
+    let hasHealthyAlternative = problem == nil
+    return !hasHealthyAlternative
   }
 
   mutating func replaceReport(_ view: VoterView, problem: ConsensusProblem?, from voter: Address, _ context: Context) {
     reports.removeAll { $0.voter == voter }
     if reports.count == VoterSurvey.capacity { reports.removeFirst() }
     silentAt = VoterSurvey.expiry(context)
-    reports.append(Report(voter: voter, view: view, problem: problem, until: silentAt))
-    askAt = context.time + VoterSurvey.interval(context)
+    reports.append(Report(voter: voter, view: view, problem: problem, expiresAt: silentAt))
+    nextSurvey = context.time + VoterSurvey.interval(context)
   }
 
-  /// Refreshes a voter's report after a verdict, which has no view but shows that the voter answers.
+  /// Refreshes a voter's report after a verdict, which has no view but shows that the voter responds.
   mutating func refreshReport(problem: ConsensusProblem?, from voter: Address, _ context: Context) {
     guard let index = reports.firstIndex(where: { $0.voter == voter }) else { return }
     reports[index].problem = problem
     silentAt = VoterSurvey.expiry(context)
-    reports[index].until = silentAt
+    reports[index].expiresAt = silentAt
   }
 
   mutating func expire(_ context: Context) {
-    reports.removeAll { $0.until <= context.time || !context.isActive($0.voter) }
+    reports.removeAll { $0.expiresAt <= context.time || !context.isActive($0.voter) }
   }
 
-  func isDue(at now: Instant) -> Bool { askAt <= now }
+  func isDue(at now: Instant) -> Bool { nextSurvey <= now }
 
-  /// Schedules an early retry, in case nobody answers.
-  mutating func asked(_ context: Context) { askAt = context.time + VoterSurvey.interval(context) / 4 }
+  /// Schedules an early retry, in case nobody responds.
+  mutating func requestSent(_ context: Context) { nextSurvey = context.time + VoterSurvey.interval(context) / 4 }
 
   /// Asks at once, because a voter has come or gone; but not in a large cluster, where all would ask together.
-  mutating func askSoon(_ context: Context) { if !context.isLarge { askAt = context.time } }
+  mutating func askSoon(_ context: Context) {
+    if !context.isLarge { nextSurvey = context.time }
+  }
 
   /// The time between surveys: 2 s, or longer above 100 members, so that no voter gets more than 50 requests a second.
   static func interval(_ context: Context) -> Duration {
     max(.seconds(2), .milliseconds(20) * context.members.activeCount)
   }
 
-  /// When a new report expires: after two more should have come, and no sooner than an answer to a poll.
+  /// When a new report expires: after two and a half intervals, by when two more reports should have come. It lasts at
+  /// least as long as a response to a poll does.
   private static func expiry(_ context: Context) -> Instant {
     context.time + max(interval(context) * 5 / 2, context.settings.quorumWindow)
   }

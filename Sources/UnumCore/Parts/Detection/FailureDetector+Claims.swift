@@ -2,190 +2,216 @@
 
 extension FailureDetector {
   /// Merges the records in a member's datagram.
-  /// - Returns: the records that its sender lacks (ours if it accused us, and those for which its claims are older),
-  ///   and whether the list has changed other than by our own refutation.
+  /// - Returns: `corrections` are the records that the sender lacks: our own if it accused us, and those for which its
+  ///   claims are outdated. `listChanged` is whether the member list has changed, other than by our own refutation.
   mutating func merge(
     _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
-  ) -> (owed: [Record], learnt: Bool) {
+  ) -> (corrections: [Record], listChanged: Bool) {
     incoming.locate(in: context)
     recordContact(from: incoming, &context, into: &outbox)
     let sender = incoming.message.sender
     let records = incoming.message.rumours
     let isPulled = incoming.message.body.kind == .page && incoming.isFirstAnswer
-    var owed: [Record] = []
+    var corrections: [Record] = []
     var hints: [Record] = []
-    var learnt = false
+    var listChanged = false
     // The sender's own record comes first, because the others may name it as their accuser.
     for record in records where record.address == sender.address {
       guard incoming.isOwnWord, record.incarnation == sender.incarnation else { continue }
       _ = merge(
-        record, from: sender.address, hints: &hints, learnt: &learnt, &context, using: &generator, into: &outbox)
+        record, from: sender.address, hints: &hints, listChanged: &listChanged, &context, using: &generator,
+        into: &outbox)
       learnVersion(from: record, &context)
     }
-    let isOutdated = !records.isEmpty && FailureDetector.hasOutdatedView(sender.address, context)
+    let ignoresAccusations = !records.isEmpty && FailureDetector.hasOutdatedView(sender.address, context)
     for record in records where record.address != sender.address {
-      if isOutdated, FailureDetector.accusesAnotherAlive(record, context) { continue }
-      let held = merge(
-        record, from: sender.address, hints: &hints, learnt: &learnt, &context, using: &generator, into: &outbox)
-      if let held { owed.append(held) }
+      if ignoresAccusations, FailureDetector.wouldStartSuspicion(record, context) { continue }
+      let correction = merge(
+        record, from: sender.address, hints: &hints, listChanged: &listChanged, &context, using: &generator,
+        into: &outbox)
+      if let correction { corrections.append(correction) }
     }
-    // An answer may give any address as its sender's, so it speaks for the address that we have asked.
-    if !hints.isEmpty { outbox.tell(.hints(hints, by: incoming.request?.target ?? sender.address, isPulled: isPulled)) }
+    if !hints.isEmpty {
+      // A response may name any address as its sender, so we attribute its hints to the address that we asked.
+      let reporter = incoming.request?.target ?? sender.address
+      outbox.tell(.hints(hints, by: reporter, isPulled: isPulled))
+    }
+    // Merging may have added or moved the sender's entry.
     if !records.isEmpty { incoming.locate(in: context) }
-    // The sender may not know what we hold about it.
-    if let index = incoming.member {
-      let held = context.members[index].incarnation
-      if held > sender.incarnation || held == sender.incarnation && context.members[index].state != .alive {
-        owed.append(suspicions.withAccuser(context.members[index].record))
-      }
+    if let index = incoming.member, FailureDetector.needsToRefute(sender, listedAs: context.members[index]) {
+      corrections.append(suspicions.withAccuser(context.members[index].record))
     }
-    return (owed, learnt)
+    return (corrections, listChanged)
+  }
+
+  /// Whether our record of the sender outranks the sender's own, which it may not know.
+  @inline(__always)
+  private static func needsToRefute(_ sender: Message.Sender, listedAs member: MemberEntry) -> Bool {
+    if member.incarnation == sender.incarnation { return member.state != .alive }
+    return member.incarnation > sender.incarnation
   }
 
   /// Whether to ignore this member's accusations of others, because it has just returned to a large cluster. After a
-  /// partition, each side lists the other as dead until it has pinged them all, which takes a few windows. If we believed
-  /// the other side meanwhile, we would suspect our own. The accused refute as soon as that side pings them.
+  /// partition, each side lists the other as dead until it has pinged them all, which takes a few windows. If we
+  /// believed the other side meanwhile, we would suspect our own. The accused refute as soon as that side pings them.
   private static func hasOutdatedView(_ member: Address, _ context: Context) -> Bool {
-    guard context.isLarge, let index = context.members.index(of: member) else { return false }
-    // Allow the grace and one window for the member to pull, two windows for its pings, and one as a margin.
-    let healing = context.settings.mismatchGrace + context.window * 4
-    return context.members[index].wasDead(after: context.time - healing)
+    guard context.isLarge, let entry = context.members[member] else { return false }
+    // Allow `mismatchGrace` and one `Context.window` for the member to pull, two windows for its pings, and one as a
+    // margin.
+    let healingTime = context.settings.mismatchGrace + context.window * 4
+    return entry.wasDead(after: context.time - healingTime)
   }
 
   /// Whether this claim would make us suspect another member.
-  private static func accusesAnotherAlive(_ claim: Record, _ context: Context) -> Bool {
-    guard claim.state == .suspect || claim.state == .dead, claim.address != context.ourselves,
-      let held = context.record(of: claim.address)
-    else { return false }
-    return held.state == .alive && claim.outranks(held)
+  private static func wouldStartSuspicion(_ claim: Record, _ context: Context) -> Bool {
+    guard claim.state.isAccusation, claim.address != context.ourselves else { return false }
+    guard let current = context.record(of: claim.address) else { return false }
+    return current.state == .alive && claim.outranks(current)
   }
 
-  /// Records the cookie of a member that has answered us, and has the member verified again if it may be another
+  /// Records the cookie of a member that has responded to us, and has the member verified again if it may be another
   /// process.
   func updateIdentity(from incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
     guard let index = incoming.member else { return }
     let sender = incoming.message.sender
-    let held = context.members[index].incarnation
-    // An answer from an earlier incarnation: the member restarted with its clock turned back. It has not verified us,
-    // so only a long ping gets its record.
-    var isInQuestion = sender.incarnation > held || sender.incarnation < held && incoming.request != nil
+    let listedIncarnation = context.members[index].incarnation
+    // A response from an earlier incarnation means that the member restarted with its clock turned back. The new
+    // process has not verified us, so it sends its record only in return for a padded ping (see `AmplificationLimit`).
+    let respondsWithOlderIncarnation = sender.incarnation < listedIncarnation && incoming.request != nil
+    var needsVerification = sender.incarnation > listedIncarnation || respondsWithOlderIncarnation
     if incoming.request?.target == sender.address {
-      // A new cookie is from a process that we know only from others' reports, so its name and port may be wrong.
       let port = context.members[index].httpPort
-      let isIntroduced = incoming.message.rumours.contains { $0.address == sender.address && $0.httpPort == port }
+      let confirmsPort = incoming.message.rumours.contains { $0.address == sender.address && $0.httpPort == port }
       // Anybody could send the cookie zero, so it identifies nobody.
       let verification: MemberEntry.Verification = sender.cookie == 0 ? .indirect : .direct(cookie: sender.cookie)
-      if context.members[index].verification != verification, !isIntroduced { isInQuestion = true }
-      context.members.observe(at: index) { $0.markVerified(verification, hasOwnPort: isIntroduced) }
+      // A new cookie is from a process that we know only from others' reports, so its name and port may be wrong.
+      let hasNewCookie = context.members[index].verification != verification
+      if hasNewCookie, !confirmsPort { needsVerification = true }
+      context.members.observe(at: index) { $0.markVerified(verification, hasOwnPort: confirmsPort) }
     }
-    if isInQuestion { outbox.tell(.doubt(sender.address, by: nil)) }
+    if needsVerification { outbox.tell(.doubt(sender.address, by: nil)) }
   }
 
   /// Records when we heard from a member, and which stamp it holds.
   func updateMemberStamp(from incoming: inout Incoming, _ context: inout Context) {
     guard let index = incoming.listedProcess(in: context) else { return }
-    let isShown = incoming.isStampTaken(context) && !incoming.message.withholdsStamp
-    let (now, sender, stamp) = (context.time, incoming.message.sender, incoming.message.stamp)
-    let asked = incoming.request?.asked
+    let hasUsableStamp = incoming.isStampTaken(context) && !incoming.message.withholdsStamp
+    let now = context.time
+    let sender = incoming.message.sender
+    let stamp = incoming.message.stamp
+    let requestSentAt = incoming.request?.asked
     incoming.previousStamp = context.members[index].stamp
     context.members.observe(at: index) { member in
       member.spoke(at: now, durability: sender.durability, isLossy: sender.isLossy)
-      if let asked { member.ran(after: asked) }
-      if isShown { member.showed(stamp) }
+      if let requestSentAt { member.ran(after: requestSentAt) }
+      if hasUsableStamp { member.showed(stamp) }
     }
   }
 
-  /// Takes a member's version from its own record, in place of what others have said. `MergeResult` ignores versions.
-  private func learnVersion(from own: Record, _ context: inout Context) {
-    guard let index = context.members.index(of: own.address), context.members[index].incarnation == own.incarnation
+  /// Takes a member's software version from its own record, in place of what others have said. `MergeResult` ignores
+  /// versions.
+  private func learnVersion(from ownRecord: Record, _ context: inout Context) {
+    guard let index = context.members.index(of: ownRecord.address),
+      context.members[index].incarnation == ownRecord.incarnation
     else { return }
-    context.members.observe(at: index) { $0.learn(version: own.version) }
+    context.members.observe(at: index) { $0.learn(version: ownRecord.version) }
   }
 
   private mutating func recordContact(from incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
-    // A `join` and its answers need not use anybody's advertised address.
+    // A `join` and its responses may bypass our advertised address, so they do not show that members reach us there.
     let purpose = incoming.request?.purpose
     guard incoming.message.body != .join, purpose != .join, purpose != .reach else { return }
     probe.heardMember()
-    // The member is behind a port mapping, or has several addresses. That is harmless, but explains packet captures.
-    guard incoming.hasCookie, incoming.source != incoming.sender, let index = incoming.member,
-      !context.members[index].isElsewhere
-    else { return }
+    // Report once if the member sends from another address than it advertises, as behind a port mapping. That is
+    // harmless, but would be confusing in a packet capture.
+    guard incoming.hasCookie, incoming.source != incoming.sender else { return }
+    guard let index = incoming.member, !context.members[index].isElsewhere else { return }
     context.members.observe(at: index) { $0.spokeFromElsewhere() }
     outbox.report(.memberElsewhere(name: context.members[index].name, incoming.sender, source: incoming.source))
   }
 
-  /// Merges one record. Returns the record that we hold, if the sender's claim is older and needs an answer.
+  /// Merges one record. Returns our current record if the claim is older and the sender should be told.
   /// - Parameters:
   ///   - claim: the record. If it is about the sender itself, it must be known to come from that member.
   ///   - hints: gets the record, if its address has to be verified.
-  ///   - learnt: is set if a record of another member changes the list.
+  ///   - listChanged: is set if a record of another member changes the list.
   private mutating func merge(
-    _ claim: Record, from sender: Address, hints: inout [Record], learnt: inout Bool, _ context: inout Context,
+    _ claim: Record, from sender: Address, hints: inout [Record], listChanged: inout Bool, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) -> Record? {
-    if claim.address == context.ourselves { return mergeOfOurselves(claim, &context, into: &outbox) }
-    let changes = context.members.changes
-    defer { if context.members.changes != changes { learnt = true } }
-    let held = context.record(of: claim.address)
-    let isOwnWord = claim.address == sender
-    // A second-hand refutation for a seconded member only makes us ask more helpers. Otherwise a liar could keep an
+    if claim.address == context.ourselves { return mergeAboutLocalNode(claim, &context, into: &outbox) }
+    let changesBefore = context.members.changes
+    defer { if context.members.changes != changesBefore { listChanged = true } }
+    let current = context.record(of: claim.address)
+    let isFirstHand = claim.address == sender
+    // A second-hand refutation for a corroborated member only makes us ask more helpers. Otherwise a liar could keep an
     // invented member listed.
-    if !isOwnWord, let held, claim.incarnation > held.incarnation, context.isSeconded(held.address) {
-      if claim.state < .dead { suspicions.dispute(held.address) }
-      return nil
+    if !isFirstHand, let current {
+      let isNewIncarnation = claim.incarnation > current.incarnation
+      if isNewIncarnation, context.isSeconded(current.address) {
+        if !claim.state.isTombstone { suspicions.dispute(current.address) }
+        return nil
+      }
     }
     let isReachable = context.canReach(claim.address)
-    let merge = MergeResult(
-      claim, over: held, isOwnWord: isOwnWord, ceiling: context.ceiling.forHearsay, isReachable: isReachable)
-    switch merge {
-    case .known, .outdatedButAlive: suspicions.heardOfEvidence(in: claim, context)
+    let result = MergeResult(
+      claim, over: current, isOwnWord: isFirstHand, ceiling: context.ceiling.forHearsay, isReachable: isReachable)
+    switch result {
+    case .known, .outdatedButAlive: suspicions.evidenceReported(in: claim, context)
     case .hint: hints.append(claim)
-    case .outdated: return held.map(suspicions.withAccuser)
+    case .outdated: return current.map(suspicions.withAccuser)
     case .implausible:
       outbox.counters.drop(.incarnation)
-      if held == nil { hints.append(claim) }
-      if held != nil, isReachable { outbox.tell(.doubt(claim.address, by: sender)) }
+      if current == nil {
+        hints.append(claim)
+      } else if isReachable {
+        outbox.tell(.doubt(claim.address, by: sender))
+      }
     case .unreachable: outbox.counters.drop(.address)
     case .newcomer: admit(claim, because: .joined, &context, using: &generator, into: &outbox)
     case .introduced: change(to: claim, because: .joined, &context, using: &generator, into: &outbox)
     case .confirmed(let accuser):
       if context.isActive(accuser) { confirm(claim.address, by: accuser, context, into: &outbox) }
-      suspicions.heardOfEvidence(in: claim, context)
+      suspicions.evidenceReported(in: claim, context)
     case .confirmedFully:
       suspicions.confirmFully(claim.address, at: context.time)
-      suspicions.heardOfEvidence(in: claim, context)
+      suspicions.evidenceReported(in: claim, context)
     case .alive, .suspect, .stillDead, .left:
-      adopt(claim, merge, from: sender, &context, using: &generator, into: &outbox)
+      adopt(claim, result, from: sender, &context, using: &generator, into: &outbox)
     }
     return nil
   }
 
+  /// How many nodes, on average, ping a member that is reported to have left.
+  private static let leaveVerifiers = 16.0
+
   /// Applies a claim that outranks our record of a member.
   private mutating func adopt(
-    _ claim: Record, _ merge: MergeResult, from sender: Address, _ context: inout Context,
+    _ claim: Record, _ result: MergeResult, from sender: Address, _ context: inout Context,
     using generator: inout Generator,
     into outbox: inout Outbox
   ) {
-    let isOwnWord = claim.address == sender
-    var record = isOwnWord ? claim : keepingKnownName(claim, from: sender, context, into: &outbox)
+    let isFirstHand = claim.address == sender
+    var record = isFirstHand ? claim : keepingKnownName(claim, from: sender, context, into: &outbox)
     record.accuser = nil
-    switch merge {
+    switch result {
     case .suspect(let isConfirmed):
       let accusation = Suspicions.Accusation(
         accuser: claim.accuser, isConfirmed: isConfirmed, hasEvidence: claim.hasEvidence)
       suspect(
         record, accusation, because: .told(by: claim.accuser ?? sender), &context, using: &generator, into: &outbox)
     case .alive:
-      let reason = context.record(of: claim.address)?.state == .alive ? StatusChangeReason.told(by: sender) : .refuted
+      let wasAlive = context.members[claim.address]?.state == .alive
+      let reason: StatusChangeReason = wasAlive ? .told(by: sender) : .refuted
       change(to: record, because: reason, &context, using: &generator, into: &outbox)
       spread(Rumour(record, accuser: nil), context, into: &outbox)
     case .left:
-      change(
-        to: record, because: isOwnWord ? .announced : .told(by: sender), &context, using: &generator, into: &outbox)
+      let reason: StatusChangeReason = isFirstHand ? .announced : .told(by: sender)
+      change(to: record, because: reason, &context, using: &generator, into: &outbox)
       spread(Rumour(record, accuser: nil), context, into: &outbox)
-      // The member must be able to refute a forged leave; pings from sixteen nodes are enough.
-      if !isOwnWord, generator.chance(16 / Double(context.members.activeCount)) {
+      // A second-hand leave may be forged, so a few random nodes ping the member, which lets it refute.
+      let pingProbability = FailureDetector.leaveVerifiers / Double(context.members.activeCount)
+      if !isFirstHand, generator.chance(pingProbability) {
         outbox.tell(.doubt(record.address, by: nil))
       }
     // `.stillDead`: the member was dead or had left already, and died in a later incarnation.
@@ -199,19 +225,21 @@ extension FailureDetector {
   private func keepingKnownName(_ claim: Record, from sender: Address, _ context: Context, into outbox: inout Outbox)
     -> Record
   {
-    guard let index = context.members.index(of: claim.address) else { return claim }
-    let member = context.members[index]
+    guard let member = context.members[claim.address] else { return claim }
     var record = claim
     record.name = member.name
     record.httpPort = member.httpPort
-    let losesVersion = claim.version == .unknown && member.version != .unknown && claim.incarnation > member.incarnation
-    if record != claim || losesVersion, claim.state != .left, member.isActive, member.isReached {
+    let isNewIncarnation = claim.incarnation > member.incarnation
+    let losesVersion = isNewIncarnation && claim.version == .unknown && member.version != .unknown
+    let mayHaveChanged = record != claim || losesVersion
+    let canBeAsked = claim.state != .left && member.isActive && member.isReached
+    if mayHaveChanged, canBeAsked {
       outbox.tell(.doubt(claim.address, by: sender))
     }
     return record
   }
 
-  /// Lists a node that answers a helper but not us, on that helper's report. We never send it anything but pings.
+  /// Lists a node that responds to a helper but not us, on that helper's report. We never send it anything but pings.
   mutating func admitUnreached(
     _ address: Address, incarnation: UInt64, by helper: Address, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
@@ -228,38 +256,38 @@ extension FailureDetector {
     change(to: record, because: .told(by: helper), &context, using: &generator, into: &outbox)
   }
 
-  // MARK: Seconded members
+  // MARK: Corroborated members (see `AddressVerifier`)
 
   /// Lists a newcomer that two members have named, and passes the news on.
   mutating func admitSeconded(
-    _ hint: Record, by teller: Address, _ context: inout Context, using generator: inout Generator,
+    _ hint: Record, by reporter: Address, _ context: inout Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
-    guard context.members.index(of: hint.address) == nil, context.members.mayListSeconded else { return }
-    admit(hint, as: .seconded, because: .presumed(toldBy: teller), &context, using: &generator, into: &outbox)
+    guard !context.members.contains(hint.address), context.members.mayListSeconded else { return }
+    admit(hint, as: .seconded, because: .presumed(toldBy: reporter), &context, using: &generator, into: &outbox)
     guard context.isActive(hint.address) else { return }
     outbox.tell(.newcomer(Rumour(hint, accuser: nil)))
   }
 
-  /// Suspects a seconded member that has missed its verification. We tell no other member yet: all of them verify it,
-  /// with two pings each, so where datagrams get lost some are bound to fail.
+  /// Suspects a corroborated member that has missed its verification. We tell no other member yet: all of them verify
+  /// it, with two pings each, so where datagrams get lost some are bound to fail.
   mutating func suspectSeconded(
     _ address: Address, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     guard let record = context.record(of: address), record.state == .alive else { return }
-    let accusation = Suspicions.Accusation(accuser: context.ourselves, isOurs: true, isSpread: false)
+    let accusation = Suspicions.Accusation(accuser: context.ourselves, isOurs: true, shouldGossip: false)
     suspect(record, accusation, because: .probeFailed, &context, using: &generator, into: &outbox)
   }
 
   // MARK: Changes of the list
 
-  /// Adds a member that is not in the list. If it has answered us itself, `updateIdentity` then takes its cookie.
+  /// Adds a member that is not in the list. If it has responded to us itself, `updateIdentity` then takes its cookie.
   mutating func admit(
     _ claim: Record, as verification: MemberEntry.Verification = .indirect, because reason: StatusChangeReason,
     _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
-    assert(context.members.index(of: claim.address) == nil)
+    assert(!context.members.contains(claim.address))
     guard context.retention.makeRoom(in: &context.members) else { return outbox.counters.drop(.full) }
     var record = claim
     record.state = .alive
@@ -276,23 +304,23 @@ extension FailureDetector {
     into outbox: inout Outbox
   ) {
     guard let index = context.members.index(of: record.address) else { return }
-    let held = context.members[index].record
+    let previous = context.members[index].record
     context.members.update(at: index, to: record, since: context.time)
     if record.state != .suspect { suspicions.remove(record.address) }
     // Our earlier pings may have been lost in the partition from which the member is returning.
     if record.state == .alive { probe.cancel(record.address) }
-    if record.state >= .dead {
+    if record.state.isTombstone {
       monitor.listChanged(context)
       outbox.tell(.gone(record.address, isDead: record.state == .dead))
-    } else if held.state >= .dead {
+    } else if previous.state.isTombstone {
       becameActive(record.address, context, using: &generator, into: &outbox)
-    } else if held.state != record.state || held.incarnation != record.incarnation {
+    } else if previous.state != record.state || previous.incarnation != record.incarnation {
       outbox.tell(.changed(record.address))
     }
-    guard held.state != record.state else { return }
+    guard previous.state != record.state else { return }
     outbox.report(
       .memberChanged(
-        name: record.name, record.address, from: held.state.status, to: record.state.status, because: reason))
+        name: record.name, record.address, from: previous.state.status, to: record.state.status, because: reason))
   }
 
   private mutating func becameActive(
@@ -312,13 +340,13 @@ extension FailureDetector {
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     // After a move, our address may be that of a member that is still being probed or monitored.
-    guard claim.address != context.ourselves, let index = context.members.index(of: claim.address) else { return }
-    suspicions.begin(of: context.members[index], incarnation: claim.incarnation, accusation, context, using: &generator)
+    guard claim.address != context.ourselves, let member = context.members[claim.address] else { return }
+    suspicions.begin(of: member, incarnation: claim.incarnation, accusation, context, using: &generator)
     outbox.counters.suspicions += 1
     var record = claim
     record.state = .suspect
     change(to: record, because: reason, &context, using: &generator, into: &outbox)
-    guard accusation.isSpread else { return }
+    guard accusation.shouldGossip else { return }
     spread(Rumour(record, accuser: accusation.accuser, hasEvidence: accusation.hasEvidence), context, into: &outbox)
   }
 
@@ -330,19 +358,22 @@ extension FailureDetector {
   /// Queues a claim for gossip. While no member reaches us, we drop our own accusations: they would stay queued until
   /// the network recovers, and be outdated by then.
   func spread(_ rumour: Rumour, _ context: Context, into outbox: inout Outbox) {
-    if !probe.isIsolated || rumour.accuser != context.ourselves { outbox.tell(.rumour(rumour)) }
+    if probe.isIsolated, rumour.accuser == context.ourselves { return }
+    outbox.tell(.rumour(rumour))
   }
 
   // MARK: Ourselves
 
   /// Merges a record about ourselves. Returns our own record if the sender's is older, or if we just refuted it.
-  private mutating func mergeOfOurselves(_ claim: Record, _ context: inout Context, into outbox: inout Outbox)
+  private mutating func mergeAboutLocalNode(_ claim: Record, _ context: inout Context, into outbox: inout Outbox)
     -> Record?
   {
     switch refutation.merge(claim, own: context.ownRecord) {
-    case .agrees: nil
-    case .outdated: context.ownRecord
-    case .disputed: refute(&context, into: &outbox) ? context.ownRecord : nil
+    case .agrees: return nil
+    case .outdated: return context.ownRecord
+    case .disputed:
+      let hasRefuted = refute(&context, into: &outbox)
+      return hasRefuted ? context.ownRecord : nil
     }
   }
 
@@ -350,14 +381,14 @@ extension FailureDetector {
   @discardableResult
   mutating func refute(_ context: inout Context, into outbox: inout Outbox) -> Bool {
     guard refutation.deadline <= context.time else { return false }
-    var own = context.ownRecord
-    guard let record = refutation.take(own: own, at: context.time, context.settings) else { return false }
-    own.incarnation = record.incarnation + 1
-    context.members.update(at: context.ownIndex, to: own, since: context.time)
+    var ownRecord = context.ownRecord
+    guard let record = refutation.take(own: ownRecord, at: context.time, context.settings) else { return false }
+    ownRecord.incarnation = record.incarnation + 1
+    context.members.update(at: context.ownIndex, to: ownRecord, since: context.time)
     outbox.counters.refutations += 1
-    if record.state == .suspect || record.state == .dead { probe.worsenHealth(by: 1, context.settings) }
-    outbox.report(.refuted(record.state.status, incarnation: own.incarnation))
-    spread(Rumour(own, accuser: nil), context, into: &outbox)
+    if record.state.isAccusation { probe.worsenHealth(by: 1, context.settings) }
+    outbox.report(.refuted(record.state.status, incarnation: ownRecord.incarnation))
+    spread(Rumour(ownRecord, accuser: nil), context, into: &outbox)
     return true
   }
 }

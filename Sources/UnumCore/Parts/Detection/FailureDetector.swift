@@ -1,4 +1,5 @@
-// SWIM's failure detector with Lifeguard: it probes members, suspects those that do not answer, and declares them dead.
+// SWIM's failure detector with Lifeguard: it probes members, suspects those that do not respond, and declares them
+// dead.
 //
 // It is the only part that changes the member list. This file handles our own observations, and
 // `FailureDetector+Claims.swift` the claims of others.
@@ -16,7 +17,8 @@ struct FailureDetector: Equatable, Sendable {
 
   init(at now: Instant, _ settings: Settings, using generator: inout Generator) {
     // A random phase; otherwise nodes that start together would probe together for ever.
-    probe = Probe(at: now + .microseconds(generator.below(Int(settings.period.microseconds))))
+    let phase = Duration.microseconds(generator.below(Int(settings.period.microseconds)))
+    probe = Probe(at: now + phase)
     suspicions = Suspicions(at: now)
     refutation = Refutation(at: now)
     forgetAt = now + FailureDetector.forgetInterval
@@ -26,17 +28,21 @@ struct FailureDetector: Equatable, Sendable {
 
   @inline(__always)
   func deadline(_ settings: Settings) -> Instant {
-    min(
-      min(refutation.deadline, relays.deadline), min(monitor.deadline, suspicions.deadline),
-      min(probe.deadline(settings), forgetAt))
+    var deadline = min(refutation.deadline, relays.deadline)
+    deadline = min(deadline, monitor.deadline)
+    deadline = min(deadline, suspicions.deadline)
+    deadline = min(deadline, probe.deadline(settings))
+    return min(deadline, forgetAt)
   }
 
   /// Does what is due. Refuting comes first, because it changes how others see us.
   mutating func advance(_ context: inout Context, using generator: inout Generator, into outbox: inout Outbox) {
     refute(&context, into: &outbox)
-    // In a large cluster, each helper's probe would ask three more helpers, until all members probe one address.
-    for silent in relays.advance(at: context.time, into: &outbox) where !context.isLarge {
-      probe.prioritize(silent, context)
+    let silentTargets = relays.advance(at: context.time, into: &outbox)
+    // Only a small cluster probes these targets next. In a large one, each helper's probe would ask three more helpers,
+    // until all members probe one address.
+    if !context.isLarge {
+      for target in silentTargets { probe.prioritize(target, context) }
     }
     if monitor.deadline <= context.time { advanceMonitor(&context, using: &generator, into: &outbox) }
     if suspicions.deadline <= context.time { advanceSuspicions(&context, using: &generator, into: &outbox) }
@@ -50,7 +56,7 @@ struct FailureDetector: Equatable, Sendable {
     }
   }
 
-  /// Chooses the members to keep connections to, and accuses those that do not answer and whose port refuses.
+  /// Chooses the members to keep connections to, and accuses those that do not respond and whose port refuses.
   private mutating func advanceMonitor(
     _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
@@ -68,8 +74,8 @@ struct FailureDetector: Equatable, Sendable {
     _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     let results = suspicions.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
-    // Missing enough of our pings for a death counts as failing our probe. Without this confirmation, most suspicions
-    // would run for twice the minimum.
+    // We also accuse a suspect that keeps missing our pings, as if it had failed our probe. Without this confirmation,
+    // most suspicions would run for twice the minimum.
     for address in results.unresponsive { confirm(address, by: context.ourselves, context, into: &outbox) }
     for address in results.needingHelpers {
       let helpers = context.randomPeers(context.settings.helpers, using: &generator)
@@ -81,8 +87,8 @@ struct FailureDetector: Equatable, Sendable {
       record.state = .dead
       outbox.counters.deaths += 1
       change(to: record, because: suspicion.reasonForDeath, &context, using: &generator, into: &outbox)
-      spread(
-        Rumour(record, accuser: context.ourselves, hasEvidence: suspicion.evidence == .seen), context, into: &outbox)
+      let rumour = Rumour(record, accuser: context.ourselves, hasEvidence: suspicion.evidence == .seen)
+      spread(rumour, context, into: &outbox)
     }
   }
 
@@ -92,45 +98,49 @@ struct FailureDetector: Equatable, Sendable {
   ) {
     guard let record = context.record(of: failure.target) else { return }
     outbox.counters.failedProbes += 1
-    guard record.state == .alive else { return confirm(record.address, by: context.ourselves, context, into: &outbox) }
-    let accusation = Suspicions.Accusation(accuser: context.ourselves, unanswered: failure.pings, isOurs: true)
+    guard record.state == .alive else {
+      confirm(record.address, by: context.ourselves, context, into: &outbox)
+      return
+    }
+    let accusation = Suspicions.Accusation(accuser: context.ourselves, missedPings: failure.pings, isOurs: true)
     suspect(record, accusation, because: .probeFailed, &context, using: &generator, into: &outbox)
   }
 
-  // MARK: Pings and their answers
+  // MARK: Pings and their acks
 
-  /// Handles a member's datagram: merges its claims, notes what it shows of its sender, and answers a ping or `join`.
+  /// Handles a member's datagram: merges its claims, updates its sender's entry, and acknowledges a ping or `join`.
   /// - Returns: the result of `merge`.
   mutating func receive(
     _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
-  ) -> (owed: [Record], learnt: Bool) {
-    let (owed, learnt) = merge(&incoming, &context, using: &generator, into: &outbox)
+  ) -> (corrections: [Record], listChanged: Bool) {
+    let (corrections, listChanged) = merge(&incoming, &context, using: &generator, into: &outbox)
     updateIdentity(from: incoming, &context, into: &outbox)
     updateMemberStamp(from: &incoming, &context)
     let message = incoming.message
     if let request = incoming.answered {
-      answered(request, by: message, &context, using: &generator, into: &outbox)
-    } else if let answer = Outgoing(acknowledging: message, at: incoming.replyAddress, with: owed, context) {
-      outbox.send(answer)
+      responseReceived(to: request, message, &context, using: &generator, into: &outbox)
+    } else if let ack = Outgoing(acknowledging: message, at: incoming.replyAddress, with: corrections, context) {
+      outbox.send(ack)
     } else if case .pingRequest(let target, let deadline) = message.body {
-      let refusal = relays.accept(
+      let dropReason = relays.accept(
         target, for: incoming.sender, deadline: deadline, nonce: message.nonce, isSilent: suspicions.isSilent(target),
         context, into: &outbox)
-      if let refusal { outbox.counters.drop(refusal) }
+      if let dropReason { outbox.counters.drop(dropReason) }
     }
-    return (owed, learnt)
+    return (corrections, listChanged)
   }
 
-  private mutating func answered(
-    _ request: PendingRequests.Request, by message: Message, _ context: inout Context, using generator: inout Generator,
+  private mutating func responseReceived(
+    to request: PendingRequests.Request, _ message: Message, _ context: inout Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     let sender = message.sender.address
     switch message.body {
     case .ack:
-      outbox.counters.answered(after: context.time - request.asked)
+      let roundTrip = context.time - request.asked
+      outbox.counters.answered(after: roundTrip)
       if let index = context.members.index(of: sender) {
-        context.members.answered(at: index, after: context.time - request.asked, at: context.time)
+        context.members.answered(at: index, after: roundTrip, at: context.time)
       }
       suspicions.answered(sender)
       monitor.answered(sender)
@@ -151,7 +161,7 @@ struct FailureDetector: Equatable, Sendable {
     }
   }
 
-  /// Handles a helper's report that a member has answered it, with this incarnation.
+  /// Handles a helper's report that a member has acknowledged its ping, with this incarnation.
   private mutating func helperReached(
     _ address: Address, incarnation: UInt64, _ context: inout Context, using generator: inout Generator,
     into outbox: inout Outbox
@@ -163,6 +173,7 @@ struct FailureDetector: Equatable, Sendable {
       context.members.observe(at: index) { $0.markVerified(.indirect) }
     }
     suspicions.answered(address)
+    // An indirect-only member cannot send us its refutation, so we take its incarnation from the helper.
     guard context.members[index].isUnreached else { return }
     var record = context.members[index].record
     if incarnation > record.incarnation, incarnation <= context.ceiling.forHearsay {
@@ -182,12 +193,13 @@ struct FailureDetector: Equatable, Sendable {
   mutating func notifyAnswered(by address: Address, _ context: inout Context) {
     monitor.notifyDelivered(to: address, at: context.time)
     guard let index = context.members.index(of: address) else { return }
-    context.members.observe(at: index) { [now = context.time] in $0.keepTombstone(at: now) }
+    let now = context.time
+    context.members.observe(at: index) { $0.keepTombstone(at: now) }
   }
 
   mutating func connectionEnded(to address: Address, _ context: Context) {
     monitor.lostConnection(to: address, context)
-    suspicions.heardOfEvidence(against: address, context)
+    suspicions.evidenceReported(against: address, context)
   }
 
   mutating func portAnswered(at address: Address, isOpen: Bool, _ context: Context) {
@@ -210,10 +222,10 @@ struct FailureDetector: Equatable, Sendable {
   mutating func leave(_ context: inout Context, into outbox: inout Outbox) {
     probe.stop()
     monitor.stop(into: &outbox)
-    var own = context.ownRecord
-    own.state = .left
-    context.members.update(at: context.ownIndex, to: own, since: context.time)
-    spread(Rumour(own, accuser: nil), context, into: &outbox)
+    var record = context.ownRecord
+    record.state = .left
+    context.members.update(at: context.ownIndex, to: record, since: context.time)
+    spread(Rumour(record, accuser: nil), context, into: &outbox)
   }
 
   /// Forgets all other members.
@@ -229,7 +241,8 @@ struct FailureDetector: Equatable, Sendable {
   /// Lists this node, which knows nobody, as a new member at another address.
   mutating func move(to identity: Identity, _ context: inout Context) {
     assert(context.members.count == 1)
-    let incarnation = min(max(context.now.firstIncarnation, context.ownIncarnation + 1), Wire.maximumIncarnation)
+    let nextIncarnation = max(context.now.firstIncarnation, context.ownIncarnation + 1)
+    let incarnation = min(nextIncarnation, Wire.maximumIncarnation)
     context.members.remove(at: context.ownIndex)
     context.identity.address = identity.address
     context.identity.httpPort = identity.httpPort

@@ -1,83 +1,103 @@
-// Pings for others (SWIM's ping-req, section 3.1): only for members and only to members, so that nobody can use us to
-// reach a third party. We send a ping of our own, so that we can send a nack if it goes unanswered.
+// The helper's side of an indirect ping (SWIM's ping-req, section 3.1). `Probe` is the requester's side.
+//
+// A member that gets no ack from its target asks us to try. We send the target a ping of our own, and forward the ack.
+// If no ack arrives in time, we send a nack, which shows the requester that its own network works (Lifeguard, section
+// IV.A). Both the requester and the target must be members, so that nobody can use us to reach a third party.
 
-/// The ping requests from members that we have not answered yet.
+/// The pings that we have sent on behalf of other members.
 struct IndirectPings: Equatable, Sendable {
+  /// One accepted ping request.
   private struct Relay: Equatable, Sendable {
+    /// Matches the target's ack to this relay.
     let number: UInt64
     let target: Address
-    let asker: Address
-    let askersNonce: UInt64
+    let requester: Address
+    /// The nonce of the ping request, which our ack or nack must repeat.
+    let requestNonce: UInt64
     /// When to send the nack; `distantFuture` once it was sent.
     var nackAt: Instant
-    let asked: Instant
+    let sentAt: Instant
   }
 
-  private var list: [Relay] = []
-  private var number: UInt64 = 0
+  private var relays: [Relay] = []
+  private var lastNumber: UInt64 = 0
 
-  var deadline: Instant { list.reduce(.distantFuture) { min($0, $1.nackAt) } }
+  /// When the next nack is due.
+  var deadline: Instant { relays.reduce(.distantFuture) { min($0, $1.nackAt) } }
 
-  /// Pings a member for the asker, which waits for `deadline` milliseconds. Returns the reason if we refuse.
+  /// Pings the target for a requester that waits `deadline` milliseconds. Returns the reason if we drop the request.
   /// - Parameter isSilent: whether the target is a suspect that has missed our last ping.
   mutating func accept(
-    _ target: Address, for asker: Address, deadline: UInt16, nonce: UInt64, isSilent: Bool = false, _ context: Context,
+    _ target: Address, for requester: Address, deadline: UInt16, nonce: UInt64, isSilent: Bool = false,
+    _ context: Context,
     into outbox: inout Outbox
   ) -> DropReason? {
-    guard target != context.ourselves, target != asker, context.isActive(asker) else { return .notMember }
-    // We relay no pings to dead members, nor to addresses that have never answered us and may be a third party's. A
-    // presumed member gets only a few, and none once it is silent. We send a nack, because no answer would look like
-    // our own failure.
-    let isOutOfReach = context.isUnreached(target) || isSilent && context.isPresumed(target)
-    guard context.isActive(target), !isOutOfReach, outbox.allowPing(to: target, context) else {
-      outbox.send(Outgoing(body: .nack, destination: asker, nonce: nonce))
+    guard target != context.ourselves, target != requester, context.isActive(requester) else { return .notMember }
+    guard mayPing(target, isSilent: isSilent, context), outbox.allowPing(to: target, context) else {
+      // Send a nack at once, because the requester would count a missing response against its local health.
+      outbox.send(Outgoing(body: .nack, destination: requester, nonce: nonce))
       return nil
     }
-    list.removeAll { context.time - $0.asked > IndirectPings.memory }
-    guard list.count < IndirectPings.capacity, list.count(where: { $0.asker == asker }) < IndirectPings.perMember else {
-      return .flood
-    }
-    number += 1
-    outbox.send(Outgoing(body: .ping(target: target), destination: target, purpose: .relay(number)))
-    let wait = Duration.microseconds(Int64(Double(deadline) * 1000 * context.settings.nackShare))
-    list.append(
-      Relay(
-        number: number, target: target, asker: asker, askersNonce: nonce, nackAt: context.time + wait,
-        asked: context.time))
+    relays.removeAll { context.time - $0.sentAt > IndirectPings.relayLifetime }
+    guard hasRoom(for: requester) else { return .flood }
+
+    lastNumber += 1
+    outbox.send(Outgoing(body: .ping(target: target), destination: target, purpose: .relay(lastNumber)))
+    let nackDelay = Duration.milliseconds(deadline).scaled(by: context.settings.nackShare)
+    let relay = Relay(
+      number: lastNumber, target: target, requester: requester, requestNonce: nonce, nackAt: context.time + nackDelay,
+      sentAt: context.time)
+    relays.append(relay)
     return nil
   }
 
-  /// Passes the target's answer on to the asker.
-  mutating func answered(_ number: UInt64, by member: Message.Sender, into outbox: inout Outbox) {
-    guard let index = list.firstIndex(where: { $0.number == number }) else { return }
-    let relay = list.remove(at: index)
-    outbox.send(
-      Outgoing(
-        body: .indirectAck(target: member.address, incarnation: member.incarnation), destination: relay.asker,
-        nonce: relay.askersNonce))
+  /// Forwards the target's ack to the requester.
+  mutating func answered(_ number: UInt64, by target: Message.Sender, into outbox: inout Outbox) {
+    guard let index = relays.firstIndex(where: { $0.number == number }) else { return }
+    let relay = relays.remove(at: index)
+    let ack = Message.Body.indirectAck(target: target.address, incarnation: target.incarnation)
+    outbox.send(Outgoing(body: ack, destination: relay.requester, nonce: relay.requestNonce))
   }
 
-  /// Sends a nack when the asker's time is nearly over (Lifeguard, section IV.A).
-  /// - Returns: the members that did not answer, which is a sign that they may be gone. A process that ends right after
-  ///   its start is known to one or two members, which would not probe it for seconds.
+  /// Sends a nack to each requester whose deadline is near. The relay stays, so that a late ack is still forwarded.
+  /// - Returns: the targets that sent no ack, so that we can probe them ourselves. That matters for a process that ends
+  ///   right after its start: only one or two members know it, and they might not probe it for seconds.
   @discardableResult
   mutating func advance(at now: Instant, into outbox: inout Outbox) -> [Address] {
-    var silent: [Address] = []
-    for index in list.indices where list[index].nackAt <= now {
-      list[index].nackAt = .distantFuture
-      silent.append(list[index].target)
-      outbox.send(Outgoing(body: .nack, destination: list[index].asker, nonce: list[index].askersNonce))
+    var silentTargets: [Address] = []
+    for index in relays.indices where relays[index].nackAt <= now {
+      relays[index].nackAt = .distantFuture
+      silentTargets.append(relays[index].target)
+      outbox.send(Outgoing(body: .nack, destination: relays[index].requester, nonce: relays[index].requestNonce))
     }
-    return silent
+    return silentTargets
   }
 
-  mutating func removeAll() { list = [] }
+  mutating func removeAll() { relays = [] }
 
-  /// How long we remember a relay: as long as a pending request.
-  private static let memory: Duration = .seconds(5)
-  /// The most relays at a time. A member asks twice a period, and only when its pings go unanswered: more is a flood.
+  // MARK: Limits
+
+  /// Whether we may ping this target for another member. An address that has never responded to us may belong to a
+  /// third party, so such a target gets few pings or none.
+  private func mayPing(_ target: Address, isSilent: Bool, _ context: Context) -> Bool {
+    guard let member = context.members[target], member.isActive else { return false }
+    if member.isUnreached { return false }
+    // We know a presumed member only from others' reports. `Outbox.allowPing` limits its pings further.
+    if member.isPresumed, isSilent { return false }
+    return true
+  }
+
+  private func hasRoom(for requester: Address) -> Bool {
+    guard relays.count < IndirectPings.capacity else { return false }
+    let relaysForRequester = relays.count { $0.requester == requester }
+    return relaysForRequester < IndirectPings.perMember
+  }
+
+  /// How long we keep a relay: as long as `PendingRequests` waits for the ack.
+  private static let relayLifetime: Duration = .seconds(5)
+  /// The maximum number of relays. A member asks twice a period, and only when acks are missing, so more is a flood.
   static let capacity = 256
-  /// The most relays for one member, to leave room for the others. A member whose pings are never answered asks twice a
-  /// period, so we remember some twenty of its requests.
+  /// The maximum number of relays for one requester, to leave room for the others. A member that gets no acks at all
+  /// asks twice a period, which makes some twenty requests in `relayLifetime`.
   static let perMember = 32
 }

@@ -1,42 +1,66 @@
-// Failure detection: each period we ping one member, directly and through helpers, and suspect it only if all of that
-// fails (SWIM, section 3.1).
+// SWIM's probe (section 3.1). In each period we check that one member, the target, is running:
 //
-// All times stretch with the local health (a node that gets no answers while others do assumes that it is slow itself:
-// Lifeguard, section IV.A) and with the target's measured round-trip time. With a fixed timeout, a slow network would
-// cause constant false alarms.
+//   1. We ping the target, several times if necessary. Its ack ends the probe.
+//   2. If the ack is late, we also ask a few other members, the helpers, to ping the target (see `IndirectPings`).
+//   3. If no ack has arrived by the timeout, the probe fails, and the target becomes suspect (see `Suspicion`).
+//
+// Fixed timeouts would cause constant false alarms on a slow network or a busy machine. So all times grow with the
+// target's measured round-trip time, and with our local health score, which rises when this node seems to be the slow
+// one (Lifeguard, section IV.A).
 
+/// Probes one member after another, and estimates packet loss from their acks.
 struct Probe: Equatable, Sendable {
-  /// A probe that has not ended.
+  /// A probe in progress.
   struct Attempt: Equatable, Sendable {
     let target: Address
     let started: Instant
-    /// The factor that stretches the times of this probe.
+    /// Multiplies all times of this probe, to allow for our local health and the target's round-trip time.
     let stretch: Double
     /// The part of `stretch` that applies to the whole cluster (see `Context.slowdown`).
     let slowdown: Double
     /// The most pings that we send to the target ourselves.
-    let mostPings: Int
+    let maximumPings: Int
     fileprivate(set) var pingsSent = 0
+    /// How many times we have asked the helpers.
     fileprivate(set) var requestsSent = 0
     fileprivate(set) var helpers: [Helper] = []
     /// Whether any member has reached us since the probe began.
-    fileprivate var hasHeard = false
+    fileprivate var hasReceivedDatagram = false
 
     /// When this point of the probe's schedule is reached.
     func time(of offset: Duration) -> Instant {
-      started + .microseconds(Int64(Double(offset.microseconds) * stretch))
+      started + offset.scaled(by: stretch)
+    }
+
+    /// When the next direct ping is due; nil if all have been sent.
+    fileprivate func nextDirectPing(_ settings: Settings) -> Instant? {
+      guard pingsSent < maximumPings else { return nil }
+      return time(of: settings.directPings[pingsSent])
+    }
+
+    /// When the helpers are asked next; nil if they have been asked for the last time.
+    fileprivate func nextIndirectPing(_ settings: Settings) -> Instant? {
+      guard requestsSent < settings.indirectPings.count else { return nil }
+      return time(of: settings.indirectPings[requestsSent])
+    }
+
+    /// Whether a ping that we sent at this time was the first of this probe.
+    fileprivate func isFirstPing(sentAt: Instant, _ settings: Settings) -> Bool {
+      guard maximumPings > 1 else { return true }
+      let secondPingAt = time(of: settings.directPings[1])
+      return sentAt < secondPingAt
     }
   }
 
   /// A member that we asked to ping the target for us.
   struct Helper: Equatable, Sendable {
     let address: Address
-    /// Whether we heard from it in the period before we asked: if it is silent now, the fault may be ours.
-    let wasHeard: Bool
-    fileprivate(set) var hasSpoken = false
+    /// Whether we heard from the helper in the period before we asked. If it is silent now, the fault may be ours.
+    let hadRecentContact: Bool
+    fileprivate(set) var hasResponded = false
   }
 
-  /// A probe that its target did not answer.
+  /// A probe that ended without an ack.
   struct Failure: Equatable, Sendable {
     let target: Address
     /// How many pings the target missed.
@@ -46,51 +70,54 @@ struct Probe: Equatable, Sendable {
   private(set) var attempt: Attempt?
   /// Lifeguard's local health multiplier: 0 is healthy, and times stretch by this plus one.
   private(set) var localHealth = 0
-  /// Whether a probe failed without a datagram from any member, not even a nack, and none has come since. Then our
-  /// address may lead nowhere. We still suspect members, because they may all be gone, but do not gossip that.
+  /// Whether a probe failed without a datagram from any member, not even a nack, and none has come since. Then this
+  /// node may be cut off. We still suspect members, because they may all be gone, but do not gossip those suspicions.
   private(set) var isIsolated = false
-  /// When the next probe begins.
-  private var next: Instant
+  private var nextProbeAt: Instant
   private var order = ProbeOrder()
   private var isStopped = false
-  /// How many pings it takes until a running member answers, smoothed: 1 if none get lost. Until we have measured it,
-  /// we assume that a few do.
-  private var pingsPerAnswer = 1.2
-  private var answered = 0
-  /// The share of probes whose first ping got lost, smoothed. A late answer is not a loss here, but `pingsPerAnswer`
+  /// How many pings it takes to get an ack from a running member, smoothed: 1 if none get lost. Until we have measured
+  /// it, we assume that a few do.
+  private var pingsPerAck = 1.2
+  /// The number of samples that `pingsPerAck` and `loss` average. Their initial values count as one.
+  private var sampleCount = 1
+  /// The share of probes whose first ping got lost, smoothed. A late ack is not a loss here, but `pingsPerAck`
   /// counts it as one, because a busy member needs more time.
   private(set) var loss = 0.2
 
-  /// Whether our datagrams, in or out, get lost too often for one copy of a push to be enough. In a cluster of ten or
-  /// more, a single lossy member rarely makes us look lossy, because we seldom probe it.
-  var isLossy: Bool { loss >= 0.05 }
+  /// Whether our datagrams, in or out, get lost so often that a new value should be sent more than once. In a cluster
+  /// of ten or more, a single lossy member rarely makes us look lossy, because we seldom probe it.
+  var isLossy: Bool { loss >= Probe.lossyThreshold }
 
-  init(at start: Instant) { next = start }
+  private static let lossyThreshold = 0.05
+  /// The window of the moving averages. With 16, one node in a hundred would at times measure 20 % loss as 30 %.
+  private static let maximumSampleCount = 32
+  /// The accepted probability that a running member misses all of `pingsNeeded` by chance.
+  private static let falsePositiveRate = 0.000_01
+
+  init(at start: Instant) { nextProbeAt = start }
 
   /// When the next step of the current probe is due, or the start of the next probe.
   func deadline(_ settings: Settings) -> Instant {
-    guard let attempt else { return next }
-    var due = attempt.time(of: settings.probeTimeout)
-    if attempt.pingsSent < attempt.mostPings {
-      due = min(due, attempt.time(of: settings.directPings[attempt.pingsSent]))
-    }
-    if attempt.requestsSent < settings.indirectPings.count {
-      due = min(due, attempt.time(of: settings.indirectPings[attempt.requestsSent]))
-    }
-    return due
+    guard let attempt else { return nextProbeAt }
+    var deadline = attempt.time(of: settings.probeTimeout)
+    if let pingAt = attempt.nextDirectPing(settings) { deadline = min(deadline, pingAt) }
+    if let requestAt = attempt.nextIndirectPing(settings) { deadline = min(deadline, requestAt) }
+    return deadline
   }
 
-  /// The number of pings in a row that a running member misses less than once in 100,000 tries. It grows with packet
-  /// loss. If too many get lost, no number of pings in so short a time proves anything, and the result is `Int.max`.
+  /// How many pings in a row a member must miss before packet loss is too unlikely an explanation. Returns `Int.max` if
+  /// the loss is so high that even `Settings.maximumPingsNeeded` would not be enough.
   func pingsNeeded(_ settings: Settings) -> Int {
-    let loss = 1 - 1 / pingsPerAnswer
+    let chanceToMissOne = 1 - 1 / pingsPerAck
+    var chanceToMissAll = chanceToMissOne
     var pings = 1
-    var chance = loss
-    while chance > 0.000_01, pings < Settings.mostPingsNeeded {
+    while chanceToMissAll > Probe.falsePositiveRate {
+      guard pings < Settings.mostPingsNeeded else { return .max }
       pings += 1
-      chance *= loss
+      chanceToMissAll *= chanceToMissOne
     }
-    return chance > 0.000_01 ? .max : max(pings, settings.pingsBeforeDeath)
+    return max(pings, settings.pingsBeforeDeath)
   }
 
   // MARK: Events
@@ -99,56 +126,48 @@ struct Probe: Equatable, Sendable {
   mutating func advance(
     _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> Failure? {
-    let time = context.time
-    guard deadline(context.settings) <= time else { return nil }
+    let now = context.time
+    guard deadline(context.settings) <= now else { return nil }
     if attempt == nil { begin(context, using: &generator) }
     guard let attempt else { return nil }
-    if attempt.time(of: context.settings.probeTimeout) <= time { return timedOut(context) }
-    if attempt.pingsSent < attempt.mostPings,
-      attempt.time(of: context.settings.directPings[attempt.pingsSent]) <= time
-    {
+    if attempt.time(of: context.settings.probeTimeout) <= now { return failAtTimeout(context) }
+    if let pingAt = attempt.nextDirectPing(context.settings), pingAt <= now {
       self.attempt?.pingsSent += 1
       outbox.ask(.ping(target: attempt.target), attempt.target, for: .probe)
     }
-    if attempt.requestsSent < context.settings.indirectPings.count,
-      attempt.time(of: context.settings.indirectPings[attempt.requestsSent]) <= time
-    {
+    if let requestAt = attempt.nextIndirectPing(context.settings), requestAt <= now {
       self.attempt?.requestsSent += 1
       askHelpers(context, using: &generator, into: &outbox)
     }
     return nil
   }
 
-  /// Ends the probe of a member that has answered, and improves our local health by one point.
-  /// - Parameter asked: when we sent the ping that it answered; nil if the answer came through a helper.
-  mutating func answered(by address: Address, asked: Instant?, _ settings: Settings) {
+  /// Ends the probe successfully if the ack is from its target, and improves our local health by one point.
+  /// - Parameter sentAt: when we sent the acknowledged ping; nil if the ack came through a helper.
+  mutating func answered(by address: Address, asked sentAt: Instant?, _ settings: Settings) {
     guard let attempt, attempt.target == address else { return }
-    // Average over 32 answers. With 16, one node in a hundred would at times measure 20 % loss as 30 %.
-    answered = min(answered + 1, 31)
-    pingsPerAnswer += (Double(max(attempt.pingsSent, 1)) - pingsPerAnswer) / Double(answered + 1)
-    let isFirst = asked.map { attempt.mostPings < 2 || $0 < attempt.time(of: settings.directPings[1]) } ?? false
-    loss += ((isFirst ? 0 : 1) - loss) / Double(answered + 1)
-    // A slow target delays the next probe only if it does not answer.
-    let period = Double(settings.period.microseconds * Int64(1 + localHealth)) * attempt.slowdown
-    next = min(next, attempt.started + .microseconds(Int64(period)))
+    updateLossEstimates(after: attempt, pingSentAt: sentAt, settings)
+    // `begin` lengthened this period if the target is slow. With its ack here, the usual period is enough.
+    let usualPeriod = Double(settings.period.microseconds * Int64(1 + localHealth)) * attempt.slowdown
+    nextProbeAt = min(nextProbeAt, attempt.started + .microseconds(Int64(usualPeriod)))
     self.attempt = nil
     localHealth = max(localHealth - 1, 0)
   }
 
   /// Records that a member's datagram has reached us.
   mutating func heardMember() {
-    attempt?.hasHeard = true
+    attempt?.hasReceivedDatagram = true
     isIsolated = false
   }
 
-  /// Records a helper's answer of any kind, which shows that datagrams get through both ways.
+  /// Records a helper's ack or nack, which shows that datagrams get through both ways.
   mutating func helperAnswered(_ address: Address) {
     if let index = attempt?.helpers.firstIndex(where: { $0.address == address }) {
-      attempt?.helpers[index].hasSpoken = true
+      attempt?.helpers[index].hasResponded = true
     }
   }
 
-  /// Fails the probe of a member because another process answered at its address. This does not affect our local
+  /// Fails the probe of a member because another process responded at its address. This does not affect our local
   /// health. If the probe is over already, the member is probed again.
   mutating func anotherAnswered(for address: Address, _ context: Context) -> Failure? {
     if attempt?.target == address { return fail(context) }
@@ -156,14 +175,12 @@ struct Probe: Equatable, Sendable {
     return nil
   }
 
-  /// Probes an alive member next, because it may be gone: at once if no probe is under way. A probe of it that is under
-  /// way continues with its full timeout.
+  /// Makes an alive member the next target, because it may be gone. If no probe is in progress, the next one starts at
+  /// once. A probe in progress continues with its full timeout.
   mutating func prioritize(_ address: Address, _ context: Context) {
-    guard address != context.ourselves, let index = context.members.index(of: address),
-      context.members[index].state == .alive
-    else { return }
+    guard address != context.ourselves, context.members[address]?.state == .alive else { return }
     order.prioritize(address)
-    if attempt == nil { next = context.time }
+    if attempt == nil { nextProbeAt = context.time }
   }
 
   /// Adds a member that joined or returned to the probe order.
@@ -171,7 +188,7 @@ struct Probe: Equatable, Sendable {
     order.added(address, using: &generator)
   }
 
-  /// Ends the current probe without a verdict, if it probes this member; with nil, in any case.
+  /// Abandons the current probe. If an address is given, only a probe of that member is abandoned.
   mutating func cancel(_ address: Address? = nil) {
     if address == nil || attempt?.target == address { attempt = nil }
   }
@@ -189,49 +206,69 @@ struct Probe: Equatable, Sendable {
   // MARK: Progress
 
   private mutating func begin(_ context: Context, using generator: inout Generator) {
-    let health = Double(1 + localHealth)
-    next = context.time + .microseconds(Int64(Double(context.settings.period.microseconds) * health))
-    guard !isStopped, let target = order.next(context, localHealth: localHealth, using: &generator),
-      let index = context.members.index(of: target)
-    else { return }
-    let stretch = health * context.timeoutMultiplier(for: context.members[index])
-    // An address that has never answered us may belong to an uninvolved third party.
-    let pings = context.isUnreached(target) ? 1 : context.settings.directPings.count
+    let healthMultiplier = Double(1 + localHealth)
+    // If there is nobody to probe, we try again after one period.
+    nextProbeAt = context.time + context.settings.period.scaled(by: healthMultiplier)
+    guard !isStopped else { return }
+    let target = order.next(context, localHealth: localHealth, using: &generator)
+    guard let target, let member = context.members[target] else { return }
+    let stretch = healthMultiplier * context.timeoutMultiplier(for: member)
+    // An address that only helpers have reached gets one ping, because it may belong to an uninvolved third party.
+    let maximumPings = member.isUnreached ? 1 : context.settings.directPings.count
     let attempt = Attempt(
-      target: target, started: context.time, stretch: stretch, slowdown: context.slowdown, mostPings: pings)
+      target: target, started: context.time, stretch: stretch, slowdown: context.slowdown, maximumPings: maximumPings)
     self.attempt = attempt
-    next = attempt.time(of: context.settings.period)
+    nextProbeAt = attempt.time(of: context.settings.period)
   }
 
+  /// Sends SWIM's ping-req to the helpers, which are chosen at random once per probe.
   private mutating func askHelpers(
     _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     guard var attempt else { return }
     if attempt.helpers.isEmpty {
       let addresses = context.randomPeers(context.settings.helpers, except: attempt.target, using: &generator)
-      attempt.helpers = addresses.map { address in
-        let heard = context.members.index(of: address).flatMap { context.members[$0].heard }
-        return Helper(address: address, wasHeard: heard.map { context.time - $0 <= context.settings.period } ?? false)
-      }
+      attempt.helpers = addresses.map { Helper(address: $0, hadRecentContact: hadRecentContact(with: $0, context)) }
       self.attempt = attempt
     }
-    let left = attempt.time(of: context.settings.probeTimeout) - context.time
-    outbox.ask(attempt.helpers.map(\.address), toPing: attempt.target, within: left)
+    let timeLeft = attempt.time(of: context.settings.probeTimeout) - context.time
+    outbox.ask(attempt.helpers.map(\.address), toPing: attempt.target, within: timeLeft)
   }
 
-  /// Fails the probe at its timeout, and worsens our local health if the fault may be ours.
-  private mutating func timedOut(_ context: Context) -> Failure? {
-    if let attempt, let index = context.members.index(of: attempt.target), context.members[index].state == .alive {
-      let silent = attempt.helpers.filter { $0.wasHeard && !$0.hasSpoken }.count
-      worsenHealth(by: attempt.helpers.isEmpty ? 1 : silent, context.settings)
+  private func hadRecentContact(with address: Address, _ context: Context) -> Bool {
+    guard let lastContact = context.members[address]?.heard else { return false }
+    return context.time - lastContact <= context.settings.period
+  }
+
+  /// Adds a successful probe to the moving averages `pingsPerAck` and `loss`.
+  private mutating func updateLossEstimates(after attempt: Attempt, pingSentAt: Instant?, _ settings: Settings) {
+    sampleCount = min(sampleCount + 1, Probe.maximumSampleCount)
+    let pingsSample = Double(max(attempt.pingsSent, 1))
+    pingsPerAck += (pingsSample - pingsPerAck) / Double(sampleCount)
+    // The first ping counts as lost, unless it is the one that was acknowledged.
+    var lossSample = 1.0
+    if let pingSentAt, attempt.isFirstPing(sentAt: pingSentAt, settings) { lossSample = 0 }
+    loss += (lossSample - loss) / Double(sampleCount)
+  }
+
+  /// Fails the probe, and worsens our local health if the fault may be ours.
+  private mutating func failAtTimeout(_ context: Context) -> Failure? {
+    guard let attempt else { return nil }
+    if context.members[attempt.target]?.state == .alive {
+      // A helper sends a nack even if the target is gone, so each missing nack suggests a problem at our end.
+      let missedNacks = attempt.helpers.count { $0.hadRecentContact && !$0.hasResponded }
+      let penalty = attempt.helpers.isEmpty ? 1 : missedNacks
+      worsenHealth(by: penalty, context.settings)
     }
-    if attempt?.hasHeard == false { isIsolated = true }
+    if !attempt.hasReceivedDatagram { isIsolated = true }
     return fail(context)
   }
 
+  /// Ends the probe. Returns nil if its target has died or left meanwhile.
   private mutating func fail(_ context: Context) -> Failure? {
     guard let attempt else { return nil }
     self.attempt = nil
-    return context.isActive(attempt.target) ? Failure(target: attempt.target, pings: attempt.pingsSent) : nil
+    guard context.isActive(attempt.target) else { return nil }
+    return Failure(target: attempt.target, pings: attempt.pingsSent)
   }
 }

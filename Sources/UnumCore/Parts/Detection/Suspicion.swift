@@ -1,115 +1,166 @@
-// A suspicion lasts from a failed probe until the member is declared dead. Meanwhile we ping the suspect, and it may
-// refute, for a shorter time if several members accuse it (Lifeguard, section IV.B).
+// The state between alive and dead (SWIM, section 4.2). A member that fails a probe becomes suspect. It can refute the
+// suspicion by raising its incarnation (see `Refutation`). We keep pinging the suspect, and declare it dead once the
+// suspicion has expired and it has missed enough pings. The more members accuse it, the sooner the suspicion expires
+// (Lifeguard, section IV.B). `Suspicions` sends the pings and makes that decision.
 //
-// Nobody is declared dead on others' reports alone. A report that an active member is dead becomes a fully confirmed
-// suspicion, and only our own timer and unanswered pings declare the death. Otherwise one forged datagram would remove
-// live members, and so would a healing partition, where each side brings its list of the dead.
+// Unum adds three things to the papers:
 //
-// Evidence shortens the suspicion (see `ConnectionMonitor`). If an accuser says that the suspect's port refuses, we try
-// the port ourselves, and ping quickly. If it refuses us too, and the suspect misses more pings than chance can
-// explain, we wait no longer. Neither is enough alone: a running process may close its port, and one on a busy machine
-// answers late. These pings do not wait for each other's answers, so a far member takes little more than a round trip.
+// 1. We never declare a death on reports alone. A report that an active member is dead only becomes a fully confirmed
+//    suspicion. Otherwise one forged datagram would remove live members, and so would a healing partition, where each
+//    side lists the other as dead.
 //
-// In a large cluster only a few *witnesses* ping the suspect this often. If all members did, one that is merely slow
-// would be overloaded, and never answer in time again. The others are *bystanders*. They wait until the suspicion is
-// corroborated by enough accusers or by evidence, and then ping once, each in its own turn, without trying the port. If
-// that goes unanswered and a member has declared the death, they declare it too. Without such a verdict, or after an
-// answer, they check once in each window, and need as many misses as a witness.
+// 2. An HTTP port that refuses connections is *evidence* that the process has ended (see `ConnectionMonitor`). If an
+//    accuser reports evidence, we dial the port ourselves, and ping in quick succession without waiting for acks. If
+//    the port refuses us too, and the suspect misses more pings than packet loss can explain, it is dead at once.
+//    Neither sign is enough alone: a running process may close its port, and one on a busy machine sends its acks late.
+//
+// 3. In a large cluster only a few members, the *witnesses*, keep pinging the suspect. Pings from all members would
+//    overload a suspect that is merely slow. The others are *bystanders*, and do not dial the port. A bystander waits
+//    for enough accusers or for evidence, and then pings once, after a random delay. If it gets no ack and another
+//    member has declared the death, it declares the death too. Otherwise it pings once in each `Context.window`, and
+//    needs as many missed pings as a witness.
 
+/// Our suspicion of one member: its accusers, its missed pings and its timers.
 struct Suspicion: Equatable, Sendable {
-  /// What we know of evidence that the suspect's process has ended: a port that refuses connections.
-  enum PortCheck: Equatable, Sendable {
+  /// What we know about whether the suspect's port refuses connections.
+  enum Evidence: Equatable, Sendable {
     case none
-    /// A member has evidence, and we have not tried the port ourselves.
+    /// Evidence has been reported, and we have not dialled the port ourselves.
     case told
-    /// We are trying the port.
-    case sought
-    /// The port refuses us.
+    /// We are dialling the port.
+    case dialling
+    /// The port has refused our own connection.
     case seen
-    /// The suspect answered, or its port accepts connections: the usual timeouts apply.
+    /// The suspect sent an ack, or its port accepts connections: the usual timeouts apply.
     case withdrawn
+  }
+
+  /// When a bystander may ping.
+  struct BystanderSchedule: Equatable, Sendable {
+    /// How long to wait once enough accusers or evidence support the suspicion; nil once used, or after our first ping.
+    var delay: Duration?
+    var nextTurn: Instant
   }
 
   let address: Address
   let incarnation: UInt64
-  private let began: Instant
-  /// The accusers, in order; at most one more than the confirmations that count.
-  private(set) var accusers: [Address]
+  private let startedAt: Instant
+  /// The first accuser, followed by those that confirmed the suspicion. We keep only as many as shorten the timeout.
+  private(set) var accusers: [Address] = []
   /// Whether another member declared the suspect dead, which counts as all confirmations.
   private(set) var isConfirmed: Bool
-  /// How many of our pings the suspect has missed since it last answered, not counting one that is still awaited.
+  /// How many of our pings the suspect has missed since its last ack, not counting one that is still in flight.
   private(set) var unanswered: Int
-  private var isAwaiting = false
-  /// Whether the suspect has answered us since the suspicion began, in any incarnation. Then a verdict proves nothing:
-  /// an attacker who keeps repeating one would only have to wait for a single lost ping.
+  private var isAwaitingAck = false
+  /// Whether the suspect has sent us an ack since the suspicion began, in any incarnation. If so, a bystander needs the
+  /// full number of missed pings. Otherwise an attacker could keep reporting the death until a single ping gets lost.
   var hasAnswered = false
-  /// Whether others say that the suspect has refuted, although we do not take their word, because it is only seconded.
+  /// Whether others report a refutation that we cannot accept second-hand (see `MemberEntry.isCorroborated`).
   var isDisputed = false
-  /// When the next ping is due. Deaths are declared only at these times, so that the last ping has had its time.
+  /// When the next ping is due. Deaths are declared only at these times, so that the previous ack has time to arrive.
   private(set) var nextPing: Instant
   /// Multiplies all times, for a member with long round trips.
   private let timeoutMultiplier: Double
-  private(set) var evidence: PortCheck
-  /// How long we wait for an answer while we look for evidence.
+  private(set) var evidence: Evidence
+  /// How long we wait for an ack while we check evidence.
   private let evidenceTimeout: Duration
-  /// Our turn as a bystander; nil if we are a witness.
-  private var turn: BystanderSchedule?
-
-  /// When a bystander may ping.
-  struct BystanderSchedule: Equatable, Sendable {
-    /// The delay after corroboration; nil once that has happened, or we have pinged.
-    var delay: Duration?
-    var next: Instant
-  }
+  /// Nil if we are a witness.
+  private var bystander: BystanderSchedule?
 
   init(
-    of address: Address, incarnation: UInt64, accuser: Address?, isConfirmed: Bool, unanswered: Int,
-    timeoutMultiplier: Double, firstPing: Duration, evidence: PortCheck = .none, evidenceTimeout: Duration = .zero,
+    of address: Address, incarnation: UInt64, accuser: Address?, isConfirmed: Bool, unanswered missedPings: Int,
+    timeoutMultiplier: Double, firstPing: Duration, evidence: Evidence = .none, evidenceTimeout: Duration = .zero,
     at now: Instant
   ) {
     self.address = address
     self.incarnation = incarnation
-    began = now
-    accusers = accuser.map { [$0] } ?? []
+    startedAt = now
+    if let accuser { accusers = [accuser] }
     self.isConfirmed = isConfirmed
-    self.unanswered = unanswered
+    self.unanswered = missedPings
     self.timeoutMultiplier = timeoutMultiplier
     self.evidence = evidence
     self.evidenceTimeout = evidenceTimeout
     nextPing = now + firstPing
   }
 
-  // MARK: Bystanders
+  // MARK: Confirmations and the timeout
 
-  var isBystander: Bool { turn != nil }
-
-  /// Makes us a bystander. Without corroboration, our turn comes after the longest time to refute.
-  mutating func becomeBystander(delay: Duration, _ settings: Settings) {
-    nextPing = began + stretched(settings.suspicionMaximum) + delay
-    turn = BystanderSchedule(delay: delay, next: nextPing)
-    if isConfirmed || hasEvidence { corroborate(at: began) }
-  }
-
-  /// Brings a bystander's turn forward, or has it evaluate its pings, because witnesses have confirmed the suspicion.
-  private mutating func corroborate(at now: Instant) {
-    guard let turn, !isAwaiting else { return }
-    if let delay = turn.delay { self.turn = BystanderSchedule(delay: nil, next: min(turn.next, now + delay)) }
-    nextPing = now
-  }
-
-  /// Whether a bystander skips the ping now. If so, it checks again in its turn, or when the time to refute ends.
-  /// - Parameter hasChecked: whether the suspect has missed enough pings, so that only `expiry` delays the death.
-  mutating func waits(hasChecked: Bool, expiry: Instant, at now: Instant) -> Bool {
-    guard let turn, hasChecked || now < turn.next else { return false }
-    nextPing = hasChecked ? expiry : now < expiry ? min(expiry, turn.next) : turn.next
+  /// Adds an accuser, unless it is known already or we have enough. Returns whether it was added.
+  /// - Parameter confirmationsNeeded: how many confirmations shrink the timeout to its minimum (Lifeguard's K).
+  mutating func confirm(by accuser: Address, wanted confirmationsNeeded: Int, at now: Instant) -> Bool {
+    let accusersNeeded = 1 + confirmationsNeeded
+    guard !accusers.contains(accuser), accusers.count < accusersNeeded else { return false }
+    accusers.append(accuser)
+    if accusers.count == accusersNeeded { wakeBystander(at: now) }
     return true
   }
 
-  /// Records a bystander's ping, and puts off the next one for this window.
-  mutating func checked(window: Duration, _ context: Context) {
-    isAwaiting = true
-    turn = BystanderSchedule(delay: nil, next: context.time + window)
-    nextPing = context.time + stretched(context.settings.probeTimeout)
+  /// Records that another member has declared the suspect dead.
+  mutating func confirmFully(at now: Instant) {
+    if !isConfirmed { wakeBystander(at: now) }
+    isConfirmed = true
+  }
+
+  /// When the suspect's time to refute ends. The timeout shrinks from the maximum to the minimum with the logarithm of
+  /// the confirmations (Lifeguard, section IV.B, formula (1)).
+  func expiry(wanted confirmationsNeeded: Int, _ settings: Settings) -> Instant {
+    let maximum = Double(settings.suspicionMaximum.microseconds)
+    let minimum = Double(settings.suspicionMinimum.microseconds)
+    let timeout = maximum - (maximum - minimum) * progress(towards: confirmationsNeeded)
+    return startedAt + .microseconds(Int64(timeout * timeoutMultiplier))
+  }
+
+  /// How far the timeout has shrunk: 0 without confirmations, and 1 with all that are needed.
+  private func progress(towards confirmationsNeeded: Int) -> Double {
+    if isConfirmed || confirmationsNeeded == 0 { return 1 }
+    let confirmations = max(accusers.count - 1, 0)
+    return min(1, Suspicion.log2(confirmations + 1) / Suspicion.log2(confirmationsNeeded + 1))
+  }
+
+  /// The binary logarithm, from a table: nobody waits for more than eight confirmations.
+  private static func log2(_ number: Int) -> Double {
+    let table = [0, 0, 1, 1.584_963, 2, 2.321_928, 2.584_963, 2.807_355, 3, 3.169_925]
+    let clamped = min(max(number, 1), table.count - 1)
+    return table[clamped]
+  }
+
+  // MARK: Pings
+
+  /// Records a witness's ping, and schedules the next one.
+  /// - Parameter pingsNeeded: how many missed pings prove a death, together with a port that refuses.
+  mutating func pinged(interval: Duration, needed pingsNeeded: Int, _ settings: Settings, at now: Instant) {
+    isAwaitingAck = true
+    let isCheckingEvidence = evidence == .dialling || evidence == .seen
+    if isCheckingEvidence, unanswered < Settings.mostPingsNeeded {
+      nextPing = now + intervalWithEvidence(pingsNeeded: pingsNeeded, settings, at: now)
+    } else {
+      nextPing = now + interval.scaled(by: timeoutMultiplier)
+    }
+  }
+
+  /// With evidence, pings follow each other quickly. We wait for the ack only if this ping may be the last before we
+  /// declare the death.
+  private func intervalWithEvidence(pingsNeeded: Int, _ settings: Settings, at now: Instant) -> Duration {
+    let earliestExpiry = startedAt + settings.suspicionMinimum.scaled(by: timeoutMultiplier)
+    let mayExpireSoon = earliestExpiry <= now + evidenceTimeout
+    let pingsBeforeDeath = mayExpireSoon ? settings.pingsBeforeDeath : pingsNeeded
+    let mayBeLastPing = unanswered + 1 >= pingsBeforeDeath
+    return mayBeLastPing ? evidenceTimeout : settings.evidenceInterval
+  }
+
+  /// Records the suspect's ack: whatever others say, it was alive a round trip ago.
+  mutating func answered() {
+    unanswered = 0
+    hasAnswered = true
+    isAwaitingAck = false
+    if hasEvidence { evidence = .withdrawn }
+  }
+
+  /// Counts the last ping as missed, unless its ack has arrived.
+  mutating func pingWentUnanswered() {
+    if isAwaitingAck { unanswered += 1 }
+    isAwaitingAck = false
   }
 
   // MARK: Evidence
@@ -118,87 +169,77 @@ struct Suspicion: Equatable, Sendable {
   var hasEvidence: Bool { evidence != .none && evidence != .withdrawn }
 
   var reasonForDeath: StatusChangeReason {
-    evidence == .seen ? .portRefused(unansweredPings: unanswered) : .suspicionExpired(unansweredPings: unanswered)
+    if evidence == .seen { return .portRefused(unansweredPings: unanswered) }
+    return .suspicionExpired(unansweredPings: unanswered)
   }
 
   /// Whether the port refuses us and the suspect has missed this many pings.
   func isProven(by pings: Int) -> Bool { evidence == .seen && unanswered >= pings }
 
   /// Records the first report of evidence, and brings the next ping forward.
-  mutating func heardOfEvidence(at now: Instant) {
+  mutating func evidenceReported(at now: Instant) {
     guard evidence == .none else { return }
     evidence = .told
-    if isBystander { return corroborate(at: now) }
-    // The last ping may still be answered, so it does not count.
-    isAwaiting = false
-    nextPing = now
+    if isBystander {
+      wakeBystander(at: now)
+    } else {
+      // The last ping's ack may still arrive, so that ping must not count as missed.
+      isAwaitingAck = false
+      nextPing = now
+    }
   }
 
-  mutating func seek() { evidence = .sought }
+  mutating func dialStarted() { evidence = .dialling }
 
   mutating func portAnswered(isOpen: Bool, at now: Instant) {
     guard hasEvidence else { return }
-    evidence = isOpen ? .withdrawn : .seen
-    // A late refusal is evaluated soon, and not only when the next ping is due.
-    if !isOpen { nextPing = min(nextPing, now + evidenceTimeout) }
+    if isOpen {
+      evidence = .withdrawn
+    } else {
+      evidence = .seen
+      // Act on the refusal soon, even if the next ping is a long way off.
+      nextPing = min(nextPing, now + evidenceTimeout)
+    }
   }
 
-  /// Adds an accuser. Returns whether that is news: a new accuser, and one of the first few, which count.
-  mutating func confirm(by accuser: Address, wanted: Int, at now: Instant) -> Bool {
-    guard !accusers.contains(accuser), accusers.count <= wanted else { return false }
-    accusers.append(accuser)
-    if accusers.count > wanted { corroborate(at: now) }
+  // MARK: Bystanders
+
+  var isBystander: Bool { bystander != nil }
+
+  /// Makes us a bystander. Until accusers or evidence support the suspicion, our turn comes after the maximum timeout.
+  mutating func becomeBystander(delay: Duration, _ settings: Settings) {
+    nextPing = startedAt + settings.suspicionMaximum.scaled(by: timeoutMultiplier) + delay
+    bystander = BystanderSchedule(delay: delay, nextTurn: nextPing)
+    if isConfirmed || hasEvidence { wakeBystander(at: startedAt) }
+  }
+
+  /// Has a bystander review the suspicion now, and brings its first turn forward. Does nothing for a witness.
+  private mutating func wakeBystander(at now: Instant) {
+    guard let schedule = bystander, !isAwaitingAck else { return }
+    if let delay = schedule.delay {
+      bystander = BystanderSchedule(delay: nil, nextTurn: min(schedule.nextTurn, now + delay))
+    }
+    nextPing = now
+  }
+
+  /// Postpones a bystander's ping if it is not needed, or if our turn has not come. Returns whether it was postponed.
+  /// - Parameter hasMissedEnough: whether the suspect has missed enough pings, so that only `expiry` delays the death.
+  mutating func postponeBystanderPing(hasMissedEnough: Bool, expiry: Instant, at now: Instant) -> Bool {
+    guard let bystander else { return false }
+    if hasMissedEnough {
+      nextPing = expiry
+      return true
+    }
+    guard now < bystander.nextTurn else { return false }
+    nextPing = bystander.nextTurn
+    if now < expiry { nextPing = min(nextPing, expiry) }
     return true
   }
 
-  mutating func confirmFully(at now: Instant) {
-    if !isConfirmed { corroborate(at: now) }
-    isConfirmed = true
-  }
-
-  /// Records that the suspect answered: whatever others say, it was alive a round trip ago.
-  mutating func answered() {
-    unanswered = 0
-    hasAnswered = true
-    isAwaiting = false
-    if hasEvidence { evidence = .withdrawn }
-  }
-
-  /// Schedules a witness's next ping. With evidence it follows quickly, unless missing this one may prove the death.
-  /// - Parameter needed: how many missed pings prove a death, together with a port that refuses.
-  mutating func pinged(interval: Duration, needed: Int, _ settings: Settings, at now: Instant) {
-    isAwaiting = true
-    guard evidence == .sought || evidence == .seen, unanswered < Settings.mostPingsNeeded else {
-      return nextPing = now + stretched(interval)
-    }
-    let mayExpire = began + stretched(settings.suspicionMinimum) <= now + evidenceTimeout
-    let mayDecide = unanswered + 1 >= (mayExpire ? settings.pingsBeforeDeath : needed)
-    nextPing = now + (mayDecide ? evidenceTimeout : settings.evidenceInterval)
-  }
-
-  private func stretched(_ time: Duration) -> Duration {
-    .microseconds(Int64(Double(time.microseconds) * timeoutMultiplier))
-  }
-
-  /// Counts the last ping as unanswered, because its time is over.
-  mutating func pingWentUnanswered() {
-    if isAwaiting { unanswered += 1 }
-    isAwaiting = false
-  }
-
-  /// When the member's time to refute ends. It shrinks from the maximum to the minimum with the logarithm of the
-  /// confirmations (Lifeguard, section IV.B, formula (1)).
-  func expiry(wanted: Int, _ settings: Settings) -> Instant {
-    let maximum = Double(settings.suspicionMaximum.microseconds)
-    let minimum = Double(settings.suspicionMinimum.microseconds)
-    let confirmations = max(accusers.count - 1, 0)
-    let share = isConfirmed || wanted == 0 ? 1 : min(1, Suspicion.log2(confirmations + 1) / Suspicion.log2(wanted + 1))
-    return began + .microseconds(Int64((maximum - (maximum - minimum) * share) * timeoutMultiplier))
-  }
-
-  /// The binary logarithm, from a table: nobody waits for more than eight confirmations.
-  private static func log2(_ number: Int) -> Double {
-    let table = [0, 0, 1, 1.584_963, 2, 2.321_928, 2.584_963, 2.807_355, 3, 3.169_925]
-    return table[min(max(number, 1), table.count - 1)]
+  /// Records a bystander's ping. We check for its ack after the probe timeout, and may ping again after `window`.
+  mutating func bystanderPingSent(window: Duration, _ context: Context) {
+    isAwaitingAck = true
+    bystander = BystanderSchedule(delay: nil, nextTurn: context.time + window)
+    nextPing = context.time + context.settings.probeTimeout.scaled(by: timeoutMultiplier)
   }
 }

@@ -12,7 +12,7 @@ struct SuspicionTable: Equatable, Sendable {
   }
 
   private var list: [Suspicion] = []
-  /// The latest first, so that those that are due leave from the end.
+  /// Sorted with the latest first, so that expired timers are removed cheaply from the end.
   private var timers: [Timer] = []
 
   var isEmpty: Bool { list.isEmpty }
@@ -24,13 +24,20 @@ struct SuspicionTable: Equatable, Sendable {
   subscript(address: Address) -> Suspicion? {
     get { index(of: address).map { list[$0] } }
     set {
-      let held = index(of: address)
-      if let held { timers.remove(at: position(of: Timer(time: list[held].nextPing, address: address))) }
+      let existingIndex = index(of: address)
+      if let existingIndex {
+        let oldTimer = Timer(time: list[existingIndex].nextPing, address: address)
+        timers.remove(at: position(of: oldTimer))
+      }
       guard let newValue else {
-        if let held { list.remove(at: held) }
+        if let existingIndex { list.remove(at: existingIndex) }
         return
       }
-      if let held { list[held] = newValue } else { list.insert(newValue, at: position(of: address)) }
+      if let existingIndex {
+        list[existingIndex] = newValue
+      } else {
+        list.insert(newValue, at: position(of: address))
+      }
       let timer = Timer(time: newValue.nextPing, address: address)
       timers.insert(timer, at: position(of: timer))
     }
@@ -43,7 +50,8 @@ struct SuspicionTable: Equatable, Sendable {
 
   private func index(of address: Address) -> Int? {
     let index = position(of: address)
-    return index < list.count && list[index].address == address ? index : nil
+    guard index < list.count, list[index].address == address else { return nil }
+    return index
   }
 
   private func position(of address: Address) -> Int {

@@ -1,14 +1,15 @@
 // The members that we suspect: we ping them, count their accusers, and declare them dead unless they refute in time.
 //
 // Members that hear of a suspicion ping the suspect themselves, some at once and the others later, so that the accused
-// learns of it within a round trip, and each node declares a death only after its own pings.
+// learns of it within a round trip, and each node declares a death only after its own pings. `Suspicion` explains the
+// terms witness, bystander and evidence.
 //
-// A suspect that has never answered us may be cut off from us alone. So once it has missed two pings, each further ping
-// comes with requests to new random helpers. A bystander that follows a verdict is usually done before that.
+// A suspect that has never responded to us may be cut off from us alone. So once it has missed two pings, each further
+// ping comes with requests to new random helpers. A bystander that checks a reported death is usually done before that.
 
 struct Suspicions: Equatable, Sendable {
   struct PingResults: Equatable, Sendable {
-    /// Members that have just missed as many of our pings as a death takes: we now accuse them ourselves.
+    /// Members that have just missed `Settings.pingsBeforeDeath` of our pings. We now accuse them ourselves.
     var unresponsive: [Address] = []
     /// Members whose time to refute is over.
     var expired: [Address] = []
@@ -21,33 +22,35 @@ struct Suspicions: Equatable, Sendable {
     var accuser: Address?
     /// Whether another member declared the suspect dead, which counts as all confirmations.
     var isConfirmed = false
-    /// How many pings of our failed probe stayed unanswered; 0 when others accuse.
-    var unanswered = 0
+    /// How many pings of our failed probe the suspect missed; 0 when others accuse.
+    var missedPings = 0
     /// Whether we are the accuser: our own probe failed, or our own connection ended.
     var isOurs = false
     /// Whether the accuser's connection to the suspect ended, and its port refuses another one.
     var hasEvidence = false
     /// Whether other members are told of the suspicion.
-    var isSpread = true
+    var shouldGossip = true
 
-    /// What we know of the evidence when the suspicion begins. We do not look for it at an address that never answered
+    /// What we know of the evidence when the suspicion begins. We do not look for it at an address that never responded
     /// us, which may belong to an uninvolved third party.
-    fileprivate func evidence(against member: MemberEntry) -> Suspicion.PortCheck {
-      if isOurs { return hasEvidence ? .seen : .none }
-      return hasEvidence && member.maySoonBeDialled ? .told : .none
+    fileprivate func evidence(against member: MemberEntry) -> Suspicion.Evidence {
+      guard hasEvidence else { return .none }
+      if isOurs { return .seen }
+      return member.maySoonBeDialled ? .told : .none
     }
   }
 
   private var table = SuspicionTable()
   /// Limits the ports that we try because others claim to have evidence. Sixty-four members in one rack may end at
   /// once, and an attacker can make us try no more than ten a second.
-  private var dials: TokenBucket
-  /// Limits how often we ask helpers, because liars can give us hundreds of suspects. It is enough for five at a time.
-  private var helperRounds: TokenBucket
+  private var dialLimiter: TokenBucket
+  /// Limits how often we ask helpers, because liars can give us hundreds of suspects. It is enough for five suspects at
+  /// a time.
+  private var helperLimiter: TokenBucket
 
   init(at now: Instant) {
-    dials = TokenBucket(perSecond: 10, burst: 64, at: now)
-    helperRounds = TokenBucket(perSecond: 50, burst: 64, at: now)
+    dialLimiter = TokenBucket(perSecond: 10, burst: 64, at: now)
+    helperLimiter = TokenBucket(perSecond: 50, burst: 64, at: now)
   }
 
   var isEmpty: Bool { table.isEmpty }
@@ -66,7 +69,7 @@ struct Suspicions: Equatable, Sendable {
     return record
   }
 
-  /// The record that we hold against this member, if it is not listed as alive.
+  /// Our record of this member, if it is not listed as alive.
   func accusation(of address: Address, _ context: Context) -> Record? {
     context.accusation(of: address).map(withAccuser)
   }
@@ -76,13 +79,11 @@ struct Suspicions: Equatable, Sendable {
     of member: MemberEntry, incarnation: UInt64, _ accusation: Accusation, _ context: Context,
     using generator: inout Generator
   ) {
-    // Our own probe has just pinged the member. Of the other witnesses a few ping at once, or all if there is evidence.
-    let share = context.isLarge ? 1 : Double(context.settings.suspectPingers) / Double(context.members.activeCount)
-    let waits = !accusation.hasEvidence && (accusation.isOurs || !generator.chance(share))
+    let firstPingDelay = Suspicions.firstPingDelay(after: accusation, context, using: &generator)
     var suspicion = Suspicion(
       of: member.address, incarnation: incarnation, accuser: accusation.accuser, isConfirmed: accusation.isConfirmed,
-      unanswered: accusation.unanswered, timeoutMultiplier: context.timeoutMultiplier(for: member),
-      firstPing: waits ? context.settings.suspectPingInterval : .zero, evidence: accusation.evidence(against: member),
+      unanswered: accusation.missedPings, timeoutMultiplier: context.timeoutMultiplier(for: member),
+      firstPing: firstPingDelay, evidence: accusation.evidence(against: member),
       evidenceTimeout: context.evidenceTimeout(for: member), at: context.time)
     if !accusation.isOurs, !Suspicions.isWitness(of: member.address, context) {
       suspicion.becomeBystander(delay: context.turn(using: &generator), context.settings)
@@ -91,25 +92,39 @@ struct Suspicions: Equatable, Sendable {
     table[member.address] = suspicion
   }
 
+  /// How long a witness waits before its first ping to a new suspect.
+  private static func firstPingDelay(after accusation: Accusation, _ context: Context, using generator: inout Generator)
+    -> Duration
+  {
+    if accusation.hasEvidence { return .zero }
+    // Our own probe has just pinged the member.
+    if accusation.isOurs { return context.settings.suspectPingInterval }
+    // In a small cluster all members are witnesses, so only a random few ping at once.
+    var probability = 1.0
+    if !context.isLarge { probability = Double(context.settings.suspectPingers) / Double(context.members.activeCount) }
+    let pingsAtOnce = generator.chance(probability)
+    return pingsAtOnce ? .zero : context.settings.suspectPingInterval
+  }
+
   /// Whether we are one of the members that keep pinging this suspect. In a large cluster a hash of both addresses
   /// decides, so there are enough witnesses even while lists differ, and they are not the suspect's neighbours, which
   /// often fail with it.
   static func isWitness(of suspect: Address, _ context: Context) -> Bool {
     guard context.isLarge else { return true }
-    let lot = Hash.mix(Membership.hash(of: suspect) &+ Hash.mix(Membership.hash(of: context.ourselves)))
-    return lot % UInt64(context.members.activeCount) < context.settings.witnesses
+    let pairHash = Hash.mix(Membership.hash(of: suspect) &+ Hash.mix(Membership.hash(of: context.ourselves)))
+    return pairHash % UInt64(context.members.activeCount) < context.settings.witnesses
   }
 
   mutating func remove(_ address: Address) { table[address] = nil }
 
   mutating func removeAll() { table = SuspicionTable() }
 
-  /// Adds an accuser to a suspicion. For the first few, returns a rumour to pass on: the order of claims ignores
-  /// accusers, so merging would drop it as known.
+  /// Adds an accuser to a suspicion. For the first few, returns a rumour to pass on: a new accuser does not change the
+  /// member's record, so nothing else would gossip it.
   mutating func confirm(_ address: Address, by accuser: Address, _ context: Context) -> Rumour? {
-    guard var suspicion = table[address],
-      suspicion.confirm(by: accuser, wanted: Suspicions.wanted(context), at: context.time)
-    else { return nil }
+    guard var suspicion = table[address] else { return nil }
+    let wasAdded = suspicion.confirm(by: accuser, wanted: Suspicions.confirmationsNeeded(context), at: context.time)
+    guard wasAdded else { return nil }
     table[address] = suspicion
     return Rumour(address: address, incarnation: suspicion.incarnation, state: .suspect, accuser: accuser)
   }
@@ -117,85 +132,106 @@ struct Suspicions: Equatable, Sendable {
   /// Records that another member declared a suspect dead.
   mutating func confirmFully(_ address: Address, at now: Instant) { table[address]?.confirmFully(at: now) }
 
-  /// Records a second-hand refutation for a seconded suspect.
+  /// Records a second-hand refutation for a corroborated suspect.
   mutating func dispute(_ address: Address) { table[address]?.isDisputed = true }
 
   /// Whether this member is suspect, and has missed our last ping.
-  func isSilent(_ address: Address) -> Bool { (table[address]?.unanswered ?? 0) > 0 }
+  func isSilent(_ address: Address) -> Bool {
+    guard let suspicion = table[address] else { return false }
+    return suspicion.unanswered > 0
+  }
 
   /// Records the evidence against a suspect, if the accuser in this record has any.
-  mutating func heardOfEvidence(in record: Record, _ context: Context) {
+  mutating func evidenceReported(in record: Record, _ context: Context) {
     guard record.hasEvidence, self[record.address]?.incarnation == record.incarnation else { return }
-    heardOfEvidence(against: record.address, context)
+    evidenceReported(against: record.address, context)
   }
 
   /// Records evidence against a suspect, if we may connect to its port.
-  mutating func heardOfEvidence(against address: Address, _ context: Context) {
-    guard let member = context.members.index(of: address), context.members[member].maySoonBeDialled else { return }
-    table[address]?.heardOfEvidence(at: context.time)
+  mutating func evidenceReported(against address: Address, _ context: Context) {
+    guard let member = context.members[address], member.maySoonBeDialled else { return }
+    table[address]?.evidenceReported(at: context.time)
   }
 
   mutating func portAnswered(_ address: Address, isOpen: Bool, at now: Instant) {
     table[address]?.portAnswered(isOpen: isOpen, at: now)
   }
 
-  /// Pings the suspects whose next ping is due.
+  /// Handles each suspect whose next ping is due: either its suspicion ends in a death, or we go on pinging it.
   /// - Parameter pingsNeeded: the number of pings in a row that a running member cannot miss by chance.
   mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> PingResults {
-    let wanted = Suspicions.wanted(context)
-    let settings = context.settings
-    // After a verdict, a bystander needs one ping, and more only if its own pings often get lost or are answered late.
-    let checksNeeded = (min(pingsNeeded, Settings.mostPingsNeeded) - 1) / settings.pingsBeforeDeath + 1
+    let confirmationsNeeded = Suspicions.confirmationsNeeded(context)
     var results = PingResults()
     for var suspicion in table.due(at: context.time) {
+      defer { table[suspicion.address] = suspicion }
       suspicion.pingWentUnanswered()
-      let unanswered = suspicion.unanswered
-      let expiry = suspicion.expiry(wanted: wanted, settings)
-      if unanswered == settings.pingsBeforeDeath { results.unresponsive.append(suspicion.address) }
-      let follows = suspicion.isBystander && suspicion.isConfirmed && !suspicion.hasAnswered
-      let usual = follows ? checksNeeded : settings.pingsBeforeDeath
-      let isDisputed = suspicion.isDisputed && context.isSeconded(suspicion.address)
-      let hasChecked = unanswered >= (isDisputed ? Suspicions.pingsIfDisputed : usual)
-      if hasChecked && expiry <= context.time || suspicion.isProven(by: pingsNeeded) {
+      if suspicion.unanswered == context.settings.pingsBeforeDeath { results.unresponsive.append(suspicion.address) }
+
+      let expiry = suspicion.expiry(wanted: confirmationsNeeded, context.settings)
+      let hasMissedEnough = suspicion.unanswered >= pingsBeforeDeath(for: suspicion, pingsNeeded: pingsNeeded, context)
+      let hasExpired = hasMissedEnough && expiry <= context.time
+      if hasExpired || suspicion.isProven(by: pingsNeeded) {
         results.expired.append(suspicion.address)
-      } else if !suspicion.waits(hasChecked: hasChecked, expiry: expiry, at: context.time) {
-        ping(&suspicion, needed: pingsNeeded, context, into: &outbox)
-        if allowHelpers(for: suspicion, context) { results.needingHelpers.append(suspicion.address) }
+        continue
       }
-      table[suspicion.address] = suspicion
+
+      let isPostponed = suspicion.postponeBystanderPing(
+        hasMissedEnough: hasMissedEnough, expiry: expiry, at: context.time)
+      if isPostponed { continue }
+      checkReportedEvidence(&suspicion, context, into: &outbox)
+      ping(&suspicion, pingsNeeded: pingsNeeded, context, into: &outbox)
+      if allowHelpers(for: suspicion, context) { results.needingHelpers.append(suspicion.address) }
     }
     return results
   }
 
-  /// Pings a suspect, and as a witness tries its port if somebody has evidence.
-  private mutating func ping(_ suspicion: inout Suspicion, needed: Int, _ context: Context, into outbox: inout Outbox) {
+  /// How many pings the suspect must miss before the suspicion can expire.
+  private func pingsBeforeDeath(for suspicion: Suspicion, pingsNeeded: Int, _ context: Context) -> Int {
+    if suspicion.isDisputed, context.isSeconded(suspicion.address) { return Suspicions.pingsIfDisputed }
+    let usualPings = context.settings.pingsBeforeDeath
+    let isCheckingReportedDeath = suspicion.isBystander && suspicion.isConfirmed && !suspicion.hasAnswered
+    guard isCheckingReportedDeath else { return usualPings }
+    // One ping is enough, unless lost or late acks have raised `pingsNeeded`. We take the factor by which it has risen,
+    // rounded up.
+    let cappedPings = min(pingsNeeded, Settings.mostPingsNeeded)
+    return (cappedPings - 1) / usualPings + 1
+  }
+
+  /// Dials the suspect's port, if evidence has been reported and we are a witness.
+  private mutating func checkReportedEvidence(
+    _ suspicion: inout Suspicion, _ context: Context, into outbox: inout Outbox
+  ) {
+    guard suspicion.evidence == .told, !suspicion.isBystander else { return }
+    guard let member = context.members[suspicion.address], member.mayBeDialled else { return }
+    guard dialLimiter.take(at: context.time) else { return }
+    suspicion.dialStarted()
+    outbox.emit(.dial(member.address, http: member.http))
+  }
+
+  private func ping(_ suspicion: inout Suspicion, pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) {
     let address = suspicion.address
-    if suspicion.evidence == .told, !suspicion.isBystander, let member = context.members.index(of: address),
-      context.members[member].mayBeDialled, dials.take(at: context.time)
-    {
-      suspicion.seek()
-      outbox.emit(.dial(address, http: context.members[member].http))
-    }
-    let interval = context.isUnreached(address) ? Suspicions.unreachedInterval : context.settings.suspectPingInterval
+    let interval = context.isUnreached(address) ? Suspicions.indirectOnlyInterval : context.settings.suspectPingInterval
     if suspicion.isBystander {
-      suspicion.checked(window: max(context.window, interval), context)
+      suspicion.bystanderPingSent(window: max(context.window, interval), context)
     } else {
-      suspicion.pinged(interval: interval, needed: needed, context.settings, at: context.time)
+      suspicion.pinged(interval: interval, needed: pingsNeeded, context.settings, at: context.time)
     }
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 
-  /// Whether to ask helpers along with this ping.
+  /// Whether to ask helpers along with this ping. If so, this takes a token from the rate limiter.
   private mutating func allowHelpers(for suspicion: Suspicion, _ context: Context) -> Bool {
-    guard suspicion.unanswered >= Suspicions.pingsBeforeHelpers,
-      let index = context.members.index(of: suspicion.address)
-    else { return false }
-    return !context.members[index].isReached && helperRounds.take(at: context.time)
+    guard suspicion.unanswered >= Suspicions.pingsBeforeHelpers else { return false }
+    guard let member = context.members[suspicion.address], !member.isReached else { return false }
+    return helperLimiter.take(at: context.time)
   }
 
-  mutating func answered(_ address: Address) { if !table.isEmpty { table[address]?.answered() } }
+  mutating func answered(_ address: Address) {
+    guard !table.isEmpty else { return }
+    table[address]?.answered()
+  }
 
-  /// How many pings go without helpers, as in a probe. With fewer, one lost datagram would make a member unreached.
+  /// How many pings go without helpers, as in a probe. With fewer, one lost datagram would make a member indirect-only.
   private static let pingsBeforeHelpers = 2
   /// How many pings a disputed suspect must miss. That makes 48 helpers: if a quarter of the members reach the suspect,
   /// we miss them all once in a million times. More would let liars keep an invented member listed for longer.
@@ -203,10 +239,12 @@ struct Suspicions: Equatable, Sendable {
 
   /// The time between two pings to a member that only others reach. An attacker may have said that it reaches this
   /// address, whose owner may not want our pings. So the death of such a member may take some seconds longer.
-  private static let unreachedInterval: Duration = .seconds(1)
+  private static let indirectOnlyInterval: Duration = .seconds(1)
 
   /// How many confirmations shrink a suspicion to its minimum: fewer if there are not enough members to give them.
-  private static func wanted(_ context: Context) -> Int {
-    min(context.settings.confirmations, max(context.members.activeCount - 2, 0))
+  private static func confirmationsNeeded(_ context: Context) -> Int {
+    // Neither the suspect nor its first accuser can confirm.
+    let possibleConfirmations = max(context.members.activeCount - 2, 0)
+    return min(context.settings.confirmations, possibleConfirmations)
   }
 }

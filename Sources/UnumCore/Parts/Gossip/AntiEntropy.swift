@@ -1,15 +1,16 @@
 // Finds and repairs lists that still differ after rumours have passed: it compares digests, which every datagram
 // carries, and pulls the records of the buckets that differ (Demers and others 1987, section 1.3, by pull).
 //
-// A pull is as large as its answer, so a node may answer anyone's pull: that is also how a newcomer gets the list.
+// A pull is as large as its response, a *page* of records. So it cannot amplify an attack, and a node may serve
+// anyone's pull. That is also how a newcomer gets the list.
 // Rejected: pushing whole lists over TCP every 30 s (a megabyte at ten thousand members, whether or not they differ).
 //
-// In a large cluster, a pull takes more pages and news takes longer to settle, so no wait is shorter than the window in
-// which members take turns.
+// In a large cluster, a pull takes more pages and news takes longer to settle, so no wait is shorter than
+// `Context.window`, which grows with the number of members.
 //
 // A node that has just joined pulls far more often, because it misses rumours while it is still learning of members.
 // In a mass start all lists differ, so such a node pulls from a random member. Otherwise all would pull from the few
-// that they hear from first: the seed, and the members on the last page of a list.
+// that they hear from start: the seed, and the members on the last page of a list.
 
 struct AntiEntropy: Equatable, Sendable {
   /// A member whose digest differs from ours.
@@ -17,34 +18,46 @@ struct AntiEntropy: Equatable, Sendable {
     var peer: Address
     var since: Instant
     /// When we asked the peer whether its digest still differs.
-    var asked: Instant?
+    var pingSentAt: Instant?
   }
 
   struct Pull: Equatable, Sendable {
     let peer: Address
+    /// Where the previous page ended; nil for the first page.
     let after: Address?
     /// The number of this request among all pulls of this node.
     let number: UInt64
+    /// How often we have asked this peer for this page.
     let tries: Int
+    /// How many peers we may still ask for this page, including this one.
     let peersLeft: Int
     let due: Instant
     /// Whether one of its pages changed our list.
-    fileprivate(set) var learnt: Bool
+    fileprivate(set) var didChangeList: Bool
     /// How many pages have arrived.
     fileprivate(set) var pages: Int
+
+    /// Whether a page that ends at this address goes beyond the previous page. An empty page does not.
+    fileprivate func isAdvanced(by lastAddress: Address?) -> Bool {
+      guard let lastAddress else { return false }
+      guard let after else { return true }
+      return lastAddress > after
+    }
   }
 
   private var difference: Difference?
+  /// The earliest time for the next pull.
   private(set) var notBefore: Instant
-  private var wait: Duration
+  /// The time between two pulls. It doubles after each pull that changes nothing.
+  private var backoff: Duration
   private(set) var pull: Pull?
-  private var number: UInt64 = 0
-  /// Whether our list is out of date after a rejoin. Until we have pulled a new one, we answer no pulls.
+  private var lastPullNumber: UInt64 = 0
+  /// Whether our list is out of date after a rejoin. Until we have pulled a new one, we serve no pulls.
   private(set) var isRestarting = false
   private(set) var pathSize: PathMTU
   /// Until when we count as a new node, and the latest time to which that may be extended.
-  private var joinsUntil: Instant
-  private let joinsAtMostUntil: Instant
+  private var newUntil: Instant
+  private let newAtMostUntil: Instant
   /// `Context.window` and `Context.slowdown`, when the list last changed.
   private var window = Duration.zero
   private var slowdown = 1.0
@@ -53,35 +66,44 @@ struct AntiEntropy: Equatable, Sendable {
 
   init(at now: Instant, _ settings: Settings) {
     notBefore = now
-    joinsUntil = now + AntiEntropy.joining
-    joinsAtMostUntil = now + AntiEntropy.longestJoining
+    newUntil = now + AntiEntropy.newNodePeriod
+    newAtMostUntil = now + AntiEntropy.maximumNewNodePeriod
     longPulls = TokenBucket(perSecond: AntiEntropy.recordRate, burst: AntiEntropy.recordRate, at: now)
-    wait = AntiEntropy.quickInterval
+    backoff = AntiEntropy.quickInterval
     pathSize = PathMTU(at: now)
   }
 
   /// Whether this node has just joined.
-  func isNew(at now: Instant) -> Bool { now < joinsUntil }
+  func isNew(at now: Instant) -> Bool { now < newUntil }
 
   /// How long a difference that began at this time must last before we pull.
   private func grace(from start: Instant, _ settings: Settings) -> Duration {
     adjusted(settings.mismatchGrace, at: start)
   }
 
-  /// The time from a pull that taught us something to the next pull.
+  /// The time from a pull that changed our list to the next pull.
   private func interval(at now: Instant, _ settings: Settings) -> Duration { adjusted(settings.pullInterval, at: now) }
 
   /// A wait that is shorter for a new node, and longer in a large cluster.
   private func adjusted(_ usual: Duration, at now: Instant) -> Duration {
-    let (usual, window) =
-      isNew(at: now) ? (min(usual, AntiEntropy.quickInterval), min(window, AntiEntropy.newWindow)) : (usual, window)
-    return max(usual, .microseconds(Int64(Double(window.microseconds) * slowdown)))
+    var delay = usual
+    var window = window
+    if isNew(at: now) {
+      delay = min(delay, AntiEntropy.quickInterval)
+      window = min(window, AntiEntropy.newNodeWindow)
+    }
+    return max(delay, AntiEntropy.scale(window, by: slowdown))
+  }
+
+  /// Multiplies a duration, and rounds it down to whole microseconds.
+  private static func scale(_ duration: Duration, by factor: Double) -> Duration {
+    .microseconds(Int64(Double(duration.microseconds) * factor))
   }
 
   func deadline(_ settings: Settings) -> Instant {
     if let pull { return pull.due }
     guard let difference else { return .distantFuture }
-    if let asked = difference.asked { return asked + AntiEntropy.comparisonTimeout }
+    if let pingSentAt = difference.pingSentAt { return pingSentAt + AntiEntropy.comparisonTimeout }
     return max(difference.since + grace(from: difference.since, settings), notBefore)
   }
 
@@ -92,22 +114,23 @@ struct AntiEntropy: Equatable, Sendable {
     _ digest: UInt64, with peer: Address, isOnRequest: Bool, _ context: Context, into outbox: inout Outbox
   ) {
     let isEqual = digest == context.members.digest
-    let isTime = isTimeToPull(
+    let shouldPull = isTimeToPull(
       from: peer, isEqual: isEqual, isOnRequest: isOnRequest, at: context.time, context.settings)
-    guard isTime else { return }
+    guard shouldPull else { return }
     pull(from: peer, after: nil, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
   }
 
-  /// Pulls from a node that we have just met, unless we pulled a moment ago.
+  /// Pulls from a node that has just acked our `join`, unless we pulled a moment ago.
   mutating func met(_ peer: Address, _ context: Context, into outbox: inout Outbox) {
     guard pull == nil, notBefore <= context.time else { return }
     pull(from: peer, after: nil, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
   }
 
-  /// Asks a peer whether its digest still differs, and repeats a pull that was not answered.
+  /// Asks a peer whether its digest still differs, and repeats a pull that has timed out.
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
     if var peer = peerToAsk(at: context.time, context.settings) {
       if context.isLarge, isNew(at: context.time) {
+        // Choose a random member instead, to spread the load of a mass start.
         peer = context.members.active(generator.next(), after: context.ourselves) ?? peer
         difference?.peer = peer
       }
@@ -121,30 +144,32 @@ struct AntiEntropy: Equatable, Sendable {
     } else if current.peersLeft > 1, let other = context.randomPeers(1, except: current.peer, using: &generator).first {
       pull(from: other, after: current.after, peersLeft: current.peersLeft - 1, context, into: &outbox)
     } else {
-      ended(learnt: current.learnt, at: context.time, context.settings)
+      ended(learnt: current.didChangeList, at: context.time, context.settings)
     }
   }
 
   /// Continues or ends a pull after a page, whose records are merged already.
   /// - Parameters:
-  ///   - last: the greatest address of the page's records.
-  ///   - learnt: whether they changed our list.
-  mutating func receivedPage(
-    ofPull number: UInt64, more: Bool, last: Address?, learnt: Bool, _ context: Context, into outbox: inout Outbox
+  ///   - lastAddress: the greatest address of the page's records.
+  ///   - didChangeList: whether they changed our list.
+  mutating func pageReceived(
+    ofPull number: UInt64, more: Bool, lastAddress: Address?, didChangeList: Bool, _ context: Context,
+    into outbox: inout Outbox
   ) {
     guard var current = pull, current.number == number else { return }
     let settings = context.settings
-    current.learnt = current.learnt || learnt
+    if didChangeList { current.didChangeList = true }
     current.pages += 1
     pull = current
     pathSize.receivedPage(afterTries: current.tries, at: context.time, settings)
-    // The cursor must advance with each page, or an attacker could keep us pulling for ever.
-    let isFurther = last.map { last in current.after.map { $0 < last } ?? true } ?? false
-    if more, isFurther, current.pages < settings.maximumMembers / AntiEntropy.recordsOfAPage, let last {
+    // The pages are limited and each must advance the cursor, or an attacker could keep us pulling for ever.
+    let maximumPages = settings.maximumMembers / AntiEntropy.minimumRecordsPerPage
+    let mayContinue = current.pages < maximumPages && current.isAdvanced(by: lastAddress)
+    if more, mayContinue {
       // Stay with this peer: while many nodes join, most others know little, and would end the pull early.
-      pull(from: current.peer, after: last, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
+      pull(from: current.peer, after: lastAddress, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
     } else {
-      ended(learnt: current.learnt, at: context.time, settings)
+      ended(learnt: current.didChangeList, at: context.time, settings)
     }
   }
 
@@ -152,23 +177,25 @@ struct AntiEntropy: Equatable, Sendable {
   mutating func listChanged(window: Duration = .zero, slowdown: Double = 1, at now: Instant, _ settings: Settings) {
     self.window = window
     self.slowdown = slowdown
-    wait = interval(at: now, settings)
-    notBefore = min(notBefore, now + wait)
+    backoff = interval(at: now, settings)
+    notBefore = min(notBefore, now + backoff)
   }
 
   /// Extends the time in which we count as new, for as long as we keep meeting members.
   mutating func memberArrived(at now: Instant) {
-    if isNew(at: now) { joinsUntil = min(max(joinsUntil, now + AntiEntropy.joining / 2), joinsAtMostUntil) }
+    guard isNew(at: now) else { return }
+    let extended = max(newUntil, now + AntiEntropy.newNodePeriod / 2)
+    newUntil = min(extended, newAtMostUntil)
   }
 
   /// Returns to large datagrams, because a large page has come, even if too late for its pull.
   mutating func receivedLargePage(at now: Instant) { pathSize = PathMTU(at: now) }
 
-  /// Starts over, because our list is out of date. If there is nobody to join, we still answer pulls with it.
+  /// Starts over, because our list is out of date. If there is nobody to join, we still serve pulls with it.
   mutating func restart(at now: Instant, _ settings: Settings, canJoin: Bool) {
-    let number = number
+    let lastPullNumber = lastPullNumber
     self = AntiEntropy(at: now, settings)
-    self.number = number
+    self.lastPullNumber = lastPullNumber
     isRestarting = canJoin
   }
 
@@ -183,40 +210,49 @@ struct AntiEntropy: Equatable, Sendable {
   ///   - after: where the previous page ended.
   ///   - prepare: turns a record into the form that we send.
   mutating func makePage(
-    answering pull: Message, after: Address?, _ theirs: [UInt64], room: Int, prepare: (Record) -> Record,
+    for pull: Message, after: Address?, _ theirDigests: [UInt64], room: Int, prepare: (Record) -> Record,
     _ context: Context
   ) -> (records: [Record], more: Bool) {
-    let (members, asker) = (context.members, pull.sender.address)
-    let page = AntiEntropy.records(of: members, from: after, differingFrom: theirs, room: room, prepare: prepare) {
-      $0.address != after && $0.address != asker
+    let members = context.members
+    let requester = pull.sender.address
+    let page = AntiEntropy.records(of: members, from: after, differingFrom: theirDigests, room: room, prepare: prepare)
+    {
+      $0.address != after && $0.address != requester
     }
+    let beginsLongPull = after == nil && page.more
+    guard beginsLongPull, context.isLarge else { return page }
     let cost = max(members.count, AntiEntropy.recordRate / 2)
-    guard page.more, after == nil, context.isLarge, !longPulls.take(cost, at: context.time) else { return page }
-    // Leave enough members after that position to fill a page.
-    let positions = UInt64(members.activeCount - context.settings.smallCluster / 2)
-    let first = members.active(Int((Membership.hash(of: asker) ^ pull.nonce) % positions))
-    let sample = AntiEntropy.records(of: members, from: first, differingFrom: theirs, room: room, prepare: prepare) {
-      $0.isActive && $0.address != asker
+    let isWithinRateLimit = longPulls.take(cost, at: context.time)
+    if isWithinRateLimit { return page }
+    // Start at a random position that leaves enough members after it to fill a page.
+    let positionCount = UInt64(members.activeCount - context.settings.smallCluster / 2)
+    let pseudoRandom = Membership.hash(of: requester) ^ pull.nonce
+    let start = members.active(Int(pseudoRandom % positionCount))
+    let sample = AntiEntropy.records(
+      of: members, from: start, differingFrom: theirDigests, room: room, prepare: prepare
+    ) {
+      $0.isActive && $0.address != requester
     }
-    return (sample.records, false)
+    return (sample.records, more: false)
   }
 
   private static func records(
-    of members: Membership, from first: Address?, differingFrom theirs: [UInt64], room: Int,
+    of members: Membership, from start: Address?, differingFrom theirDigests: [UInt64], room: Int,
     prepare: (Record) -> Record, where isWanted: (MemberEntry) -> Bool
   ) -> (records: [Record], more: Bool) {
-    let ours = members.buckets(foldedTo: theirs.count)
+    let ourDigests = members.buckets(foldedTo: theirDigests.count)
     var records: [Record] = []
     var room = room
-    for index in (first.map { members.insertionIndex(of: $0) } ?? 0)..<members.count {
-      let bucket = Membership.bucket(of: members[index].address) % theirs.count
-      guard ours[bucket] != theirs[bucket], isWanted(members[index]) else { continue }
+    let startIndex = if let start { members.insertionIndex(of: start) } else { 0 }
+    for index in startIndex..<members.count {
+      let bucket = Membership.bucket(of: members[index].address) % theirDigests.count
+      guard ourDigests[bucket] != theirDigests[bucket], isWanted(members[index]) else { continue }
       let record = prepare(members[index].record)
       room -= Wire.size(of: record)
-      guard room >= 0 else { return (records, true) }
+      guard room >= 0 else { return (records, more: true) }
       records.append(record)
     }
-    return (records, false)
+    return (records, more: false)
   }
 
   // MARK: Progress
@@ -238,14 +274,14 @@ struct AntiEntropy: Equatable, Sendable {
     return isOnRequest || now - current.since >= grace(from: current.since, settings)
   }
 
-  /// The peer to ask now whether it still differs, if any. Drops a peer that did not answer that question.
+  /// The peer to ask now whether it still differs, if any. Drops a peer that did not ack the last such ping.
   mutating func peerToAsk(at now: Instant, _ settings: Settings) -> Address? {
     guard pull == nil, deadline(settings) <= now, let current = difference else { return nil }
-    guard current.asked == nil else {
+    guard current.pingSentAt == nil else {
       difference = nil
       return nil
     }
-    difference?.asked = now
+    difference?.pingSentAt = now
     return current.peer
   }
 
@@ -253,26 +289,32 @@ struct AntiEntropy: Equatable, Sendable {
     from peer: Address, after: Address?, tries: Int = 1, peersLeft: Int, _ context: Context,
     into outbox: inout Outbox
   ) {
-    let multiplier = context.members.index(of: peer).map { context.timeoutMultiplier(for: context.members[$0]) } ?? 1
-    let wait = Duration.microseconds(Int64(Double(context.settings.pageTimeout.microseconds) * multiplier))
-    number += 1
+    let multiplier = if let member = context.members[peer] { context.timeoutMultiplier(for: member) } else { 1.0 }
+    let timeout = AntiEntropy.scale(context.settings.pageTimeout, by: multiplier)
+    lastPullNumber += 1
     pull = Pull(
-      peer: peer, after: after, number: number, tries: tries, peersLeft: peersLeft, due: context.time + wait,
-      learnt: pull?.learnt ?? false, pages: pull?.pages ?? 0)
+      peer: peer, after: after, number: lastPullNumber, tries: tries, peersLeft: peersLeft,
+      due: context.time + timeout,
+      didChangeList: pull?.didChangeList ?? false, pages: pull?.pages ?? 0)
     let size = pathSize.sizeOfPull(ofTry: tries, at: context.time)
     let buckets = context.members.buckets(foldedTo: PathMTU.buckets(in: size))
     var request = Outgoing(
-      body: .pull(after: after, buckets: buckets), destination: peer, purpose: .pull(number))
+      body: .pull(after: after, buckets: buckets), destination: peer, purpose: .pull(lastPullNumber))
     request.limit = size
     request.isBrief = true
     outbox.send(request)
   }
 
-  /// Ends a pull. The next one may start after the usual interval, or much later if this one taught us nothing.
-  mutating func ended(learnt: Bool, at now: Instant, _ settings: Settings) {
+  /// Ends a pull. The next one may start after the usual interval, or much later if this one changed nothing.
+  mutating func ended(learnt didChangeList: Bool, at now: Instant, _ settings: Settings) {
     let interval = interval(at: now, settings)
-    wait = learnt ? interval : min(max(wait, interval) * 2, settings.pullBackoff)
-    notBefore = now + wait
+    if didChangeList {
+      backoff = interval
+    } else {
+      let doubled = max(backoff, interval) * 2
+      backoff = min(doubled, settings.pullBackoff)
+    }
+    notBefore = now + backoff
     pull = nil
     difference = nil
     isRestarting = false
@@ -280,23 +322,23 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// How long a node is new, and how soon it pulls again meanwhile, which is longer than rumours travel. Fifty nodes
   /// that start together know each other after a quarter of a second; with the usual waits it would take two seconds.
-  private static let joining: Duration = .seconds(10)
+  private static let newNodePeriod: Duration = .seconds(10)
   private static let quickInterval: Duration = .milliseconds(100)
-  /// The longest that a node is new. Where members are replaced all the time, it would otherwise be new for ever.
-  private static let longestJoining: Duration = .seconds(60)
-  /// What a new node waits in place of a longer window: about the time that it takes to pull thousands of records.
-  private static let newWindow: Duration = .milliseconds(300)
+  /// How long a node is new at most. Where members are replaced all the time, it would otherwise be new for ever.
+  private static let maximumNewNodePeriod: Duration = .seconds(60)
+  /// A new node's limit on `window`: about the time that it takes to pull thousands of records.
+  private static let newNodeWindow: Duration = .milliseconds(300)
   /// How many records a second we send for pulls of several pages. A pull is charged for the whole list, and for at
-  /// least half of this rate, so we answer two a second at most. A higher rate would spread the news of a newcomer
+  /// least half of this rate, so we serve two a second at most. A higher rate would spread the news of a newcomer
   /// faster, and too many members would ping it at once.
   private static let recordRate = 6000
-  /// How long we wait for the answer to a comparing ping: several round trips.
+  /// How long we wait for the ack of a ping that compares digests: several round trips.
   private static let comparisonTimeout: Duration = .milliseconds(500)
   /// How many peers we ask for one page before we give up the pull.
   private static let peersPerPage = 3
   /// The size of a page without its records, with the longest header (that of an IPv6 sender).
   static let pageOverhead = 104
-  /// The fewest records in a page that is not the last: a small page that begins with an accusation of the asker, with
-  /// the longest names.
-  private static let recordsOfAPage = 2
+  /// Every page but the last has at least this many records. The worst case is a small page with the longest names,
+  /// which begins with an accusation of the requester.
+  private static let minimumRecordsPerPage = 2
 }

@@ -1,5 +1,5 @@
 // Spreads the stamp and news of members. The ways, from the quickest to the surest: pushes, rumours on every datagram,
-// replies to senders that are behind, anti-entropy, and the Go tutorial's notifies.
+// replies to senders that are behind, anti-entropy, and posts to `/notify`.
 
 struct Gossip: Equatable, Sendable {
   private(set) var push: StampPush
@@ -22,26 +22,33 @@ struct Gossip: Equatable, Sendable {
 
   /// Pushes a claim to a few members, and puts it on every datagram for a while.
   mutating func spread(_ rumour: Rumour, _ context: Context) {
-    rumours.add(rumour, limit: 2 * context.settings.maximumMembers)
+    enqueue(rumour, context)
     if Gossip.isUrgent(rumour, context) { newsRounds.added(context) }
   }
 
   /// Whether to push a rumour. Suspicions and refutations of a flapping member are only piggybacked: otherwise one slow
   /// member would keep all others busy, and would never recover where they share its processor. Its death is pushed.
   private static func isUrgent(_ rumour: Rumour, _ context: Context) -> Bool {
-    guard rumour.state < .dead, !rumour.hasEvidence, let index = context.members.index(of: rumour.address) else {
-      return true
-    }
-    return !context.members[index].isFlapping
+    let isGone = rumour.state >= .dead
+    if isGone || rumour.hasEvidence { return true }
+    guard let member = context.members[rumour.address] else { return true }
+    return !member.isFlapping
   }
 
-  /// Tells others of a newcomer. Those that join in a burst get no push, and in a large cluster no rumour either: pulls
-  /// bring them by the page, and they would hold up more urgent news. But in a large cluster a pull takes long to come,
-  /// so there a few newcomers a second are no burst, unless we are new ourselves.
+  private mutating func enqueue(_ rumour: Rumour, _ context: Context) {
+    let capacity = 2 * context.settings.maximumMembers
+    rumours.add(rumour, limit: capacity)
+  }
+
+  /// Tells others of a newcomer.
+  ///
+  /// Newcomers that join in a burst get no push, and in a large cluster no rumour either. They would delay more urgent
+  /// news, and anti-entropy delivers them a page at a time. But anti-entropy is slow in a large cluster, so there a few
+  /// newcomers a second count as ordinary churn, unless this node has only just joined.
   mutating func announce(_ newcomer: Rumour, _ context: Context) {
     let expectsChurn = context.isLarge && !antiEntropy.isNew(at: context.time)
     let isPushed = newsRounds.allowNewcomerPush(expectingChurn: expectsChurn, at: context.time)
-    if isPushed || !context.isLarge { rumours.add(newcomer, limit: 2 * context.settings.maximumMembers) }
+    if isPushed || !context.isLarge { enqueue(newcomer, context) }
     if isPushed { newsRounds.added(context) }
   }
 
@@ -59,8 +66,10 @@ struct Gossip: Equatable, Sendable {
     deadMembers.memberArrived(context)
   }
 
-  /// Takes the rumours for one datagram, except those about `address`, an accused receiver whose accusation it has.
-  /// - Parameter hasEvidence: whether there is evidence against this suspect now.
+  /// Takes the rumours for one datagram.
+  /// - Parameters:
+  ///   - address: the receiver, if the datagram already has an accusation of it. Rumours about it are left out.
+  ///   - hasEvidence: whether there is evidence against this suspect now.
   mutating func takeRumours(room: Int, except address: Address?, hasEvidence: (Address) -> Bool, _ context: Context)
     -> [Record]
   {
@@ -68,9 +77,9 @@ struct Gossip: Equatable, Sendable {
     // How often a rumour is sent: the factor times log2(n + 1), rounded up.
     let logarithm = Int.bitWidth - context.members.activeCount.leadingZeroBitCount
     let records = rumours.take(transmissions: context.settings.rumourFactor * logarithm) { rumour in
-      guard var record = context.record(of: rumour.address), record.incarnation == rumour.incarnation,
-        record.state == rumour.state
-      else { return nil }
+      guard var record = context.record(of: rumour.address) else { return nil }
+      let isCurrent = record.incarnation == rumour.incarnation && record.state == rumour.state
+      guard isCurrent else { return nil }
       record.accuser = rumour.accuser
       record.hasEvidence = rumour.state == .suspect ? hasEvidence(rumour.address) : rumour.hasEvidence
       return record
@@ -78,30 +87,31 @@ struct Gossip: Equatable, Sendable {
       room -= Wire.size(of: record)
       return room >= 0
     }
-    return address == nil ? records : records.filter { $0.address != address }
+    guard let address else { return records }
+    return records.filter { $0.address != address }
   }
 
   // MARK: Datagrams
 
   /// Handles a member's datagram: pulls what we lack, and sends what the member lacks.
   /// - Parameters:
-  ///   - owed: the records that the member lacks.
-  ///   - learnt: whether the datagram has changed our list.
+  ///   - missingRecords: the records that the member lacks.
+  ///   - didChangeList: whether the datagram has changed our list.
   ///   - prepare: gives a record the form in which it is sent.
   mutating func receive(
-    _ incoming: Incoming, owing owed: [Record], learnt: Bool, stamp: Stamp, prepare: (Record) -> Record,
+    _ incoming: Incoming, missingRecords: [Record], didChangeList: Bool, stamp: Stamp, prepare: (Record) -> Record,
     _ context: Context, into outbox: inout Outbox
   ) {
     compareLists(with: incoming, context, into: &outbox)
-    pull(after: incoming, learnt: learnt, context, into: &outbox)
+    pull(after: incoming, didChangeList: didChangeList, context, into: &outbox)
     switch incoming.message.body {
-    // The ack carries the stamp and the records.
+    // The detector's ack already carries the stamp and the records.
     case .ping, .join: break
     case .pull:
       let page = page(
         answering: incoming.message, at: incoming.replyAddress, limit: incoming.size, prepare: prepare, context)
       if let page { outbox.send(page) }
-    default: reply(to: incoming, owing: owed, stamp: stamp, context, into: &outbox)
+    default: reply(to: incoming, missingRecords: missingRecords, stamp: stamp, context, into: &outbox)
     }
   }
 
@@ -112,37 +122,32 @@ struct Gossip: Equatable, Sendable {
       incoming.message.digest, with: incoming.sender, isOnRequest: isOnRequest, context, into: &outbox)
   }
 
-  /// Pulls from a node that has answered our `join`, and goes on with a pull whose page has come.
-  private mutating func pull(after incoming: Incoming, learnt: Bool, _ context: Context, into outbox: inout Outbox) {
+  /// Pulls from a node that has acked our `join`, and goes on with a pull whose page has come.
+  private mutating func pull(
+    after incoming: Incoming, didChangeList: Bool, _ context: Context, into outbox: inout Outbox
+  ) {
     switch (incoming.message.body, incoming.answered?.purpose) {
     case (.ack, .join?) where context.isActive(incoming.sender):
       antiEntropy.met(incoming.sender, context, into: &outbox)
     case (.page(let more), .pull(let number)?):
       if incoming.size > Wire.safePlainSize { antiEntropy.receivedLargePage(at: context.time) }
       // A page may begin with an accusation of us, which is not in address order.
-      let last = incoming.message.rumours.map(\.address).filter { $0 != context.ourselves }.max()
-      antiEntropy.receivedPage(
-        ofPull: number, more: more, last: last, learnt: learnt, context, into: &outbox)
+      let lastAddress = incoming.message.rumours.map(\.address).filter { $0 != context.ourselves }.max()
+      antiEntropy.pageReceived(
+        ofPull: number, more: more, lastAddress: lastAddress, didChangeList: didChangeList, context, into: &outbox)
     default: break
     }
   }
 
   /// Sends a member what it lacks: our stamp, or these records.
   private mutating func reply(
-    to incoming: Incoming, owing owed: [Record], stamp: Stamp, _ context: Context, into outbox: inout Outbox
+    to incoming: Incoming, missingRecords: [Record], stamp: Stamp, _ context: Context, into outbox: inout Outbox
   ) {
     let message = incoming.message
-    let records = message.sender.wantsIntroduction ? owed + [context.ownRecord] : owed
-    // Direct mail that a newer write has overtaken says nothing about what its sender holds now, and replying would
-    // cost a stream of writes half as many datagrams again. But a sender that is further behind gets our stamp at once.
-    // A voter that takes part in a round gets the stamp with the commit.
-    let isOvertaken =
-      switch message.body {
-      case .directMail: message.stamp.generation + 2 >= stamp.generation
-      case .consensus(.vote), .consensus(.submit): true
-      default: false
-      }
-    guard message.stamp < stamp && !isOvertaken || !records.isEmpty, push.allowsReply(at: context.time) else { return }
+    var records = missingRecords
+    if message.sender.wantsIntroduction { records.append(context.ownRecord) }
+    guard Gossip.senderNeeds(stamp, after: message) || !records.isEmpty else { return }
+    guard push.allowsReply(at: context.time) else { return }
     // If the sender may be forged, reply with no more bytes than it sent, to prevent amplification.
     let limit = incoming.isOwnWord ? nil : incoming.size
     outbox.send(
@@ -150,7 +155,24 @@ struct Gossip: Equatable, Sendable {
         body: .gossip, destination: incoming.replyAddress, recipient: incoming.sender, first: records, limit: limit))
   }
 
-  /// The page that answers a pull; nil if the message is no pull, or our list is out of date.
+  /// Whether the sender of this message is behind, and should get our stamp in a reply.
+  @inline(__always)
+  private static func senderNeeds(_ stamp: Stamp, after message: Message) -> Bool {
+    guard message.stamp < stamp else { return false }
+    switch message.body {
+    case .directMail:
+      // Direct mail that a newer write has just overtaken says nothing about what its sender holds now. Replying to it
+      // would add 50 % to the datagrams of a stream of writes.
+      let toleratedLag: UInt64 = 2
+      return message.stamp.generation + toleratedLag < stamp.generation
+    case .consensus(.vote), .consensus(.submit):
+      // A voter that takes part in a round gets the stamp with the commit.
+      return false
+    default: return true
+    }
+  }
+
+  /// The response to a pull: a page of our member list. Nil if the message is not a pull, or our list is out of date.
   /// - Parameter prepare: gives a record the form in which it is sent.
   mutating func page(
     answering message: Message, at destination: Address, limit: Int, prepare: (Record) -> Record, _ context: Context
@@ -159,9 +181,9 @@ struct Gossip: Equatable, Sendable {
     let recipient = message.sender.address
     let limit = min(limit, Wire.maximumPlainSize)
     // Leave room for the longest header, and for an accusation of the requester, which goes first.
-    let accusation = context.accusation(of: recipient).map { Wire.size(of: prepare($0)) } ?? 0
-    let room = limit - AntiEntropy.pageOverhead - accusation
-    let page = antiEntropy.makePage(answering: message, after: after, buckets, room: room, prepare: prepare, context)
+    var room = limit - AntiEntropy.pageOverhead
+    if let accusation = context.accusation(of: recipient) { room -= Wire.size(of: prepare(accusation)) }
+    let page = antiEntropy.makePage(for: message, after: after, buckets, room: room, prepare: prepare, context)
     return Outgoing(
       body: .page(more: page.more), destination: destination, nonce: message.nonce, recipient: recipient,
       first: page.records, limit: limit, isBrief: true)
@@ -169,7 +191,7 @@ struct Gossip: Equatable, Sendable {
 
   // MARK: Notifies
 
-  /// Records an answer to our notify, and returns whether it came from the member. A dead member's address may belong
+  /// Records a response to our notify, and returns whether it came from the member. A dead member's address may belong
   /// to anybody by now, so there only an accepted notify counts, and not, for example, a demand for a token.
   mutating func notifyAnswered(by address: Address, isTaken: Bool, _ context: Context) -> Bool {
     guard isTaken || context.isActive(address) else { return false }
@@ -200,8 +222,9 @@ struct Gossip: Equatable, Sendable {
       deadMembers.tick(held, livePeerCount: livePeers.count, context, using: &generator, into: &outbox)
     }
     let round = push.advance(held.stamp, loss: loss, context, using: &generator)
+    let body: Message.Body = round.isDirectMail ? .directMail : .gossip
     for receiver in round.receivers {
-      outbox.send(Outgoing(body: round.isDirectMail ? .directMail : .gossip, destination: receiver))
+      outbox.send(Outgoing(body: body, destination: receiver))
     }
     for receiver in newsRounds.advance(rumours: rumours.count, context, using: &generator) {
       outbox.send(Outgoing(body: .gossip, destination: receiver))

@@ -3,7 +3,7 @@
 // Some paths silently lose large datagrams: tunnels, and firewalls that drop fragments. Critical datagrams are always
 // small, or a probe that got lost because of the news on it would get its target accused. Pulls and gossip are large by
 // default: small ones would triple the pages of a long list, and a hundred returning members would take 2 s to heal,
-// not 0.3. An unanswered pull is repeated at the small size. If that is answered, all datagrams are small for a minute.
+// not 0.3. A pull that times out is repeated at the small size. If that works, all datagrams are small for a minute.
 //
 // The whole node uses one size. The hop that loses large datagrams is usually close to the node; if it is not, the
 // other paths carry small datagrams for a minute, which costs packets and loses nothing. There are no sizes in between:
@@ -15,17 +15,23 @@ struct PathMTU: Equatable, Sendable {
 
   init(at now: Instant) { smallUntil = now }
 
-  /// The size limit of a datagram that may be lost.
+  /// The size limit of a datagram that is not critical.
   func limit(at now: Instant) -> Int { now < smallUntil ? Wire.safePlainSize : Wire.maximumPlainSize }
 
-  /// The size of the pull that is try number `number` for its page at this peer.
-  func sizeOfPull(ofTry number: Int, at now: Instant) -> Int { number > 1 ? Wire.safePlainSize : limit(at: now) }
+  /// The size of a pull. Tries count from 1, and every retry is small.
+  func sizeOfPull(ofTry number: Int, at now: Instant) -> Int {
+    if number > 1 { return Wire.safePlainSize }
+    return limit(at: now)
+  }
 
-  /// Records a page that arrived after this many tries. A pull that is never answered says nothing about sizes.
+  /// Records a page that arrived after this many tries. A pull that gets no response says nothing about sizes.
   mutating func receivedPage(afterTries tries: Int, at now: Instant, _ settings: Settings) {
     if tries > 1 { smallUntil = now + settings.smallPathLifetime }
   }
 
-  /// How many digests a pull of this size has. 32 leave room for the longest header.
-  static func buckets(in size: Int) -> Int { size < Wire.maximumPlainSize ? Wire.buckets / 4 : Wire.buckets }
+  /// How many bucket digests a pull of this size carries. A small pull has 32, to leave room for the longest header.
+  static func buckets(in size: Int) -> Int {
+    if size < Wire.maximumPlainSize { return Wire.buckets / 4 }
+    return Wire.buckets
+  }
 }

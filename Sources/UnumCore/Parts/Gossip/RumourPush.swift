@@ -3,38 +3,42 @@
 // A single change is pushed like a stamp: at once, and twice more to make up for loss (see `StampPush`). But members
 // often change in bursts. If each change had its own rounds, a mass failure would keep every node pushing, and the load
 // would cause more suspicions. So rounds share a budget, much smaller than that of the stamp's pushes. News that has to
-// wait shares a datagram with later news, and a thousand changes take only as many rounds as they fill.
+// wait shares a datagram with later news, so a thousand changes need only one round for each full datagram.
 
 /// When the next push of rumours goes out. `RumourQueue` decides what it carries.
 struct RumourPush: Equatable, Sendable {
   /// When the next round is due; `distantFuture` when there is nothing to push.
   private(set) var deadline = Instant.distantFuture
   /// How many rumours wait for their first round.
-  private var waiting = 0
-  /// When the last first round went out, and how many rounds have since, including that one.
-  private var began: Instant
+  private var unpushedCount = 0
+  /// When we last pushed new rumours. That is a *first round*; the rounds that follow it are *repeats*.
+  private var firstRoundAt: Instant
+  /// How many rounds have gone out since then, including the first.
   private var rounds = 0
-  private var lastNewcomer: Instant
+  private var lastNewcomerAt: Instant
   private var tokens: TokenBucket
-  private var churn: TokenBucket
+  private var churnTokens: TokenBucket
 
   init(at now: Instant, _ settings: Settings) {
-    began = now - RumourPush.largeSpacing
-    lastNewcomer = now - RumourPush.burstGap
+    firstRoundAt = now - RumourPush.largeClusterSpacing
+    lastNewcomerAt = now - RumourPush.burstGap
     tokens = TokenBucket(perSecond: settings.newsRate, burst: settings.newsBurst, at: now)
-    churn = TokenBucket(perSecond: RumourPush.churnRate, burst: 4 * RumourPush.churnRate, at: now)
+    churnTokens = TokenBucket(perSecond: RumourPush.churnRate, burst: RumourPush.churnBurst, at: now)
   }
 
   /// Schedules a first round for a new rumour.
   mutating func added(_ context: Context) {
-    waiting += 1
+    unpushedCount += 1
     schedule(context)
   }
 
   /// Records a newcomer, and returns whether to push it: if it came alone, or within the expected churn.
   mutating func allowNewcomerPush(expectingChurn: Bool, at now: Instant) -> Bool {
-    defer { lastNewcomer = now }
-    return now - lastNewcomer >= RumourPush.burstGap || expectingChurn && churn.take(at: now)
+    let cameAlone = now - lastNewcomerAt >= RumourPush.burstGap
+    lastNewcomerAt = now
+    if cameAlone { return true }
+    guard expectingChurn else { return false }
+    return churnTokens.take(at: now)
   }
 
   /// The receivers of the round that is due, if one is.
@@ -43,11 +47,12 @@ struct RumourPush: Equatable, Sendable {
     guard deadline <= context.time else { return [] }
     let peers = context.pushTargets(context.settings.fanout, using: &generator) { _ in true }
     _ = tokens.take(peers.count, at: context.time)
-    if waiting > 0 {
-      began = context.time
+    if unpushedCount > 0 {
+      firstRoundAt = context.time
       rounds = 0
     }
-    waiting = max(0, min(waiting, rumours) - RumourPush.rumoursPerRound)
+    let stillQueued = min(unpushedCount, rumours)
+    unpushedCount = max(0, stillQueued - RumourPush.rumoursPerRound)
     rounds += 1
     schedule(context)
     return peers
@@ -58,25 +63,27 @@ struct RumourPush: Equatable, Sendable {
   private mutating func schedule(_ context: Context) {
     let now = context.time
     let settings = context.settings
-    if waiting > 0 {
-      deadline = max(
-        began + (context.isLarge ? RumourPush.largeSpacing : settings.pushSpacing),
-        tokens.ready(settings.fanout, at: now))
+    if unpushedCount > 0 {
+      let spacing = context.isLarge ? RumourPush.largeClusterSpacing : settings.pushSpacing
+      let allowedAt = tokens.ready(settings.fanout, at: now)
+      deadline = max(firstRoundAt + spacing, allowedAt)
     } else if rounds < settings.pushes.count, !context.isLarge {
-      let ready = tokens.ready(settings.fanout + settings.newsBurst / 2, at: now)
-      deadline = max(began + settings.pushes[rounds], ready)
+      let reserve = settings.newsBurst / 2
+      let allowedAt = tokens.ready(settings.fanout + reserve, at: now)
+      deadline = max(firstRoundAt + settings.pushes[rounds], allowedAt)
     } else {
       deadline = .distantFuture
     }
   }
 
-  /// The least time between two first rounds in a large cluster, where the news of a mass failure comes over most of a
-  /// second. Otherwise the first dozen changes would use up the burst.
-  private static let largeSpacing: Duration = .milliseconds(40)
+  /// The minimum time between two first rounds in a large cluster, where the news of a mass failure comes over most of
+  /// a second. Otherwise the first dozen changes would use up the burst.
+  private static let largeClusterSpacing: Duration = .milliseconds(40)
   /// Newcomers that follow each other within this time have started together.
   private static let burstGap: Duration = .seconds(2)
-  /// How many newcomers a second count as churn. If 1 % of 10,000 members are replaced each minute, two join each second.
+  /// How many newcomers a second count as churn. If 1 % of 10,000 members are replaced each minute, two join a second.
   private static let churnRate = 5
+  private static let churnBurst = 4 * churnRate
   /// About how many records fit into a datagram: accusations of members with names like those of pods.
   private static let rumoursPerRound = 24
 }

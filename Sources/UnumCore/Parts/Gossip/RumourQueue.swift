@@ -16,8 +16,8 @@ struct RumourQueue: Equatable, Sendable {
     if rows.isEmpty { rows.append([]) }
     rows[0].append(claim)
     count += 1
-    while count > limit, let last = rows.lastIndex(where: { !$0.isEmpty }) {
-      rows[last].removeFirst()
+    while count > limit, let lastRow = rows.lastIndex(where: { !$0.isEmpty }) {
+      rows[lastRow].removeFirst()
       count -= 1
     }
   }
@@ -32,24 +32,28 @@ struct RumourQueue: Equatable, Sendable {
   ) -> [Record] {
     guard count > 0 else { return [] }
     var taken: [Record] = []
-    var sent: [(row: Int, claims: ArraySlice<Rumour>)] = []
+    var toRequeue: [(row: Int, claims: ArraySlice<Rumour>)] = []
     var isFull = false
     for row in rows.indices where !isFull {
-      var used = 0
-      var kept: [Rumour] = []
+      var consumedCount = 0
+      var sentClaims: [Rumour] = []
       for claim in rows[row] {
         if let record = record(claim) {
-          guard fits(record) else { isFull = true; break }
+          guard fits(record) else {
+            isFull = true
+            break
+          }
           taken.append(record)
-          kept.append(claim)
+          sentClaims.append(claim)
         }
-        used += 1
+        consumedCount += 1
       }
-      rows[row].removeFirst(used)
-      count -= used
-      sent.append((row + 1, kept[...]))
+      rows[row].removeFirst(consumedCount)
+      count -= consumedCount
+      toRequeue.append((row: row + 1, claims: sentClaims[...]))
     }
-    for (row, claims) in sent where row < transmissions && !claims.isEmpty {
+    // Put the sent rumours back one row further on, unless they have been sent often enough.
+    for (row, claims) in toRequeue where row < transmissions && !claims.isEmpty {
       while rows.count <= row { rows.append([]) }
       rows[row].append(contentsOf: claims)
       count += claims.count

@@ -40,7 +40,8 @@ struct StampPush: Equatable, Sendable {
   /// When the next round is due; `distantFuture` when there is nothing to push.
   private(set) var deadline = Instant.distantFuture
   /// When the stamp last changed.
-  private var began: Instant
+  private var changedAt: Instant
+  /// The next round, as an index into `Settings.pushes`: 0 is the first round, and the others are repeats.
   private var round = 0
   /// How many more members have sent us the newest stamp before its first round.
   private var duplicates = 0
@@ -48,24 +49,24 @@ struct StampPush: Equatable, Sendable {
   private var cause = PushCause.stamp
   /// Whether the newest stamp is part of a stream (see `streamGap`).
   private var isStreaming = false
-  private var last: Instant
+  private var lastRoundAt: Instant
   private var tokens: TokenBucket
-  private var replies: TokenBucket
+  private var replyTokens: TokenBucket
 
   init(at now: Instant, _ settings: Settings) {
-    began = now - StampPush.streamGap
-    last = now - settings.pushInterval
+    changedAt = now - StampPush.streamGap
+    lastRoundAt = now - settings.pushInterval
     tokens = TokenBucket(perSecond: settings.pushRate, burst: settings.pushBurst, at: now)
-    replies = TokenBucket(perSecond: settings.replyRate, burst: settings.replyBurst, at: now)
+    replyTokens = TokenBucket(perSecond: settings.replyRate, burst: settings.replyBurst, at: now)
   }
 
   /// Starts all rounds over, because the stamp changed.
   mutating func changed(_ cause: PushCause, at now: Instant, _ settings: Settings) {
-    isStreaming = now - began < StampPush.streamGap
+    isStreaming = now - changedAt < StampPush.streamGap
     self.cause = cause
-    // The writer has sent the first round for us.
+    // With direct mail, the writer has sent the first round for us.
     round = cause == .directMail ? 1 : 0
-    began = now
+    changedAt = now
     duplicates = 0
     schedule(settings)
   }
@@ -75,7 +76,7 @@ struct StampPush: Equatable, Sendable {
 
   /// Whether we may send a single datagram to a member that reported an older stamp or an older claim. These have a
   /// limit of their own: otherwise a stream of stale datagrams would starve the pushes.
-  mutating func allowsReply(at now: Instant) -> Bool { replies.take(at: now) }
+  mutating func allowsReply(at now: Instant) -> Bool { replyTokens.take(at: now) }
 
   /// Starts a round of pushes, if one is due, to members that may lack this stamp.
   /// - Parameter loss: the share of pings that got lost lately.
@@ -83,31 +84,41 @@ struct StampPush: Equatable, Sendable {
     _ stamp: Stamp, loss: Double, _ context: Context, using generator: inout Generator
   ) -> Round {
     guard deadline <= context.time else { return Round() }
-    if loss < StampPush.lossForDirectMail, let everyone = sendDirectMail(stamp, context) {
+    if loss < StampPush.maximumLossForDirectMail, let everyone = beginDirectMail(stamp, context) {
       return Round(receivers: everyone, isDirectMail: true)
     }
     // In a stream, one neighbour is enough to repeat a write that went to everybody.
-    let fanout = cause == .directMail && isStreaming && round == 1 ? 1 : context.settings.fanout
-    let peers = context.pushTargets(fanout, fewer: round == 0 ? duplicates : 0, using: &generator) { $0.mayLack(stamp) }
-    return Round(receivers: begin(peers.count, at: context.time, context.settings) ? peers : [])
+    let repeatsStreamedMail = cause == .directMail && isStreaming && round == 1
+    let fanout = repeatsStreamedMail ? 1 : context.settings.fanout
+    let skippedCount = round == 0 ? duplicates : 0
+    let peers = context.pushTargets(fanout, fewer: skippedCount, using: &generator) { $0.mayLack(stamp) }
+    let didBegin = begin(peers.count, at: context.time, context.settings)
+    guard didBegin else { return Round() }
+    return Round(receivers: peers)
   }
 
   /// Starts the first round of our own write with all members that lack it, if they are few enough.
-  private mutating func sendDirectMail(_ stamp: Stamp, _ context: Context) -> [Address]? {
+  private mutating func beginDirectMail(_ stamp: Stamp, _ context: Context) -> [Address]? {
     let settings = context.settings
+    let isNewOwnWrite = cause == .write && round == 0
+    guard isNewOwnWrite, !context.isLarge else { return nil }
     // If there are no repeats, nobody would make up for a lost datagram.
-    guard cause == .write, round == 0, !context.isLarge, settings.pushes.count > 1 else { return nil }
+    guard settings.pushes.count > 1 else { return nil }
+    // Send lossy members several copies if the rate limit allows, and otherwise one.
     for copies in [StampPush.copiesForLossy, 1] {
       var receivers = context.members.lacking(stamp, except: context.ourselves, copies: copies)
       // Skip the voters, which get the stamp with the commit.
       if let voters = settings.voters {
-        receivers.removeAll { context.record(of: $0).flatMap { voters.seat(of: $0.name) } != nil }
+        receivers.removeAll { address in
+          guard let record = context.record(of: address) else { return false }
+          return voters.seat(of: record.name) != nil
+        }
       }
       // Leave the reserve for the next writes, which may follow at once.
       guard tokens.take(receivers.count, leaving: settings.pushReserve, at: context.time) else { continue }
       cause = .directMail
       round = 1
-      last = context.time
+      lastRoundAt = context.time
       schedule(settings)
       return receivers
     }
@@ -121,22 +132,30 @@ struct StampPush: Equatable, Sendable {
       deadline = tokens.ready(pushes + reserve, at: now)
       return false
     }
-    last = now
-    round = round == 0 && isStreaming ? max(1, settings.pushes.count - 1) : round + 1
+    lastRoundAt = now
+    if round == 0, isStreaming {
+      // Skip to the last repeat.
+      round = max(1, settings.pushes.count - 1)
+    } else {
+      round += 1
+    }
     schedule(settings)
     return true
   }
 
   private mutating func schedule(_ settings: Settings) {
-    guard round < settings.pushes.count else { return deadline = .distantFuture }
+    guard round < settings.pushes.count else {
+      deadline = .distantFuture
+      return
+    }
     let spacing = round == 0 ? settings.pushSpacing : settings.pushInterval
-    deadline = max(began + settings.pushes[round], last + spacing)
+    deadline = max(changedAt + settings.pushes[round], lastRoundAt + spacing)
   }
 
   /// The share of lost pings below which a node uses direct mail: the first ping of each of its last dozen probes was
-  /// answered. It is strict because at 200 writes a second the next write comes before the repeat, so a node that
+  /// acked. It is strict because at 200 writes a second the next write comes before the repeat, so a node that
   /// misses a write never gets it, and may overwrite it. A new node assumes loss, and starts with fan-out.
-  private static let lossForDirectMail = 0.02
+  private static let maximumLossForDirectMail = 0.02
 
   /// How many copies of direct mail go to a lossy member. In a fast stream, a member that loses a fifth of its
   /// datagrams misses a fifth of the writes with one copy, and one in 125 with three.

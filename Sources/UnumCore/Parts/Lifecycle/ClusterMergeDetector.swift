@@ -1,35 +1,36 @@
 // Warns when the cluster may have merged with another one of the same name.
 //
-// We contact a lost member's address for ever. If a node of another cluster gets that address, it answers, and its
+// We contact a lost member's address for ever. If a node of another cluster gets that address, it acks, and its
 // members follow within moments. Only the cluster's name could have prevented that, so we can merely tell the operator.
 // When a partition heals, members follow too, but we know those.
 
-/// Watches which members join after a lost member's address has answered.
+/// Watches which members join after an ack from a lost member's address.
 struct ClusterMergeDetector: Equatable, Sendable {
-  /// Until when this node is new, so that all members are new to it.
+  /// When warnings begin. Before that, this node has only just started, and every member is unknown to it.
   private var settledAt = Instant.distantFuture
-  private var answer: Address?
-  private var until = Instant.distantFuture
+  /// The lost member's address that acked last, until another member arrives.
+  private var ackedAddress: Address?
+  private var windowEnd = Instant.distantFuture
 
-  mutating func becameReady(at now: Instant) { settledAt = now + ClusterMergeDetector.settling }
+  mutating func becameReady(at now: Instant) { settledAt = now + ClusterMergeDetector.settlingTime }
 
-  /// Records an answer at the address of a lost member that is not a seed.
+  /// Records an ack from the address of a lost member that is not a seed.
   mutating func answered(at address: Address, at now: Instant) {
     guard settledAt <= now else { return }
-    answer = address
-    until = now + ClusterMergeDetector.window
+    ackedAddress = address
+    windowEnd = now + ClusterMergeDetector.window
   }
 
-  /// Warns if the first member to arrive after such an answer is unknown: neither a lost member nor a seed.
+  /// Warns if the first member to arrive after such an ack is unknown: neither a lost member nor a seed.
   mutating func arrived(_ member: Address, isKnown: Bool, at now: Instant, into outbox: inout Outbox) {
-    guard let answer, member != answer else { return }
-    self.answer = nil
-    if !isKnown, now < until { outbox.report(.unknownGroup(through: answer, member: member)) }
+    guard let ackedAddress, member != ackedAddress else { return }
+    self.ackedAddress = nil
+    if !isKnown, now < windowEnd { outbox.report(.unknownGroup(through: ackedAddress, member: member)) }
   }
 
   /// How long a ready node counts as new: time to meet the members, including lost ones that still run.
-  private static let settling: Duration = .seconds(2)
-  /// How long after an answer a newcomer causes a warning: time for two nodes to see that their lists differ, and to
+  private static let settlingTime: Duration = .seconds(2)
+  /// How long after an ack a newcomer causes a warning: time for two nodes to see that their lists differ, and to
   /// exchange them. With more, we would take more ordinary newcomers for another cluster.
   private static let window: Duration = .seconds(5)
 }

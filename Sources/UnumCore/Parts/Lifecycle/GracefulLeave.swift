@@ -12,7 +12,8 @@ struct GracefulLeave: Equatable, Sendable {
   /// When the next announcement or the end is due. The end may come with any event, as soon as enough members know.
   func deadline(_ context: Context) -> Instant {
     guard isUnderWay, !isOver else { return .distantFuture }
-    return isConfirmed(context) ? context.time : min(giveUpAt, announceAt)
+    if isConfirmed(context) { return context.time }
+    return min(giveUpAt, announceAt)
   }
 
   mutating func begin(at now: Instant, _ settings: Settings) {

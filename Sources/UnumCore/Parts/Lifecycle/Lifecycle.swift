@@ -1,20 +1,35 @@
 // This node's lifecycle: it finds the others, becomes ready, checks that they can reach it, and leaves.
 //
-// These belong together because each of them can take readiness away, and `state` is the one place that ranks them.
+// A node joins in three steps:
+//
+// 1. `AddressBook` looks up the seeds and sends each a `join`, again and again until one of them acks.
+// 2. The ack carries the seed's stamp. If the seed is *authoritative*, which means that it has finished its own wait
+//    for the cluster's value, `ReadinessGate` ends our wait too, and the node is ready.
+// 3. `Gossip` pulls the member list from that seed.
+//
+// Joining, reachability and leaving belong together because each of them can make the node unready, and
+// `currentReadiness` is the one place that ranks those reasons.
 
 struct Lifecycle: Equatable, Sendable {
+  /// The seeds and the lost members, to which we keep sending `join`s.
   private(set) var book: AddressBook
+  /// Decides when a starting node has waited long enough for the cluster's value.
   private(set) var gate: ReadinessGate
+  /// Checks that members can reach the address that we advertise.
   private(set) var reachability: ReachabilityMonitor
-  private var leaving = GracefulLeave()
-  private var mergeWarning = ClusterMergeDetector()
-  /// The readiness that was announced last.
+  private var gracefulLeave = GracefulLeave()
+  private var mergeDetector = ClusterMergeDetector()
+  /// The readiness that was published last.
   private(set) var readiness = DetailedReadiness.starting
   private var hasBeenReady = false
   /// Whether a majority of the voters is active; nil without voters.
   var listsVoterMajority: Bool?
-  /// The seeds that we could not understand lately, in the order of their first sighting. They decide nothing.
-  private var foreignSeeds: [ReadinessGate.Sighting] = []
+  /// The seeds that lately had another cluster name, protocol version or key, oldest first. Used only for the alarm.
+  private var incompatibleSeeds: [ReadinessGate.Sighting] = []
+
+  /// How long the alarm about an incompatible seed lasts at most. In a large cluster our next contact may come later
+  /// than that, but other members contact the seed meanwhile.
+  private static let maximumSeedAlarmDuration: Duration = .seconds(300)
 
   init(restored: Stamp, lastSeen: [RememberedMember], _ context: Context) {
     book = AddressBook(seeds: context.settings.seeds.count, at: context.time)
@@ -23,59 +38,76 @@ struct Lifecycle: Equatable, Sendable {
     reachability = ReachabilityMonitor(at: context.time)
   }
 
-  var isLeaving: Bool { leaving.isUnderWay }
+  var isLeaving: Bool { gracefulLeave.isUnderWay }
 
   // MARK: Readiness
 
-  /// How reliable the value of a ready node is now; nil while the node waits for the value.
-  func reliability(_ context: Context) -> Connectivity? {
+  /// Whether the node is in contact with the cluster; nil while it waits for the value.
+  func connectivity(_ context: Context) -> Connectivity? {
     guard gate.reasonNotReady(context) == nil else { return nil }
-    let hasMajority = listsVoterMajority ?? context.majority.map { context.members.activeCount >= $0 }
-    guard hasMajority ?? (context.others > 0 || !book.knowsOthers(context)) else { return .alone }
+    if isCutOff(context) { return .alone }
     return context.others > 0 ? .synchronised : .first
   }
 
-  /// A seed that this node cannot understand, or else the member that holds it back.
+  @inline(__always)
+  private func isCutOff(_ context: Context) -> Bool {
+    if let hasQuorum = listsVoterMajority { return !hasQuorum }
+    if let majority = context.majority { return context.members.activeCount < majority }
+    // The cluster's size is unknown, so one other member is enough.
+    if context.others > 0 { return false }
+    return book.knowsOthers(context)
+  }
+
+  /// A seed that is incompatible with this node, or else the peer that keeps this node from becoming ready.
   func incompatiblePeer(_ context: Context) -> IncompatiblePeer? {
-    let seed = foreignSeeds.filter { context.time < $0.until }.map(\.peer)
-      .first { book.isSeed($0.node) && !context.isActive($0.node) }
-    return if seed == nil, case .heldBack(let peer) = readiness { peer } else { seed }
-  }
-
-  mutating func announce(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
-    let state = state(diskFailure: diskFailure, awaitsSeat: awaitsSeat, context)
-    guard state != readiness else { return }
-    if case .ready(let reliability) = state, !hasBeenReady {
-      hasBeenReady = true
-      mergeWarning.becameReady(at: context.time)
-      outbox.report(.ready(context.others > 0 ? .synchronised : reliability))
+    for sighting in incompatibleSeeds where context.time < sighting.expiresAt {
+      if isMissingSeed(sighting.peer.node, context) { return sighting.peer }
     }
-    readiness = state
-    outbox.emit(.readiness(state))
+    if case .heldBack(let peer) = readiness { return peer }
+    return nil
   }
 
-  private func state(diskFailure: String?, awaitsSeat: Bool, _ context: Context) -> DetailedReadiness {
+  /// Publishes the readiness if it has changed.
+  /// - Parameter awaitsSeat: whether this node is a voter whose disk has not been added to the voter set yet.
+  mutating func announce(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
+    let newReadiness = currentReadiness(diskFailure: diskFailure, awaitsSeat: awaitsSeat, context)
+    guard newReadiness != readiness else { return }
+    if case .ready(let connectivity) = newReadiness, !hasBeenReady {
+      hasBeenReady = true
+      mergeDetector.becameReady(at: context.time)
+      let reportedConnectivity = context.others > 0 ? .synchronised : connectivity
+      outbox.report(.ready(reportedConnectivity))
+    }
+    readiness = newReadiness
+    outbox.emit(.readiness(newReadiness))
+  }
+
+  private func currentReadiness(diskFailure: String?, awaitsSeat: Bool, _ context: Context) -> DetailedReadiness {
     if isLeaving { return .leaving }
     if let diskFailure {
-      return .notStoring(diskFailure, serving: reachability.complaint == nil ? reliability(context) : nil)
+      let isReachable = reachability.complaint == nil
+      guard isReachable else { return .notStoring(diskFailure, serving: nil) }
+      return .notStoring(diskFailure, serving: connectivity(context))
     }
     if let complaint = reachability.complaint { return .unreachable(complaint.why, by: complaint.by) }
-    return reliability(context).map { awaitsSeat ? .withoutSeat($0) : .ready($0) } ?? gate.reasonNotReady(context)
-      ?? .starting
+    guard let connectivity = connectivity(context) else { return gate.reasonNotReady(context) ?? .starting }
+    if awaitsSeat { return .withoutSeat(connectivity) }
+    return .ready(connectivity)
   }
 
+  /// Ends the wait for the cluster's value, because a forced write has replaced that value.
   mutating func writeForced() { gate.endWait() }
 
   // MARK: Time
 
   @inline(__always)
   func deadline(_ context: Context) -> Instant {
-    min(min(gate.deadline(context), leaving.deadline(context)), book.deadline, reachability.deadline)
+    min(min(gate.deadline(context), gracefulLeave.deadline(context)), book.deadline, reachability.deadline)
   }
 
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
     if gate.deadline(context) <= context.time { gate.advance(context) }
-    leaving.advance(context, using: &generator, into: &outbox)
+    gracefulLeave.advance(context, using: &generator, into: &outbox)
     book.advance(isWaiting: !gate.isAuthoritative, context, using: &generator, into: &outbox)
     reachability.judge(at: context.time)
     reachability.advance(context, isLeaving: isLeaving, using: &generator, into: &outbox)
@@ -83,75 +115,89 @@ struct Lifecycle: Equatable, Sendable {
 
   // MARK: Members
 
-  /// Learns from a member's datagram whether we know the value now, whom we have met, and whether it reaches us.
+  /// Learns from a member's datagram whether we know the value now, who has acked a `join`, and who can reach us.
   mutating func receive(_ incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     let sender = incoming.message.sender
-    if !gate.isAuthoritative, sender.isAuthoritative, incoming.isStampTaken(context) { gate.endWait() }
-    if !gate.isAuthoritative, let member = incoming.member {
-      gate.heard(from: context.members[member], withholdsStamp: incoming.message.withholdsStamp, context)
+    if !gate.isAuthoritative {
+      let bringsClusterValue = sender.isAuthoritative && incoming.isStampTaken(context)
+      if bringsClusterValue {
+        gate.endWait()
+      } else if let index = incoming.member {
+        gate.heard(from: context.members[index], withholdsStamp: incoming.message.withholdsStamp, context)
+      }
     }
-    if incoming.isOwnWord { heard(sender, at: sender.address, context) }
+    if incoming.isOwnWord { recordCompatibility(of: sender, at: sender.address, context) }
     switch incoming.message.body {
-    case .ping(context.ourselves): reachability.reached(at: context.time)
-    // A notice comes after the ack of the same `join`: the ack is immediate, but the notice waits for pings to our
-    // address.
-    case .notice(let refused) where incoming.isFirstNotice: noticed(refused, by: sender.address, context, into: &outbox)
-    case .ack: if let request = incoming.answered { acknowledged(request, by: sender, context) }
+    case .ping(let target) where target == context.ourselves: reachability.reached(at: context.time)
+    // A `join` may get two responses: an ack at once, and a notice later if the pings to our address have failed.
+    case .notice(let problem) where incoming.isFirstNotice: noticed(problem, by: sender.address, context, into: &outbox)
+    case .ack: if let request = incoming.answered { ackReceived(for: request, from: sender, context) }
     default: break
     }
   }
 
-  private mutating func acknowledged(_ request: PendingRequests.Request, by sender: Message.Sender, _ context: Context)
-  {
-    if request.purpose == .join, book.contains(request.target), !book.isSeed(request.target) {
-      mergeWarning.answered(at: request.target, at: context.time)
+  private mutating func ackReceived(
+    for request: PendingRequests.Request, from sender: Message.Sender, _ context: Context
+  ) {
+    if request.purpose == .join, book.isLostMemberOnly(request.target) {
+      mergeDetector.answered(at: request.target, at: context.time)
     }
-    // Remove it only now: a member that is active by hearsay may be gone before we ever reach it.
+    // Only its own ack takes a member out of the book. A second-hand report that it is back may be out of date.
     if context.isActive(sender.address) { book.remove(sender.address) }
     switch request.purpose {
     case .join:
       book.met(sender.address, at: request.target, context)
-      // It may have been recorded as incompatible under the address that we contacted.
-      if request.target != sender.address { heard(sender, at: request.target, context) }
-    case .farewell: leaving.acknowledged(by: sender.address)
+      // The sender may have been recorded as incompatible under the address that we contacted.
+      if request.target != sender.address { recordCompatibility(of: sender, at: request.target, context) }
+    case .farewell: gracefulLeave.acknowledged(by: sender.address)
     case .reach: reachability.answered(by: sender.address)
     default: break
     }
   }
 
-  /// Records whether the node at this address is held back, as its own datagram says.
-  private mutating func heard(_ sender: Message.Sender, at address: Address, _ context: Context) {
+  /// Records that we can read this node's datagrams. If an incompatible seed blocks that node, it blocks us too.
+  private mutating func recordCompatibility(of sender: Message.Sender, at address: Address, _ context: Context) {
     guard !gate.isAuthoritative else { return }
-    if sender.isHeldBack { return gate.met(IncompatiblePeer(.heldBack, address), context) }
-    gate.understood(address, at: context.time, context.settings)
+    if sender.isHeldBack {
+      gate.met(IncompatiblePeer(.heldBack, address), context)
+    } else {
+      gate.understood(address, at: context.time, context.settings)
+    }
   }
 
   /// Handles a notice that a node could not reach us at the address that we advertise. Its ack may still have arrived,
   /// because acks go to the source of our `join`.
   mutating func noticed(
-    _ refused: AdvertisedAddressProblem, by sender: Address, _ context: Context, into outbox: inout Outbox
+    _ problem: AdvertisedAddressProblem, by sender: Address, _ context: Context, into outbox: inout Outbox
   ) {
     outbox.counters.addressNotices += 1
-    reachability.noticed(refused, by: sender, among: context.others, at: context.time)
+    reachability.noticed(problem, by: sender, among: context.others, at: context.time)
   }
 
   mutating func memberArrived(_ address: Address, _ context: Context, into outbox: inout Outbox) {
-    let hasReturned = context.members.index(of: address).map { context.members[$0].hasReturned } ?? false
-    mergeWarning.arrived(address, isKnown: hasReturned || book.contains(address), at: context.time, into: &outbox)
+    let hasReturned = context.members[address]?.hasReturned ?? false
+    let isKnown = hasReturned || book.contains(address)
+    mergeDetector.arrived(address, isKnown: isKnown, at: context.time, into: &outbox)
     stopJoining()
   }
 
   mutating func stopJoining() { book.stopJoining() }
 
-  /// Adds a dead member to the address book, or removes one that left gracefully. A member that we have only presumed
-  /// may be invented, and would then get our joins for ever, in the place of a real member.
+  /// Adds a dead member to the address book, or removes one that left gracefully.
   mutating func memberGone(_ address: Address, isDead: Bool, _ context: Context) {
-    if isDead, let index = context.members.index(of: address), context.members[index].isPresumed { return }
-    if isDead { book.add(address, at: context.time, context.settings) } else { book.remove(address) }
+    guard isDead else {
+      book.remove(address)
+      return
+    }
+    // A presumed member was listed without verification, so it may not exist. It would get our `join`s for ever, in
+    // the place of a real member.
+    if let member = context.members[address], member.isPresumed { return }
+    book.add(address, at: context.time, context.settings)
   }
 
   // MARK: Seeds
 
+  /// Handles the result of a DNS look-up. `seed` is an index into `Settings.seeds`.
   mutating func resolved(
     _ seed: Int, _ addresses: [Address], failure: String?, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
@@ -160,37 +206,49 @@ struct Lifecycle: Equatable, Sendable {
     if book.hasLookedUpAll { gate.lookedUp(at: context.time, context.settings) }
   }
 
+  /// Records that our `join` to this address came back to us, as it does if this node is one of its own seeds.
   mutating func metOurselves(at address: Address, _ context: Context) {
     book.met(context.ourselves, at: address, context)
   }
 
-  /// Records that a node that we cannot understand has answered our `join`.
+  /// Records that an incompatible node has responded to our `join`.
   mutating func answered(by peer: IncompatiblePeer, _ context: Context) {
-    guard book.isSeed(peer.node), !context.isActive(peer.node) else { return }
-    met(seed: peer, context)
+    guard isMissingSeed(peer.node, context) else { return }
+    recordIncompatibleSeed(peer, context)
   }
 
-  /// Counts a datagram that was dropped unread, and contacts its source if that is in the address book and its keys
-  /// differ. A seed with another key never answers, so a starting node would otherwise begin as if it were alone.
+  /// Counts a datagram that was dropped unread, and handles a source whose encryption key differs from ours.
   mutating func dropped(_ reason: DropReason, from source: Address, _ context: Context, into outbox: inout Outbox) {
     outbox.counters.drop(reason)
-    guard reason == .encrypted || reason == .unencrypted, !context.isActive(source) else { return }
+    let isKeyMismatch = reason == .encrypted || reason == .unencrypted
+    guard isKeyMismatch, !context.isActive(source) else { return }
+    // A seed with another key never acks. Without this record, a starting node would conclude that it is alone.
     if book.isSeed(source) {
-      met(seed: IncompatiblePeer(reason == .encrypted ? .otherKey : .noKey, source), context)
+      let seed = IncompatiblePeer(reason == .encrypted ? .otherKey : .noKey, source)
+      recordIncompatibleSeed(seed, context)
     }
-    if book.contains(source), book.contactsUnreadable(at: context.time) { outbox.join(source) }
+    guard book.contains(source) else { return }
+    // Send a `join` back, so that the source sees the mismatch too.
+    let isWithinRateLimit = book.contactsUnreadable(at: context.time)
+    if isWithinRateLimit { outbox.join(source) }
   }
 
-  private mutating func met(seed: IncompatiblePeer, _ context: Context) {
+  private func isMissingSeed(_ address: Address, _ context: Context) -> Bool {
+    book.isSeed(address) && !context.isActive(address)
+  }
+
+  private mutating func recordIncompatibleSeed(_ seed: IncompatiblePeer, _ context: Context) {
     gate.met(seed, context)
-    // The alarm must last until our next contact. But in a fleet it ends within five minutes: other members ask too.
-    let memory = min(ReadinessGate.memory * AddressBook.seedSlowdown(context), .seconds(300))
-    let sighting = ReadinessGate.Sighting(peer: seed, until: context.time + memory)
-    foreignSeeds.removeAll { $0.until <= context.time }
-    guard let index = foreignSeeds.firstIndex(where: { $0.peer.node == seed.node }) else {
-      return foreignSeeds.append(sighting)
+    // The alarm should last until we contact the seed again, which takes longer in a large cluster.
+    let scaledLifetime = ReadinessGate.sightingLifetime * AddressBook.seedSlowdown(context)
+    let lifetime = min(scaledLifetime, Lifecycle.maximumSeedAlarmDuration)
+    let sighting = ReadinessGate.Sighting(peer: seed, expiresAt: context.time + lifetime)
+    incompatibleSeeds.removeAll { $0.expiresAt <= context.time }
+    if let index = incompatibleSeeds.firstIndex(where: { $0.peer.node == seed.node }) {
+      incompatibleSeeds[index] = sighting
+    } else {
+      incompatibleSeeds.append(sighting)
     }
-    foreignSeeds[index] = sighting
   }
 
   // MARK: Starting over, and leaving
@@ -215,7 +273,7 @@ struct Lifecycle: Equatable, Sendable {
   }
 
   mutating func leave(_ context: Context) {
-    leaving.begin(at: context.time, context.settings)
+    gracefulLeave.begin(at: context.time, context.settings)
     book.stop()
   }
 }

@@ -1,11 +1,16 @@
 // Checks that other members can reach the address that we advertise.
 //
-// A node that advertises a wrong address still gets answers, because they go to where its datagrams come from. So it
+// A node that advertises a wrong address still gets acks, because they go to where its datagrams come from. So it
 // lists everybody, and nobody lists it. A node cannot see which of its addresses a datagram was sent to, but there are
-// three signs. A member that pings us used the advertised address, because no ping goes anywhere else. A member that we
-// `join` and that does not list us verifies that address, and sends a notice if nobody answers there, or another
-// process does. And a member that answers the `join` and sends no notice lists us. So a node that no member pings
-// contacts one now and then. If members list us, we get several pings a second, and the check costs nothing.
+// three signs:
+//
+// - A member pings us. Pings go only to the advertised address, so the address works.
+// - A member sends a *notice* after our `join`. It has tried to verify our address, and got no ack there, or an ack
+//   from another process.
+// - A member acks our `join` and sends no notice. That *confirms* that it lists us.
+//
+// So a node that gets no pings sends a `join` now and then. If members list us, we get several pings a second, and the
+// check costs nothing.
 //
 // A single member may lie, or may have lost three packets: we accept a notice only when a second one comes, from
 // another member where there is one. With a single other member nobody can tell whether it lies; we believe it, because
@@ -18,49 +23,58 @@ struct ReachabilityMonitor: Equatable, Sendable {
   /// When we next check whether a member has reached us.
   private(set) var deadline: Instant
   private var reachedAt: Instant?
-  private var noticedAt: Instant?
-  private var asked = 0
+  private var lastNoticeAt: Instant?
+  /// How many members we have contacted since one last reached us.
+  private var contactCount = 0
   /// The member that sent the first notice, if there was no sign to the contrary since.
   private var firstReporter: Address?
-  /// The last member that we contacted, if it answered without a notice. It lists us, unless a notice still comes.
-  private var listedBy: Address?
+  /// The last member that we contacted, if it acked without a notice. It lists us, unless a notice still comes.
+  private var ackedBy: Address?
   /// How many members in a row listed us.
-  private var listings = 0
+  private var confirmations = 0
 
   init(at now: Instant) { deadline = now + ReachabilityMonitor.firstRecheckInterval }
 
   /// Records that a member pinged us, or showed otherwise that it lists us, and withdraws any complaint.
   mutating func reached(at now: Instant) {
     reachedAt = now
-    listedBy = nil
-    listings = 0
+    ackedBy = nil
+    confirmations = 0
     deadline = now + ReachabilityMonitor.recheckInterval
-    asked = 0
-    withdraw()
+    contactCount = 0
+    withdrawComplaint()
   }
 
-  /// Records that the member that we contacted has answered. A notice may still come.
-  mutating func answered(by member: Address) { listedBy = member }
+  /// Records that the member that we contacted has acked. A notice may still come.
+  mutating func answered(by member: Address) { ackedBy = member }
 
   /// Records that a member could not reach us, or found another process at our address; ignored while others ping us.
   /// - Parameter others: how many other members are active.
-  mutating func noticed(_ why: AdvertisedAddressProblem, by member: Address, among others: Int, at now: Instant) {
-    listedBy = nil
-    listings = 0
+  mutating func noticed(_ problem: AdvertisedAddressProblem, by member: Address, among others: Int, at now: Instant) {
+    ackedBy = nil
+    confirmations = 0
     if let reachedAt, now - reachedAt < ReachabilityMonitor.recheckInterval { return }
-    noticedAt = now
-    let first = firstReporter
-    firstReporter = first ?? member
-    // Three lost pings also lead to a notice (5 % at 20 % loss); but when another process answers, no loss explains it.
-    let isSecond = others < 2 ? first != nil || why == .taken : first.map { $0 != member } ?? false
-    if complaint != nil || isSecond { complaint = AddressComplaint(why: why, by: member) }
+    lastNoticeAt = now
+    if complaint != nil || isConclusive(problem, from: member, among: others) {
+      complaint = AddressComplaint(why: problem, by: member)
+    }
+    if firstReporter == nil { firstReporter = member }
+  }
+
+  /// Whether this notice, together with any earlier one, is enough for a complaint.
+  private func isConclusive(_ problem: AdvertisedAddressProblem, from member: Address, among others: Int) -> Bool {
+    let isRepeated = firstReporter != nil
+    if others >= 2 { return isRepeated && firstReporter != member }
+    // Three lost pings also lead to a notice (5 % at 20 % loss), but no loss explains an ack from another process.
+    return isRepeated || problem == .taken
   }
 
   /// At the deadline, withdraws the complaint if the member that we contacted last lists us, or notices have stopped.
   mutating func judge(at now: Instant) {
     guard deadline <= now else { return }
-    if listing() != nil { return reached(at: now) }
-    if let noticedAt, now - noticedAt > ReachabilityMonitor.memory { withdraw() }
+    let confirmingMember = listing()
+    if confirmingMember != nil { return reached(at: now) }
+    if let lastNoticeAt, now - lastNoticeAt > ReachabilityMonitor.noticeLifetime { withdrawComplaint() }
   }
 
   /// Contacts a member to learn whether it reaches us, if no member has shown that for a while.
@@ -68,38 +82,42 @@ struct ReachabilityMonitor: Equatable, Sendable {
     _ context: Context, isLeaving: Bool, using generator: inout Generator, into outbox: inout Outbox
   ) {
     guard deadline <= context.time else { return }
-    let ourselves = context.ourselves
+    let localAddress = context.ourselves
     let firstReporter = firstReporter
     let others = isLeaving ? 0 : context.others
-    let member = context.members.random(min(others, 1), using: &generator) {
-      $0.isActive && $0.isReached && $0.address != ourselves && (others == 1 || $0.address != firstReporter)
+    let member = context.members.random(min(others, 1), using: &generator) { candidate in
+      guard candidate.isActive, candidate.isReached, candidate.address != localAddress else { return false }
+      // Get a second opinion from another member, if there is one.
+      return others == 1 || candidate.address != firstReporter
     }.first
     checked(asking: member != nil, at: context.time)
     if let member { outbox.join(member, for: .reach) }
   }
 
-  /// The member that we contacted last, if it lists us. While there is a complaint, several members in a row must list
-  /// us, because one lost notice must not outweigh two that arrived.
+  /// Counts the last ack as a confirmation, and returns its sender if we have enough confirmations. Withdrawing a
+  /// complaint takes several in a row, because one lost notice must not outweigh two that arrived.
   mutating func listing() -> Address? {
-    guard let listedBy else { return nil }
-    listings += 1
-    return complaint == nil || listings >= ReachabilityMonitor.listingsToWithdraw ? listedBy : nil
+    guard let ackedBy else { return nil }
+    confirmations += 1
+    if complaint != nil, confirmations < ReachabilityMonitor.confirmationsToWithdraw { return nil }
+    return ackedBy
   }
 
-  private mutating func withdraw() {
+  private mutating func withdrawComplaint() {
     complaint = nil
-    noticedAt = nil
+    lastNoticeAt = nil
     firstReporter = nil
   }
 
-  /// Schedules the next check. `asking` tells whether this one has contacted a member.
-  mutating func checked(asking: Bool, at now: Instant) {
-    listedBy = nil
-    if asking { asked += 1 }
-    deadline =
-      now
-      + (asked <= ReachabilityMonitor.quickChecks
-        ? ReachabilityMonitor.firstRecheckInterval : ReachabilityMonitor.recheckInterval)
+  /// Schedules the next check. `didContact` tells whether this one has contacted a member.
+  mutating func checked(asking didContact: Bool, at now: Instant) {
+    ackedBy = nil
+    if didContact { contactCount += 1 }
+    if contactCount <= ReachabilityMonitor.quickChecks {
+      deadline = now + ReachabilityMonitor.firstRecheckInterval
+    } else {
+      deadline = now + ReachabilityMonitor.recheckInterval
+    }
   }
 
   /// We contact a member after this long without a ping, and ignore notices for this long after a ping. A member is
@@ -107,10 +125,11 @@ struct ReachabilityMonitor: Equatable, Sendable {
   private static let recheckInterval: Duration = .seconds(5)
   /// How often we ask at first: two notices take 0.6 s each, so people learn of a wrong address within three seconds.
   private static let firstRecheckInterval: Duration = .seconds(1)
+  /// How many checks use `firstRecheckInterval`.
   private static let quickChecks = 3
-  /// How long we remember a notice: time for six `join`s. While any member is there, not all six answers will be lost.
-  private static let memory: Duration = .seconds(30)
+  /// How long we remember a notice: time for six `join`s. While any member is there, not all six notices get lost.
+  private static let noticeLifetime: Duration = .seconds(30)
   /// How many members in a row must list us before we withdraw the complaint. At 20 % loss, one complaint in 125 is
   /// withdrawn wrongly. Members that really list us ping us long before that.
-  private static let listingsToWithdraw = 3
+  private static let confirmationsToWithdraw = 3
 }

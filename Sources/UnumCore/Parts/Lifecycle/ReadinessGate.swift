@@ -1,30 +1,33 @@
-// Decides when a starting node may serve the value. A node that did so right after a restart would answer 42, accept
-// writes at generation 1 and lose every one of them. So it waits, by one rule:
+// Decides when a starting node may serve the value. A node that did so right after a restart would serve its initial
+// value of 42, accept writes at generation 1 and lose every one of them. So it waits.
 //
-//   The wait ends when an *authoritative* member, one that has finished its own wait, tells us the value. Otherwise it
-//   ends three seconds after the seeds' first look-up, or after 1.5 s if there are no seeds. But a node that started
-//   with generation 0 knows nothing, so it goes on waiting while the value may be elsewhere: while a seed answers in a
-//   way that we cannot understand, and, if the cluster has a size, until we have met a majority. A node that started
-//   with a value, in a cluster with a size, waits for a majority too, because the others may hold a later one: for a
-//   minute, and beyond that while a seed answers in a way that we cannot understand. A forced write that needs
-//   nothing from the old value does not wait for a majority, and ends the wait once it is accepted.
+// The wait ends when an *authoritative* member, one that has finished its own wait, sends us the value. Otherwise it
+// times out three seconds after the seeds' first look-up, or after 1.5 s if there are no seeds. Two kinds of node wait
+// beyond that timeout:
 //
-// Otherwise an upgrade to another protocol version, a mistyped name or a dead name server would make the new nodes
+// - A node that started with generation 0 waits while the value may be elsewhere: while an incompatible seed responds,
+//   and, if the cluster has a size, until it has heard from a majority.
+// - A node that started with a value, in a cluster with a size, waits for a majority, which may hold a later value. It
+//   gives up after a minute, but not while an incompatible seed responds.
+//
+// A forced write that needs nothing from the old value does not wait for a majority, and ends the wait once accepted.
+//
+// Without these rules, a new protocol version, a mistyped name or a dead name server would make the new nodes
 // ready with 42, one after the other, until the value is gone; and nodes that all restart would each go on from their
-// own disk, and reuse generations. A node without seeds has nobody to ask, so it answers reads while it waits. With a
+// own disk, and reuse generations. A node without seeds has nobody to ask, so it serves reads while it waits. With a
 // size of 1 and no remembered members it expects nobody either, and does not wait at all.
 //
-// Rejected: ending the wait early if all seeds have answered (a balanced address may lead to ourselves now and to the
+// Rejected: ending the wait early if all seeds have acked (a load balancer may lead to this node now and to the
 // cluster next time), and taking readiness back (one newcomer with a wrong setting would stop a cluster).
 
 struct ReadinessGate: Equatable, Sendable {
   /// An incompatible peer, and when this entry expires.
   struct Sighting: Equatable, Sendable {
     let peer: IncompatiblePeer
-    let until: Instant
+    let expiresAt: Instant
   }
 
-  /// What else the node waits for, once the usual time is up.
+  /// What else the node waits for, after the usual timeout.
   private enum Condition: Equatable, Sendable {
     /// The node has a value and no size, or the operator has said `--alone`.
     case none
@@ -32,66 +35,82 @@ struct ReadinessGate: Equatable, Sendable {
     /// the new process there cannot understand them, and its writes would never get out.
     case noValueElsewhere
     /// The node started with a value, in a cluster with a size.
-    case majority(until: Instant)
+    case majority(giveUpAt: Instant)
   }
 
   /// Whether the wait is over. From then on the node takes writes, and newcomers may start from its stamp.
   private(set) var isAuthoritative = false
   private let condition: Condition
-  /// When the wait ends if nothing holds us back; nil once that time has come.
-  private var until: Instant?
-  /// The incompatible peers, the latest last. We keep each, because an upgrade replaces one seed after the other, and
+  /// The usual timeout, at which the wait ends if `condition` allows; nil once it has passed.
+  private var timeoutAt: Instant?
+  /// The incompatible peers, oldest first. We keep each, because an upgrade replaces one seed after the other, and
   /// the value is gone only with the last of them.
   private var sightings: [Sighting] = []
-  /// The members that have withheld their stamps from us so far. They do not count as met.
-  private var withholding: [Address] = []
+  /// The members that have withheld their stamps from us so far. They do not count towards a majority.
+  private var withholdingMembers: [Address] = []
 
   init(restored: Stamp, knowsOthers: Bool, at now: Instant, _ settings: Settings) {
-    let hasValue = restored.generation > settings.voters?.initial.generation ?? 0
+    let initialGeneration = settings.voters?.initial.generation ?? 0
+    let hasValue = restored.generation > initialGeneration
     condition =
-      if settings.startsAlone || hasValue && settings.size == nil {
+      if settings.startsAlone {
         .none
-      } else if hasValue {
-        .majority(until: now + ReadinessGate.longestWaitForMajority)
-      } else {
+      } else if !hasValue {
         .noValueElsewhere
+      } else if settings.size != nil {
+        .majority(giveUpAt: now + ReadinessGate.maximumWaitForMajority)
+      } else {
+        .none
       }
-    let waitWithoutSeeds = settings.size == 1 && !knowsOthers ? .zero : settings.firstStampTimeout
-    until = now + (settings.seeds.isEmpty ? waitWithoutSeeds : settings.lookUpTimeout)
+    let expectsNobody = settings.size == 1 && !knowsOthers
+    if !settings.seeds.isEmpty {
+      timeoutAt = now + settings.lookUpTimeout
+    } else if expectsNobody {
+      timeoutAt = now
+    } else {
+      timeoutAt = now + settings.firstStampTimeout
+    }
   }
 
-  /// Whether to tell others that we cannot understand a seed. A node that is held back only by another held-back member
-  /// does not say so, or two would wait for each other for ever.
+  /// Whether to tell others that an incompatible seed blocks us. A node that is blocked only by another blocked member
+  /// does not say so, or the two would wait for each other for ever.
   func isHeldBack(at now: Instant) -> Bool {
-    !isAuthoritative && sightings.contains { $0.peer.why != .heldBack && now < $0.until }
+    guard !isAuthoritative else { return false }
+    return sightings.contains { $0.peer.why != .heldBack && now < $0.expiresAt }
   }
 
   /// Why the node is not ready; nil if it is.
   func reasonNotReady(_ context: Context) -> DetailedReadiness? {
     guard !isAuthoritative else { return nil }
     if condition != .none {
-      if waitsForIncompatiblePeers(context), let last = sightings.last, context.time < last.until {
+      if waitsForIncompatiblePeers(context), let last = sightings.last, context.time < last.expiresAt {
         return .heldBack(last.peer)
       }
       if let needed = missingMajority(context) {
-        return until == nil ? .withoutMajority(met: metCount(context), needed: needed) : .starting
+        let hasTimedOut = timeoutAt == nil
+        guard hasTimedOut else { return .starting }
+        return .withoutMajority(met: countTowardsMajority(context), needed: needed)
       }
       // We may lose a majority again before the wait is over.
-      if (context.settings.size ?? 1) > 1 { return .starting }
+      if let size = context.settings.size, size > 1 { return .starting }
     }
     return context.settings.seeds.isEmpty ? nil : .starting
   }
 
-  /// When the wait is over, or its time is up.
+  /// When to call `advance`: at the usual timeout, and after that when `condition` is satisfied.
   func deadline(_ context: Context) -> Instant {
     guard !isAuthoritative else { return .distantFuture }
-    if let until { return until }
-    let unobstructedAt = sightings.last?.until ?? context.time
+    if let timeoutAt { return timeoutAt }
+    let sightingsExpireAt = sightings.last?.expiresAt ?? context.time
     let hasMajority = missingMajority(context) == nil
-    return switch condition {
-    case .none: context.time
-    case .noValueElsewhere: hasMajority ? unobstructedAt : .distantFuture
-    case .majority(let until): hasMajority ? context.time : max(until, unobstructedAt)
+    switch condition {
+    case .none: return context.time
+    case .noValueElsewhere:
+      guard hasMajority else { return .distantFuture }
+      return sightingsExpireAt
+    case .majority(let giveUpAt):
+      if hasMajority { return context.time }
+      return max(giveUpAt, sightingsExpireAt)
     }
   }
 
@@ -104,18 +123,20 @@ struct ReadinessGate: Equatable, Sendable {
     }
   }
 
-  /// Ends the wait at the deadline, unless something holds us back.
+  /// Ends the wait at the deadline, if `condition` is satisfied.
   mutating func advance(_ context: Context) {
-    until = nil
+    timeoutAt = nil
     if deadline(context) <= context.time { endWait() }
   }
 
+  /// The size of a majority, if we have heard from fewer nodes; nil if we have a majority, or need none.
   private func missingMajority(_ context: Context) -> Int? {
-    context.majority.flatMap { metCount(context) < $0 ? $0 : nil }
+    guard let majority = context.majority, countTowardsMajority(context) < majority else { return nil }
+    return majority
   }
 
-  private func metCount(_ context: Context) -> Int {
-    context.members.activeCount - withholding.count { context.isActive($0) }
+  private func countTowardsMajority(_ context: Context) -> Int {
+    context.members.activeCount - withholdingMembers.count { context.isActive($0) }
   }
 
   // MARK: Events
@@ -123,44 +144,46 @@ struct ReadinessGate: Equatable, Sendable {
   /// Ends the wait: we have merged an authoritative member's stamp, accepted a forced write, or waited long enough.
   mutating func endWait() {
     isAuthoritative = true
-    until = nil
+    timeoutAt = nil
     sightings = []
-    withholding = []
+    withholdingMembers = []
   }
 
-  /// Records whether a listed member withholds its stamp.
+  /// Records whether a listed member withholds its stamp (see `Message.withholdsStamp`).
   mutating func heard(from member: MemberEntry, withholdsStamp: Bool, _ context: Context) {
-    withholding.removeAll { $0 == member.address || !context.isActive($0) }
-    if withholdsStamp, member.stamp == nil { withholding.append(member.address) }
+    withholdingMembers.removeAll { $0 == member.address || !context.isActive($0) }
+    if withholdsStamp, member.stamp == nil { withholdingMembers.append(member.address) }
   }
 
   /// Shortens the wait to `Settings.joinTimeout`, because each seed has been looked up once.
   mutating func lookedUp(at now: Instant, _ settings: Settings) {
-    until = until.map { min($0, now + settings.joinTimeout) }
+    guard let timeoutAt else { return }
+    self.timeoutAt = min(timeoutAt, now + settings.joinTimeout)
   }
 
   /// Records an incompatible peer, which may know the value but cannot tell us.
   mutating func met(_ peer: IncompatiblePeer, _ context: Context) {
-    guard !isAuthoritative, waitsForIncompatiblePeers(context), !context.settings.seeds.isEmpty else { return }
+    guard !isAuthoritative, !context.settings.seeds.isEmpty else { return }
+    guard waitsForIncompatiblePeers(context) else { return }
     sightings.removeAll { $0.peer.node == peer.node }
     if sightings.count == ReadinessGate.capacity { sightings.removeFirst() }
-    sightings.append(Sighting(peer: peer, until: context.time + ReadinessGate.memory))
+    sightings.append(Sighting(peer: peer, expiresAt: context.time + ReadinessGate.sightingLifetime))
   }
 
-  /// Records that we understand this node. If it was incompatible, it has just restarted and needs time to ask its
+  /// Records that this node is compatible. If it was not before, it has just restarted and needs time to ask its
   /// seeds.
   mutating func understood(_ node: Address, at now: Instant, _ settings: Settings) {
     guard let index = sightings.firstIndex(where: { $0.peer.node == node }) else { return }
     sightings.remove(at: index)
-    until = max(until ?? now, now + settings.joinTimeout)
+    timeoutAt = max(timeoutAt ?? now, now + settings.joinTimeout)
   }
 
   /// How long a node with a value waits for a majority: longer than name servers keep the addresses of nodes that are
   /// gone, usually 30 s. With more, the survivors of a disaster would serve nobody for longer.
-  private static let longestWaitForMajority: Duration = .seconds(60)
+  private static let maximumWaitForMajority: Duration = .seconds(60)
   /// How long we remember an incompatible peer. We ask each seed every second meanwhile: at 20 % loss, one of 30,000
-  /// such spans passes without an answer. With more, one forged datagram would delay a new cluster for longer.
-  static let memory: Duration = .seconds(10)
-  /// The most incompatible peers that we remember. The oldest is dropped, and comes again with its next answer.
+  /// such spans passes without a response. With more, one forged datagram would delay a new cluster for longer.
+  static let sightingLifetime: Duration = .seconds(10)
+  /// How many incompatible peers we remember. The oldest is dropped, and comes again with its next response.
   private static let capacity = 8
 }

@@ -5,16 +5,22 @@
 // own first would never meet; with all at once, one look-up would cause hundreds of datagrams.
 
 struct SeedAddresses: Equatable, Sendable {
-  private struct Known: Equatable, Sendable {
+  private struct Entry: Equatable, Sendable {
     var address: Address
-    /// The node that last answered there. It has another address if the seed has several, or is a load balancer.
-    var answerer: Address?
+    /// The node that last responded there. Its advertised address may differ, as behind a load balancer.
+    var responder: Address?
+
+    func leadsToActiveMember(_ context: Context) -> Bool {
+      if context.isActive(address) { return true }
+      guard let responder else { return false }
+      return context.isActive(responder)
+    }
   }
 
   /// The known addresses, in address order; empty until a look-up has given some.
-  private var known: [Known] = []
+  private var entries: [Entry] = []
   /// The addresses that are still to come in this round; the next one is last.
-  private var order: [Address] = []
+  private var remaining: [Address] = []
   /// Whether a look-up is under way.
   private(set) var isAwaited = false
   /// Whether the last look-up was only to see whether the name has new addresses.
@@ -22,30 +28,30 @@ struct SeedAddresses: Equatable, Sendable {
   /// How many look-ups in a row gave nothing.
   private var failures = 0
   /// How many addresses may still be tried in quick succession.
-  private var quickTries = SeedAddresses.capacity
+  private var quickTriesLeft = SeedAddresses.capacity
 
   /// Whether to try the next addresses soon: there are more than we contact at a time, and we have just started.
-  var isQuick: Bool { quickTries > 0 && !order.isEmpty }
+  var isQuick: Bool { quickTriesLeft > 0 && !remaining.isEmpty }
 
   func contains(_ address: Address) -> Bool { index(of: address) != nil }
 
   /// Whether a look-up has ended, with or without addresses.
-  var hasBeenLookedUp: Bool { !known.isEmpty || failures > 0 }
+  var hasBeenLookedUp: Bool { !entries.isEmpty || failures > 0 }
 
   /// The addresses that lead to no active member, as far as we know; nil before the name was resolved.
   func missing(_ context: Context) -> [Address]? {
-    guard !known.isEmpty else { return nil }
-    return known.filter { !context.isActive($0.address) && $0.answerer.map(context.isActive) != true }.map(\.address)
+    guard !entries.isEmpty else { return nil }
+    return entries.filter { !$0.leadsToActiveMember(context) }.map(\.address)
   }
 
   /// Whether all addresses satisfy the condition; false before the name was resolved.
   func allListed(_ condition: (Address) -> Bool) -> Bool {
-    !known.isEmpty && known.allSatisfy { condition($0.address) }
+    !entries.isEmpty && entries.allSatisfy { condition($0.address) }
   }
 
-  /// Records which node answered at this address, if the address is one of this seed's.
+  /// Records which node responded at this address, if the address is one of this seed's.
   mutating func met(_ node: Address, at address: Address) {
-    if let index = index(of: address) { known[index].answerer = node }
+    if let index = index(of: address) { entries[index].responder = node }
   }
 
   mutating func lookedUp() { isAwaited = true }
@@ -53,31 +59,44 @@ struct SeedAddresses: Equatable, Sendable {
   mutating func refreshed() { isRefreshing = true }
 
   /// Whether to contact the seed after a look-up that gave these addresses.
-  func wantsContact(at addresses: [Address]) -> Bool { isAwaited || !isRefreshing || !addresses.allSatisfy(contains) }
+  func wantsContact(at addresses: [Address]) -> Bool {
+    let isOnlyRefresh = isRefreshing && !isAwaited
+    guard isOnlyRefresh else { return true }
+    let hasNewAddress = !addresses.allSatisfy(contains)
+    return hasNewAddress
+  }
 
   /// Takes the result of a look-up. Returns why it gave nothing, if that is to be reported: at the first failure, the
   /// second, the fourth and so on, because a name that stays wrong must not fill the log.
   mutating func resolved(_ addresses: [Address], failure: String?, using generator: inout Generator) -> String? {
     isAwaited = false
     isRefreshing = false
-    guard addresses.isEmpty else {
+    if !addresses.isEmpty {
       failures = 0
       learnt(addresses, using: &generator)
       return nil
     }
     failures += 1
-    return failures & (failures - 1) == 0 ? failure ?? "it has no address" : nil
+    let isPowerOfTwo = failures.nonzeroBitCount == 1
+    guard isPowerOfTwo else { return nil }
+    return failure ?? "it has no address"
   }
 
   /// Replaces the known addresses. If there are more than `capacity`, each look-up keeps another random sample.
   mutating func learnt(_ addresses: [Address], using generator: inout Generator) {
     var addresses = addresses
     generator.shuffle(&addresses)
-    let listed = addresses.prefix(SeedAddresses.capacity)
+    let sample = addresses.prefix(SeedAddresses.capacity)
     // New addresses have their turn in this round.
-    if !order.isEmpty { order = listed.filter { !contains($0) } + order }
-    known = listed.sorted().map { address in index(of: address).map { known[$0] } ?? Known(address: address) }
-    order = order.filter(contains)
+    if !remaining.isEmpty {
+      let newAddresses = sample.filter { !contains($0) }
+      remaining = newAddresses + remaining
+    }
+    entries = sample.sorted().map { address in
+      guard let index = index(of: address) else { return Entry(address: address) }
+      return entries[index]
+    }
+    remaining = remaining.filter(contains)
   }
 
   /// Up to `count` wanted addresses to try next. Each has its turn before any gets a second one.
@@ -85,24 +104,25 @@ struct SeedAddresses: Equatable, Sendable {
     _ count: Int, using generator: inout Generator, where isWanted: (Address) -> Bool
   ) -> [Address] {
     var chosen: [Address] = []
-    for _ in 0..<known.count where chosen.count < count {
-      if order.isEmpty {
-        order = known.map(\.address)
-        generator.shuffle(&order)
+    for _ in 0..<entries.count where chosen.count < count {
+      if remaining.isEmpty {
+        remaining = entries.map(\.address)
+        generator.shuffle(&remaining)
       }
-      let address = order.removeLast()
+      let address = remaining.removeLast()
       if isWanted(address), !chosen.contains(address) { chosen.append(address) }
     }
-    quickTries -= min(quickTries, chosen.count)
+    quickTriesLeft -= min(quickTriesLeft, chosen.count)
     return chosen
   }
 
   private func index(of address: Address) -> Int? {
-    let index = BinarySearch.first(below: known.count) { known[$0].address >= address }
-    return index < known.count && known[index].address == address ? index : nil
+    let index = BinarySearch.first(below: entries.count) { entries[$0].address >= address }
+    guard index < entries.count, entries[index].address == address else { return nil }
+    return index
   }
 
-  /// The most addresses per seed, at 48 bytes each. A larger cluster needs only some of its addresses as seeds.
+  /// How many addresses we keep per seed, at 48 bytes each. A larger cluster needs only some of its addresses as seeds.
   static let capacity = 1024
   /// How many addresses we contact at a time: four datagrams of 500 bytes. If a name has two hundred addresses, all
   /// have had their turn after fifty contacts; more would heal sooner if most of them lead nowhere.

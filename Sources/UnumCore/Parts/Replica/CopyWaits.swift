@@ -1,17 +1,17 @@
 // Clients that wait until other members hold their writes.
 //
 // Stamps only grow: a member that sent one holds it or a greater one for as long as its process lives. So one check of
-// what members sent last answers all waiting clients. Members that are behind get a ping, which carries our stamp and
-// whose answer carries theirs: one round serves all waiting clients. A new write starts a round as soon as the rate
-// limit allows, without waiting for answers to the last round, so a client that writes in a loop hardly waits.
+// what members sent last serves all waiting clients. Members that are behind get a ping, which carries our stamp and
+// whose ack carries theirs: one round serves all waiting clients. A new write starts a round as soon as the rate
+// limit allows, without waiting for the acks of the last round, so a client that writes in a loop hardly waits.
 //
 // A member counts as a copy if it holds the write, or one written on top of it (see `Ancestry`). A majority is counted
 // from the size that the operator states. This is not consensus: a greater stamp may still win later. And it trusts
 // members: one that lies about itself counts as a copy. For a forced write, any stamp that keeps it counts, so
-// each forced write takes a count of its own.
+// each forced write is counted separately (see `ForcedWriteTracker`).
 //
 // Members count together only if they ran at the same instant, so that a node that moves never counts twice (see
-// `Lifespan`). A newcomer takes nothing from the count, and adds to it once the others have answered again.
+// `Lifespan`). A newcomer never lowers the count, and raises it once the others have acked again.
 //
 // Rejected: a majority of the members that we know (a restarted node knows too few, or remembers too many), and
 // acknowledged pushes (twice the packets for every write, although clients wait for few).
@@ -23,178 +23,212 @@ struct CopyWaits: Equatable, Sendable {
     /// The latest stamp that is known to be this write or on top of it. A long wait outlasts what `Ancestry` keeps.
     var descendant: Stamp
     var goal: CopyGoal
-    var since: Instant
-    var until: Instant
+    var startedAt: Instant
+    var deadline: Instant
     /// Nil for a plain write.
     var forced: ForcedWriteTracker?
 
     /// The least of our ancestors that counts as a copy.
-    fileprivate var wanted: Stamp { max(stamp, Stamp(generation: forced?.keptSince.generation ?? 0, value: .min)) }
+    fileprivate var wanted: Stamp {
+      let keptSince = forced?.keptSince.generation ?? 0
+      return max(stamp, Stamp(generation: keptSince, value: .min))
+    }
 
     /// Whether a concurrent write has taken this one's place; nil if we cannot tell.
-    fileprivate mutating func isSuperseded(_ ancestry: Ancestry, held: StampWithLineage) -> Bool? {
-      guard forced == nil else { return forced?.update(ancestry, held: held).map { !$0 } }
+    fileprivate mutating func isSuperseded(_ ancestry: Ancestry, current: StampWithLineage) -> Bool? {
+      if forced != nil {
+        guard let isKept = forced?.update(ancestry, current: current) else { return nil }
+        return !isKept
+      }
       if let isKept = ancestry.contains(stamp) { return !isKept }
-      return ancestry.contains(descendant) == true ? false : nil
+      if ancestry.contains(descendant) == true { return false }
+      return nil
     }
   }
 
-  private var list: [Wait] = []
+  private var waits: [Wait] = []
   /// What members have on their disks; kept only while a client waits.
   private var disks = StoredStamps()
   /// When the first wait times out.
-  private var firstEnd = Instant.distantFuture
+  private var earliestTimeout = Instant.distantFuture
   /// When to check whether a wait is over: at once after news of a copy.
   private var checkAt = Instant.distantFuture
   /// When the next round of pings is due.
-  private var roundAt = Instant(microseconds: 0)
+  private var nextRoundAt = Instant(microseconds: 0)
   /// When the rate limit allows the next round.
   private var allowedAt = Instant(microseconds: 0)
   /// The stamp that the last round asked for, and how many rounds have asked for it.
-  private var asked = Stamp.initial
+  private var lastRoundStamp = Stamp.initial
   private var rounds = 0
   /// Whether a round for this stamp was already brought forward, because members' disks were about to finish.
-  private var isEarly = false
+  private var hasScheduledEarlyRound = false
   private var budget = TokenBucket(
     perSecond: CopyWaits.pingRate, burst: CopyWaits.pingBurst, at: Instant(microseconds: 0))
 
-  var isEmpty: Bool { list.isEmpty }
-  var deadline: Instant { list.isEmpty ? .distantFuture : min(firstEnd, checkAt, roundAt) }
+  var isEmpty: Bool { waits.isEmpty }
+  var deadline: Instant {
+    guard !waits.isEmpty else { return .distantFuture }
+    return min(earliestTimeout, checkAt, nextRoundAt)
+  }
 
   /// Adds a client that waits until enough members hold this stamp. Returns false if there is no room.
   mutating func add(
-    _ request: RequestID, for stamp: Stamp, isForced: Bool, _ goal: CopyGoal, within time: Duration, at now: Instant,
+    _ request: RequestID, for stamp: Stamp, isForced: Bool, _ goal: CopyGoal, within timeout: Duration, at now: Instant,
     limit: Int
   ) -> Bool {
-    guard list.count < limit else { return false }
+    guard waits.count < limit else { return false }
     let forced = isForced ? ForcedWriteTracker(stamp) : nil
-    list.append(
-      Wait(request: request, stamp: stamp, descendant: stamp, goal: goal, since: now, until: now + time, forced: forced)
+    waits.append(
+      Wait(
+        request: request, stamp: stamp, descendant: stamp, goal: goal, startedAt: now, deadline: now + timeout,
+        forced: forced)
     )
-    firstEnd = min(firstEnd, now + time)
+    earliestTimeout = min(earliestTimeout, now + timeout)
     checkAt = now
-    if stamp != asked { roundAt = min(roundAt, allowedAt) }
+    if stamp != lastRoundStamp { nextRoundAt = min(nextRoundAt, allowedAt) }
     return true
   }
 
-  /// Ends this client's wait early, so that it gets its answer now.
+  /// Ends this client's wait early, so that it gets its result now.
   mutating func end(_ request: RequestID, at now: Instant) {
-    guard let index = list.firstIndex(where: { $0.request == request }) else { return }
-    list[index].until = now
-    firstEnd = now
+    guard let index = waits.firstIndex(where: { $0.request == request }) else { return }
+    waits[index].deadline = now
+    earliestTimeout = now
   }
 
-  /// Refunds the rate limit for a ping that was answered.
+  /// Refunds the rate limit for a ping that was acknowledged.
   mutating func answered(at now: Instant) { budget.giveBack(at: now) }
 
-  /// Takes a ping for a status from the rate limit. Waiting writes go first, so only one round's worth is spare.
+  /// Takes a token for a ping of `StatusPoller`. Waiting writes go first, so only one round's tokens are spare.
   mutating func takeSparePing(at now: Instant) -> Bool {
-    budget.take(leaving: CopyWaits.pingBurst - CopyWaits.perRound, at: now)
+    budget.take(leaving: CopyWaits.pingBurst - CopyWaits.maximumPingsPerRound, at: now)
   }
 
   /// Records what a member's own datagram says about its copy.
   mutating func heard(_ message: Message, at now: Instant) {
-    guard !list.isEmpty else { return }
+    guard !waits.isEmpty else { return }
     checkAt = now
     switch message.sender.durability {
     case .inMemory: break
-    case .stored: disks.keep(message.stamp, hash: Lineage.hash(of: message.stamp), of: message.sender)
+    case .stored: disks.record(message.stamp, hash: Lineage.hash(of: message.stamp), of: message.sender)
     case .storing:
-      // The disk may have another value of that generation.
+      // We learn only the stored stamp's generation and hash, so assume the least value.
       if let stored = message.sender.stored {
-        disks.keep(Stamp(generation: stored.generation, value: .min), hash: stored.hash, of: message.sender)
+        disks.record(Stamp(generation: stored.generation, value: .min), hash: stored.hash, of: message.sender)
       }
-      let early = max(now + CopyWaits.usualSync, allowedAt)
-      if !isEarly, roundAt > early {
-        roundAt = early
-        isEarly = true
+      // Ask again as soon as the sync has probably ended.
+      let earlyRoundAt = max(now + CopyWaits.usualSyncTime, allowedAt)
+      if !hasScheduledEarlyRound, nextRoundAt > earlyRoundAt {
+        nextRoundAt = earlyRoundAt
+        hasScheduledEarlyRound = true
       }
     }
   }
 
-  /// Answers the clients whose writes are copied or overwritten, or whose time is up, and pings members for the rest.
+  /// Completes the waits whose writes are copied or overwritten, or whose time is up, and pings members for the rest.
   /// - Parameter onOwnDisk: the stamp on our own disk; nil if we have no disk.
   mutating func advance(
-    _ ancestry: Ancestry, of latest: Stamp, held: StampWithLineage, onOwnDisk: Stamp?, _ context: Context,
+    _ ancestry: Ancestry, of latest: Stamp, current: StampWithLineage, onOwnDisk: Stamp?, _ context: Context,
     using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     checkAt = .distantFuture
-    guard let oldest = list.lazy.map(\.stamp).min() else { return }
-    let plain = CopyCount(context, ancestry, disks, onOwnDisk: onOwnDisk, oldest: oldest)
-    list = list.compactMap { wait in
+    guard let oldest = waits.lazy.map(\.stamp).min() else { return }
+    let plainCopies = CopyCount(context, ancestry, disks, onOwnDisk: onOwnDisk, oldest: oldest)
+    waits = waits.compactMap { wait in
       var wait = wait
-      let isSuperseded = wait.isSuperseded(ancestry, held: held)
+      let isSuperseded = wait.isSuperseded(ancestry, current: current)
       let copies =
-        wait.forced.map { CopyCount(context, ancestry, disks, of: $0, onOwnDisk: onOwnDisk, oldest: $0.write) } ?? plain
+        if let forced = wait.forced {
+          CopyCount(context, ancestry, disks, of: forced, onOwnDisk: onOwnDisk, oldest: forced.write)
+        } else {
+          plainCopies
+        }
       let isOver: Bool
       switch isSuperseded {
       case false?:
         wait.descendant = latest
         isOver = copies.holding(wait.stamp) >= copies.needed(for: wait)
       case true?: isOver = true
-      // A notify may have brought our stamp before the datagram with its lineage.
-      case nil: isOver = !ancestry.lacksLineage && latest.generation > wait.stamp.generation + Lineage.reach
+      case nil where ancestry.lacksLineage:
+        // A notify may have brought our stamp before the datagram with its lineage.
+        isOver = false
+      case nil:
+        // Give up once no lineage can reach back to the write.
+        isOver = latest.generation > wait.stamp.generation + Lineage.reach
       }
-      guard isOver || wait.until <= context.time else { return wait }
-      outbox.emit(.answer(wait.request, .copied(copies.receipt(for: wait, isSuperseded: isSuperseded, context))))
+      guard isOver || wait.deadline <= context.time else { return wait }
+      let receipt = copies.receipt(for: wait, isSuperseded: isSuperseded, context)
+      outbox.emit(.answer(wait.request, .copied(receipt)))
       return nil
     }
-    firstEnd = list.map(\.until).min() ?? .distantFuture
-    guard let wanted = list.map(\.wanted).max() else { return disks = StoredStamps() }
-    if roundAt <= context.time { ask(plain, wanted, context, using: &generator, into: &outbox) }
+    earliestTimeout = waits.map(\.deadline).min() ?? .distantFuture
+    guard let wanted = waits.map(\.wanted).max() else {
+      disks = StoredStamps()
+      return
+    }
+    if nextRoundAt <= context.time { sendPings(plainCopies, wanted, context, using: &generator, into: &outbox) }
   }
 
-  /// Pings members that are behind, and those that have not answered since a newcomer was listed.
-  private mutating func ask(
+  /// Pings members that are behind, and those that have not acked since a newcomer was listed.
+  private mutating func sendPings(
     _ copies: CopyCount, _ wanted: Stamp, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
-    let ourselves = context.ourselves
-    var targets = context.members.random(CopyWaits.perRound, using: &generator) {
+    let localAddress = context.ourselves
+    let lagging = context.members.random(CopyWaits.maximumPingsPerRound, using: &generator) { member in
       // Suspects are pinged anyway, and must not use up the pings that others need.
-      $0.state == .alive && !$0.isUnreached && $0.address != ourselves && !copies.hasCopy($0, wanted)
+      guard member.state == .alive, !member.isUnreached else { return false }
+      return member.address != localAddress && !copies.hasCopy(member, wanted)
     }
-    let stale = copies.stale(holding: wanted).prefix(max(CopyWaits.perRound - targets.count, CopyWaits.leastStale))
-    targets = Array(targets.prefix(CopyWaits.perRound - stale.count)) + stale
-    for target in targets where outbox.allowPing(to: target, context) && budget.take(at: context.time) {
+    let roomForStale = max(CopyWaits.maximumPingsPerRound - lagging.count, CopyWaits.reservedStalePings)
+    let stale = copies.stale(holding: wanted).prefix(roomForStale)
+    let roomForLagging = CopyWaits.maximumPingsPerRound - stale.count
+    let targets: [Address] = Array(lagging.prefix(roomForLagging)) + stale
+    for target in targets {
+      guard outbox.allowPing(to: target, context) else { continue }
+      guard budget.take(at: context.time) else { continue }
       outbox.ask(.ping(target: target), target, for: .copy)
     }
-    // The wanted stamp may be smaller than the last one, if that one was given up (`Register.giveUp`).
-    if wanted != asked {
-      asked = wanted
-      rounds = 0
-      isEarly = false
-    }
-    rounds += 1
-    let quickRounds = CopyWaits.quickRounds + context.members.activeCount / CopyWaits.perRound
-    let interval = rounds < quickRounds ? CopyWaits.interval : CopyWaits.longInterval
-    // We need not ask again for an answer that is still on its way.
-    let answered = context.time + max(interval, .microseconds(context.members.roundTrip.bound))
-    allowedAt = context.time + CopyWaits.spacing * max(targets.count, CopyWaits.leastPings)
-    roundAt = max(answered, allowedAt)
+    scheduleNextRound(for: wanted, afterPings: targets.count, context)
   }
 
-  /// The time between two rounds for the same stamp. With less, busy members would be pinged again before they answer.
+  private mutating func scheduleNextRound(for wanted: Stamp, afterPings pingCount: Int, _ context: Context) {
+    // The wanted stamp may be smaller than the last one, if that one was retracted (`Register.retract`).
+    if wanted != lastRoundStamp {
+      lastRoundStamp = wanted
+      rounds = 0
+      hasScheduledEarlyRound = false
+    }
+    rounds += 1
+    let quickRounds = CopyWaits.quickRounds + context.members.activeCount / CopyWaits.maximumPingsPerRound
+    let interval = rounds < quickRounds ? CopyWaits.interval : CopyWaits.longInterval
+    // We need not ask again for an ack that is still on its way.
+    let acksExpectedBy = context.time + max(interval, .microseconds(context.members.roundTrip.bound))
+    allowedAt = context.time + CopyWaits.spacing * max(pingCount, CopyWaits.minimumChargedPings)
+    nextRoundAt = max(acksExpectedBy, allowedAt)
+  }
+
+  /// The time between two rounds for the same stamp. With less, busy members would be pinged again before they ack.
   private static let interval: Duration = .milliseconds(8)
   /// After this many rounds we use `longInterval`: a member without a copy by then has a slow or broken disk. At 20 %
   /// loss, one member in twenty thousand misses that many. Large clusters get more, as a round asks only some members.
   private static let quickRounds = 10
   private static let longInterval: Duration = .milliseconds(100)
   /// How long each ping delays the next round: 1 ms in all with five members, and 12 ms with fifty. So a node sends at
-  /// most 4,000 pings a second, which with their answers cost a tenth of a core.
+  /// most 4,000 pings a second, which with their acks cost a tenth of a core.
   private static let spacing: Duration = .microseconds(250)
   /// A round is charged for at least this many pings, so that the write's push, which may wait 1 ms, goes out first.
-  private static let leastPings = 4
+  private static let minimumChargedPings = 4
   /// The time within which most disks sync. For each stamp, one round may be brought forward to this time.
-  private static let usualSync: Duration = .milliseconds(2)
-  /// The most members that a round asks: all members of a usual cluster.
-  private static let perRound = 64
-  /// How many of these may go to members that we ask again, even if others are behind, which may never answer. With an
-  /// eighth, joins prolong a wait by a seventh at most.
-  private static let leastStale = 8
-  /// The rate limit for unanswered pings, per second. We remember requests for five seconds, and these pings must leave
-  /// room for the probes' requests.
+  private static let usualSyncTime: Duration = .milliseconds(2)
+  /// How many members a round pings at most: all members of a usual cluster.
+  private static let maximumPingsPerRound = 64
+  /// How many pings of a round are reserved for stale holders (see `CopyCount.stale`), because the members that are
+  /// behind may never ack. With an eighth of the round, joins prolong a wait by a seventh at most.
+  private static let reservedStalePings = 8
+  /// The rate limit for unacknowledged pings, per second. We remember requests for five seconds, and these pings must
+  /// leave room for the probes' requests.
   private static let pingRate = 400
   private static let pingBurst = 256
 }
@@ -211,32 +245,33 @@ private struct StoredStamps: Equatable, Sendable {
   }
 
   /// Sorted by address, because each datagram from a member needs a search.
-  private var list: [Copy] = []
+  private var copies: [Copy] = []
 
-  mutating func keep(_ stored: Stamp, hash: UInt16, of sender: Message.Sender) {
+  mutating func record(_ stored: Stamp, hash: UInt16, of sender: Message.Sender) {
     let copy = Copy(address: sender.address, incarnation: sender.incarnation, stored: stored, hash: hash)
     let index = position(of: sender.address)
-    if index == list.count || list[index].address != sender.address {
-      list.insert(copy, at: index)
-    } else if list[index].incarnation != sender.incarnation || list[index].stored < stored {
+    if index == copies.count || copies[index].address != sender.address {
+      copies.insert(copy, at: index)
+    } else if copies[index].incarnation != sender.incarnation || copies[index].stored < stored {
       // Datagrams may be reordered, so keep the greatest stamp.
-      list[index] = copy
+      copies[index] = copy
     }
   }
 
   /// What is on this member's disk; nil if nothing is known of its present process.
   func copy(of member: MemberEntry) -> Copy? {
     let index = position(of: member.address)
-    guard index < list.count, list[index].address == member.address else { return nil }
-    return list[index].incarnation == member.incarnation ? list[index] : nil
+    guard index < copies.count, copies[index].address == member.address else { return nil }
+    guard copies[index].incarnation == member.incarnation else { return nil }
+    return copies[index]
   }
 
   private func position(of address: Address) -> Int {
-    BinarySearch.first(below: list.count) { list[$0].address >= address }
+    BinarySearch.first(below: copies.count) { copies[$0].address >= address }
   }
 }
 
-/// Which members hold which of our ancestors, or which stamps that keep a forced write, at one moment.
+/// A snapshot of the members that count as copies: either of any plain write, or of one forced write.
 private struct CopyCount {
   /// Another active member that safely holds a stamp for which a client waits, or a later one.
   private struct Holder {
@@ -248,7 +283,7 @@ private struct CopyCount {
   }
 
   /// The cluster's size, or the active members if they are more.
-  private let all: Int
+  private let memberCount: Int
   private let majority: Int
   private let ancestry: Ancestry
   private let disks: StoredStamps
@@ -257,11 +292,13 @@ private struct CopyCount {
   private let isLarge: Bool
   private var holders: [Holder] = []
   /// Only the holders that ran at this instant are counted.
-  private var instant = Instant.distantFuture
+  private var countedAt = Instant.distantFuture
+  /// The holders that are not known to have run at that instant.
   private var uncounted: [Holder] = []
   /// The stamps that members, including us, hold safely, greatest first.
-  private var held: [Stamp] = []
-  private var stored: [Stamp] = []
+  private var safeStamps: [Stamp] = []
+  /// Those of them that are on a disk.
+  private var storedStamps: [Stamp] = []
 
   /// - Parameter oldest: the least stamp for which a client waits.
   init(
@@ -273,40 +310,40 @@ private struct CopyCount {
     self.forced = forced
     size = context.settings.size ?? 0
     isLarge = context.isLarge
-    all = max(size, context.members.activeCount)
+    memberCount = max(size, context.members.activeCount)
     majority = context.majority ?? context.settings.voters?.majority ?? .max
     // Without a disk, we count as holding every write. With one, our copy counts once it is on the disk.
     if let onOwnDisk {
-      if counts(Lineage.Ancestor(onOwnDisk)) {
-        held = [onOwnDisk]
-        stored = [onOwnDisk]
+      if countsAsCopy(Lineage.Ancestor(onOwnDisk)) {
+        safeStamps = [onOwnDisk]
+        storedStamps = [onOwnDisk]
       }
     } else {
-      held = [Stamp(generation: .max, value: .max)]
+      safeStamps = [Stamp(generation: .max, value: .max)]
     }
     holders = findHolders(of: oldest, context)
-    instant = Lifespan.mostSharedInstant(of: holders.map(\.lifespan))
-    uncounted = holders.filter { [instant] in !$0.lifespan.contains(instant) }
-    for holder in holders where holder.lifespan.contains(instant) {
-      held.append(holder.stamp)
-      if holder.isStored { stored.append(holder.stamp) }
+    countedAt = Lifespan.mostSharedInstant(of: holders.map(\.lifespan))
+    uncounted = holders.filter { [countedAt] in !$0.lifespan.contains(countedAt) }
+    for holder in holders where holder.lifespan.contains(countedAt) {
+      safeStamps.append(holder.stamp)
+      if holder.isStored { storedStamps.append(holder.stamp) }
     }
-    held.sort(by: >)
-    stored.sort(by: >)
+    safeStamps.sort(by: >)
+    storedStamps.sort(by: >)
   }
 
   private func findHolders(of oldest: Stamp, _ context: Context) -> [Holder] {
     (0..<context.members.count).compactMap { index in
       let member = context.members[index]
-      guard member.isActive, member.address != context.ourselves, let stamp = safe(member), stamp >= oldest
-      else { return nil }
+      guard member.isActive, member.address != context.ourselves else { return nil }
+      guard let stamp = safeStamp(of: member), stamp >= oldest else { return nil }
       return Holder(
         address: member.address, stamp: stamp, isStored: member.durability != .inMemory,
         isSuspect: member.state == .suspect, lifespan: member.lifespan)
     }
   }
 
-  /// The holders that have not answered since the newest one was listed. Those that answered longest ago come first, so
+  /// The holders that have not acked since the newest one was listed. Those that acked longest ago come first, so
   /// that each has its turn, however often members join.
   func stale(holding stamp: Stamp) -> [Address] {
     guard let newest = holders.lazy.map(\.lifespan.start).max() else { return [] }
@@ -315,64 +352,92 @@ private struct CopyCount {
   }
 
   /// The stamp on a member's disk, or in its memory if it has no disk; nil if that is unknown or concurrent with ours.
-  private func safe(_ member: MemberEntry) -> Stamp? {
-    guard member.durability != .inMemory else {
-      return member.stamp.flatMap { counts(Lineage.Ancestor($0)) ? $0 : nil }
+  private func safeStamp(of member: MemberEntry) -> Stamp? {
+    if member.durability == .inMemory {
+      guard let stamp = member.stamp, countsAsCopy(Lineage.Ancestor(stamp)) else { return nil }
+      return stamp
     }
-    return disks.copy(of: member).flatMap {
-      counts(Lineage.Ancestor(generation: $0.stored.generation, hash: $0.hash)) ? $0.stored : nil
-    }
+    guard let copy = disks.copy(of: member) else { return nil }
+    let ancestor = Lineage.Ancestor(generation: copy.stored.generation, hash: copy.hash)
+    guard countsAsCopy(ancestor) else { return nil }
+    return copy.stored
   }
 
-  /// Whether a wait for all needs this member only to hold the write, not to be counted, as it has joined since.
-  /// In a large cluster the next one may join before we have asked all the others again.
+  /// Whether this member joined a large cluster during a wait for all members. It must hold the write, but need not
+  /// have run at `countedAt`: the next member may join before we have pinged all the others again.
   private func isLatecomer(_ lifespan: Lifespan, to wait: CopyWaits.Wait) -> Bool {
-    isLarge && wait.goal == .all && lifespan.start > wait.since
+    isLarge && wait.goal == .all && lifespan.start > wait.startedAt
   }
 
-  private func counts(_ stamp: Lineage.Ancestor) -> Bool {
-    forced?.isKept(by: stamp, ancestry) ?? (ancestry.contains(stamp) == true)
+  private func countsAsCopy(_ stamp: Lineage.Ancestor) -> Bool {
+    if let forced { return forced.isKept(by: stamp, ancestry) }
+    return ancestry.contains(stamp) == true
   }
 
   func needed(for wait: CopyWaits.Wait) -> Int {
     switch wait.goal {
-    case .majority: majority
-    case .all: max(size, all - uncounted.count { $0.stamp >= wait.stamp && isLatecomer($0.lifespan, to: wait) })
-    case .count(let count): count
+    case .majority: return majority
+    case .all:
+      let latecomers = uncounted.count { $0.stamp >= wait.stamp && isLatecomer($0.lifespan, to: wait) }
+      return max(size, memberCount - latecomers)
+    case .count(let count): return count
     }
   }
 
   /// How many members hold this ancestor of our stamp, or a later one.
-  func holding(_ stamp: Stamp) -> Int { held.firstIndex { $0 < stamp } ?? held.count }
-  func hasCopy(_ member: MemberEntry, _ stamp: Stamp) -> Bool { safe(member).map { $0 >= stamp } ?? false }
+  func holding(_ stamp: Stamp) -> Int { count(atLeast: stamp, in: safeStamps) }
 
-  /// The answer to a waiting client. Copies are counted only if its write is among our ancestors.
+  private func count(atLeast stamp: Stamp, in descendingStamps: [Stamp]) -> Int {
+    descendingStamps.firstIndex { $0 < stamp } ?? descendingStamps.count
+  }
+
+  func hasCopy(_ member: MemberEntry, _ stamp: Stamp) -> Bool {
+    guard let memberStamp = safeStamp(of: member) else { return false }
+    return memberStamp >= stamp
+  }
+
+  /// The result for a waiting client. Copies are counted only if its write is among our ancestors.
   func receipt(for wait: CopyWaits.Wait, isSuperseded: Bool?, _ context: Context) -> Receipt {
     let isKept = isSuperseded == false
-    let copies = isKept ? holding(wait.stamp) : 0
+    var copies = 0
+    var laggingNames: [String] = []
+    if isKept {
+      copies = holding(wait.stamp)
+      laggingNames = behind(wait, context)
+    }
     // Voters do not say what their disks have, but an agreed write is on a majority of them.
-    let onDisk = max(stored.firstIndex { $0 < wait.stamp } ?? stored.count, context.settings.voters?.majority ?? 0)
+    let onVotersDisks = context.settings.voters?.majority ?? 0
+    let onDisk = max(count(atLeast: wait.stamp, in: storedStamps), onVotersDisks)
+    let neededCopies = needed(for: wait)
+    let members = wait.goal == .all ? neededCopies : memberCount
     return Receipt(
-      stamp: wait.stamp, copies: copies, onDisk: min(onDisk, copies), needed: needed(for: wait),
-      members: wait.goal == .all ? needed(for: wait) : all, behind: isKept ? behind(wait, context) : [],
-      waited: context.time - wait.since, isSuperseded: isSuperseded)
+      stamp: wait.stamp, copies: copies, onDisk: min(onDisk, copies), needed: neededCopies,
+      members: members, behind: laggingNames,
+      waited: context.time - wait.startedAt, isSuperseded: isSuperseded)
   }
 
   private func hasConfirmed(_ member: MemberEntry, _ wait: CopyWaits.Wait) -> Bool {
-    hasCopy(member, wait.stamp) && (member.lifespan.contains(instant) || isLatecomer(member.lifespan, to: wait))
+    guard hasCopy(member, wait.stamp) else { return false }
+    return member.lifespan.contains(countedAt) || isLatecomer(member.lifespan, to: wait)
   }
 
-  /// The names of a few members that are not known to hold this write; more would make the answer long. See
+  /// The names of a few members that are not known to hold this write; more would make the receipt long. See
   /// `Receipt.behind` for dead and departed members.
   private func behind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
     let members = (0..<context.members.count).lazy.map { context.members[$0] }
-    let active = members.filter { $0.isActive && $0.address != context.ourselves && !hasConfirmed($0, wait) }
-    var names = Array(active.prefix(8).map(\.name))
-    let isShort = context.members.activeCount < needed(for: wait)
-    guard isShort || wait.goal == .all else { return names }
-    let (dead, left) = (members.filter { $0.state == .dead }, members.filter { $0.state > .dead && isShort })
+    let unconfirmed = members.filter { $0.isActive && $0.address != context.ourselves && !hasConfirmed($0, wait) }
+    let maximumNames = 8
+    var names = Array(unconfirmed.prefix(maximumNames).map(\.name))
+    let hasTooFewMembers = context.members.activeCount < needed(for: wait)
+    guard hasTooFewMembers || wait.goal == .all else { return names }
+    var goneMembers = Array(members.filter { $0.state == .dead })
+    if hasTooFewMembers {
+      let departed = members.filter { $0.state > .dead }
+      goneMembers.append(contentsOf: departed)
+    }
     let namesakes = Namesakes(in: context.members)
-    for gone in Array(dead) + Array(left) where names.count < 8 && !names.contains(gone.name) {
+    for gone in goneMembers where names.count < maximumNames {
+      if names.contains(gone.name) { continue }
       // A node that has restarted at another address is not missing.
       if !namesakes.haveReplaced(gone) { names.append(gone.name) }
     }

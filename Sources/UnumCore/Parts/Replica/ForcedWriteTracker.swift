@@ -1,13 +1,18 @@
 // Follows one forced write, to tell whether later stamps keep it.
 //
-// A forced write says what the value is to be, whatever it was before. So it is kept not only by a stamp on top of it,
-// but also by a greater one with the same value and timer, and by whatever keeps one of those. Otherwise hosts that all
-// throw one switch at once would report each other's writes as collisions. No clock has a part in this.
+// A forced write sets the value, whatever it was before. So a stamp *keeps* the write in three cases:
+//
+// - It was written on top of the write.
+// - It *repeats* the write: it is greater, and has the same value and timer.
+// - It keeps a stamp of one of those two kinds.
+//
+// Without the second case, hosts that all force the same value at once would report each other's writes as collisions.
+// None of this depends on a clock.
 
 struct ForcedWriteTracker: Equatable, Sendable {
-  /// The write, and later forced writes of other values that have kept it. To repeat any of them keeps the write.
+  /// The write, and later forced writes of other values that have kept it. A repeat of any of them keeps it too.
   private var stamps: [Stamp]
-  /// The ancestor of our latest stamp from which on all keep the write, as of the last `update` that found one.
+  /// An ancestor of our latest stamp that keeps the write, as do all later ancestors. `update` maintains it.
   private(set) var keptSince: Lineage.Ancestor
 
   init(_ write: Stamp) {
@@ -18,31 +23,33 @@ struct ForcedWriteTracker: Equatable, Sendable {
   var write: Stamp { stamps[0] }
 
   /// Returns whether our latest stamp keeps the write; nil if we cannot tell.
-  mutating func update(_ ancestry: Ancestry, held: StampWithLineage) -> Bool? {
-    if ancestry.stillContains(keptSince) != true {
+  mutating func update(_ ancestry: Ancestry, current: StampWithLineage) -> Bool? {
+    let isStillKept = ancestry.stillContains(keptSince) == true
+    if !isStillKept {
       let repetitions = stamps.flatMap { ancestry.repetitions(of: $0) }.sorted { $0.generation < $1.generation }
       guard !repetitions.isEmpty else { return ancestry.contains(write) }
-      // Any other ancestor may be the end of a cancelled timer, whose value no node has shown.
-      let shown =
-        stamps.map(\.generation) + held.lineage.decoded(at: held.generation).forced + [held.generation, ancestry.last]
-      guard let first = repetitions.first(where: { shown.contains($0.generation) }) else { return nil }
-      keptSince = first
+      // Trust only generations whose value was visible. Any other ancestor may be the end of a cancelled timer.
+      let forcedGenerations = current.lineage.decoded(at: current.generation).forced
+      let visibleGenerations = stamps.map(\.generation) + forcedGenerations + [current.generation, ancestry.last]
+      guard let oldest = repetitions.first(where: { visibleGenerations.contains($0.generation) }) else { return nil }
+      keptSince = oldest
     }
-    guard held.lineage.isForced else { return true }
-    let forced = Lineage.Ancestor(held.stamp)
+    guard current.lineage.isForced else { return true }
+    let forced = Lineage.Ancestor(current.stamp)
     if isKept(by: forced, ancestry), !stamps.contains(where: forced.repeats) {
+      // Evict the oldest stamp after the write itself.
       if stamps.count == ForcedWriteTracker.capacity { stamps.remove(at: 1) }
-      stamps.append(held.stamp)
+      stamps.append(current.stamp)
     }
     return true
   }
 
   /// Whether this stamp is known to keep the write. Ask only after `update` has returned true for this ancestry.
   func isKept(by other: Lineage.Ancestor, _ ancestry: Ancestry) -> Bool {
-    other.generation >= keptSince.generation && ancestry.contains(other) == true
-      || stamps.contains(where: other.repeats)
+    if other.generation >= keptSince.generation, ancestry.contains(other) == true { return true }
+    return stamps.contains(where: other.repeats)
   }
 
-  /// The most values that we remember: a switch has two. Each adds a chance of one in 65,535 to miss a loss.
+  /// How many values we remember; an on/off flag needs two. Each adds a chance of one in 65,535 to miss a loss.
   private static let capacity = 4
 }

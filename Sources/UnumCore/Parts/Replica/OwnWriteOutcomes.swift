@@ -1,5 +1,5 @@
-// Tracks the writes that this node accepted: each leads to the present stamp, was overwritten, was replaced by a later
-// forced write, or is unknown.
+// Tracks the writes that this node accepted: each is *kept* (it led to the current stamp), *overwritten* by a
+// concurrent write, *replaced* on purpose by a later forced write, or *unknown*.
 //
 // Where the greatest stamp wins, a write that loses to a concurrent one leaves no trace in the value. But we can detect
 // it: the write is no longer among the ancestors of our stamp (`Ancestry`). If the new stamp's lineage does not reach
@@ -9,9 +9,10 @@
 // is always overwritten or unknown.
 //
 // We report an outcome at once and never revise it, although a branch on top of an overwritten write may win in the
-// end. We track a write even after all members hold it, because a node that started in a partition knows only some.
+// end. We track a write even after all members hold it, because a node that started in a partition may not know
+// all members.
 
-/// Counts a node's own writes by outcome. Its counts only grow, and no write is in two.
+/// Counts a node's own writes by outcome. Its counts only grow, and no write has two outcomes.
 package struct OwnWriteOutcomes: Equatable, Sendable {
   /// The writes of ours that a new stamp has overwritten, replaced, or left unknown.
   struct Losses: Equatable, Sendable {
@@ -36,17 +37,27 @@ package struct OwnWriteOutcomes: Equatable, Sendable {
   private var forced = KeptWrites<ForcedWriteTracker>()
 
   mutating func accept(_ write: StampWithLineage, at time: UInt64) {
-    assert(plain.recent.last.map { $0.stamp < write.stamp } ?? true, "writes are accepted in the order of their stamps")
+    if let previous = plain.recent.last {
+      assert(previous.stamp < write.stamp, "writes are accepted in the order of their stamps")
+    }
     accepted += 1
-    guard write.lineage.isForced else { return plain.append(PlainWrite(stamp: write.stamp, time: time)) }
-    forced.append(ForcedWriteTracker(write.stamp))
+    if write.lineage.isForced {
+      forced.append(ForcedWriteTracker(write.stamp))
+    } else {
+      plain.append(PlainWrite(stamp: write.stamp, time: time))
+    }
   }
 
   /// Classifies and forgets the writes that the latest stamp is no longer known to keep.
-  mutating func judge(_ ancestry: Ancestry, held: StampWithLineage, clock: UInt64) -> Losses {
-    var losses = Losses(lastReplaced: replace(ancestry, clock: clock))
-    forced.judge(into: &losses) { ($0.write, $0.update(ancestry, held: held)) }
-    plain.judge(into: &losses) { ($0.stamp, ancestry.stillContains(Lineage.Ancestor($0.stamp))) }
+  mutating func takeLosses(_ ancestry: Ancestry, current: StampWithLineage, clock: UInt64) -> Losses {
+    let lastReplaced = removeReplacedWrites(ancestry, clock: clock)
+    var losses = Losses(lastReplaced: lastReplaced)
+    forced.removeLost(into: &losses) { tracker in
+      (stamp: tracker.write, isKept: tracker.update(ancestry, current: current))
+    }
+    plain.removeLost(into: &losses) { write in
+      (stamp: write.stamp, isKept: ancestry.stillContains(Lineage.Ancestor(write.stamp)))
+    }
     overwritten += UInt64(losses.overwritten.count)
     unknown += losses.unknown
     assert(overwritten + unknown + replaced <= accepted)
@@ -60,15 +71,18 @@ package struct OwnWriteOutcomes: Equatable, Sendable {
     return Losses(unknown: count)
   }
 
-  /// Counts as replaced the plain writes that came before a forced write, and returns the last. Its ancestors did. For
-  /// others we take its generation as its time, unless that is still in our future, which shows that the clocks differ.
-  /// Later writes on another side of a partition lose too, but not by intent, so `judge` reports them.
-  private mutating func replace(_ ancestry: Ancestry, clock: UInt64) -> Stamp? {
-    let generation = ancestry.forcedGeneration
-    let isPast = generation <= clock + ForcedWrite.tolerance
+  /// Counts as replaced the plain writes that came before the last forced write, and returns the last of them.
+  ///
+  /// A write came before if it is an ancestor of the forced write, or was accepted at an earlier time. Later writes on
+  /// another side of a partition lose too, but nobody intended that, so `takeLosses` reports them.
+  private mutating func removeReplacedWrites(_ ancestry: Ancestry, clock: UInt64) -> Stamp? {
+    // A forced write's generation is its wall-clock time. If that is still in our future, the clocks differ.
+    let forcedAt = ancestry.forcedGeneration
+    let canCompareTimes = forcedAt <= clock + ForcedWrite.tolerance
     let earlier = plain.recent.prefix { write in
-      guard write.stamp.generation < generation else { return false }
-      return isPast && write.time <= generation || ancestry.stillContains(Lineage.Ancestor(write.stamp)) == true
+      guard write.stamp.generation < ancestry.forcedGeneration else { return false }
+      if canCompareTimes, write.time <= forcedAt { return true }
+      return ancestry.stillContains(Lineage.Ancestor(write.stamp)) == true
     }
     guard let last = earlier.last else { return nil }
     replaced += plain.removeFirst(earlier.count)
@@ -81,12 +95,12 @@ private struct KeptWrites<Entry: Equatable & Sendable>: Equatable, Sendable {
   /// The latest writes, oldest first: as many as a stamp and its lineage can identify.
   private(set) var recent: [Entry] = []
   /// How many writes came before `recent`. No lineage names them, so they all have the same outcome.
-  private var older: UInt64 = 0
+  private var olderCount: UInt64 = 0
 
   mutating func append(_ write: Entry) {
     if recent.count > Lineage.reach {
       recent.removeFirst()
-      older += 1
+      olderCount += 1
     }
     recent.append(write)
   }
@@ -94,16 +108,22 @@ private struct KeptWrites<Entry: Equatable & Sendable>: Equatable, Sendable {
   /// Removes the first recent writes and all older ones, and returns how many those were.
   mutating func removeFirst(_ count: Int) -> UInt64 {
     recent.removeFirst(count)
-    return exchange(&older, with: 0) + UInt64(count)
+    return exchange(&olderCount, with: 0) + UInt64(count)
   }
 
-  /// Moves the writes that are not known to be kept to `losses`.
-  mutating func judge(into losses: inout OwnWriteOutcomes.Losses, _ verdict: (inout Entry) -> (Stamp, Bool?)) {
+  /// Moves the writes that are not known to be kept to `losses`. `isKept` is nil if the outcome is unknown.
+  mutating func removeLost(
+    into losses: inout OwnWriteOutcomes.Losses, _ verdict: (inout Entry) -> (stamp: Stamp, isKept: Bool?)
+  ) {
     for index in recent.indices.reversed() {
       let (stamp, isKept) = verdict(&recent[index])
-      guard isKept != true else { continue }
-      if isKept == nil { losses.unknown += 1 } else { losses.overwritten.insert(stamp, at: 0) }
-      if index == 0 { losses.unknown += exchange(&older, with: 0) }
+      switch isKept {
+      case true?: continue
+      case false?: losses.overwritten.insert(stamp, at: 0)
+      case nil: losses.unknown += 1
+      }
+      // The older writes were known to be kept only as ancestors of the first recent one.
+      if index == 0 { losses.unknown += exchange(&olderCount, with: 0) }
       recent.remove(at: index)
     }
   }

@@ -1,4 +1,4 @@
-// Clients' writes that are not answered yet, and what each of them waits for.
+// Clients' writes that have no result yet, and what each of them waits for.
 //
 // A write waits at most twice. In a node's first moments it waits until the node knows what the cluster holds, or has
 // waited long enough for that: otherwise a restarted node would write at generation 1, and the write would be lost.
@@ -6,12 +6,13 @@
 //
 // At most one stamp is on its way to the disk, always the newest: all writes that come meanwhile share the next one
 // (group commit). We do not try again after a disk has reported an error: nobody knows what is left of a page whose
-// sync failed, even if the next sync succeeds. A disk that hangs counts as failed until it answers.
+// sync failed, even if the next sync succeeds. A disk that hangs counts as failed until its sync ends.
 
 struct PendingWrites: Equatable, Sendable {
   struct Waiting<Content: Equatable & Sendable>: Equatable, Sendable {
     let write: Content
     let request: RequestID
+    /// Why a write that was to be forced has become a plain one.
     var notForced: ForcedWrite.ObstacleError?
   }
 
@@ -27,10 +28,11 @@ struct PendingWrites: Equatable, Sendable {
   private(set) var isHung = false
   /// The last stamp that the disk is known to have.
   private(set) var stored: Stamp
+  /// The stamp that the disk is storing now.
   private var inFlight: Stamp?
   /// Whether to store the stamp again, to update its time left.
-  private var isStale = false
-  /// When a disk that has not answered counts as failed.
+  private var isTimeLeftStale = false
+  /// When a sync that has not ended counts as failed.
   private(set) var diskDeadline = Instant.distantFuture
   /// When we refuse the writes that wait for the cluster's stamp.
   private(set) var earlyDeadline = Instant.distantFuture
@@ -44,7 +46,10 @@ struct PendingWrites: Equatable, Sendable {
   var count: Int { early.count + stamped.count }
 
   /// Why nothing can be stored now; nil if the disk works.
-  var failure: String? { error ?? (isHung ? silence : nil) }
+  var failure: String? {
+    if let error { return error }
+    return isHung ? silence : nil
+  }
 
   /// The failure reason after `diskTimeout`.
   var silence: String { "no answer for \(diskTimeout.microseconds / 1_000_000) s" }
@@ -70,19 +75,23 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   func durability(of stamp: Stamp) -> DurabilityState {
-    hasDisk ? failure == nil && stamp <= stored ? .stored : .storing : .inMemory
+    guard hasDisk else { return .inMemory }
+    if failure == nil, stamp <= stored { return .stored }
+    return .storing
   }
 
   /// Begins to store the latest stamp if the disk lacks it and is idle. Returns whether it began.
   mutating func beginStoring(_ latest: Stamp, at now: Instant) -> Bool {
-    guard hasDisk, failure == nil, inFlight == nil, latest != stored || isStale else { return false }
-    isStale = false
+    let isDiskAvailable = hasDisk && failure == nil && inFlight == nil
+    guard isDiskAvailable else { return false }
+    guard latest != stored || isTimeLeftStale else { return false }
+    isTimeLeftStale = false
     inFlight = latest
     diskDeadline = now + diskTimeout
     return true
   }
 
-  mutating func storeAgain() { isStale = true }
+  mutating func storeAgain() { isTimeLeftStale = true }
 
   /// Records that the disk has the stamp that was in flight, and returns the writes that this covers, oldest first.
   mutating func finishedStoring() -> [Waiting<StampWithLineage>] {
@@ -104,23 +113,29 @@ struct PendingWrites: Equatable, Sendable {
     return refuseAll()
   }
 
-  /// Records that the disk has timed out. Removes all waiting writes, and returns their requests to be refused. The
-  /// stamp in flight covers no later write.
+  /// Records that the disk has timed out. Removes all waiting writes, and returns their requests to be refused.
   mutating func gaveUpWaiting() -> [RequestID] {
     isHung = true
-    if inFlight != nil { inFlight = .initial }
+    forgetStampInFlight()
     return refuseAll()
+  }
+
+  /// Keeps the sync that is under way from confirming later writes. The disk still counts as busy until the sync ends.
+  private mutating func forgetStampInFlight() {
+    if inFlight != nil { inFlight = .initial }
   }
 
   private mutating func refuseAll() -> [RequestID] {
     diskDeadline = .distantFuture
-    return takeEarly().map(\.request) + exchange(&stamped, with: []).map(\.request)
+    let earlyRequests = takeEarly().map(\.request)
+    let stampedRequests = exchange(&stamped, with: []).map(\.request)
+    return earlyRequests + stampedRequests
   }
 
   /// Removes the writes that wait for the disk, because their stamps are above the ceiling, and returns their requests.
   mutating func abandon() -> [RequestID] {
-    // Forget the stamp that is being stored. Otherwise its sync would confirm later writes, whose stamps are lower.
-    if inFlight != nil { inFlight = .initial }
+    // Later writes will have lower stamps than the one in flight.
+    forgetStampInFlight()
     return exchange(&stamped, with: []).map(\.request)
   }
 

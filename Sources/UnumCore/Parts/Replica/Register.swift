@@ -1,20 +1,26 @@
-// This node's copy of the value: the stamp, what led to it, and the outcomes of the writes that this node accepted.
+// This node's copy of the value, and the rule by which copies merge: the greater stamp wins.
 //
-// The greater stamp wins, whatever its lineage says: the order must not depend on what a node happens to know. The
-// lineage only says what the winner replaced (see `OwnWriteOutcomes`).
+// A `Stamp` is a value with its generation, which grows with each write. Its `Lineage` holds hashes of the stamps that
+// it was written on top of. The lineage never decides a merge, because all nodes must choose the same winner, however
+// much history they know. It only tells a node whether its own writes have survived (see `OwnWriteOutcomes`).
 //
-// Generation 0 is the exception. Nobody wrote it: it is each node's own setting, and is never adopted. Otherwise one
-// node that starts without the setting would turn a whole cluster's 0 into 42.
+// A stamp of generation 0 never wins. Nobody wrote it: it is the initial value from a node's own settings. If it could
+// win, one node that starts with the default of 42 would overwrite a whole cluster's configured 0.
+//
+// A local write takes two steps, so that the disk can store it in between: `write` makes its stamp, and `accept` makes
+// it visible.
 
 package struct Register: Equatable, Sendable {
+  /// The stamp that clients and other nodes see, with its lineage.
   private(set) var held: StampWithLineage
-  /// When we adopted this stamp. A member that has shown an older one since then is behind.
+  /// When we adopted the current stamp. A member that has sent an older one since then is behind.
   private(set) var changed: Instant
   package private(set) var ownWrites = OwnWriteOutcomes()
+  /// The history of `latest`.
   private(set) var ancestry: Ancestry
-  /// How often this node retracted a stamp that was above the ceiling.
+  /// How often this node has retracted a stamp (see `retract(to:at:)`).
   package private(set) var retractions: UInt64 = 0
-  /// Our latest write, until it is accepted: nobody may see it yet, and the next write is made on top of it.
+  /// Our latest write, between `write` and `accept`.
   private var unaccepted: StampWithLineage?
 
   /// Starts with the write from the node's last run, or its initial value. `isAgreed` is true if there are voters.
@@ -29,29 +35,35 @@ package struct Register: Equatable, Sendable {
   /// The write that the next one is made on top of.
   package var latest: StampWithLineage { unaccepted ?? held }
 
-  /// Writes a value on top of the latest one; nil when that would pass the ceiling. Nobody sees it before `accept`.
-  /// - Parameter forced: the generation of a forced write.
-  mutating func write(_ value: Int64, timer: Stamp.Timer? = nil, forced: UInt64? = nil, ceiling: UInt64)
-    -> StampWithLineage?
-  {
-    let new =
-      forced.map { latest.forcing(Stamp(generation: $0, value: value, timer: timer)) }
-      ?? latest.next(value, timer: timer)
-    guard new.stamp.lastGeneration <= ceiling else { return nil }
-    ancestry.follow(new)
-    unaccepted = new
-    return new
+  /// Writes a value on top of the latest one. Nobody sees the write before `accept`.
+  /// - Parameters:
+  ///   - forcedGeneration: the generation of a `ForcedWrite`; nil for a plain write, which takes the next generation.
+  ///   - ceiling: the greatest generation that members accept (see `GenerationCeiling`).
+  /// - Returns: the write; nil if it would exceed the ceiling.
+  mutating func write(
+    _ value: Int64, timer: Stamp.Timer? = nil, forced forcedGeneration: UInt64? = nil, ceiling: UInt64
+  ) -> StampWithLineage? {
+    let write =
+      if let forcedGeneration {
+        latest.forcing(Stamp(generation: forcedGeneration, value: value, timer: timer))
+      } else {
+        latest.next(value, timer: timer)
+      }
+    guard write.stamp.lastGeneration <= ceiling else { return nil }
+    ancestry.follow(write)
+    unaccepted = write
+    return write
   }
 
-  /// Accepts a write of ours, once the disk, if any, has it. A greater stamp may have come meanwhile.
+  /// Makes a write of ours visible, unless a greater stamp has arrived while the write waited for the disk.
   /// - Parameter clock: the wall clock in milliseconds.
   mutating func accept(_ write: StampWithLineage, at now: Instant, clock: UInt64 = 0) {
     ownWrites.accept(write, at: clock)
     if unaccepted?.stamp == write.stamp { unaccepted = nil }
-    if write.stamp > stamp { hold(write, at: now) }
+    if write.stamp > stamp { adopt(write, at: now) }
   }
 
-  /// Withdraws the writes that are not accepted yet, because the disk failed. They may appear after a restart.
+  /// Discards the writes that are not accepted yet, because the disk failed. They may appear after a restart.
   mutating func withdraw() {
     if unaccepted != nil { ancestry.follow(held) }
     unaccepted = nil
@@ -61,37 +73,42 @@ package struct Register: Equatable, Sendable {
   mutating func merge(_ other: StampWithLineage, at now: Instant) -> Bool {
     guard other.generation > 0 else { return false }
     if other.stamp > latest.stamp {
+      // Our next write goes on top of the other stamp, even if a write of ours still waits for the disk.
       ancestry.follow(other)
       unaccepted = nil
     }
-    guard other.stamp > stamp else {
-      // A notify of the Go tutorial's program may have brought the stamp before its writer's own datagram did.
-      if lineage == .unknown, other.stamp == stamp, other.lineage != .unknown {
-        held.lineage = other.lineage
-        if unaccepted == nil { ancestry.follow(held) }
-      }
-      return false
+    if other.stamp > stamp {
+      adopt(other, at: now)
+      return true
     }
-    hold(other, at: now)
-    return true
+    if other.stamp == stamp { fillInLineage(from: other) }
+    return false
+  }
+
+  /// Adds the lineage to a stamp that first arrived without one, as it may through `/notify`.
+  private mutating func fillInLineage(from other: StampWithLineage) {
+    guard lineage == .unknown, other.lineage != .unknown else { return }
+    held.lineage = other.lineage
+    if unaccepted == nil { ancestry.follow(held) }
   }
 
   /// Returns the writes of ours that were lost since the last call.
-  /// - Parameter clock: the wall clock in milliseconds, if another node's stamp may have come since.
+  /// - Parameter clock: the wall clock in milliseconds. Needed only if another node's stamp was merged meanwhile.
   mutating func judge(clock: UInt64 = 0) -> OwnWriteOutcomes.Losses {
-    ownWrites.judge(ancestry, held: held, clock: clock)
+    ownWrites.takeLosses(ancestry, current: held, clock: clock)
   }
 
-  /// Replaces our stamp with a lesser one. The ancestry is lost, so the outcomes of our writes become unknown.
+  /// Replaces a stamp that is above the ceiling, because our clock was wrong, with a lesser one.
+  /// The ancestry is lost, so the outcomes of our writes become unknown.
   mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWriteOutcomes.Losses {
-    hold(StampWithLineage(other), at: now)
+    adopt(StampWithLineage(other), at: now)
     ancestry = Ancestry(of: held, isAgreed: ancestry.isAgreed)
     unaccepted = nil
     retractions += 1
     return ownWrites.forgetAll()
   }
 
-  private mutating func hold(_ write: StampWithLineage, at now: Instant) {
+  private mutating func adopt(_ write: StampWithLineage, at now: Instant) {
     held = write
     changed = now
   }

@@ -1,11 +1,11 @@
-// The node's copy of the value: it takes clients' writes and other nodes' stamps, stores them, and answers clients.
+// The node's copy of the value: it takes clients' writes and other nodes' stamps, stores them, and completes requests.
 //
 // The stages of a write, and the type that handles each:
 //
 //   waits until the node knows what the cluster holds        PendingWrites
 //   gets its stamp, on top of the latest write here          Register
 //   waits for the disk, if there is one; nobody sees it yet  PendingWrites
-//   is accepted: shown, answered and pushed                  Register
+//   is accepted: published, completed, pushed                Register
 //   its client may wait until others hold it                 CopyWaits
 //   ends by itself, if it is timed                           TimedWriteCountdown
 //   may be overwritten by a concurrent write                 OwnWriteOutcomes
@@ -18,7 +18,7 @@ package struct Replica: Equatable, Sendable {
   package private(set) var unreplicatedWrite: Stamp?
   private var writes: PendingWrites
   private var skew: SkewReporter
-  /// A member that has shown another initial value, so that `otherInitialValue` need not scan the list.
+  /// A member that has sent another initial value, so that `otherInitialValue` need not scan the list.
   private var differingMember: Address?
   /// Nil unless the stamp that we hold is timed.
   private var countdown: TimedWriteCountdown?
@@ -29,36 +29,40 @@ package struct Replica: Equatable, Sendable {
     writes = PendingWrites(hasDisk: hasDisk, diskTimeout: settings.diskTimeout, stored: restored.stamp)
     skew = SkewReporter(at: now)
     processStart = now
-    countdown = restored.stamp.timer.map { TimedWriteCountdown(timeLeft ?? $0.duration, at: now, processStart: now) }
+    if let timer = restored.stamp.timer {
+      countdown = TimedWriteCountdown(timeLeft ?? timer.duration, at: now, processStart: now)
+    }
   }
 
   var diskFailure: String? { writes.failure }
 
   /// An active member's initial value, if it differs from ours and nobody has written.
   func otherInitialValue(_ context: Context) -> HealthSnapshot.InitialValue? {
-    guard register.stamp.generation == 0, let index = differingMember.flatMap(context.members.index) else { return nil }
-    let member = context.members[index]
-    guard member.isActive, let stamp = member.stamp, stamp.generation == 0, stamp != register.stamp else { return nil }
+    guard register.stamp.generation == 0, let differingMember else { return nil }
+    guard let member = context.members[differingMember], member.isActive else { return nil }
+    guard let stamp = member.stamp, stamp.generation == 0, stamp != register.stamp else { return nil }
     return HealthSnapshot.InitialValue(name: member.name, address: member.address, value: stamp.value)
   }
 
   // MARK: Clients
 
-  /// Takes a client's write: at once if the node is authoritative, and otherwise when it becomes so. A node that lacks
-  /// only a majority takes a forced write that needs nothing from the others.
+  /// Takes a client's write: applies it, queues it until the node knows the cluster's value, or refuses it.
+  /// - Parameter isAuthoritative: whether the wait for the cluster's value is over (see `ReadinessGate`).
   mutating func set(
     _ change: Write, _ request: RequestID, readiness: DetailedReadiness, isAuthoritative: Bool,
     _ context: Context, into outbox: inout Outbox
   ) {
-    if readiness.refusesWrites {
-      guard case .withoutMajority = readiness, ForcedWrite.standsAlone(change, onTopOf: register.latest.stamp, context)
-      else { return outbox.emit(.answer(request, .notReady(readiness))) }
+    // A forced write that needs nothing from the other nodes does not wait for a majority of them.
+    var skipsWait = false
+    if case .withoutMajority = readiness {
+      skipsWait = ForcedWrite.standsAlone(change, onTopOf: register.latest.stamp, context)
     }
+    if readiness.refusesWrites, !skipsWait { return outbox.emit(.answer(request, .notReady(readiness))) }
     if let failure = writes.failure { return outbox.emit(.answer(request, .notStored(failure))) }
     guard writes.count < context.settings.maximumWaitingWrites else {
       return outbox.emit(.answer(request, .overloaded))
     }
-    if isAuthoritative || readiness.refusesWrites {
+    if isAuthoritative || skipsWait {
       write(change, request, context, into: &outbox)
     } else {
       writes.add(change, request, at: context.time)
@@ -70,7 +74,8 @@ package struct Replica: Equatable, Sendable {
   mutating func releaseWrites(
     readiness: DetailedReadiness, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
   ) {
-    guard writes.awaitFirstStamp, isAuthoritative || readiness.refusesWrites else { return }
+    guard writes.awaitFirstStamp else { return }
+    guard isAuthoritative || readiness.refusesWrites else { return }
     for early in writes.takeEarly() {
       set(early.write, early.request, readiness: readiness, isAuthoritative: isAuthoritative, context, into: &outbox)
     }
@@ -81,30 +86,38 @@ package struct Replica: Equatable, Sendable {
   }
 
   private mutating func write(
-    _ wanted: Write, _ request: RequestID, _ context: Context, into outbox: inout Outbox
+    _ requested: Write, _ request: RequestID, _ context: Context, into outbox: inout Outbox
   ) {
-    // Only a sum can overflow, and that needs voters.
-    guard let (value, timer) = try? wanted.change.applied(to: register.latest.stamp) else {
+    // The only possible error is a running timer. An addition could also overflow, but additions go to the voters.
+    guard let (value, timer) = try? requested.change.applied(to: register.latest.stamp) else {
       return outbox.emit(.answer(request, .timerRunning(register.latest.stamp)))
     }
     let ceiling = context.ceiling.forMembers
-    let forced = wanted.isForced ? ForcedWrite.generation(onTopOf: register.latest.stamp, context) : nil
-    guard let write = register.write(value, timer: timer, forced: try? forced?.get(), ceiling: ceiling) else {
+    // A write that cannot be forced becomes a plain write, and its result says why.
+    var forcedGeneration: UInt64?
+    var forceError: ForcedWrite.ObstacleError?
+    if requested.isForced {
+      switch ForcedWrite.generation(onTopOf: register.latest.stamp, context) {
+      case .success(let generation): forcedGeneration = generation
+      case .failure(let error): forceError = error
+      }
+    }
+    guard let write = register.write(value, timer: timer, forced: forcedGeneration, ceiling: ceiling) else {
       return outbox.emit(.answer(request, .aboveCeiling(ceiling)))
     }
-    let obstacle: ForcedWrite.ObstacleError? = if case .failure(let error) = forced { error } else { nil }
-    guard !writes.hasDisk else {
-      writes.add(write, request, notForced: obstacle)
+    if writes.hasDisk {
+      writes.add(write, request, notForced: forceError)
       return store(context, into: &outbox)
     }
     register.accept(write, at: context.time, clock: context.clockMilliseconds)
     unreplicatedWrite = write.stamp
-    if forced != nil { judge(accepted: write, context, into: &outbox) }
+    if requested.isForced { writeAccepted(write, context, into: &outbox) }
     publishOwnWrite(context, into: &outbox)
-    outbox.emit(.answer(request, .done(write.stamp, notForced: obstacle)))
+    outbox.emit(.answer(request, .done(write.stamp, notForced: forceError)))
   }
 
-  private mutating func judge(accepted write: StampWithLineage, _ context: Context, into outbox: inout Outbox) {
+  /// Reports any of our writes that are now lost, and tells the other parts if this write was forced.
+  private mutating func writeAccepted(_ write: StampWithLineage, _ context: Context, into outbox: inout Outbox) {
     report(register.judge(clock: context.clockMilliseconds), into: &outbox)
     if write.lineage.isForced { outbox.tell(.writeForced) }
   }
@@ -117,11 +130,13 @@ package struct Replica: Equatable, Sendable {
 
   /// Lets a client wait until enough members hold its write.
   mutating func waitForCopies(
-    of stamp: Stamp, isForced: Bool, _ goal: CopyGoal, within time: Duration, _ request: RequestID,
+    of stamp: Stamp, isForced: Bool, _ goal: CopyGoal, within timeout: Duration, _ request: RequestID,
     _ context: Context, into outbox: inout Outbox
   ) {
     let limit = context.settings.maximumCopyWaits
-    if !copies.add(request, for: stamp, isForced: isForced, goal, within: time, at: context.time, limit: limit) {
+    let wasAdded = copies.add(
+      request, for: stamp, isForced: isForced, goal, within: timeout, at: context.time, limit: limit)
+    if !wasAdded {
       outbox.emit(.answer(request, .overloaded))
     }
   }
@@ -133,20 +148,21 @@ package struct Replica: Equatable, Sendable {
     let latest = register.latest
     guard writes.beginStoring(latest.stamp, at: context.time) else { return }
     // The countdown of our own write begins when the disk has it.
-    let left = latest.stamp == register.stamp ? timeLeft(at: context.uptime) : latest.stamp.timer?.duration
-    outbox.emit(.store(latest.stamp, latest.lineage, timeLeft: left))
+    let isAccepted = latest.stamp == register.stamp
+    let remaining = isAccepted ? timeLeft(at: context.uptime) : latest.stamp.timer?.duration
+    outbox.emit(.store(latest.stamp, latest.lineage, timeLeft: remaining))
   }
 
   /// Accepts our writes up to the stamp that the disk has just stored.
   mutating func stored(_ context: Context, into outbox: inout Outbox) {
-    let stored = writes.finishedStoring()
-    let before = register.stamp
-    for waiting in stored {
+    let storedWrites = writes.finishedStoring()
+    let previousStamp = register.stamp
+    for waiting in storedWrites {
       register.accept(waiting.write, at: context.time, clock: context.clockMilliseconds)
-      judge(accepted: waiting.write, context, into: &outbox)
+      writeAccepted(waiting.write, context, into: &outbox)
     }
-    if register.stamp != before { publishOwnWrite(context, into: &outbox) }
-    for waiting in stored {
+    if register.stamp != previousStamp { publishOwnWrite(context, into: &outbox) }
+    for waiting in storedWrites {
       outbox.emit(.answer(waiting.request, .done(waiting.write.stamp, notForced: waiting.notForced)))
     }
     store(context, into: &outbox)
@@ -154,12 +170,16 @@ package struct Replica: Equatable, Sendable {
 
   /// Refuses writes from now on, because the disk has reported an error. Reads and gossip go on.
   mutating func storeFailed(_ reason: String, into outbox: inout Outbox) {
-    if writes.error == nil { refuse(writes.failedStoring(reason), because: reason, into: &outbox) }
+    guard writes.error == nil else { return }
+    let requests = writes.failedStoring(reason)
+    refuse(requests, because: reason, into: &outbox)
   }
 
-  /// Refuses writes until the disk answers, because it has been silent for `Settings.diskTimeout`.
+  /// Refuses writes until the current sync ends, because it has taken longer than `Settings.diskTimeout`.
   mutating func storeHangs(into outbox: inout Outbox) {
-    if writes.failure == nil { refuse(writes.gaveUpWaiting(), because: writes.silence, into: &outbox) }
+    guard writes.failure == nil else { return }
+    let requests = writes.gaveUpWaiting()
+    refuse(requests, because: writes.silence, into: &outbox)
   }
 
   private mutating func refuse(_ requests: [RequestID], because reason: String, into outbox: inout Outbox) {
@@ -173,8 +193,11 @@ package struct Replica: Equatable, Sendable {
   @inline(__always)
   func describe(in message: inout Message, isBrief: Bool, at uptime: Instant) {
     message.sender.durability = writes.durability(of: register.stamp)
-    // See `Message.withholdsStamp`. The receiver gets the stamp as soon as it is a member.
-    guard countdown == nil || !isBrief else { return message.sender.isAuthoritative = false }
+    if isBrief, countdown != nil {
+      // A timed stamp does not fit (see `Message.withholdsStamp`). The receiver gets it as soon as it is a member.
+      message.sender.isAuthoritative = false
+      return
+    }
     message.stamp = register.stamp
     message.lineage = register.lineage
     message.timeLeft = timeLeft(at: uptime)
@@ -190,11 +213,13 @@ package struct Replica: Equatable, Sendable {
   mutating func notified(
     of write: StampWithLineage, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
   ) {
-    guard context.settings.voters == nil else {
-      let isAhead = write.stamp > register.stamp
-      return outbox.emit(.answer(request, isAhead ? .notAgreed(current: register.stamp) : .done(write.stamp)))
+    let isAhead = write.stamp > register.stamp
+    if context.settings.voters != nil {
+      // Only the voters may change the value.
+      if isAhead { return outbox.emit(.answer(request, .notAgreed(current: register.stamp))) }
+      return outbox.emit(.answer(request, .done(write.stamp)))
     }
-    guard write.generation <= context.ceiling.forUnverifiedPeers || write.stamp <= register.stamp else {
+    if isAhead, write.generation > context.ceiling.forUnverifiedPeers {
       outbox.counters.drop(.notify)
       return outbox.emit(.answer(request, .aboveCeiling(context.ceiling.forUnverifiedPeers)))
     }
@@ -202,7 +227,7 @@ package struct Replica: Equatable, Sendable {
     outbox.emit(.answer(request, .done(write.stamp)))
   }
 
-  /// Shows a stamp that the voters have committed. Its proposer sends it to all.
+  /// Adopts a stamp that the voters have committed. Its proposer sends it to all.
   mutating func agreed(_ stamp: Stamp, isOurs: Bool, _ context: Context, into outbox: inout Outbox) {
     merge(StampWithLineage(stamp), from: "the voters", because: isOurs ? .write : .directMail, context, into: &outbox)
   }
@@ -212,29 +237,33 @@ package struct Replica: Equatable, Sendable {
     let message = incoming.message
     let now = context.time
     let member = incoming.listedProcess(in: context)
+    let isFromMember = member != nil
     if incoming.isStampTaken(context) {
       if let member, !message.withholdsStamp {
         trackPropagation(message.stamp, heldBy: member, before: incoming.previousStamp, context, into: &outbox)
       }
-      // Only from a member: otherwise an unverified peer could keep us from passing the stamp on.
-      let isSentToAll = message.body.kind == .directMail || message.body.kind == .consensus
-      let cause: PushCause = isSentToAll && member != nil ? .directMail : .stamp
+      // A stamp that went to all members needs no immediate push from us. But believe that only of a member, or an
+      // unverified peer could keep us from passing a stamp on.
+      let claimsSentToAll = message.body.kind == .directMail || message.body.kind == .consensus
+      let wasSentToAll = claimsSentToAll && isFromMember
+      let cause: PushCause = wasSentToAll ? .directMail : .stamp
       merge(
         StampWithLineage(message.stamp, message.lineage),
         from: context.record(of: incoming.sender)?.name ?? incoming.sender.description, because: cause,
         timeLeft: message.timeLeft, context, into: &outbox)
     } else {
       outbox.counters.drop(.stamp)
-      if member != nil { skew.differs(from: incoming.sender, at: message.stamp.generation, context, into: &outbox) }
+      if isFromMember { skew.differs(from: incoming.sender, at: message.stamp.generation, context, into: &outbox) }
     }
-    if member != nil { copies.heard(message, at: now) }
-    if message.sender.incarnation > context.ceiling.tolerated, incoming.member != nil {
+    if isFromMember { copies.heard(message, at: now) }
+    let isSenderClockAhead = message.sender.incarnation > context.ceiling.tolerated
+    if isSenderClockAhead, incoming.member != nil {
       skew.differs(from: incoming.sender, at: message.sender.incarnation, context, into: &outbox)
     }
     if incoming.acknowledged == .copy { copies.answered(at: now) }
-    // A stamp above the ceiling is no later value: we never take it, and its holder never takes ours.
-    if incoming.acknowledged == .status, incoming.isStampTaken(context), let asked = incoming.request?.asked {
-      poller.receive(message, askedAt: asked)
+    // A stamp above the ceiling must not count as up to date: we never adopt it, and its holder never adopts ours.
+    if incoming.acknowledged == .status, incoming.isStampTaken(context), let sentAt = incoming.request?.asked {
+      poller.receive(message, askedAt: sentAt)
     }
   }
 
@@ -245,7 +274,10 @@ package struct Replica: Equatable, Sendable {
     if stamp.generation == 0, stamp != register.stamp, otherInitialValue(context) == nil {
       differingMember = context.members[member].address
     }
-    if stamp == register.stamp, before.map({ $0 < stamp }) ?? true { outbox.tell(.stampRepeated) }
+    guard stamp == register.stamp else { return }
+    // Only the first time that a member sends our stamp counts as a duplicate.
+    if let before, before >= stamp { return }
+    outbox.tell(.stampRepeated)
   }
 
   /// Merges a stamp, and publishes and stores it if it is new. `timeLeft` is what its sender says of its timer.
@@ -253,19 +285,21 @@ package struct Replica: Equatable, Sendable {
     _ write: StampWithLineage, from notifier: @autoclosure () -> String, because cause: PushCause,
     timeLeft: Duration? = nil, _ context: Context, into outbox: inout Outbox
   ) {
-    let held = register.stamp
+    let previousStamp = register.stamp
     let stamp = write.stamp
-    let isEnd = isEnd(stamp, context)
+    let endsTimer = isEndOfTimer(stamp, context)
     let isNew = register.merge(write, at: context.time)
     if isNew { beginCountdown(context) }
     if let timeLeft, stamp == register.stamp { countdown?.shorten(to: timeLeft, at: context.uptime) }
     guard isNew else { return }
     report(register.judge(clock: context.clockMilliseconds), into: &outbox)
     outbox.emit(.publish(stamp))
-    outbox.report(
-      isEnd
-        ? .timerEnded(held)
-        : .valueChanged(from: held, to: stamp, notifier: notifier(), isForced: write.lineage.isForced))
+    if endsTimer {
+      outbox.report(.timerEnded(previousStamp))
+    } else {
+      outbox.report(
+        .valueChanged(from: previousStamp, to: stamp, notifier: notifier(), isForced: write.lineage.isForced))
+    }
     outbox.tell(.stampChanged(cause))
     store(context, into: &outbox)
   }
@@ -283,29 +317,36 @@ package struct Replica: Equatable, Sendable {
 
   @inline(__always)
   func timerDeadline(_ context: Context) -> Instant {
-    countdown.map { $0.deadline - context.stalled } ?? .distantFuture
+    guard let countdown else { return .distantFuture }
+    return countdown.deadline - context.stalled
   }
 
   /// Starts the countdown of a new stamp, if it is timed, and cancels that of the last one.
   private mutating func beginCountdown(_ context: Context) {
-    countdown = register.stamp.timer.map { [processStart] in
-      TimedWriteCountdown($0.duration, at: context.uptime, processStart: processStart)
+    if let timer = register.stamp.timer {
+      countdown = TimedWriteCountdown(timer.duration, at: context.uptime, processStart: processStart)
+    } else {
+      countdown = nil
     }
   }
 
   /// Ends a timed write whose time is up, or asks the voters to. This comes before each event, so that after a stall
-  /// nothing is built on a value that has ended. Without voters we merge the end as if a member had sent it: it waits
-  /// for no disk and is nobody's own write, and all nodes make the same one, on every side of a partition.
+  /// nothing is built on a value that has ended.
+  ///
+  /// Without voters, every node derives the same end stamp, even across a partition. So we merge that stamp as if a
+  /// member had sent it: it does not wait for the disk, and does not count as our own write.
   @inline(__always)
   mutating func checkTimer(_ context: Context, into outbox: inout Outbox) {
-    if countdown?.takeExpiry(at: context.uptime) == true, let end = register.held.end {
+    let hasExpired = countdown?.takeExpiry(at: context.uptime) ?? false
+    if hasExpired, let end = register.held.end {
       if context.settings.voters == nil {
         merge(end, from: "timer", because: .stamp, context, into: &outbox)
       } else {
         outbox.tell(.timerExpired(register.stamp))
       }
     }
-    guard countdown?.takeStoreRequest(at: context.uptime) == true else { return }
+    let shouldStoreTimeLeft = countdown?.takeStoreRequest(at: context.uptime) ?? false
+    guard shouldStoreTimeLeft else { return }
     writes.storeAgain()
     store(context, into: &outbox)
     outbox.tell(.timeLeftDue)
@@ -315,9 +356,11 @@ package struct Replica: Equatable, Sendable {
 
   /// Whether this stamp is the end of the timed one that we hold. With voters a client may write the very same stamp,
   /// so we also look at the time: the countdowns of two nodes differ by much less than the shortest timer.
-  private func isEnd(_ stamp: Stamp, _ context: Context) -> Bool {
-    guard let left = timeLeft(at: context.uptime), stamp == register.stamp.end else { return false }
-    return context.settings.voters == nil || left < Stamp.Timer.durations.lowerBound / 2
+  private func isEndOfTimer(_ stamp: Stamp, _ context: Context) -> Bool {
+    guard let remaining = timeLeft(at: context.uptime), stamp == register.stamp.end else { return false }
+    if context.settings.voters == nil { return true }
+    let minimumTimerDuration = Stamp.Timer.durations.lowerBound
+    return remaining < minimumTimerDuration / 2
   }
 
   // MARK: Time
@@ -335,27 +378,28 @@ package struct Replica: Equatable, Sendable {
       poller.advance(register.stamp, context, mayPing: { copies.takeSparePing(at: context.time) }, into: &outbox)
     }
     guard copies.deadline <= context.time else { return }
+    let onOwnDisk = writes.hasDisk ? writes.stored : nil
     copies.advance(
-      register.ancestry, of: register.latest.stamp, held: register.held,
-      onOwnDisk: writes.hasDisk ? writes.stored : nil, context,
+      register.ancestry, of: register.latest.stamp, current: register.held, onOwnDisk: onOwnDisk, context,
       using: &generator, into: &outbox)
   }
 
-  /// Gives up a stamp that we accepted while our clock was wrong, and returns whether it did. No other node accepts
+  /// Retracts a stamp that we accepted while our clock was wrong, and returns whether it did. No other node accepts
   /// that stamp, and nothing can be written on top of it. The greatest stamp that members hold replaces it. If none is
   /// known, the value stays and its generation starts over, so that it survives if all clocks were wrong.
   mutating func checkCeiling(_ context: Context, into outbox: inout Outbox) -> Bool {
     let ceiling = context.ceiling.forMembers
-    let givenUp = register.stamp
-    guard givenUp.generation > ceiling else { return false }
-    let startedOver = Stamp(generation: 1, value: givenUp.value, timer: givenUp.timer)
+    let retracted = register.stamp
+    guard retracted.generation > ceiling else { return false }
+    let startedOver = Stamp(generation: 1, value: retracted.value, timer: retracted.timer)
     let stamp = context.members.greatestStamp(upTo: ceiling) ?? startedOver
-    report(register.giveUp(for: stamp, at: context.time), into: &outbox)
+    let losses = register.giveUp(for: stamp, at: context.time)
+    report(losses, into: &outbox)
     unreplicatedWrite = nil
     for request in writes.abandon() { outbox.emit(.answer(request, .aboveCeiling(ceiling))) }
     beginCountdown(context)
     outbox.emit(.retract(stamp))
-    outbox.report(.stampGivenUp(givenUp, for: stamp))
+    outbox.report(.stampGivenUp(retracted, for: stamp))
     outbox.tell(.stampChanged(.stamp))
     store(context, into: &outbox)
     return true

@@ -1,7 +1,7 @@
 // Asks all members which stamp and which alarms they have, when a client wants the cluster's status.
 //
 // What members happen to have sent is not enough: among sixty, each is probed only every 24 s. So a round pings all
-// whose last answer is old or lacks our stamp. Clients share rounds, and the node keeps nothing for each client.
+// whose last ack is old or lacks our stamp. Clients share rounds, and the node keeps nothing for each client.
 //
 // Rejected: asking each member over HTTP, which fails behind a port mapping and hands tokens around.
 
@@ -11,8 +11,8 @@ struct StatusPoller: Equatable, Sendable {
     let stamp: Stamp
     let alarms: AlarmSet
     let incarnation: UInt64
-    /// When we asked. The reply may have waited in a socket since.
-    let time: Instant
+    /// When we sent the ping. The reply may have waited in a socket since.
+    let sentAt: Instant
   }
 
   /// A member that a round asks.
@@ -21,35 +21,45 @@ struct StatusPoller: Equatable, Sendable {
     var reply: Reply?
   }
 
+  /// One poll of all members. It makes several passes over them, and each pass pings those that it still awaits.
   private struct Round: Equatable, Sendable {
     let stamp: Stamp
-    let until: Instant
+    let deadline: Instant
     /// The members to ask, in address order.
     var entries: [Entry]
     /// The next entry of this pass.
     var cursor = 0
     var passes = 1
 
+    func isComplete(_ context: Context) -> Bool { !entries.contains { awaits($0, context) } }
+
     func awaits(_ entry: Entry, _ context: Context) -> Bool {
-      entry.reply?.stamp.covers(stamp) != true && context.isActive(entry.address)
+      if let reply = entry.reply, reply.stamp.covers(stamp) { return false }
+      return context.isActive(entry.address)
     }
   }
 
   private var round: Round?
   /// The entries of the last finished round.
-  private var result: [Entry] = []
-  private var finished: UInt64 = 0
-  /// The number of the round that answers the last request. Rounds count from 1.
+  private var lastEntries: [Entry] = []
+  private var finishedRounds: UInt64 = 0
+  /// The number of the round that serves the last request. Rounds count from 1.
   private(set) var wanted: UInt64 = 0
   private(set) var deadline = Instant.distantFuture
   private var nextPassAt = Instant.distantFuture
 
   /// A member's reply in the last finished round; nil if it was silent, or became active later.
-  func reply(of member: Address) -> Reply? { result.index(of: member).flatMap { result[$0].reply } }
+  func reply(of member: Address) -> Reply? {
+    guard let index = lastEntries.index(of: member) else { return nil }
+    return lastEntries[index].reply
+  }
 
   /// Lets a client share the present round if that asks for this stamp, and otherwise the next one.
   mutating func request(for stamp: Stamp, at now: Instant) {
-    wanted = max(wanted, finished + (round?.stamp ?? stamp == stamp ? 1 : 2))
+    let currentRound = finishedRounds + 1
+    let canShareRound = round == nil || round?.stamp == stamp
+    let servingRound = canShareRound ? currentRound : currentRound + 1
+    wanted = max(wanted, servingRound)
     if round == nil { deadline = now }
   }
 
@@ -62,28 +72,31 @@ struct StatusPoller: Equatable, Sendable {
   }
 
   /// Takes a member's ack. A member that has yet to verify us may withhold its stamp or its alarms, and is asked again.
-  mutating func receive(_ message: Message, askedAt time: Instant) {
-    guard let index = round?.entries.index(of: message.sender.address), let alarms = message.alarms,
-      !message.withholdsStamp, round?.entries[index].reply?.time ?? time <= time
-    else { return }
+  mutating func receive(_ message: Message, askedAt sentAt: Instant) {
+    guard let index = round?.entries.index(of: message.sender.address) else { return }
+    guard let alarms = message.alarms, !message.withholdsStamp else { return }
+    // Acks may be reordered, so keep the reply to the latest ping.
+    if let existing = round?.entries[index].reply, existing.sentAt > sentAt { return }
     round?.entries[index].reply = Reply(
-      stamp: message.stamp, alarms: alarms, incarnation: message.sender.incarnation, time: time)
+      stamp: message.stamp, alarms: alarms, incarnation: message.sender.incarnation, sentAt: sentAt)
   }
 
   /// Begins, continues or finishes a round.
   /// - Parameter mayPing: takes one ping from the rate limit.
   mutating func advance(_ stamp: Stamp, _ context: Context, mayPing: () -> Bool, into outbox: inout Outbox) {
     var round = self.round.take() ?? begin(for: stamp, context)
-    if round.cursor == round.entries.count, nextPassAt <= context.time {
+    let isPassComplete = round.cursor == round.entries.count
+    if isPassComplete, nextPassAt <= context.time {
       round.cursor = 0
       round.passes += 1
     }
-    let isOver = round.until <= context.time || round.passes > StatusPoller.passes
-    guard !isOver, round.entries.contains(where: { round.awaits($0, context) }) else {
-      result = round.entries
-      finished += 1
-      deadline = wanted > finished ? context.time + StatusPoller.tick : .distantFuture
-      return outbox.emit(.publishStatus(round: finished))
+    let hasTimedOut = round.deadline <= context.time || round.passes > StatusPoller.maximumPasses
+    if hasTimedOut || round.isComplete(context) {
+      lastEntries = round.entries
+      finishedRounds += 1
+      let needsAnotherRound = wanted > finishedRounds
+      deadline = needsAnotherRound ? context.time + StatusPoller.tick : .distantFuture
+      return outbox.emit(.publishStatus(round: finishedRounds))
     }
     ping(&round, context, mayPing: mayPing, into: &outbox)
     self.round = round
@@ -92,13 +105,19 @@ struct StatusPoller: Equatable, Sendable {
 
   private func begin(for stamp: Stamp, _ context: Context) -> Round {
     let entries = context.members.active(except: context.ourselves).map { address in
-      guard let reply = reply(of: address), context.time - reply.time < StatusPoller.freshness,
-        reply.stamp.covers(stamp), reply.incarnation == context.record(of: address)?.incarnation
-      else { return Entry(address: address) }
-      return Entry(address: address, reply: reply)
+      Entry(address: address, reply: reusableReply(of: address, for: stamp, context))
     }
-    let limit = StatusPoller.pause(context) * StatusPoller.passes + StatusPoller.timePerMember * entries.count
-    return Round(stamp: stamp, until: context.time + limit, entries: entries)
+    let timeout = StatusPoller.pause(context) * StatusPoller.maximumPasses + StatusPoller.timePerMember * entries.count
+    return Round(stamp: stamp, deadline: context.time + timeout, entries: entries)
+  }
+
+  /// A member's reply from the last round, if it makes another ping unnecessary.
+  private func reusableReply(of member: Address, for stamp: Stamp, _ context: Context) -> Reply? {
+    guard let reply = reply(of: member) else { return nil }
+    let isFresh = context.time - reply.sentAt < StatusPoller.replyLifetime
+    guard isFresh, reply.stamp.covers(stamp) else { return nil }
+    guard reply.incarnation == context.members[member]?.incarnation else { return nil }
+    return reply
   }
 
   private mutating func ping(_ round: inout Round, _ context: Context, mayPing: () -> Bool, into outbox: inout Outbox) {
@@ -114,24 +133,25 @@ struct StatusPoller: Equatable, Sendable {
     }
   }
 
-  /// The wait for answers after a pass. A presumed member may not be pinged more often (`Outbox.allowPing`).
+  /// The wait for acks after a pass. A presumed member may not be pinged more often (`Outbox.allowPing`).
   private static func pause(_ context: Context) -> Duration {
     max(.milliseconds(250), .microseconds(context.members.roundTrip.bound))
   }
 
   /// How often a silent member is asked. At 20 % loss each way, one member in 460 misses that many pings.
-  private static let passes = 6
+  private static let maximumPasses = 6
   /// Time for two pings at the rate limit. Waiting writes may use up that limit, and a round must end all the same.
   private static let timePerMember: Duration = .milliseconds(5)
   /// How long a reply serves later rounds, so that a client that asks in a loop costs a member one ping a second.
-  private static let freshness: Duration = .seconds(1)
-  /// How often a round sends pings and looks for its end. Looking at each reply would take quadratic time.
+  private static let replyLifetime: Duration = .seconds(1)
+  /// How often a round sends pings and checks whether it is complete. A check after each ack would take quadratic time.
   private static let tick: Duration = .milliseconds(10)
 }
 
 extension [StatusPoller.Entry] {
   fileprivate func index(of address: Address) -> Int? {
     let index = BinarySearch.first(below: count) { self[$0].address >= address }
-    return index < count && self[index].address == address ? index : nil
+    guard index < count, self[index].address == address else { return nil }
+    return index
   }
 }

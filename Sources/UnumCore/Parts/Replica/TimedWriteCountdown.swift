@@ -14,9 +14,9 @@ struct TimedWriteCountdown: Equatable, Sendable {
   private var storeAt: Instant
   private let processStart: Instant
 
-  init(_ left: Duration, at now: Instant, processStart: Instant) {
+  init(_ remaining: Duration, at now: Instant, processStart: Instant) {
     self.processStart = processStart
-    end = now + left
+    end = now + remaining
     announceAt = end
     storeAt = TimedWriteCountdown.nextStore(after: now, processStart: processStart)
   }
@@ -26,9 +26,9 @@ struct TimedWriteCountdown: Equatable, Sendable {
   func timeLeft(at now: Instant) -> Duration { max(end - now, .zero) }
 
   /// Shortens the countdown if a member reports less time left.
-  mutating func shorten(to left: Duration, at now: Instant) {
-    guard now + left < end else { return }
-    end = now + left
+  mutating func shorten(to remaining: Duration, at now: Instant) {
+    guard now + remaining < end else { return }
+    end = now + remaining
     announceAt = end
   }
 
@@ -48,7 +48,9 @@ struct TimedWriteCountdown: Equatable, Sendable {
 
   /// When to store next. A new process stores after 1, 2, 4 … s, so that a timer also ends if each run is short.
   private static func nextStore(after now: Instant, processStart: Instant) -> Instant {
-    now + min(max(now - processStart, .seconds(1)), storeInterval)
+    let processAge = now - processStart
+    let delay = max(processAge, .seconds(1))
+    return now + min(delay, storeInterval)
   }
 
   /// Stores the time left at once, because the node is about to stop.

@@ -13,16 +13,16 @@ struct Decryptor: Sendable {
     /// The sender's advertised address.
     let address: Address?
     /// The value of `decryptedCount` at the sender's last datagram.
-    var heard: UInt64
-    /// Whether the sender has answered unencrypted since that datagram.
+    var lastUse: UInt64
+    /// Whether the sender has responded unencrypted since that datagram.
     var isPlain = false
 
     /// Records another datagram; false if it is a replay.
-    mutating func take(
-      _ counter: UInt64, _ id: KeyID, _ key: any ProcessKey, heard: UInt64, at now: () -> Instant
+    mutating func recordDatagram(
+      _ counter: UInt64, _ id: KeyID, _ key: any ProcessKey, lastUse: UInt64, at now: () -> Instant
     ) -> Bool {
       guard window.take(counter, at: now()) else { return false }
-      self.heard = heard
+      self.lastUse = lastUse
       isPlain = false
       if self.id != id {
         self.id = id
@@ -35,10 +35,10 @@ struct Decryptor: Sendable {
   /// The senders, in the order of their boot ids.
   private var senders: [Sender] = []
   private var decryptedCount: UInt64 = 0
-  private let limit: Int
+  private let maximumSenders: Int
 
-  /// Remembers at most `limit` senders (see `forgetSilent`).
-  init(limit: Int) { self.limit = limit }
+  /// Remembers at most `maximumSenders` senders (see `evictSilentSenders`).
+  init(maximumSenders: Int) { self.maximumSenders = maximumSenders }
 
   mutating func decrypt(
     _ encrypted: [UInt8], with ring: KeyRing<some EncryptionKey>, at now: () -> Instant
@@ -51,54 +51,61 @@ struct Decryptor: Sendable {
     // An unknown key is refused before any cryptography.
     guard ring.contains(id) else { throw DecodeError(.encrypted) }
     let boot = EncryptedDatagram.boot(in: encrypted)
-    let (place, isKnown) = self.place(of: boot)
-    let key =
-      isKnown && senders[place].id == id
-      ? senders[place].key : ring[id]?.processKey(cluster: header.cluster, boot: boot)
+    let (index, isKnown) = locate(boot)
+    let isKeyCached = isKnown && senders[index].id == id
+    let key: (any ProcessKey)? =
+      if isKeyCached {
+        senders[index].key
+      } else {
+        ring[id]?.processKey(cluster: header.cluster, boot: boot)
+      }
     guard let key, let plain = EncryptedDatagram.plain(encrypted, key) else { throw DecodeError(.forged) }
     // Only now is the counter authenticated.
     decryptedCount += 1
     let counter = EncryptedDatagram.counter(in: encrypted)
     if isKnown {
-      guard senders[place].take(counter, id, key, heard: decryptedCount, at: now) else { throw DecodeError(.replayed) }
+      let isNew = senders[index].recordDatagram(counter, id, key, lastUse: decryptedCount, at: now)
+      guard isNew else { throw DecodeError(.replayed) }
     } else {
       let sender = Sender(
         boot: boot, id: id, key: key, window: ReplayWindow(at: counter), address: DatagramPreview(plain)?.sender,
-        heard: decryptedCount)
-      senders.insert(sender, at: place)
-      if senders.count > limit { forgetSilent() }
+        lastUse: decryptedCount)
+      senders.insert(sender, at: index)
+      if senders.count > maximumSenders { evictSilentSenders() }
     }
     return plain
   }
 
-  /// Evicts the least recently heard half of the senders. That takes a full pass, so it should be rare.
-  private mutating func forgetSilent() {
-    let middle = senders.map(\.heard).sorted()[senders.count / 2]
-    senders.removeAll { $0.heard < middle }
+  /// Evicts the half of the senders that have been silent longest. That takes a full pass, so it should be rare.
+  private mutating func evictSilentSenders() {
+    let median = senders.map(\.lastUse).sorted()[senders.count / 2]
+    senders.removeAll { $0.lastUse < median }
   }
 
-  /// Marks a datagram as fresh: it answered the nonce of our request, which a recorded datagram cannot do.
-  mutating func prove(_ encrypted: [UInt8], at now: Instant) {
-    let (place, isKnown) = self.place(of: EncryptedDatagram.boot(in: encrypted))
-    guard isKnown, !senders[place].window.isProven else { return }
-    senders[place].window.prove(EncryptedDatagram.counter(in: encrypted), at: now)
+  /// Marks a datagram as fresh: it echoed the nonce of our request, which a recorded datagram cannot do.
+  mutating func markFresh(_ encrypted: [UInt8], at now: Instant) {
+    let (index, isKnown) = locate(EncryptedDatagram.boot(in: encrypted))
+    guard isKnown, !senders[index].window.isProven else { return }
+    senders[index].window.prove(EncryptedDatagram.counter(in: encrypted), at: now)
   }
 
-  /// Records that a sender answered unencrypted. This matters only to operators, while a cluster gets its first key.
-  mutating func heardPlain(from address: Address?) {
-    for place in senders.indices where senders[place].address == address { senders[place].isPlain = true }
+  /// Records that a sender responded unencrypted. This matters only to operators, while a cluster gets its first key.
+  mutating func plainResponseReceived(from address: Address?) {
+    for index in senders.indices where senders[index].address == address { senders[index].isPlain = true }
   }
 
   /// The position of this process, or the position where it would be inserted.
-  private func place(of boot: BootID) -> (Int, isKnown: Bool) {
-    let place = BinarySearch.first(below: senders.count) { senders[$0].boot >= boot }
-    return (place, place < senders.count && senders[place].boot == boot)
+  private func locate(_ boot: BootID) -> (index: Int, isKnown: Bool) {
+    let index = BinarySearch.first(below: senders.count) { senders[$0].boot >= boot }
+    let isKnown = index < senders.count && senders[index].boot == boot
+    return (index, isKnown)
   }
 
   /// The keys that processes used last, with the addresses that they advertise, in no order.
   var uses: [KeyUse] {
-    senders.filter { !$0.isPlain }.compactMap { sender in
-      sender.address.map { KeyUse(address: $0, heard: sender.heard, id: sender.id) }
+    senders.compactMap { sender in
+      guard !sender.isPlain, let address = sender.address else { return nil }
+      return KeyUse(address: address, lastUse: sender.lastUse, id: sender.id)
     }
   }
 }

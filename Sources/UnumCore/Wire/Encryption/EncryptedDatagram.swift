@@ -12,7 +12,7 @@
 // That is 48 bytes more than the plain datagram. The key is derived from the cluster's key and the boot id, and the
 // nonce is counter and salt. So two processes never share a key, and a process never repeats a nonce. The salt protects
 // a process whose machine is copied or restored: its counter repeats, but the system's randomness does not. Random
-// nonces alone would not do: 96 bits are few for years of encrypting under one key.
+// nonces alone would not do: 96 bits are too few for years of encrypting under one key.
 //
 // The derivation also uses the cluster hash from the datagram's header. So a node can read what comes from another
 // cluster with the same key, and can tell a member with a mistyped name what is wrong.
@@ -32,7 +32,7 @@ package enum EncryptedDatagram {
 
   /// Whether these bytes claim to be an encrypted datagram.
   package static func isEncrypted(_ bytes: [UInt8]) -> Bool {
-    bytes.count >= Wire.headerSize && bytes[1] & Wire.encryptedFlag != 0
+    bytes.count >= Wire.headerSize && bytes[Header.flagsOffset] & Wire.encryptedFlag != 0
   }
 
   /// The clear part of the encrypted form of this plain datagram.
@@ -40,15 +40,20 @@ package enum EncryptedDatagram {
     var header: [UInt8] = []
     header.reserveCapacity(plain.count - Wire.headerSize + leastSize)
     header += plain[..<Wire.headerSize]
-    header[1] |= Wire.encryptedFlag
+    header[Header.flagsOffset] |= Wire.encryptedFlag
     for number in [id.number, boot.high, boot.low, counter] { put(number, into: &header) }
     put(salt, into: &header)
     return header
   }
 
-  /// The bytes to encrypt: all but header and checksum. The answer to a foreign datagram has no checksum.
+  /// Every plain datagram has a checksum, except the short response to an incompatible node (`Header.response(to:)`).
+  private static func needsChecksum(_ plain: [UInt8]) -> Bool { plain.count > Wire.foreignAnswerSize }
+
+  /// The bytes to encrypt: all but the header and the checksum.
   static func plaintext(of plain: [UInt8]) -> ArraySlice<UInt8> {
-    plain[Wire.headerSize..<plain.count - (plain.count > Wire.foreignAnswerSize ? Wire.checksumSize : 0)]
+    var end = plain.count
+    if needsChecksum(plain) { end -= Wire.checksumSize }
+    return plain[Wire.headerSize..<end]
   }
 
   /// Decrypts a datagram, and restores its header and checksum; nil if this key did not encrypt it.
@@ -56,9 +61,9 @@ package enum EncryptedDatagram {
     var plain: [UInt8] = []
     plain.reserveCapacity(encrypted.count - leastSize + Wire.headerSize + Wire.checksumSize)
     plain += encrypted[..<Wire.headerSize]
-    plain[1] &= ~Wire.encryptedFlag
+    plain[Header.flagsOffset] &= ~Wire.encryptedFlag
     guard key.decrypt(encrypted, into: &plain) else { return nil }
-    if plain.count > Wire.foreignAnswerSize { put(Checksum.crc32c(plain[...]), into: &plain) }
+    if needsChecksum(plain) { put(Checksum.crc32c(plain[...]), into: &plain) }
     return plain
   }
 
@@ -70,6 +75,7 @@ package enum EncryptedDatagram {
 
   static func counter(in encrypted: [UInt8]) -> UInt64 { encrypted.integer(at: counterOffset) }
 
+  /// Appends a number in big-endian order.
   private static func put(_ number: some FixedWidthInteger, into bytes: inout [UInt8]) {
     for shift in stride(from: number.bitWidth - 8, through: 0, by: -8) {
       bytes.append(UInt8(truncatingIfNeeded: number >> shift))

@@ -1,4 +1,5 @@
-// Gossip encryption, between the protocol and the network. The protocol sees only plain datagrams, and `Event.dropped`.
+// Gossip encryption, between the protocol and the network. The protocol sees only plain datagrams, and an event for
+// each drop.
 
 /// Encrypts what a node sends, and decrypts what it receives.
 package struct Encryption<Key: EncryptionKey>: Sendable {
@@ -9,16 +10,17 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
   private var counter: UInt64 = 0
   private var decryptor: Decryptor
 
-  /// How many senders to remember (7 MB): twice the most members, because half of them are forgotten at once.
-  package static var usualSenders: Int { 20_000 }
+  /// How many senders to remember (7 MB): twice the maximum number of members, because half of them are forgotten at
+  /// once.
+  package static var defaultMaximumSenders: Int { 20_000 }
 
   /// Takes the cluster's hash, a boot id that no other process has, and how many senders to remember.
-  package init(_ ring: KeyRing<Key>, cluster: UInt64, boot: BootID, senders: Int = usualSenders) {
+  package init(_ ring: KeyRing<Key>, cluster: UInt64, boot: BootID, senders: Int = defaultMaximumSenders) {
     self.ring = ring
     self.cluster = cluster
     self.boot = boot
     processKey = ring.first.processKey(cluster: cluster, boot: boot)
-    decryptor = Decryptor(limit: senders)
+    decryptor = Decryptor(maximumSenders: senders)
   }
 
   /// Switches to these keys. The counter continues, so that others keep what they know of this process.
@@ -33,11 +35,12 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
     guard ring.mode != .accept else { return plain }
     counter += 1
     var encrypted = EncryptedDatagram.header(of: plain, ring.firstID, boot, counter: counter, salt: salt)
-    return processKey.encrypt(EncryptedDatagram.plaintext(of: plain), into: &encrypted) ? encrypted : nil
+    guard processKey.encrypt(EncryptedDatagram.plaintext(of: plain), into: &encrypted) else { return nil }
+    return encrypted
   }
 
-  /// Decrypts a received datagram. Our own come back if we are our own seed, but only from this machine (`isFromHere`);
-  /// from anywhere else they are replays.
+  /// Decrypts a received datagram.
+  /// - Parameter isFromHere: whether the datagram came from this machine.
   package mutating func decrypt(
     _ bytes: [UInt8], isFromHere: @autoclosure () -> Bool, at now: @autoclosure () -> Instant
   ) throws(DecodeError) -> [UInt8] {
@@ -46,23 +49,24 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
       guard ring.mode != .require else { throw DecodeError(.unencrypted) }
       return bytes
     }
-    if bytes.count >= EncryptedDatagram.leastSize, EncryptedDatagram.boot(in: bytes) == boot, !isFromHere() {
-      throw DecodeError(.replayed)
-    }
+    // A node that is its own seed receives its own datagrams. From any other machine, they are replays.
+    let isOwnDatagram = bytes.count >= EncryptedDatagram.leastSize && EncryptedDatagram.boot(in: bytes) == boot
+    if isOwnDatagram, !isFromHere() { throw DecodeError(.replayed) }
     return try decryptor.decrypt(bytes, with: ring, at: now)
   }
 
-  /// Marks a datagram as fresh, because it answered a request of ours. After a process's first encrypted answer, its
-  /// earlier datagrams are refused. A plain answer shows that its sender does not encrypt.
+  /// Marks a datagram as fresh, because it responded to a request of ours. After a process's first encrypted response,
+  /// its earlier datagrams are refused. A plain response shows that its sender does not encrypt.
   package mutating func prove(_ bytes: [UInt8], at now: Instant) {
     guard EncryptedDatagram.isEncrypted(bytes) else {
-      return decryptor.heardPlain(from: DatagramPreview(bytes)?.sender)
+      return decryptor.plainResponseReceived(from: DatagramPreview(bytes)?.sender)
     }
-    if bytes.count >= EncryptedDatagram.leastSize { decryptor.prove(bytes, at: now) }
+    if bytes.count >= EncryptedDatagram.leastSize { decryptor.markFresh(bytes, at: now) }
   }
 
   package var keysInUse: KeyUsageSnapshot {
-    KeyUsageSnapshot(own: ring.mode == .accept ? nil : ring.firstID, others: decryptor.uses)
+    let localKey = ring.mode == .accept ? nil : ring.firstID
+    return KeyUsageSnapshot(localKey: localKey, others: decryptor.uses)
   }
 }
 
@@ -70,25 +74,32 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
 struct KeyUse: Sendable {
   let address: Address
   /// How many datagrams we had decrypted when that one arrived.
-  let heard: UInt64
+  let lastUse: UInt64
   let id: KeyID
 }
 
 /// The key that each process last used. It is a copy, so that datagrams need not wait while members are looked up.
 package struct KeyUsageSnapshot: Sendable {
   /// This node's key; nil while it does not encrypt.
-  let own: KeyID?
+  let localKey: KeyID?
   let others: [KeyUse]
 
   /// Sets each member's `encryptionKey`.
   package func add(to members: inout [Member]) {
-    let uses = others.sorted { ($0.address, $0.heard) < ($1.address, $1.heard) }
+    let uses = others.sorted { ($0.address, $0.lastUse) < ($1.address, $1.lastUse) }
     for index in members.indices {
-      let address = members[index].address
-      // Of several processes at one address, the most recently heard one sorts last.
-      let next = BinarySearch.first(below: uses.count) { uses[$0].address > address }
-      members[index].encryptionKey =
-        members[index].isSelf ? own : next > 0 && uses[next - 1].address == address ? uses[next - 1].id : nil
+      if members[index].isSelf {
+        members[index].encryptionKey = localKey
+      } else {
+        members[index].encryptionKey = latestKey(at: members[index].address, in: uses)
+      }
     }
+  }
+
+  private func latestKey(at address: Address, in sortedUses: [KeyUse]) -> KeyID? {
+    // Of several processes at one address, the one that sent most recently sorts last.
+    let end = BinarySearch.first(below: sortedUses.count) { sortedUses[$0].address > address }
+    guard let latest = sortedUses[..<end].last, latest.address == address else { return nil }
+    return latest.id
   }
 }

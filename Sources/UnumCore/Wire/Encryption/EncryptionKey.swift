@@ -20,7 +20,7 @@ package protocol ProcessKey: Sendable {
   /// - Parameter datagram: the header, which ends in a nonce that was never used with this key.
   func encrypt(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool
 
-  /// Appends the decrypted body of an encrypted datagram, which has at least `EncryptedDatagram.leastSize` bytes.
+  /// Appends the decrypted body of an encrypted datagram, which has at least `EncryptedDatagram.minimumSize` bytes.
   /// - Returns: false if the tag says that somebody else encrypted it, or changed something.
   func decrypt(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool
 }

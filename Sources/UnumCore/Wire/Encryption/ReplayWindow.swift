@@ -5,20 +5,20 @@ struct ReplayWindow: Sendable {
   /// How far a datagram's number may lag behind the highest: one second of traffic at 1,000 datagrams/s. The window
   /// takes 136 bytes for each sender.
   static let size: UInt64 = 1024
-  private static let blocks: UInt64 = size / 64 + 1
+  private static let blockCount: UInt64 = size / 64 + 1
 
-  /// How long after `prove` earlier datagrams are still accepted. Nearly all reordered datagrams arrive within it, so a
-  /// starting node refuses no honest ones; and it is all the time that an attacker has to replay recorded ones.
-  private static let lateness: Duration = .milliseconds(20)
-  /// How many numbers before the proven one may be late: enough for a write to a hundred members, and some pings.
-  private static let mostLate: UInt64 = 128
+  /// How long after `markFresh` earlier datagrams are still accepted. Nearly all reordered datagrams arrive within it,
+  /// so a starting node refuses no honest ones; and it is all the time that an attacker has to replay recorded ones.
+  private static let gracePeriod: Duration = .milliseconds(20)
+  /// How many numbers before the fresh one may be late: enough for a write to a hundred members, and some pings.
+  private static let maximumLateCount: UInt64 = 128
 
   /// A bit for each number, 64 in a block; the blocks form a ring.
-  private var bits = [UInt64](repeating: 0, count: Int(blocks))
+  private var bits = [UInt64](repeating: 0, count: Int(blockCount))
   private var highest: UInt64
-  /// The number that `prove` marked as fresh. It and all lower ones are refused, apart from a few late arrivals.
+  /// The number that `markFresh` marked as fresh. It and all lower ones are refused, apart from a few late arrivals.
   private var floor: UInt64 = 0
-  private var lateUntil = Instant(microseconds: .min)
+  private var gracePeriodEnd = Instant(microseconds: .min)
   /// Whether a datagram of this sender was shown to be fresh. Until then, all may be replays from before our restart.
   private(set) var isProven = false
 
@@ -31,25 +31,36 @@ struct ReplayWindow: Sendable {
   /// Marks this number as fresh. Lower ones are refused from now on, except the last few for another 20 ms.
   mutating func prove(_ number: UInt64, at now: Instant) {
     floor = number
-    lateUntil = now + ReplayWindow.lateness
+    gracePeriodEnd = now + Self.gracePeriod
     isProven = true
   }
 
   /// Records a number; false if it came before, or is too old to check. `now` is costly, and read only if needed.
   mutating func take(_ number: UInt64, at now: @autoclosure () -> Instant) -> Bool {
     if number <= highest {
-      let isNew = number > floor || floor - number < ReplayWindow.mostLate && now() < lateUntil
-      guard isNew, highest - number < ReplayWindow.size, !isMarked(number) else { return false }
+      if number <= floor {
+        let isLateArrival = floor - number < Self.maximumLateCount && now() < gracePeriodEnd
+        guard isLateArrival else { return false }
+      }
+      let isInWindow = highest - number < Self.size
+      guard isInWindow, !isMarked(number) else { return false }
     } else {
-      let steps = min(number / 64 - highest / 64, ReplayWindow.blocks)
-      for step in 0..<steps { bits[Int((number / 64 - step) % ReplayWindow.blocks)] = 0 }
+      // Clear the blocks that the window slides onto.
+      let newBlock = number / 64
+      let oldBlock = highest / 64
+      let blocksToClear = min(newBlock - oldBlock, Self.blockCount)
+      for step in 0..<blocksToClear {
+        let ringIndex = Int((newBlock - step) % Self.blockCount)
+        bits[ringIndex] = 0
+      }
       highest = number
     }
     mark(number)
     return true
   }
 
-  private mutating func mark(_ number: UInt64) { bits[ReplayWindow.block(of: number)] |= 1 << (number % 64) }
-  private func isMarked(_ number: UInt64) -> Bool { bits[ReplayWindow.block(of: number)] & 1 << (number % 64) != 0 }
-  private static func block(of number: UInt64) -> Int { Int(number / 64 % blocks) }
+  private mutating func mark(_ number: UInt64) { bits[Self.block(of: number)] |= Self.mask(of: number) }
+  private func isMarked(_ number: UInt64) -> Bool { bits[Self.block(of: number)] & Self.mask(of: number) != 0 }
+  private static func mask(of number: UInt64) -> UInt64 { 1 << (number % 64) }
+  private static func block(of number: UInt64) -> Int { Int(number / 64 % blockCount) }
 }
