@@ -23,30 +23,35 @@ struct AddressMonitor: Sendable {
     agent.loop.scheduleTask(in: Self.interval) { [weak agent] in
       guard let agent, !agent.isLeaving else { return }
       // The kernel may block this call for seconds while it removes a container's network.
-      agent.threads.runIfActive(eventLoop: agent.loop) { successor(for: agent) }.whenSuccess { next in
+      let check = agent.threads.runIfActive(eventLoop: agent.loop) { successor(for: agent) }
+      check.whenSuccess { next in
         if let next { agent.move(from: current.address, to: next.address, because: next.reason) }
         AddressMonitor(current: next?.address ?? current, resolver: resolver).checkLater(agent)
       }
     }
   }
 
-  /// Where to move, and why; nil to stay, also if the system fails to list its addresses.
+  /// Where to move, and why; nil if the node should stay, or if the system fails to list its addresses.
   private func successor(for agent: Agent) -> (address: AdvertisedAddress, reason: MoveReason)? {
     guard let machine = try? InterfaceAddress.all() else { return nil }
     let isRefused = if case .unreachable = agent.published.readiness { true } else { false }
     guard let reason = AddressSelector.reasonToMove(from: current, on: machine, isRefused: isRefused) else {
       return nil
     }
-    // Sort, because name servers shuffle their answers. The node's current address family comes first.
-    let rank = { (address: Address) in (address.isIPv4 == current.address.isIPv4 ? 0 : 1, address) }
-    let inOrder = { (addresses: [Address]) in addresses.sorted { rank($0) < rank($1) } }
     let members = agent.read { $0.node?.lastSeen } ?? []
-    let choice = AddressSelector(
+    let selector = AddressSelector(
       bound: agent.datagramAddress, port: current.address.port, scope: current.source.scope,
-      seeds: Array(zip(agent.configuration.seeds, resolver.addresses.map(inOrder))),
-      members: inOrder(members.map(\.address)))
-    guard let next = choice.successor(of: current, on: machine, route: SocketCalls.source) else { return nil }
+      seeds: Array(zip(agent.configuration.seeds, resolver.addresses.map(sorted))),
+      members: sorted(members.map(\.address)))
+    guard let next = selector.successor(of: current, on: machine, route: SocketCalls.source) else { return nil }
     agent.encryption.addressesChanged()
     return (next, reason)
+  }
+
+  /// Sorts addresses, because name servers shuffle their responses. The node's current address family comes first.
+  private func sorted(_ addresses: [Address]) -> [Address] {
+    let sameFamily = addresses.filter { $0.isIPv4 == current.address.isIPv4 }
+    let otherFamily = addresses.filter { $0.isIPv4 != current.address.isIPv4 }
+    return sameFamily.sorted() + otherFamily.sorted()
   }
 }

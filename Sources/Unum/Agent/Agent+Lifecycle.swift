@@ -40,15 +40,15 @@ extension Agent {
         try Disk(
           path, cluster: configuration.settings.clusterIdentity, hasVoters: configuration.settings.voters != nil,
           forgetsMembers: configuration.given.forgetsMembers
-        ) { log.write(LogFormatter.fileError(at: $0, cause: $1)) }
+        ) { path, cause in log.write(LogFormatter.fileError(at: path, cause: cause)) }
       }.get()
     }
     if let written = disk?.written { published.change(.value) { $0.stamp = written.stamp } }
-    var bound: UDPTransport?
+    var boundTransport: UDPTransport?
     do {
       if let disk { try configuration.checkOwner(of: disk.votes, at: disk.path) }
       let datagrams = try await bind(configuration.bind, on: loop)
-      bound = datagrams
+      boundTransport = datagrams
       if let failure = await datagrams.sendToItself() {
         // Without access to the socket we can never send. Other failures may affect only this machine's own addresses.
         guard failure != .socketNotConnected else { throw StartError.cannotSend(datagrams.localAddress) }
@@ -57,21 +57,25 @@ extension Agent {
       let advertised = try await AdvertisedAddress.find(
         configured: configuration.advertise, bound: datagrams.localAddress, seeds: configuration.seeds, loop: loop,
         lookUp: { NameResolver.lookUp($0, on: $1, threads: threads) }, onWait: { log.write(LogFormatter.noAddressYet) })
-      let historyFile = try await disk.map { disk in
-        threads.runIfActive(eventLoop: loop) { HistoryFile(on: disk, node: configuration.name) }
-      }?.get()
+      var historyFile: HistoryFile?
+      if let disk {
+        let loading = threads.runIfActive(eventLoop: loop) { HistoryFile(on: disk, node: configuration.name) }
+        historyFile = try await loading.get()
+      }
       return Agent(
         configuration: configuration, datagrams: datagrams, disk: disk, historyFile: historyFile, threads: threads,
         log: log, published: published, advertised: advertised, alarmSources: alarmSources)
     } catch {
-      await bound?.close()
+      await boundTransport?.close()
       await disk?.close(with: nil, within: configuration.given.diskCloseTimeout, on: loop)
       throw error
     }
   }
 
   private static func bind(_ address: Address, on loop: any EventLoop) async throws(StartError) -> UDPTransport {
-    do { return try await UDPTransport.bind(to: address, loop: loop) } catch {
+    do {
+      return try await UDPTransport.bind(to: address, loop: loop)
+    } catch {
       throw .binding(.bind, to: address, error)
     }
   }
@@ -95,14 +99,15 @@ extension Agent {
     var settings = configuration.settings
     settings.reach = datagramAddress.reach
     settings.hasDisk = disk != nil
-    let first = disk?.written ?? StampWithLineage(configuration.given.initial)
+    let restored = disk?.written ?? StampWithLineage(configuration.given.initial)
+    let votes = configuration.votes ? disk?.votes : nil
     var system = SystemRandomNumberGenerator()
     let node = Node(
       identity: identity, settings: settings, seed: system.next(),
       key: SecretKey(low: system.next(), high: system.next()),
-      now: .system, restored: first, timeLeft: disk?.timeLeft, lastSeen: disk?.lastSeen ?? [],
-      votes: configuration.votes ? disk?.votes : nil)
-    install(node, holding: first.stamp, http: http, Workers(notifier: notifier, resolver: resolver))
+      now: .system, restored: restored, timeLeft: disk?.timeLeft, lastSeen: disk?.lastSeen ?? [],
+      votes: votes)
+    install(node, holding: restored.stamp, http: http, Workers(notifier: notifier, resolver: resolver))
     datagrams.open { [weak self] bytes, sender, moreFollow in
       self?.received(bytes, from: sender, moreFollow: moreFollow)
     } dropped: { [weak self] sender in
@@ -118,20 +123,24 @@ extension Agent {
         identity: identity, found: advertised.source, datagrams: datagramAddress, http: http,
         settings: configuration.settings))
     let keys = configuration.given.keys?.ring
-    if let open = LogFormatter.unauthenticatedPorts(
-      datagrams: keys == nil ? datagramAddress : nil, http: isOpen ? http : nil)
-    {
-      log.write(open)
+    let unauthenticatedUDP = keys == nil ? datagramAddress : nil
+    let unauthenticatedHTTP = isOpen ? http : nil
+    if let warning = LogFormatter.unauthenticatedPorts(datagrams: unauthenticatedUDP, http: unauthenticatedHTTP) {
+      log.write(warning)
     }
     if let keys { log.write(LogFormatter.encrypting(with: keys)) }
-    if let disk { for line in LogFormatter.restored(disk) { log.write(line) } }
+    if let disk {
+      for line in LogFormatter.restored(disk) { log.write(line) }
+    }
   }
+
+  private var hasBegun: Bool { workers != nil }
 
   /// Reports the node as not ready, and keeps serving for this long, so that load balancers notice.
   func beginDraining(for time: Duration) async {
     guard !isLeaving else { return }
     published.change(.readiness) { $0.beginDraining() }
-    guard workers != nil else { return }
+    guard hasBegun else { return }
     if time > .zero {
       log.logger.info(
         "Leaving: not ready any more, but serving for another \(time.inWords)", metadata: ["event": "draining"])
@@ -143,8 +152,8 @@ extension Agent {
   /// Announces the leave, and closes everything. Ignores cancellation, and may be called only once.
   func stop() async {
     await beginDraining(for: .zero)
-    if workers != nil, configuration.votes { await drain() }
-    if workers != nil { await announceLeaving() }
+    if hasBegun, configuration.votes { await drain() }
+    if hasBegun { await announceLeaving() }
     endEvents()
     let latest = read { $0.node?.replica.register.latest }
     historyFile?.save(currentHistory, at: .sinceBoot)
@@ -157,26 +166,26 @@ extension Agent {
     loop.execute { [self] in disarm() }
     log.writeDroppedCounts()
     stopped.open()
-    if workers != nil { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
+    if hasBegun { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
   }
 
   /// Redirects other nodes to other voters, and finishes their forwarded operations while we can still learn results.
   private func drain() async {
     handle(.drainRequested)
-    // Time to hand out a forwarding token, receive its batch and run a round, even across a continent.
+    // This is enough time to hand out a forwarding token, receive its batch and run a round, even across a continent.
     try? await loop.scheduleTask(in: .milliseconds(250)) {}.futureResult.get()
   }
 
   /// Lets the node announce its leave. The node itself bounds the time; this timer is a backstop in case it fails to.
   private func announceLeaving() async {
-    let bound = loop.scheduleTask(in: TimeAmount(configuration.given.leaveTimeout)) { [left] in
+    let backstop = loop.scheduleTask(in: TimeAmount(configuration.given.leaveTimeout)) { [left] in
       _ = left.open()
     }
-    // The node may be cut off without knowing it yet. Any member that hears of the leave also shows its stamp.
+    // The node may be cut off without knowing it yet. Any member that hears of the leave responds with its stamp.
     let hasPeers = published.serving != .first
     handle(.leaveRequested)
     await left.wait()
-    bound.cancel()
+    backstop.cancel()
     if hasPeers, let write = read({ $0.node?.replica.unreplicatedWrite }) {
       log.write(LogFormatter.onlyCopyLost(write))
     }
@@ -186,7 +195,8 @@ extension Agent {
 extension Agent {
   func metrics() -> [Metric] {
     let counts = datagrams.currentCounts
-    var metrics = counts.sendErrors.sorted { $0.key.rawValue < $1.key.rawValue }.map { error, count in
+    let sendErrors = counts.sendErrors.sorted { $0.key.rawValue < $1.key.rawValue }
+    var metrics = sendErrors.map { error, count in
       Metric(
         name: "unum_datagram_send_errors_total", help: "Datagrams that the system refused to send, by error.",
         labels: [("error", error.symbol)], value: Double(count))

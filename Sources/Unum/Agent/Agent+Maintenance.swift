@@ -8,15 +8,15 @@ import UnumCore
 extension Agent {
   /// Starts the periodic tasks. Each runs on the loop and schedules itself again. Call it on the loop.
   func beginMaintenance(at advertised: AdvertisedAddress, _ resolver: NameResolver) {
-    summarise(since: Counters(), 0)
+    logDrops(since: Counters(), lastRebinds: 0)
     checkDisk()
-    completeLog()
+    logSuppressedValue()
     checkAlarms()
     AddressMonitor(current: advertised, resolver: resolver).checkLater(self)
   }
 
   /// Logs the datagrams and the log lines dropped since the last call, and whether the socket was bound again.
-  private func summarise(since last: Counters, _ lastRebinds: UInt64) {
+  private func logDrops(since last: Counters, lastRebinds: UInt64) {
     guard !stopped.isOpen else { return }
     let counters = read { $0.node?.counters } ?? Counters()
     let counts = datagrams.currentCounts
@@ -28,18 +28,18 @@ extension Agent {
         metadata: ["event": "socket_rebound"])
     }
     loop.assumeIsolated().scheduleTask(in: .microseconds(summaryInterval.microseconds)) { [weak self] in
-      self?.summarise(since: counters, counts.rebinds)
+      self?.logDrops(since: counters, lastRebinds: counts.rebinds)
     }
   }
 
-  /// Checks that the disk still has the stamp and takes writes, and stores the members' addresses and the history there.
+  /// Checks that the disk still has the stamp and takes writes, and stores the members' addresses and the history.
   private func checkDisk() {
     guard let disk, !stopped.isOpen else { return }
     // Check even if nobody writes, because this node keeps telling others that its stamp is on disk.
     disk.check { [weak self] in self?.handle(.storeFailed($0)) }
     disk.keep(read { $0.node?.lastSeen } ?? [])
     // Once the node has ended, `stop` saves the history and releases the directory.
-    if !read({ $0.isOver }) {
+    if !read({ $0.hasEnded }) {
       historyFile?.saveIfDue(currentHistory, at: .sinceBoot)
       disk.probeIfDue(at: .sinceBoot)
     }
@@ -47,11 +47,11 @@ extension Agent {
     loop.assumeIsolated().scheduleTask(in: interval) { [weak self] in self?.checkDisk() }
   }
 
-  /// Logs the last value of a burst.
-  private func completeLog() {
+  /// Logs the last value of a burst, if the rate limit has suppressed its line.
+  private func logSuppressedValue() {
     guard !stopped.isOpen else { return }
     log.writeUnloggedValue()
-    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.completeLog() }
+    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.logSuppressedValue() }
   }
 
   /// How often to log drops: at the report interval, or every minute if reports are turned off.

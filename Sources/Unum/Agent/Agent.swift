@@ -29,14 +29,16 @@ final class Agent: Sendable {
   /// What clients see, under its own lock.
   let published: StatePublisher
   private let history: NIOLockedValueBox<History>
-  /// How many timed writes this node accepted. Each counts twice among lost writes: the write and its end.
+  /// How many timed writes this node accepted. A lost one counts as two lost writes: the write and its end.
   private let timedWrites = NIOLockedValueBox<UInt64>(0)
   private let startup: NIOLockedValueBox<StartupState>
+  /// Opens once the node has announced its leave.
   let left = Latch()
+  /// Opens once `stop` has closed everything.
   let stopped = Latch()
-  private let timer: NIOLoopBoundBox<(callback: NIOScheduledCallback, due: NIODeadline)?>
+  private let timer: NIOLoopBoundBox<(callback: NIOScheduledCallback, deadline: NIODeadline)?>
   let alarmSources: @Sendable () -> [AlarmSource]
-  let alarmCheck: NIOLoopBoundBox<(list: AlarmList, due: NIODeadline, hasNamedSeeds: Bool)>
+  let alarmCheck: NIOLoopBoundBox<AlarmCheck>
 
   init(
     configuration: AgentConfiguration, datagrams: UDPTransport, disk: Disk?, historyFile: HistoryFile?,
@@ -67,14 +69,14 @@ final class Agent: Sendable {
     startup = NIOLockedValueBox(
       StartupState(identity: identity, advertised: advertised, keys: keys, notifyKeys: notifyKeys))
     timer = .makeEmptyBox(eventLoop: datagrams.loop)
-    alarmCheck = .makeBoxSendingValue((AlarmList(), .distantPast, false), eventLoop: datagrams.loop)
+    alarmCheck = .makeBoxSendingValue(AlarmCheck(), eventLoop: datagrams.loop)
   }
 
   // MARK: Client requests; each completion is called exactly once, on any thread
 
   func write(_ write: Write, by writer: History.Source?, completion: @escaping WriteCompletion) {
     let client = AgentState.Client(request: .write, writer: writer, isForced: write.isForced, completion: completion)
-    request(for: client) { .writeRequested(write.change, $0, isForced: write.isForced) }
+    request(for: client) { id in .writeRequested(write.change, id, isForced: write.isForced) }
   }
 
   /// Submits an operation to the voters. Call it only in a cluster that has voters.
@@ -82,17 +84,18 @@ final class Agent: Sendable {
     _ operation: ConsensusOperation, by writer: History.Source?, within timeout: Duration?,
     completion: @escaping WriteCompletion
   ) {
+    let kind: AgentState.Request = operation.change == .read ? .read : .agreedWrite
     let client = AgentState.Client(
-      request: operation.change == .read ? .read : .agreedWrite, writer: writer, completion: completion)
-    request(for: client) { .operationRequested(operation, $0, within: timeout) }
+      request: kind, writer: writer, completion: completion)
+    request(for: client) { id in .operationRequested(operation, id, within: timeout) }
   }
 
   func notify(
     _ stamp: Stamp, _ lineage: Lineage, by notifier: String, via client: History.Client?,
     completion: @escaping WriteCompletion
   ) {
-    request(for: .init(request: .write, completion: completion), via: client) {
-      .notified(stamp, lineage, by: notifier, $0)
+    request(for: .init(request: .write, completion: completion), via: client) { id in
+      .notified(stamp, lineage, by: notifier, id)
     }
   }
 
@@ -102,8 +105,8 @@ final class Agent: Sendable {
     completion: @escaping WriteCompletion
   ) {
     let client = AgentState.Client(request: .copies(of: stamp), completion: completion)
-    let identity = request(for: client) { .copiesWanted(stamp, goal, within: time, $0, isForced: isForced) }
-    cancellation.whenCancelled { [weak self] in self?.handle(.copiesUnwanted(identity)) }
+    let id = request(for: client) { id in .copiesWanted(stamp, goal, within: time, id, isForced: isForced) }
+    cancellation.whenCancelled { [weak self] in self?.handle(.copiesUnwanted(id)) }
   }
 }
 
@@ -138,7 +141,10 @@ extension Agent {
 
   /// The time left on this stamp's timer; nil unless the node holds that stamp.
   func timeLeft(of stamp: Stamp) -> Duration? {
-    core.withLockedValue { $0.node?.stamp == stamp ? $0.node?.timeLeft(at: .system) : nil }
+    core.withLockedValue { core in
+      guard core.node?.stamp == stamp else { return nil }
+      return core.node?.timeLeft(at: .system)
+    }
   }
 
   /// The node's whole state; nil before `begin`. It takes time in proportion to the members.
@@ -150,13 +156,16 @@ extension Agent {
 
   /// Asks the members for their stamps and alarms; nil if the node stops first, or the task is cancelled.
   func pollMembers() async -> StatusSnapshot? {
-    let (work, round, stamp) = core.withLockedValue {
-      ($0.handle(.statusRequested), $0.node?.wantedStatusRound, $0.node?.stamp)
+    let (work, round, stamp) = core.withLockedValue { core in
+      let work = core.handle(.statusRequested)
+      return (work, core.node?.wantedStatusRound, core.node?.stamp)
     }
     guard let work, let round, let stamp else { return nil }
     perform(work)
     let changes = published.changes(of: .status)
-    while published.statusRound < round { guard await changes.next() else { return nil } }
+    while published.statusRound < round {
+      guard await changes.next() else { return nil }
+    }
     guard var status = core.withLockedValue({ $0.node?.polledStatus(of: stamp, at: .system) }) else { return nil }
     encryption.addKeys(to: &status.members)
     return status
@@ -186,22 +195,27 @@ extension Agent {
   /// Switches datagrams and notifies to these keys.
   func change(_ keys: KeyRing<ClusterKey>) {
     let notifyKeys = NotifyKeys(keys, cluster: configuration.cluster)
-    let (old, workers) = startup.withLockedValue { startup in
-      defer { (startup.keys, startup.notifyKeys) = (keys, notifyKeys) }
-      return (startup.notifyKeys, startup.workers)
+    let (oldKeys, workers) = startup.withLockedValue { startup in
+      let oldKeys = startup.notifyKeys
+      startup.keys = keys
+      startup.notifyKeys = notifyKeys
+      return (oldKeys, startup.workers)
     }
     encryption.change(keys)
     workers?.notifier.use(notifyKeys)
     log.write(LogFormatter.encrypting(with: keys))
-    if old?.areRequired == true, !notifyKeys.areRequired { log.write(LogFormatter.encryptionNoLongerRequired) }
+    if oldKeys?.areRequired == true, !notifyKeys.areRequired { log.write(LogFormatter.encryptionNoLongerRequired) }
   }
 
   /// Advertises another address, at which the node is a new member.
   func move(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) {
     guard !isLeaving else { return }
-    let identity = Identity(
-      address: new.address, name: configuration.name, httpPort: new.httpPort(of: startup.withLockedValue { $0.http }))
-    startup.withLockedValue { ($0.identity, $0.advertised) = (identity, new) }
+    let http = startup.withLockedValue { $0.http }
+    let identity = Identity(address: new.address, name: configuration.name, httpPort: new.httpPort(of: http))
+    startup.withLockedValue { startup in
+      startup.identity = identity
+      startup.advertised = new
+    }
     log.write(LogFormatter.moved(from: old, to: new, because: reason))
     handle(.moved(to: identity))
   }
@@ -209,11 +223,11 @@ extension Agent {
   /// Gives the node no more events, and fails the requests that still wait.
   func endEvents() {
     let waiting = core.withLockedValue { core in
-      core.isOver = true
+      core.hasEnded = true
       defer { core.waiting = [:] }
       return core.waiting.values
     }
-    for client in waiting { give(.notStored("the node stopped"), to: client) }
+    for client in waiting { complete(client, with: .notStored("the node stopped")) }
   }
 }
 
@@ -222,7 +236,8 @@ extension Agent {
 extension Agent {
   /// Lets the node handle an event, and carries out its effects.
   func handle(_ event: Event, moreFollow: Bool = false) {
-    if let work = core.withLockedValue({ $0.handle(event, moreFollow: moreFollow) }) { perform(work) }
+    let work = core.withLockedValue { $0.handle(event, moreFollow: moreFollow) }
+    if let work { perform(work) }
   }
 
   /// Lets the node handle a datagram, or only count it if it cannot be decrypted. Runs on the loop.
@@ -246,42 +261,54 @@ extension Agent {
     handle(.timePassed)
   }
 
-  /// Lets the node handle a client's request. Unless the answer comes at once, the client is kept in `waiting`.
+  /// Lets the node handle a client's request. Unless the result comes at once, the client is kept in `waiting`.
   @discardableResult
   func request(
     for client: AgentState.Client,
     via sender: History.Client? = nil, _ event: (RequestID) -> Event
   ) -> RequestID {
-    let (identity, outcome, answer) = core.withLockedValue { core -> (RequestID, AgentState.PendingWork, Answer?) in
+    let (id, work, result) = core.withLockedValue { core -> (RequestID, AgentState.PendingWork, Answer?) in
       core.lastRequest += 1
-      let identity = RequestID(core.lastRequest)
-      guard var outcome = core.handle(event(identity), moreFollow: core.openBatches > 0) else {
-        return (identity, .init(), .notReady(core.isOver ? .leaving : .starting))
+      let id = RequestID(core.lastRequest)
+      guard var work = core.handle(event(id), moreFollow: core.openBatches > 0) else {
+        let readiness: DetailedReadiness = core.hasEnded ? .leaving : .starting
+        return (id, AgentState.PendingWork(), .notReady(readiness))
       }
-      if let answer = outcome.takeAnswer(to: identity) { return (identity, outcome, answer) }
-      core.waiting[identity] = client
-      return (identity, outcome, nil)
+      if let result = work.takeResult(of: id) { return (id, work, result) }
+      core.waiting[id] = client
+      return (id, work, nil)
     }
-    perform(outcome, via: sender)
-    if let answer { give(answer, to: client) }
-    return identity
+    perform(work, via: sender)
+    if let result { complete(client, with: result) }
+    return id
   }
 
-  private func give(_ answer: Answer, to client: AgentState.Client?) {
-    guard let client else { return }
-    let result = answer.result(of: client.request, voters: consensus)
-    if case .done(let stamp, let obstacle?) = answer { log.writeLimited(LogFormatter.notForced(stamp, obstacle)) }
-    if let writer = client.writer, case .success(let written) = result {
-      let isForced = client.isForced && !written.shortfalls.contains(.notForced)
-      let isRepetition = history.withLockedValue {
-        $0.add(written.stamp, from: writer, isForced: isForced, at: Now.timeOfDay)
+  /// Records a request's result in the log and the history, and calls the client's completion.
+  private func complete(_ client: AgentState.Client, with coreResult: Answer) {
+    let result = coreResult.result(of: client.request, voters: consensus)
+    if case .done(let stamp, let forceError?) = coreResult {
+      log.writeLimited(LogFormatter.notForced(stamp, forceError))
+    }
+    switch result {
+    case .success(let written):
+      recordWrite(written, by: client)
+    case .failure(let error):
+      if error.code == .unknown, case .client(let sender)? = client.writer {
+        log.writeLimited(LogFormatter.writeUndecided, by: sender)
       }
-      log.write(accepted: written.stamp, from: writer, isRepetition: isRepetition)
-      if written.stamp.timer != nil { timedWrites.withLockedValue { $0 += 1 } }
-    } else if case .failure(let error) = result, error.code == .unknown, case .client(let sender)? = client.writer {
-      log.writeLimited(LogFormatter.writeUndecided, by: sender)
     }
     client.completion(result)
+  }
+
+  /// Adds an accepted write to the history and the log. Does nothing for other requests, which have no writer.
+  private func recordWrite(_ written: WriteResult, by client: AgentState.Client) {
+    guard let writer = client.writer else { return }
+    let isForced = client.isForced && !written.shortfalls.contains(.notForced)
+    let isRepetition = history.withLockedValue {
+      $0.add(written.stamp, from: writer, isForced: isForced, at: Now.timeOfDay)
+    }
+    log.write(accepted: written.stamp, from: writer, isRepetition: isRepetition)
+    if written.stamp.timer != nil { timedWrites.withLockedValue { $0 += 1 } }
   }
 }
 
@@ -293,20 +320,21 @@ extension Agent {
   /// - Parameters:
   ///   - sender: the client whose notify caused these effects.
   ///   - datagram: the datagram that caused them, as it was before decryption.
-  func perform(_ outcome: AgentState.PendingWork, via sender: History.Client? = nil, received datagram: [UInt8] = []) {
-    for wakeup in outcome.wakeups { wakeup.yield() }
+  func perform(_ work: AgentState.PendingWork, via sender: History.Client? = nil, received datagram: [UInt8] = []) {
+    for wakeup in work.wakeups { wakeup.yield() }
     var outgoing: [(bytes: [UInt8], to: Address)] = []
-    for effect in outcome.effects {
+    for effect in work.effects {
       switch effect {
       case .send(let bytes, let target): outgoing.append((bytes, target))
       case .publish, .retract, .publishMembers, .publishStatus: break
       case .readiness: loop.execute { [self] in checkAlarms() }
       case .confirmFresh: encryption.prove(datagram)
-      case .answer(let request, let answer):
-        dispatch(outgoing, mustArm: false)
+      case .answer(let request, let result):
+        // Send the earlier datagrams first, to keep the order of the effects.
+        dispatch(outgoing, mustArmTimer: false)
         outgoing.removeAll()
         let client = core.withLockedValue { $0.waiting.removeValue(forKey: request) }
-        give(answer, to: client)
+        if let client { complete(client, with: result) }
       case .notify(let target, let stamp, let lineage): workers?.notifier.post(stamp, lineage, to: target)
       case .keepConnections(let members): workers?.notifier.keepConnections(to: members)
       case .dial(let member, let http):
@@ -320,7 +348,7 @@ extension Agent {
       case .left: left.open()
       }
     }
-    dispatch(outgoing, mustArm: outcome.mustArm)
+    dispatch(outgoing, mustArmTimer: work.mustArmTimer)
   }
 
   private func addToHistoryAndLog(_ report: Report, via sender: History.Client?) {
@@ -330,54 +358,65 @@ extension Agent {
 
   private func store(_ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord?) {
     disk?.store(stamp, lineage, timeLeft: timeLeft, votes: votes) { [weak self] failure in
-      self?.handle(failure.map { .storeFailed($0) } ?? .stored)
+      if let failure {
+        self?.handle(.storeFailed(failure))
+      } else {
+        self?.handle(.stored)
+      }
     }
   }
 
-  private func dispatch(_ outgoing: [(bytes: [UInt8], to: Address)], mustArm: Bool) {
-    guard !outgoing.isEmpty || mustArm else { return }
+  /// Hops to the loop if necessary, to send the datagrams and to set the timer.
+  private func dispatch(_ outgoing: [(bytes: [UInt8], to: Address)], mustArmTimer: Bool) {
+    guard !outgoing.isEmpty || mustArmTimer else { return }
     guard loop.inEventLoop else {
-      return loop.execute { [self] in dispatch(outgoing, mustArm: mustArm) }
+      return loop.execute { [self] in dispatch(outgoing, mustArmTimer: mustArmTimer) }
     }
-    let (usual, joins) = joinPorts.divide(outgoing, seeds: unmetSeeds)
+    let (usual, joins) = joinPorts.divide(outgoing, seeds: nonMemberSeeds)
     if !usual.isEmpty { datagrams.send(encryption.encrypted(usual)) }
     if !joins.isEmpty { joinPorts.send(encryption.encrypted(joins)) }
-    if mustArm { arm() }
+    if mustArmTimer { arm() }
   }
 
   /// The seeds' addresses that no active member has, and that may therefore belong to a load balancer. Joins to members
   /// must use our usual port: they also test our advertised address, and a member reports a failure to one port only.
-  private func unmetSeeds() -> Set<Address> {
-    let active = (core.withLockedValue { $0.node?.lastSeen } ?? []).filter { $0.lost == nil }
-    return Set((workers?.resolver.addresses ?? []).joined()).subtracting(active.map(\.address))
+  private func nonMemberSeeds() -> Set<Address> {
+    let members = core.withLockedValue { $0.node?.lastSeen } ?? []
+    let activeMembers = members.filter { $0.lost == nil }
+    let seedAddresses = workers?.resolver.addresses ?? []
+    return Set(seedAddresses.joined()).subtracting(activeMembers.map(\.address))
   }
 }
 
 // MARK: Time
 
 extension Agent: NIOScheduledCallbackHandler {
-  /// Sets the timer to the deadline in `AgentState.armed`. Runs on the loop.
+  /// One hour. A deadline in the far future is checked this often.
+  private static let maximumDelayMicroseconds: Int64 = 3_600_000_000
+
+  /// Sets the timer to the deadline in `AgentState.timerDeadline`. Runs on the loop.
   private func arm() {
-    let wait = core.withLockedValue { $0.armed } - Instant.sinceBoot
+    let wait = core.withLockedValue { $0.timerDeadline } - Instant.sinceBoot
     timer.value?.callback.cancel()
-    // Add a microsecond, because times are rounded down, and a timer that fires too early must fire twice. A deadline
-    // in the far future is checked once an hour.
-    let due = loop.now + .microseconds(min(max(wait.microseconds + 1, 0), 3_600_000_000))
-    timer.value = try? (loop.scheduleCallback(at: due, handler: self), due)
+    // Add a microsecond, because times are rounded down, and a timer that fires too early must fire twice.
+    let delay = max(wait.microseconds + 1, 0)
+    let deadline = loop.now + .microseconds(min(delay, Agent.maximumDelayMicroseconds))
+    timer.value = try? (loop.scheduleCallback(at: deadline, handler: self), deadline)
   }
 
   /// Cancels the timer. Runs on the loop.
   func disarm() { timer.value.take()?.callback.cancel() }
 
   func handleScheduledCallback(eventLoop: some EventLoop) {
-    // The loop also calls a timer that was cancelled after it came due. Keep the timer that replaced it, so that `arm`
-    // cancels that one; otherwise both would go on for good. Forgetting a timer that has fired saves the loop a search.
-    if let due = timer.value?.due, due <= loop.now { timer.value = nil }
-    let outcome = core.withLockedValue { core in
-      core.armed = .distantFuture
+    // Forget a timer that has fired, because cancelling it would cost the loop a search. But check the deadline: the
+    // loop also calls a timer that was cancelled too late, and `timer` then holds its replacement. If we forgot the
+    // replacement, `arm` could not cancel it, and two timers would run from then on.
+    if let deadline = timer.value?.deadline, deadline <= loop.now { timer.value = nil }
+    let work = core.withLockedValue { core in
+      core.timerDeadline = .distantFuture
       return core.handle(.timePassed)
     }
-    if let outcome { perform(outcome) }
+    if let work { perform(work) }
     checkAlarmsIfDue()
   }
 }

@@ -11,28 +11,31 @@ struct AgentState {
     /// The subscribers to wake for what has just been published.
     var wakeups: [Wakeup] = []
     /// Whether the timer would fire too late for the new deadline, or much too early.
-    var mustArm = false
+    var mustArmTimer = false
 
-    mutating func takeAnswer(to request: RequestID) -> Answer? {
+    /// Removes the effect that completes this request, and returns its result; nil if there is none.
+    mutating func takeResult(of request: RequestID) -> Answer? {
       for index in effects.indices {
-        guard case .answer(request, let answer) = effects[index] else { continue }
+        guard case .answer(request, let result) = effects[index] else { continue }
         effects.remove(at: index)
-        return answer
+        return result
       }
       return nil
     }
   }
 
-  /// The kind of request that a client waits for, which determines how the core's answer is interpreted.
+  /// The kind of request that a client waits for, which determines how the core's result is interpreted.
   enum Request: Equatable {
     /// A write without voters, or a merge.
     case write
+    /// A write on which the voters must agree.
     case agreedWrite
     /// A linearizable read.
     case read
     case copies(of: Stamp)
   }
 
+  /// A client that waits for the result of its request.
   struct Client: Sendable {
     let request: Request
     /// The writer, if the request is a write. The log and the history then show an accepted stamp as written here.
@@ -46,9 +49,9 @@ struct AgentState {
   /// The node; nil before the start.
   var node: Node?
   /// Whether the node has ended. It then handles no more events, but can still be queried.
-  var isOver = false
+  var hasEnded = false
   /// When the timer fires, or will fire once it is set.
-  var armed = Instant.distantFuture
+  var timerDeadline = Instant.distantFuture
   /// How many calls of `Agent.batchRequests` are running.
   var openBatches = 0
   var lastRequest: UInt64 = 0
@@ -67,23 +70,28 @@ struct AgentState {
   /// lock, so that the node never sees it go backwards.
   mutating func handle(_ event: Event, moreFollow: Bool = false) -> PendingWork? {
     // Do not compare the node with nil here: that copies it, at each event.
-    guard !isOver else { return nil }
+    guard !hasEnded else { return nil }
     let now = Now.system
     if recorder.isDue(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
     recorder.append(event, at: now, moreFollow: moreFollow)
     let wasWaiting = node?.hasFinishedWaiting == false
     guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
-    var outcome = PendingWork(effects: effects)
-    for effect in effects { publish(effect, waking: &outcome.wakeups) }
+    var work = PendingWork(effects: effects)
+    for effect in effects { publish(effect, waking: &work.wakeups) }
     // From now on streams may show the value, even if the node stays unready for another reason.
     if wasWaiting, node?.hasFinishedWaiting == true {
-      outcome.wakeups += published.wakeupsAfterChanging(.readiness) { _ in }
+      work.wakeups += published.wakeupsAfterChanging(.readiness) { _ in }
     }
-    if !moreFollow, let deadline = node?.nextDeadline, deadline < armed || deadline - armed > AgentState.slack {
-      armed = deadline
-      outcome.mustArm = true
+    if !moreFollow, let deadline = node?.nextDeadline, mustRescheduleTimer(for: deadline) {
+      timerDeadline = deadline
+      work.mustArmTimer = true
     }
-    return outcome
+    return work
+  }
+
+  private func mustRescheduleTimer(for deadline: Instant) -> Bool {
+    let wouldFireLate = timerDeadline > deadline
+    return wouldFireLate || deadline - timerDeadline > AgentState.slack
   }
 
   /// How much too early the timer may fire before we reschedule it. If we never did, each ack would wake an idle node

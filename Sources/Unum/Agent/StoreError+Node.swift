@@ -1,34 +1,33 @@
-// The errors that a node gives its clients, and the one place where the core's answer becomes a result.
+// The errors that a node gives its clients, and the one place where the core's result becomes the client's.
 
 import UnumCore
 import UnumText
 
 extension Answer {
-  /// Converts the core's answer to the client's result. `voters` is read only for error messages.
-  func result(of request: AgentState.Request, voters: @autoclosure () -> ConsensusStatus?) -> Result<
-    WriteResult, StoreError
-  > {
+  /// Converts the core's result to the client's. `voters` is read only for error messages.
+  func result(
+    of request: AgentState.Request, voters: @autoclosure () -> ConsensusStatus?
+  ) -> Result<WriteResult, StoreError> {
     switch (self, request) {
     case (.copied(let receipt), _): receipt.result
-    case (_, .copies(let stamp)):
-      .failure(
-        .unknown(
-          "The value is written here, as generation \(stamp.generation), but "
-            + (self == .overloaded ? "too many clients wait for copies to say more" : "this node has stopped")))
+    case (.overloaded, .copies(let stamp)):
+      .failure(.copiesUnknown(of: stamp, because: "too many clients wait for copies to say more"))
+    case (_, .copies(let stamp)): .failure(.copiesUnknown(of: stamp, because: "this node has stopped"))
     case (.done(let stamp, nil), _): .success(WriteResult(stamp: stamp))
-    case (.done(let stamp, let obstacle?), _):
+    case (.done(let stamp, let forceError?), _):
       .success(
-        WriteResult(stamp: stamp, receipt: nil, shortfalls: [.notForced], warning: obstacle.warning(about: stamp)))
+        WriteResult(stamp: stamp, receipt: nil, shortfalls: [.notForced], warning: forceError.warning(about: stamp)))
     case (.conditionFailed(let stamp), _): .failure(.conditionFailed(current: stamp))
     case (.overflow(let stamp), _): .failure(.overflow(current: stamp))
     case (.timerRunning(let stamp), _): .failure(.timerRunning(current: stamp))
-    case (.notApplied(let problem), _): .failure(.notDone(problem.code, because: problem.inWords(voters())))
-    case (.unknown(let problem), _): .failure(.undecided(because: problem.inWords(voters())))
+    case (.notApplied(let problem), _): .failure(.notDone(problem.code, because: problem.description(given: voters())))
+    case (.unknown(let problem), _): .failure(.undecided(because: problem.description(given: voters())))
     case (.notAgreed(let current), _): .failure(.notAgreed(current: current))
     case (.aboveCeiling(let ceiling), _): .failure(.aboveCeiling(ceiling))
     case (.overloaded, _): .failure(.overloaded)
-    case (.notReady(let state), _): .failure(request == .read ? .notRead(state) : .notReady(state))
-    // The agent also gives this answer to all clients that still wait when it stops.
+    case (.notReady(let state), .read): .failure(.notRead(state))
+    case (.notReady(let state), _): .failure(.notReady(state))
+    // The agent also gives this result to all clients that still wait when it stops.
     case (.notStored(let reason), .read): .failure(.notDone(.notReady, because: reason))
     case (.notStored(let reason), .agreedWrite): .failure(.undecided(because: reason))
     case (.notStored(let reason), .write):
@@ -58,11 +57,11 @@ extension Receipt {
     switch outcome {
     case .copied: return .success(WriteResult(stamp: stamp, receipt: self))
     case .tooFewCopies:
+      let missing = behind.isEmpty ? ", and this node lists no other" : "; missing: \(UntrustedText.list(behind))"
       error = StoreError(
         .tooFewCopies,
         "The value is written here, as generation \(stamp.generation), but after \(waited.inWords) only "
-          + "\(copies) of the \(needed) members that you want are known to hold it"
-          + (behind.isEmpty ? ", and this node lists no other" : "; missing: \(UntrustedText.list(behind))")
+          + "\(copies) of the \(needed) members that you want are known to hold it\(missing)"
           + ". Nothing is undone: the others get it as soon as they can."
       )
     case .overwritten:
@@ -156,6 +155,10 @@ extension StoreError {
     StoreError(code, "Nothing was done, because \(reason). Sending it again is safe, to any node.")
   }
 
+  fileprivate static func copiesUnknown(of stamp: Stamp, because reason: String) -> StoreError {
+    .unknown("The value is written here, as generation \(stamp.generation), but \(reason)")
+  }
+
   fileprivate static func undecided(because reason: String) -> StoreError {
     .unknown("This write may have taken effect, or may still do so, once at most: \(reason)")
   }
@@ -170,7 +173,7 @@ extension StoreError {
 }
 
 extension ConsensusProblem {
-  fileprivate func inWords(_ status: ConsensusStatus?) -> String {
+  fileprivate func description(given status: ConsensusStatus?) -> String {
     inWords(status?.voters ?? [], proposer: status?.proposer)
   }
 }

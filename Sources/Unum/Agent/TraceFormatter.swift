@@ -19,7 +19,7 @@ struct TraceFormatter {
   func lines(_ entry: EventRecorder.Entry, _ effects: [Effect]) -> [Trace.Line] {
     var lines: [Trace.Line] = []
     func add(_ mark: String, _ text: String) {
-      guard names?.contains(where: { TraceFormatter.mentions($0, in: text) }) ?? true else { return }
+      guard shouldShow(text) else { return }
       lines.append(Trace.Line(time: entry.now.wall, mark: mark, text: text))
     }
     switch entry.event {
@@ -38,6 +38,11 @@ struct TraceFormatter {
       }
     }
     return lines
+  }
+
+  private func shouldShow(_ text: String) -> Bool {
+    guard let names else { return true }
+    return names.contains { TraceFormatter.mentions($0, in: text) }
   }
 
   /// Whether the text contains this name as a whole word: `n1` is not in `n10`.

@@ -26,22 +26,19 @@ final class Tracer: Sendable {
   func trace(
     last: Duration, about: String?, of copy: () -> (node: Node, past: EventRecorder)?
   ) throws(Trace.UnavailableError) -> Trace {
-    let isFirst = state.withLockedValue { state in
-      defer { state.isRunning = true }
-      return !state.isRunning
-    }
-    guard isFirst else { throw .busy }
+    let wasRunning = state.withLockedValue { exchange(&$0.isRunning, with: true) }
+    guard !wasRunning else { throw .busy }
     guard let (node, past) = copy(), let replay = past.replay(since: .sinceBoot - last) else {
       state.withLockedValue { $0.isRunning = false }
       throw .off
     }
-    let text = TraceFormatter(about: about, status: node.status(at: .system), log: log.text)
-    return Trace(replay, of: node, text, by: self)
+    let formatter = TraceFormatter(about: about, status: node.status(at: .system), log: log.formatter)
+    return Trace(replay, of: node, formatter, by: self)
   }
 
   var metrics: [Metric] {
-    let now = state.withLockedValue { $0 }
-    return [("exact", now.exact), ("different", now.different)].map { outcome, count in
+    let counts = state.withLockedValue { $0 }
+    return [("exact", counts.exact), ("different", counts.different)].map { outcome, count in
       Metric(
         name: "unum_replays_total", help: "Trace replays, by whether they ended in the node's current state.",
         labels: [("outcome", outcome)], value: Double(count))
@@ -71,8 +68,8 @@ package final class Trace: Sendable {
   package typealias Summary = (events: Int, time: Duration, isExact: Bool)
 
   private let progress: NIOLockedValueBox<(replay: EventRecorder.Replay, events: Int)>
-  private let isOver = Latch()
-  private let began = Instant.sinceBoot
+  private let released = Latch()
+  private let startedAt = Instant.sinceBoot
   private let node: Node
   private let formatter: TraceFormatter
   private let tracer: Tracer
@@ -90,7 +87,8 @@ package final class Trace: Sendable {
   deinit { release() }
 
   private func release() {
-    if isOver.open() { tracer.state.withLockedValue { $0.isRunning = false } }
+    let isFirstRelease = released.open()
+    if isFirstRelease { tracer.state.withLockedValue { $0.isRunning = false } }
   }
 
   /// Replays the next chunk of events, and returns their lines; nil after the last event.
@@ -100,7 +98,8 @@ package final class Trace: Sendable {
       progress.events += steps.count
       return steps
     }
-    return steps.isEmpty ? nil : steps.flatMap(formatter.lines)
+    guard !steps.isEmpty else { return nil }
+    return steps.flatMap(formatter.lines)
   }
 
   /// Compares the end of the replay with the node. Call it once, after the last lines.
@@ -108,9 +107,11 @@ package final class Trace: Sendable {
     let (replay, events) = progress.withLockedValue { $0 }
     // A description includes every field of every part, even fields that are added later.
     let isExact = String(describing: replay.node) == String(describing: node)
-    tracer.state.withLockedValue { if isExact { $0.exact += 1 } else { $0.different += 1 } }
+    tracer.state.withLockedValue { state in
+      if isExact { state.exact += 1 } else { state.different += 1 }
+    }
     if !isExact { tracer.log.write(LogFormatter.replayDiffers) }
     release()
-    return (events, .sinceBoot - began, isExact)
+    return (events, .sinceBoot - startedAt, isExact)
   }
 }

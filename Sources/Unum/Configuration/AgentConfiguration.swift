@@ -1,6 +1,6 @@
 // The configuration of a node, parsed and validated for its `Agent`.
 //
-// Only a value that is certainly wrong is an error here. A seed that does not resolve is not: it may in a minute.
+// Only a value that is certainly wrong is an error here. A seed that does not resolve yet is accepted.
 
 package import UnumCore
 import UnumText
@@ -21,27 +21,32 @@ package struct AgentConfiguration: Sendable {
   package var notify: [String] { settings.notifyPeers }
   var votes: Bool { settings.voters?.seat(of: name) != nil }
 
-  /// The most seeds, and the most peers to notify: the address book must hold all seeds, and it has 64 entries.
+  /// The limit for seeds, and for peers to notify. The address book must hold all seeds, and it has 64 entries.
   private static let maximumHosts = 64
   /// The largest `size`: the largest cluster that has been simulated.
   private static let maximumSize = 10_000
-  /// The upper bound of the report interval.
-  private static let longestInterval: Duration = .seconds(86_400)
+  /// One day.
+  private static let maximumReportInterval: Duration = .seconds(86_400)
 
   /// The limit of the initial generation: below every clock's `GenerationCeiling`, with room for 8 * 10^15 writes.
-  private static let highestInitialGeneration: UInt64 = 1_000_000_000_000_000
+  private static let maximumInitialGeneration: UInt64 = 1_000_000_000_000_000
 
   package init(_ given: NodeConfiguration) throws(StartError) {
     self.given = given
     bind = try Address(listening: given.bind, defaultPort: DefaultPort.gossip, for: .bind)
-    advertise = try given.advertise.map { [bind] text throws(StartError) in try ConfiguredAddress(text, boundTo: bind) }
-    name = try AgentConfiguration.label(given.name ?? AgentConfiguration.cut(Machine.hostName), .name)
+    if let text = given.advertise {
+      advertise = try ConfiguredAddress(text, boundTo: bind)
+    } else {
+      advertise = nil
+    }
+    name = try AgentConfiguration.validatedName(given.name ?? AgentConfiguration.cut(Machine.hostName), .name)
     settings = given.tuning
-    settings.cluster = try AgentConfiguration.label(given.cluster, .cluster)
-    settings.seeds = try AgentConfiguration.hosts(given.seeds, .seeds, defaultPort: DefaultPort.gossip)
-    settings.notifyPeers = try AgentConfiguration.hosts(given.notifyPeers, .notifyPeers, defaultPort: DefaultPort.http)
+    settings.cluster = try AgentConfiguration.validatedName(given.cluster, .cluster)
+    settings.seeds = try AgentConfiguration.validatedHosts(given.seeds, .seeds, defaultPort: DefaultPort.gossip)
+    settings.notifyPeers = try AgentConfiguration.validatedHosts(
+      given.notifyPeers, .notifyPeers, defaultPort: DefaultPort.http)
     settings.startsAlone = given.startsAlone
-    settings.reportInterval = min(max(given.reportInterval, .zero), AgentConfiguration.longestInterval)
+    settings.reportInterval = min(max(given.reportInterval, .zero), AgentConfiguration.maximumReportInterval)
     settings.size = given.size
     if let size = given.size, !(1...AgentConfiguration.maximumSize).contains(size) {
       throw .wrong(
@@ -61,10 +66,9 @@ package struct AgentConfiguration: Sendable {
   /// Refuses another voter's disk, or a copy of it: two processes would cast that voter's one vote. A follower refuses
   /// such a disk too, because it is most likely a voter whose host name has changed.
   func checkOwner(of votes: VoterRecord, at path: String) throws(StartError) {
-    guard let names = settings.voters?.names,
-      let (owner, _) = zip(names, votes.state.seats).first(where: { $1.holder == votes.identity }),
-      owner != name
-    else { return }
+    guard let names = settings.voters?.names else { return }
+    let ownedSeat = zip(names, votes.state.seats).first { _, seat in seat.holder == votes.identity }
+    guard let (owner, _) = ownedSeat, owner != name else { return }
     throw StartError(
       .data,
       "\(path) holds the votes of \(UntrustedText.name(owner)), and this node is \(UntrustedText.name(name))",
@@ -76,15 +80,15 @@ package struct AgentConfiguration: Sendable {
   private static func voterSet(_ given: NodeConfiguration) throws(StartError) -> VoterSet? {
     let names = given.voters
     let generation = given.initialGeneration
-    guard generation <= highestInitialGeneration else {
+    guard generation <= maximumInitialGeneration else {
       throw .wrong(
-        .initialGeneration, "generation \(generation) is too high", "give at most \(highestInitialGeneration)")
+        .initialGeneration, "generation \(generation) is too high", "give at most \(maximumInitialGeneration)")
     }
     // Nodes neither merge nor restore a stamp of generation 0, so they could not share its countdown.
-    guard generation > 0 || given.initialTimer == nil else {
+    if generation == 0, given.initialTimer != nil {
       throw .wrong(.initialTimer, "generation 0 cannot have a timer", "give a generation above 0")
     }
-    guard !names.isEmpty else {
+    if names.isEmpty {
       guard generation > 0 else { return nil }
       throw StartError(
         .configuration, "only a cluster with voters can begin at generation \(generation)",
@@ -99,20 +103,21 @@ package struct AgentConfiguration: Sendable {
   /// What is wrong with a list of voters; nil if nothing is.
   private static func mistake(in names: [String]) throws(StartError) -> String? {
     for (index, name) in names.enumerated() {
-      if name.allSatisfy({ $0 == " " }) { return "name number \(index + 1) is blank" }
-      let escaped = UntrustedText.name(try label(name, .voters))
+      if name.isBlank { return "name number \(index + 1) is blank" }
+      let escaped = UntrustedText.name(try validatedName(name, .voters))
       // Such a name is a list that was split wrongly, or an address.
       if name.contains(where: ", :".contains) { return "\(escaped) has a comma, a space or a colon" }
       if names[..<index].contains(name) { return "\(escaped) is named twice" }
     }
     if names.count == 1, Int(names[0]) != nil { return "\(names[0]) is a number, not a list of names" }
-    return VoterSet.sizes.contains(names.count) ? nil : "\(names.count) names"
+    if !VoterSet.sizes.contains(names.count) { return "\(names.count) names" }
+    return nil
   }
 
   /// Validates a name: not blank, without control characters, at most `Wire.maximumName` bytes of UTF-8.
-  private static func label(_ text: String, _ setting: ConfigurationKey) throws(StartError) -> String {
+  private static func validatedName(_ text: String, _ setting: ConfigurationKey) throws(StartError) -> String {
     let remedy = "give 1 to \(Wire.maximumName) bytes of text in one line"
-    guard !text.allSatisfy({ $0 == " " }) else { throw .wrong(setting, "is blank", remedy) }
+    guard !text.isBlank else { throw .wrong(setting, "is blank", remedy) }
     guard text.utf8.count <= Wire.maximumName else {
       throw .wrong(setting, "is \(text.utf8.count) bytes of UTF-8", remedy)
     }
@@ -127,11 +132,12 @@ package struct AgentConfiguration: Sendable {
       guard name.utf8.count + character.utf8.count <= Wire.maximumName else { break }
       name.append(character)
     }
-    return name.allSatisfy { $0 == " " } ? "unnamed" : name
+    return name.isBlank ? "unnamed" : name
   }
 
   /// Validates the hosts, and returns them in order without duplicates.
-  private static func hosts(_ list: [String], _ setting: ConfigurationKey, defaultPort: UInt16) throws(StartError)
+  private static func validatedHosts(_ list: [String], _ setting: ConfigurationKey, defaultPort: UInt16)
+    throws(StartError)
     -> [String]
   {
     var hosts: [String] = []
@@ -151,4 +157,8 @@ package struct AgentConfiguration: Sendable {
     }
     return hosts
   }
+}
+
+extension String {
+  fileprivate var isBlank: Bool { allSatisfy { $0 == " " } }
 }

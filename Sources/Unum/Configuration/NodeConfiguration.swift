@@ -39,7 +39,7 @@ public struct NodeConfiguration: Sendable {
   public var voters: [String] = []
   /// A directory, for this node alone, in which the value survives power cuts; nil keeps it in memory.
   public var dataDirectory: String?
-  /// Whether to remove the list of members from the data directory, because that is a copy from another cluster.
+  /// Whether to remove the stored list of members. Use it for a data directory that was copied from another cluster.
   public var forgetsMembers = false
   /// The keys that encrypt datagrams. Without any, whoever reaches the UDP port can join and write.
   public var keys: ClusterKeys?
@@ -63,7 +63,7 @@ public struct NodeConfiguration: Sendable {
   package var leaveTimeout: Duration = .seconds(2)
   /// How long the stop waits for a hung disk. Storing the last stamp normally takes milliseconds.
   package var diskCloseTimeout: Duration = .seconds(1)
-  /// How often the node checks its store, and saves its members and history. A crash loses that much of those two.
+  /// How often the node checks its store, and saves its members and history. A crash loses what is not saved yet.
   package var diskCheckInterval: Duration = .seconds(5)
 
   var initial: Stamp { Stamp(generation: initialGeneration, value: initialValue, timer: initialTimer) }
@@ -84,7 +84,8 @@ public struct NodeConfiguration: Sendable {
   package func message(_ text: String, about settings: [ConfigurationKey]) -> String {
     guard !settings.isEmpty else { return text }
     let names = settings.map(nameOfSetting).joined(separator: ", ")
-    return text.hasSuffix(".") ? "\(text) See \(names)." : "\(text); see \(names)"
+    if text.hasSuffix(".") { return "\(text) See \(names)." }
+    return "\(text); see \(names)"
   }
 
   /// Checks what can be checked without a network. ``UnumNode/run()`` does this too.

@@ -41,8 +41,9 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The description with a program's own names for the settings, such as its options.
   public func description(naming name: (ConfigurationKey) -> String) -> String {
     let names = settings.map(name).joined(separator: " or ")
-    guard cause != .configuration || names.isEmpty else { return "\(names): \(problem); \(remedy)" }
-    return "\(problem); \(remedy)" + (names.isEmpty ? "" : " with \(names)")
+    if names.isEmpty { return "\(problem); \(remedy)" }
+    if cause == .configuration { return "\(names): \(problem); \(remedy)" }
+    return "\(problem); \(remedy) with \(names)"
   }
 }
 
@@ -53,13 +54,19 @@ extension StartError {
 
   /// The error for a failure to bind the socket of `bind`, `address` or `secureAddress`.
   package static func binding(_ setting: ConfigurationKey, to address: Address, _ error: any Error) -> StartError {
-    let socket = "\(setting == .bind ? "UDP" : setting == .address ? "HTTP" : "HTTPS") address \(address)"
-    let number = (error as? IOError).map { Errno(rawValue: $0.errnoCode) }
-    guard number != .addressInUse else {
+    let protocolName =
+      switch setting {
+      case .bind: "UDP"
+      case .address: "HTTP"
+      default: "HTTPS"
+      }
+    let socket = "\(protocolName) address \(address)"
+    let errorCode = (error as? IOError).map { Errno(rawValue: $0.errnoCode) }
+    if errorCode == .addressInUse {
       return StartError(
         .portInUse, "\(socket) is in use by another process", remedy: "stop it or choose another", with: [setting])
     }
-    let reason = number?.description ?? "\(error)"
+    let reason = errorCode?.description ?? "\(error)"
     return StartError(.machine, "\(socket) cannot be used: \(reason)", remedy: "choose another", with: [setting])
   }
 
@@ -83,10 +90,11 @@ extension StartError {
 
   /// The error for an interface or network without an address to advertise. `others` are the machine's addresses.
   package static func nothingToAdvertise(in place: String, bound: Address, others: [String]) -> StartError {
-    StartError(
+    let available = others.isEmpty ? "none" : others.joined(separator: ", ")
+    return StartError(
       .machine,
       "\(place) has no address of this machine that a node bound to \(bound) can advertise (the machine has "
-        + "\(others.isEmpty ? "none" : others.joined(separator: ", ")))", remedy: "choose another",
+        + "\(available))", remedy: "choose another",
       with: [.advertise, .bind])
   }
 
@@ -114,12 +122,14 @@ extension StartError {
   }
 
   package static func damaged(_ path: String, _ damage: DiskFormat.ReadError, hasVoters: Bool) -> StartError {
-    // A voter restored from an old file would break its Paxos promises, and the only voter would start over.
+    // A voter restored from an old file would break its Paxos promises, and a sole voter would start over.
     let restore =
-      hasVoters
-      ? "if other nodes are a quorum of the voters, move it away to start with what they hold; otherwise follow "
-        + "\(Alarm.runbooks), and never restore a voter from a backup"
-      : "restore it from a backup, or move it away to start with what the other members hold"
+      if hasVoters {
+        "if other nodes are a quorum of the voters, move it away to start with what they hold; otherwise follow "
+          + "\(Alarm.runbooks), and never restore a voter from a backup"
+      } else {
+        "restore it from a backup, or move it away to start with what the other members hold"
+      }
     return switch damage {
     case .unreadable, .otherCluster: StartError(.data, "\(path) is damaged", remedy: restore)
     case .length(let length):
@@ -129,24 +139,32 @@ extension StartError {
 
   /// The error for another cluster's directory. `stored`, if known, and `given` are each a `Settings.clusterIdentity`.
   package static func otherCluster(in directory: String, stored: String?, given: String) -> StartError {
-    let old = stored.map(settings(of:))
-    let files = ["value", "members"].map { "'\("\(directory)/\($0)".replacing("'", with: #"'\''"#))'" }
-    // Voters that merely discard their files would issue the same fencing tokens again.
+    let owner = if let stored { "the cluster with \(settings(of: stored))" } else { "a cluster with other settings" }
+    let files = ["value", "members"].map { shellQuoted("\(directory)/\($0)") }
+    // An identity has several lines only if its cluster has voters.
     let hadVoters = (stored ?? given).contains("\n")
+    // Voters that merely discard their files would issue the same fencing tokens again.
     let discard = hadVoters ? "" : "; to discard it, run rm -f \(files.joined(separator: " "))"
     return StartError(
       .data,
-      "\(directory)/value belongs to \(old.map { "the cluster with \($0)" } ?? "a cluster with other settings"), and "
-        + "this node has \(settings(of: given))",
+      "\(directory)/value belongs to \(owner), and this node has \(settings(of: given))",
       remedy:
         "to keep the value, start the node with its old cluster name, voters and initial stamp; to change those, follow "
         + Alarm.runbooks + discard)
   }
 
-  /// Puts a cluster's identity into words. It has a line each for the name, the initial stamp and every voter.
+  private static func shellQuoted(_ text: String) -> String {
+    let escaped = text.replacing("'", with: #"'\''"#)
+    return "'\(escaped)'"
+  }
+
+  /// Describes a cluster's identity, which has a line each for the name, the initial stamp and every voter.
   private static func settings(of identity: String) -> String {
     let lines = identity.split(separator: "\n", omittingEmptySubsequences: false).map { UntrustedText.name(String($0)) }
-    guard lines.count > 2 else { return "the name \(lines[0])" }
-    return "the name \(lines[0]), the voters \(lines[2...].joined(separator: ",")) and the initial stamp \(lines[1])"
+    let name = lines[0]
+    guard lines.count > 2 else { return "the name \(name)" }
+    let initialStamp = lines[1]
+    let voters = lines[2...].joined(separator: ",")
+    return "the name \(name), the voters \(voters) and the initial stamp \(initialStamp)"
   }
 }

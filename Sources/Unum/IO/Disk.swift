@@ -7,13 +7,16 @@
 // them. So around each write we check that the path still leads to our file, and that the file holds what we wrote.
 // Neither check touches the disk. We do not put the file back, because that would overwrite a restored backup.
 //
-// Only a failed write or sync is final, or a check that shows that the file is no longer ours. A check that itself
-// fails, as when a file share is unreachable, is inconclusive. It is an alarm, and a write waits until a check
-// succeeds. To the node this looks like a slow disk: it confirms nothing meanwhile, refuses writes if it lasts, and
-// takes them again afterwards.
+// Two things are final: a failed write or sync, and a check that shows that the file is no longer ours. A check that
+// itself fails, as when a file share is unreachable, is inconclusive. It raises an alarm, and a write waits until a
+// check succeeds. To the node this looks like a slow disk: the node confirms nothing meanwhile, refuses writes if the
+// fault lasts, and takes them again afterwards.
 //
-// A check only reads, so it misses a disk that has turned read-only or hangs. The probe finds those before a write
-// does. It has its own file and queue, so its errors are not final and no write waits for it.
+// A check only reads, so it misses a disk that has turned read-only or hangs. The probe, a periodic test write, finds
+// those faults early. It has its own file and queue, so its errors are not final and no write waits for it.
+//
+// The files `members`, `cluster` and `history` are advisory: the node runs without them. `DiskFormat` has the layout of
+// the file `value`, with its slots and their two copies.
 
 import Dispatch
 import NIOConcurrencyHelpers
@@ -39,7 +42,7 @@ package final class Disk: Sendable {
     var members: [RememberedMember] = []
     /// Why the disk failed, if it did. We then stop writing, because the state of the file is unknown.
     var failure: String?
-    /// The transient errors that have not ended, in words, by path.
+    /// The descriptions of the transient errors that have not ended, by path.
     var errors: [String: String] = [:]
     /// The last transient error since `takeFault`, even if it has ended.
     var recentError: String?
@@ -48,22 +51,26 @@ package final class Disk: Sendable {
     /// The start counts as a probe, because it writes and syncs the store.
     var probedAt = Instant.sinceBoot
 
+    /// Updates `copies` after this block was written.
     mutating func expect(_ block: [UInt8], at offset: Int) {
       for copy in copies.indices { copies[copy].replaceSubrange(offset..<offset + block.count, with: block) }
     }
   }
 
-  /// How long a write waits before it checks the file again. Less would only load a file server that is in trouble.
+  /// How long a write waits before it checks the file again. A shorter wait would only load a failing file server.
   private static let retrySeconds = 0.25
-  /// The time between two probes, which then write 12 MB a day. Less would wear a memory card sooner.
+  /// The time between two probes, which then write 12 MB a day. A shorter time would wear a memory card sooner.
   private static let probeInterval: Duration = .seconds(30)
-  /// How long a check or a probe may take. Less would raise the alarm on a disk that is only busy.
+  /// How long a check or a probe may take. A shorter time would raise the alarm on a disk that is only busy.
   private static let hangTime: Duration = .seconds(10)
 
   /// The stamp that the file held at the start.
   let restored: StampWithLineage
   /// The restored stamp, if somebody wrote it. Generation 0 is only an earlier process's initial value.
-  var written: StampWithLineage? { restored.stamp.generation > 0 ? restored : nil }
+  var written: StampWithLineage? {
+    guard restored.stamp.generation > 0 else { return nil }
+    return restored
+  }
   /// The time left on the restored stamp's timer when it was last stored; nil for an untimed stamp.
   let timeLeft: Duration?
   /// The votes that the file held at the start, with the identity of this disk. Only a voter has cast any.
@@ -98,10 +105,15 @@ package final class Disk: Sendable {
     self.report = report
     path = directory + "/value"
     lock = try Disk.lock(directory)
-    let stored = Result { try Disk.members(in: directory) }
-    let members = try? stored.get()
-    lastSeen = forgetsMembers ? [] : members ?? []
-    forgotten = forgetsMembers ? members?.count ?? 0 : 0
+    let membersResult = Result { try Disk.members(in: directory) }
+    let members = try? membersResult.get()
+    if forgetsMembers {
+      lastSeen = []
+      forgotten = members?.count ?? 0
+    } else {
+      lastSeen = members ?? []
+      forgotten = 0
+    }
     do throws(StartError) {
       let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: cluster, hasVoters: hasVoters)
       self.file = file
@@ -111,12 +123,13 @@ package final class Disk: Sendable {
       timeLeft = found.store.last.timeLeft
       votes = found.store.last.votes
       state = NIOLockedValueBox(found)
+      // An unreadable list, for which `members` is nil, is deleted too.
       if forgetsMembers, members != [] { try Disk.forgetMembers(in: directory, closing: file) }
     } catch {
       try? lock.close()
       throw error
     }
-    if !forgetsMembers, case .failure(let error) = stored { reportUnusable(directory + "/members", error) }
+    if !forgetsMembers, case .failure(let error) = membersResult { reportUnusable(directory + "/members", error) }
     writeClusterName()
     thread.start()
   }
@@ -126,7 +139,11 @@ package final class Disk: Sendable {
       try Directory.createParents(of: FilePath(directory))
       let isNew = try Directory.create(directory)
       // Fsync the parent even if the directory is not new: its creator may have been killed before doing so.
-      do { try Directory.sync(directory + "/..") } catch { if isNew { throw error } }
+      do {
+        try Directory.sync(directory + "/..")
+      } catch {
+        if isNew { throw error }
+      }
     }
     let path = directory + "/lock"
     let lock = try mappingErrors(path) { try FileDescriptor.own(path, creates: true) }
@@ -135,7 +152,8 @@ package final class Disk: Sendable {
       return lock
     } catch {
       try? lock.close()
-      throw error == .wouldBlock ? .directoryInUse(directory) : .unusable(path, error)
+      if error == .wouldBlock { throw .directoryInUse(directory) }
+      throw .unusable(path, error)
     }
   }
 
@@ -152,7 +170,9 @@ package final class Disk: Sendable {
       return try create(path, in: directory, cluster: cluster)
     }
     let zeros = DiskFormat.copyOffsets.map { _ in [UInt8](repeating: 0, count: DiskFormat.copySize) }
-    let (copies, isWhole) = try mappingErrors(path, closing: file) { try Disk.copies(in: file, substituting: zeros) }
+    let (copies, isFullyReadable) = try mappingErrors(path, closing: file) {
+      try Disk.copies(in: file, substituting: zeros)
+    }
     let length = try mappingErrors(path, closing: file) { Int(try file.stat().size) }
     let bytes = DiskFormat.file(of: copies)
     let found: (store: DiskFormat, isDamaged: Bool)
@@ -169,7 +189,8 @@ package final class Disk: Sendable {
     var system = SystemRandomNumberGenerator()
     try mappingErrors(path, closing: file) {
       // After an unreadable block we write every slot, or the checks would not know what that block should hold.
-      for _ in 0..<(isWhole ? 1 : DiskFormat.slots) {
+      let slotsToWrite = isFullyReadable ? 1 : DiskFormat.slots
+      for _ in 0..<slotsToWrite {
         let (offset, block) = state.store.again(identityLow: system.next(), identityHigh: system.next())
         try write(block, at: offset, to: file)
         state.expect(block, at: offset)
@@ -183,10 +204,13 @@ package final class Disk: Sendable {
   /// Refuses another cluster's store, unless it has no write and no member: services often start once unconfigured.
   private static func requireUnused(_ bytes: [UInt8], in directory: String, for cluster: String) throws(StartError) {
     // The store has only a hash of its cluster. The file `cluster` has the text; failing that, try the default.
-    for other in [try? readAdvisoryFile(at: directory + "/cluster"), Settings().clusterIdentity].compactMap(\.self) {
+    let storedIdentity = try? readAdvisoryFile(at: directory + "/cluster")
+    let candidates = [storedIdentity, Settings().clusterIdentity].compactMap(\.self)
+    for other in candidates {
       guard let last = try? DiskFormat.reading(bytes, cluster: Hash.of(other)).store.last else { continue }
       let members = try mappingErrors(directory + "/members") { try Disk.members(in: directory) }
-      if last.stamp.generation == 0, last.votes.state.stamp.generation == 0, members.isEmpty { return }
+      let hasNoWrite = last.stamp.generation == 0 && last.votes.state.stamp.generation == 0
+      if hasNoWrite, members.isEmpty { return }
       throw .otherCluster(in: directory, stored: other, given: cluster)
     }
     throw .otherCluster(in: directory, stored: nil, given: cluster)
@@ -196,12 +220,13 @@ package final class Disk: Sendable {
   /// are unreadable, because that slot may have the newest record.
   private static func copies(
     in file: FileDescriptor, substituting substitutes: [[UInt8]]
-  ) throws -> (copies: [[UInt8]], isWhole: Bool) {
+  ) throws -> (copies: [[UInt8]], isFullyReadable: Bool) {
     var unreadable: Set<Int> = []
     let copies = try zip(DiskFormat.copyOffsets, substitutes).map { start, substitute in
       try file.content(limit: DiskFormat.copySize, from: start) { offset in
         let slot = offset / DiskFormat.blockSize
-        guard unreadable.insert(slot).inserted else { throw Errno.ioError }
+        if unreadable.contains(slot) { throw Errno.ioError }
+        unreadable.insert(slot)
         return substitute[offset..<(slot + 1) * DiskFormat.blockSize]
       }
     }
@@ -258,7 +283,9 @@ extension Disk {
   ) {
     // At shutdown, other threads run the remaining work items while this thread may still be busy.
     thread.submit { [self] work in
-      if work == .active { completion(put(stamp, lineage, timeLeft: timeLeft, votes: votes)) }
+      guard work == .active else { return }
+      let failure = put(stamp, lineage, timeLeft: timeLeft, votes: votes)
+      completion(failure)
     }
   }
 
@@ -268,7 +295,7 @@ extension Disk {
     thread.submit { [self] work in
       defer { state.withLockedValue { $0.pending[path] = nil } }
       guard work == .active else { return }
-      if let reason = try? failure() { return onFailure(reason) }
+      if let reason = try? checkForFailure() { return onFailure(reason) }
       if hasError(directory + "/cluster") { writeClusterName() }
     }
   }
@@ -277,11 +304,12 @@ extension Disk {
   func probeIfDue(at now: Instant) {
     let path = directory + "/probe"
     let probedAt = state.withLockedValue { $0.probedAt }
-    guard now - probedAt >= Disk.probeInterval || hasError(path), markPending(path) else { return }
+    let isDue = now - probedAt >= Disk.probeInterval
+    guard isDue || hasError(path) else { return }
+    guard markPending(path) else { return }
     state.withLockedValue { $0.probedAt = now }
     probeQueue.async { [self] in
-      // A directory that was replaced may be another node's.
-      if (try? isInPlace()) == true { trackingErrors(of: path) { try Disk.probe(path) } }
+      if ownsDirectory { trackingErrors(of: path) { try Disk.probe(path) } }
       state.withLockedValue { $0.pending[path] = nil }
     }
   }
@@ -305,11 +333,12 @@ extension Disk {
     }
   }
 
-  /// The fault that is not final, if there is one. An error that began and ended between two calls is returned once.
+  /// The transient fault, if there is one. An error that began and ended between two calls is returned once.
   func takeFault(at now: Instant) -> Alarm? {
     let detail = state.withLockedValue { state -> String? in
       let recent = state.recentError.take()
       guard state.failure == nil else { return nil }
+      // The store's own error comes first. Among the others, `min` only makes the choice stable.
       if let error = state.errors[path] ?? state.errors.values.min() { return error }
       guard let since = state.pending.values.min(), now - since >= Disk.hangTime else { return recent }
       return "the disk of \(directory) has not answered for \(Disk.hangTime.inWords)"
@@ -321,7 +350,8 @@ extension Disk {
   private func writeClusterName() {
     let file = directory + "/cluster"
     trackingErrors(of: file) {
-      if (try? Disk.readAdvisoryFile(at: file)) != cluster { try Disk.writeAdvisoryFile(cluster, at: file) }
+      let storedName = try? Disk.readAdvisoryFile(at: file)
+      if storedName != cluster { try Disk.writeAdvisoryFile(cluster, at: file) }
     }
   }
 
@@ -346,8 +376,12 @@ extension Disk {
   /// Checks the file until a check succeeds or the node stops. Returns the reason if the disk has failed.
   private func awaitCheck() -> String? {
     while true {
-      do { return try failure() } catch {
-        guard isClosing.lock(whenValue: true, timeoutSeconds: Disk.retrySeconds) else { continue }
+      do {
+        return try checkForFailure()
+      } catch {
+        // Sleep until the next try, unless `close` wakes us.
+        let wasWokenByClose = isClosing.lock(whenValue: true, timeoutSeconds: Disk.retrySeconds)
+        guard wasWokenByClose else { continue }
         isClosing.unlock()
         return "\(error)"
       }
@@ -356,16 +390,19 @@ extension Disk {
 
   /// Why the disk has failed, now or before; nil if the file is as we left it. Runs on the disk's thread.
   /// - Throws: an error if the check was inconclusive, after tracking it.
-  private func failure() throws -> String? {
+  private func checkForFailure() throws -> String? {
     let (expected, failure) = state.withLockedValue { ($0.copies, $0.failure) }
     if let failure { return failure }
     // Clients see these reasons too, so they name no path.
     do {
       guard try isInPlace() else { return fail("the data directory or its file 'value' was replaced") }
-      let (found, isWhole) = try Disk.copies(in: file, substituting: expected)
-      guard try file.stat().size == DiskFormat.size, found.elementsEqual(expected, by: { $0.hasSameBytes(as: $1) })
-      else { return fail("the file 'value' no longer holds what this node wrote") }
-      track(isWhole ? nil : Errno.ioError, of: path)
+      let (found, isFullyReadable) = try Disk.copies(in: file, substituting: expected)
+      let hasExpectedSize = try file.stat().size == DiskFormat.size
+      guard hasExpectedSize, found.elementsEqual(expected, by: { $0.hasSameBytes(as: $1) }) else {
+        return fail("the file 'value' no longer holds what this node wrote")
+      }
+      let readError = isFullyReadable ? nil : Errno.ioError
+      track(readError, of: path)
       return nil
     } catch Errno.noSuchFileOrDirectory, Errno.notDirectory {
       return fail("the data directory or its file 'value' was removed or renamed")
@@ -380,6 +417,9 @@ extension Disk {
     let named = try FilePath(path).stat(followTargetSymlink: false)
     return named.deviceID == opened.deviceID && named.inode == opened.inode
   }
+
+  /// Whether the directory is certainly still ours. One that was replaced may be another node's, so we must not write.
+  private var ownsDirectory: Bool { (try? isInPlace()) == true }
 
   /// Records a transient error for the alarm. Nil records that the error is over.
   private func track(_ error: (any Error)?, of path: String) {
@@ -426,18 +466,18 @@ extension Disk {
   ) async {
     isClosing.lock()
     isClosing.unlock(withValue: true)
-    let isDone = Latch()
-    let timer = loop.scheduleTask(in: .microseconds(time.microseconds)) { _ = isDone.open() }
+    let finished = Latch()
+    let timer = loop.scheduleTask(in: .microseconds(time.microseconds)) { _ = finished.open() }
     thread.submit { [self] work in
       guard work == .active else { return }
-      let held = state.withLockedValue { $0.store.last.stamp }
-      if let latest, held != latest.stamp { _ = put(latest.stamp, latest.lineage, timeLeft: timeLeft) }
+      let storedStamp = state.withLockedValue { $0.store.last.stamp }
+      if let latest, storedStamp != latest.stamp { _ = put(latest.stamp, latest.lineage, timeLeft: timeLeft) }
       beforeRelease()
       try? file.close()
       try? lock.close()
-      _ = isDone.open()
+      _ = finished.open()
     }
-    await isDone.wait()
+    await finished.wait()
     timer.cancel()
     thread.shutdownGracefully { _ in }
   }
@@ -445,7 +485,7 @@ extension Disk {
   // MARK: Advisory files, whose errors stop nothing
 
   /// Reads and parses a file of the directory; nil if there is none. An unusable one is reported, and renamed to
-  /// `<name>.old`, where people can still read it and no later start does.
+  /// `<name>.old`, so that people can still read it and later starts ignore it.
   func load<Content>(_ name: String, limit: Int, parse: (String) throws -> Content) -> Content? {
     let path = directory + "/" + name
     do {
@@ -463,8 +503,7 @@ extension Disk {
 
   /// Replaces a file of the directory so that it survives a power cut, and returns whether it did. Blocks the caller.
   func replace(_ name: String, with text: String) -> Bool {
-    // A directory that was replaced may be another node's.
-    guard (try? isInPlace()) == true else { return false }
+    guard ownsDirectory else { return false }
     let path = directory + "/" + name
     return trackingErrors(of: path) {
       try Disk.writeAdvisoryFile(text, at: path, syncs: true)
@@ -484,7 +523,8 @@ extension Disk {
   }
 
   /// Reads an advisory file; nil if there is none.
-  private static func readAdvisoryFile(at path: String, limit: Int = maximumMembers * 96) throws -> String? {
+  private static func readAdvisoryFile(at path: String, limit: Int = maximumMembers * bytesPerMember) throws -> String?
+  {
     do {
       let file = try FileDescriptor.own(path)
       return try file.closeAfter { String(decoding: try file.content(limit: limit), as: UTF8.self) }
@@ -498,33 +538,42 @@ extension Disk {
   /// Stores the members' addresses, so that a node whose seeds are gone can find the others.
   /// After an error, the next call tries again.
   func keep(_ members: [RememberedMember]) {
-    let minute: UInt64 = 60_000_000
+    let microsecondsPerMinute: UInt64 = 60_000_000
     // Round to minutes, because the computed times differ by some microseconds at each call.
     let members = members.prefix(Disk.maximumMembers).map { member in
-      RememberedMember(address: member.address, lost: member.lost.map { $0 / minute * minute })
+      let roundedTime = member.lost.map { $0 - $0 % microsecondsPerMinute }
+      return RememberedMember(address: member.address, lost: roundedTime)
     }
     let path = directory + "/members"
     thread.submit { [self] work in
-      let last = state.withLockedValue { $0.members }
+      guard work == .active else { return }
+      let oldList = state.withLockedValue { $0.members }
       // A process that knows no members must not overwrite the previous process's list.
-      let wanted = members.isEmpty ? last : members
-      guard work == .active, wanted != last || hasError(path) else { return }
-      // A directory that was replaced may be another node's.
-      guard (try? self.isInPlace()) == true else { return }
-      let text = wanted.map { member in "\(member.address)\(member.lost.map { " \($0)" } ?? "")\n" }.joined()
-      state.withLockedValue { $0.members = wanted }
+      let newList = members.isEmpty ? oldList : members
+      let needsWriting = newList != oldList || hasError(path)
+      guard needsWriting, ownsDirectory else { return }
+      let text = newList.map(Disk.line(for:)).joined()
+      state.withLockedValue { $0.members = newList }
       trackingErrors(of: path) { try Disk.writeAdvisoryFile(text, at: path) }
     }
   }
 
+  private static func line(for member: RememberedMember) -> String {
+    guard let lostAt = member.lost else { return "\(member.address)\n" }
+    return "\(member.address) \(lostAt)\n"
+  }
+
   /// Reads the stored members, one per line: its address, and when it was lost, if it was.
   private static func members(in directory: String) throws -> [RememberedMember] {
-    try (readAdvisoryFile(at: directory + "/members") ?? "").split(separator: "\n").compactMap { line in
+    guard let text = try readAdvisoryFile(at: directory + "/members") else { return [] }
+    return text.split(separator: "\n").compactMap { line in
       let words = line.split(separator: " ")
-      guard let parts = words.first.flatMap({ HostPort(String($0), defaultPort: 0) }),
-        let address = Address(ip: parts.host, port: parts.port), address.isReachable
-      else { return nil }
-      return RememberedMember(address: address, lost: words.count > 1 ? UInt64(words[1]) : nil)
+      guard let addressText = words.first else { return nil }
+      guard let address = HostPort(String(addressText), defaultPort: 0)?.address, address.isReachable else {
+        return nil
+      }
+      let lostAt = words.count > 1 ? UInt64(words[1]) : nil
+      return RememberedMember(address: address, lost: lostAt)
     }
   }
 
@@ -538,6 +587,8 @@ extension Disk {
     }
   }
 
-  /// The most members to store: as many as the address book holds.
+  /// How many members to store: as many as the address book holds.
   private static let maximumMembers = 64
+  /// Room for one line of the file `members`: an IPv6 address with its port, and a time.
+  private static let bytesPerMember = 96
 }

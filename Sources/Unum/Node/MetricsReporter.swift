@@ -34,9 +34,23 @@ public struct MetricsReporter: Service {
     var series = ReportedSeries(factory: factory, dimensions: dimensions)
     repeat {
       series.update(read())
-    } while (try? await cancelWhenGracefulShutdown { [interval] in try await Task.sleep(for: interval) }) != nil
+    } while await waitForNextReport()
     // The node stops after the reporter, so it may still be ready.
-    series.update(read().map { $0.name == "unum_ready" ? .gauge($0.name, $0.help, 0) : $0 })
+    let finalMetrics = read().map { metric in
+      guard metric.name == "unum_ready" else { return metric }
+      return Metric.gauge(metric.name, metric.help, 0)
+    }
+    series.update(finalMetrics)
+  }
+
+  /// Sleeps for the interval. Returns false at a graceful shutdown or the task's cancellation.
+  private func waitForNextReport() async -> Bool {
+    do {
+      try await cancelWhenGracefulShutdown { [interval] in try await Task.sleep(for: interval) }
+      return true
+    } catch {
+      return false
+    }
   }
 }
 
@@ -54,16 +68,16 @@ struct ReportedSeries {
   }
 
   mutating func update(_ metrics: [Metric]) {
-    var gone = Set(gauges.keys)
+    var vanished = Set(gauges.keys)
     for metric in metrics {
       for sample in metric.samples {
-        let key = [sample.name] + sample.labels.flatMap { [$0.0, $0.1] }
-        gone.remove(key)
+        let key = [sample.name] + sample.labels.flatMap { label, value in [label, value] }
+        vanished.remove(key)
         if metric.kind == .gauge { record(sample, as: key) } else { count(sample, as: key) }
       }
     }
     // Destroy vanished gauges, such as that of a key that no member uses any more.
-    for key in gone { gauges.removeValue(forKey: key)?.destroy() }
+    for key in vanished { gauges.removeValue(forKey: key)?.destroy() }
   }
 
   private mutating func record(_ sample: Metric.Sample, as key: [String]) {
@@ -73,12 +87,15 @@ struct ReportedSeries {
   }
 
   private mutating func count(_ sample: Metric.Sample, as key: [String]) {
-    let (counter, total) =
-      counters[key] ?? (
-        FloatingPointCounter(label: sample.name, dimensions: sample.labels + dimensions, factory: factory), 0
-      )
+    let previous = counters[key]
+    let previousTotal = previous?.total ?? 0
+    let counter =
+      previous?.counter
+      ?? FloatingPointCounter(label: sample.name, dimensions: sample.labels + dimensions, factory: factory)
     // A total that has fallen has started again from zero, as when a node moves to another address.
-    counter.increment(by: sample.value < total ? sample.value : sample.value - total)
+    let wasReset = sample.value < previousTotal
+    let increase = wasReset ? sample.value : sample.value - previousTotal
+    counter.increment(by: increase)
     counters[key] = (counter, sample.value)
   }
 }

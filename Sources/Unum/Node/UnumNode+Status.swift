@@ -11,7 +11,8 @@ extension UnumNode {
     await waitBrieflyForStart()
     let knewValue = current != nil
     guard let snapshot = await agent?.pollMembers() else {
-      throw Task.isCancelled ? .cancelled : .notRead(detailedReadiness)
+      if Task.isCancelled { throw .cancelled }
+      throw .notRead(detailedReadiness)
     }
     var status = status(from: snapshot, knowsValue: knewValue)
     status.judge(sizeSetting: configuration.nameOfSetting(.size))
@@ -25,8 +26,9 @@ extension UnumNode {
   }
 
   private func status(from snapshot: StatusSnapshot, knowsValue: Bool) -> ClusterStatus {
+    let stamp = knowsValue ? snapshot.stamp : nil
     var status = ClusterStatus(
-      cluster: configuration.cluster, size: configuration.size, stamp: knowsValue ? snapshot.stamp : nil,
+      cluster: configuration.cluster, size: configuration.size, stamp: stamp,
       timeLeft: snapshot.timeLeft, members: Self.sortedByName(snapshot.members), own: alarms,
       voters: snapshot.consensus?.voters ?? [], proposer: snapshot.consensus?.proposer)
     for problem in problems(in: snapshot, besides: status.alarms) { status.add(problem: problem) }
@@ -39,12 +41,14 @@ extension UnumNode {
     return status
   }
 
-  /// Why the node is not ready, and its faults that are still too young to be alarms.
+  /// Why the node is not ready, and its faults that have not lasted long enough to be alarms.
   private func problems(in snapshot: StatusSnapshot, besides alarms: [Alarm]) -> [String] {
     let raised = alarms.filter { $0.detail != nil }.map(\.kind)
     var problems: [String] = []
-    // A node that drains is as good as before.
-    if case let readiness = detailedReadiness, !readiness.isReady, readiness != .leaving || serving == nil {
+    let readiness = detailedReadiness
+    // A draining node still serves its clients, so that is not a problem.
+    let isDraining = readiness == .leaving && serving != nil
+    if !readiness.isReady, !isDraining {
       problems.append(configuration.message("Not ready: \(readiness.inWords)", about: readiness.settings))
     }
     if let problem = snapshot.consensus?.problem, !raised.contains(.noQuorum), !raised.contains(.noSeat) {
@@ -58,7 +62,8 @@ extension UnumNode {
 
   private func notes(in snapshot: StatusSnapshot) -> [String] {
     var notes: [String] = []
-    if case let active = snapshot.members.count(where: \.isActive), active > configuration.size ?? .max {
+    let active = snapshot.members.count(where: \.isActive)
+    if let size = configuration.size, active > size {
       let note =
         "\(active) members are active, which is more than the size. If that lasts, raise it on all nodes, or both sides "
         + "of a partition may confirm a majority"
@@ -72,8 +77,9 @@ extension UnumNode {
 
   /// The members in natural order: `node2` before `Node10`. Equal names stay ordered by address.
   private static func sortedByName(_ members: [Member]) -> [Member] {
-    members.map { (key: sortKey($0.name), member: $0) }.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(
-      \.member)
+    var keyed = members.map { (key: sortKey($0.name), member: $0) }
+    keyed.sort { $0.key.lexicographicallyPrecedes($1.key) }
+    return keyed.map(\.member)
   }
 
   /// The lowercased name, with each number prefixed by its length, so that longer numbers sort later.
@@ -81,11 +87,17 @@ extension UnumNode {
     let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
     var rest = Array(name.lowercased().utf8)[...]
     var key: [UInt8] = []
-    while let first = rest.first {
+    while let byte = rest.first {
+      guard digits.contains(byte) else {
+        key.append(rest.removeFirst())
+        continue
+      }
       let number = rest.prefix(while: digits.contains)
-      let significant = number.drop { $0 == digits.lowerBound }
-      key += number.isEmpty ? [first] : [digits.lowerBound, UInt8(clamping: significant.count)] + Array(significant)
-      rest = rest.dropFirst(max(number.count, 1))
+      let significantDigits = number.drop { $0 == UInt8(ascii: "0") }
+      // The leading "0" makes the number compare with other characters as any digit does.
+      key += [UInt8(ascii: "0"), UInt8(clamping: significantDigits.count)]
+      key += significantDigits
+      rest = rest.dropFirst(number.count)
     }
     return key
   }

@@ -6,7 +6,7 @@ public import UnumCore
 extension UnumNode: ValueStore {
   /// Returns ``current`` if the node is ready. Waits four seconds at most for a node that is starting.
   public func read() async throws(StoreError) -> Stamp {
-    if readiness == .starting { await waitBriefly { readiness != .starting } }
+    if readiness == .starting { await waitBriefly(until: { readiness != .starting }) }
     guard !Task.isCancelled else { throw .cancelled }
     guard serving != nil else { throw .notRead(detailedReadiness) }
     return heldStamp
@@ -14,14 +14,19 @@ extension UnumNode: ValueStore {
 
   /// Asks the voters for the stamp. While nobody writes, that takes one round trip between them, and no disk.
   public func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp {
-    try await result(ifCancelled: .cancelled) { submitRead(timeout: timeout, completion: $1) }.stamp
+    let read = try await result(ifCancelled: .cancelled) { _, completion in
+      submitRead(timeout: timeout, completion: completion)
+    }
+    return read.stamp
   }
 
   /// Writes, and sends the new stamp to the members. ``current`` shows that stamp from then on, or a greater one.
   ///
   /// Waits four seconds at most for a node that is starting.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
-    try await result(ifCancelled: .abandoned) { submit(write, by: .application, until: $0, completion: $1) }
+    try await result(ifCancelled: .abandoned) { cancellation, completion in
+      submit(write, by: .application, until: cancellation, completion: completion)
+    }
   }
 
   /// Returns the stamps of ``updates`` as a sequence that never throws.
@@ -34,12 +39,15 @@ extension UnumNode {
   package var hasVoters: Bool { !configuration.voters.isEmpty }
 
   /// Lets the writes that `body` submits share a round of the voters, or a push. `body` must not block.
-  package func batchRequests(_ body: () -> Void) { if let agent { agent.batchRequests(body) } else { body() } }
+  package func batchRequests(_ body: () -> Void) {
+    guard let agent else { return body() }
+    agent.batchRequests(body)
+  }
 
   /// Makes a write, without waiting for its copies.
   package func submit(_ write: Write, by writer: History.Source, completion: @escaping WriteCompletion) {
     do { try write.validate() } catch { return completion(.failure(error)) }
-    guard !hasVoters else {
+    if hasVoters {
       return propose(ConsensusOperation(write), by: writer, within: write.timeLimit, completion: completion)
     }
     guard !write.needsVoters else { return completion(.failure(.noVoters)) }
@@ -52,22 +60,26 @@ extension UnumNode {
     _ write: Write, by writer: History.Source, until cancellation: RequestCancellation,
     completion: @escaping WriteCompletion
   ) {
-    guard write.copies != .majority || configuration.size != nil || hasVoters else {
+    if write.copies == .majority, configuration.size == nil, !hasVoters {
       return completion(.failure(.noSize))
     }
-    let began = Instant.sinceBoot
-    submit(write, by: writer) { [self] written in
-      guard case .success(let new) = written, let goal = write.copies, let timeout = write.timeLimit, let agent else {
-        return completion(written)
-      }
-      let waited = Instant.sinceBoot - began
+    let startedAt = Instant.sinceBoot
+    submit(write, by: writer) { [self] result in
+      guard case .success(let written) = result else { return completion(result) }
+      guard let goal = write.copies, let timeout = write.timeLimit, let agent else { return completion(result) }
+      let elapsed = Instant.sinceBoot - startedAt
+      // Without a size, a majority means a quorum of the voters, which already has the write.
       if goal == .majority, configuration.size == nil, let voters = agent.configuration.settings.voters {
-        return completion(Receipt(agreed: new.stamp, by: voters, after: waited).result)
+        return completion(Receipt(agreed: written.stamp, by: voters, after: elapsed).result)
       }
-      let left = max(hasVoters ? timeout - waited : timeout, .zero)
-      let isForced = write.isForced && !new.shortfalls.contains(.notForced) && !hasVoters
-      agent.waitForCopies(of: new.stamp, isForced: isForced, goal, within: left, until: cancellation) { result in
-        completion(new.warning.map(result.notForced) ?? result)
+      // With voters, the timeout covers both their agreement and the copies.
+      let remaining = hasVoters ? timeout - elapsed : timeout
+      let wasForced = write.isForced && !written.shortfalls.contains(.notForced)
+      agent.waitForCopies(
+        of: written.stamp, isForced: wasForced && !hasVoters, goal, within: max(remaining, .zero), until: cancellation
+      ) { copiesResult in
+        guard let warning = written.warning else { return completion(copiesResult) }
+        completion(copiesResult.notForced(warning: warning))
       }
     }
   }
@@ -96,8 +108,8 @@ extension UnumNode {
       return completion(.failure(.invalidTimeout(timeout)))
     }
     guard let agent = writingAgent else {
-      return completion(
-        .failure(operation.change == .read ? .notRead(detailedReadiness) : .notReady(detailedReadiness)))
+      if operation.change == .read { return completion(.failure(.notRead(detailedReadiness))) }
+      return completion(.failure(.notReady(detailedReadiness)))
     }
     agent.propose(operation, by: writer, within: timeout, completion: completion)
   }
@@ -118,7 +130,11 @@ extension UnumNode {
     return try await withTaskCancellationHandler {
       await withCheckedContinuation { (continuation: CheckedContinuation<Result<WriteResult, StoreError>, Never>) in
         let waiting = NIOLockedValueBox(Optional(continuation))
-        let finish: WriteCompletion = { result in waiting.withLockedValue { $0.take() }?.resume(returning: result) }
+        // Both the result and a cancellation may call this. Only the first call resumes the continuation.
+        let finish: WriteCompletion = { result in
+          let unresumed = waiting.withLockedValue { $0.take() }
+          unresumed?.resume(returning: result)
+        }
         cancellation.whenCancelled { finish(.failure(error)) }
         request(cancellation, finish)
       }
@@ -128,15 +144,18 @@ extension UnumNode {
   }
 
   /// Waits for the node to begin. An application's services start together, so a write may come a moment before `run`.
-  package func waitBrieflyForStart() async { if agent == nil { await waitBriefly { agent != nil } } }
+  package func waitBrieflyForStart() async {
+    if hasBegun { return }
+    await waitBriefly(until: { hasBegun })
+  }
 
   /// Waits as a write does, if the node is starting and does not know the value yet.
-  package func waitBrieflyForValue() async { await waitBriefly { readiness != .starting || current != nil } }
+  package func waitBrieflyForValue() async { await waitBriefly(until: { readiness != .starting || current != nil }) }
 
   /// Waits for a condition, at most as long as a write waits for the cluster's value, plus 1 s for sockets and disk.
   private func waitBriefly(until condition: () -> Bool) async {
-    _ = await changes(of: [.readiness, .value]).wait(
-      atMost: configuration.tuning.joinTimeout + .seconds(1), until: condition)
+    let timeout = configuration.tuning.joinTimeout + .seconds(1)
+    _ = await changes(of: [.readiness, .value]).wait(atMost: timeout, until: condition)
   }
 }
 

@@ -75,12 +75,12 @@ public final class UnumNode: Service {
 
   /// Runs the node around a server, which calls `begin` once it has its port. The node leaves when `serve` returns.
   package func run(_ serve: () async throws -> Void) async throws {
-    let isFirst = phase.withLockedValue { phase in
+    let isFirstRun = phase.withLockedValue { phase in
       guard case .new = phase else { return false }
       phase = .opening
       return true
     }
-    guard isFirst else { throw StartError(.machine, "this node has been run before", remedy: "make a new one") }
+    guard isFirstRun else { throw StartError(.machine, "this node has been run before", remedy: "make a new one") }
     defer { published.finish() }
     var opened: Agent?
     do {
@@ -112,8 +112,14 @@ public final class UnumNode: Service {
   package func beginDraining(for time: Duration) async { await openAgent?.beginDraining(for: time) }
 
   /// The agent, once it has begun.
-  var agent: Agent? { phase.withLockedValue { if case .running(let agent) = $0 { agent } else { nil } } }
+  var agent: Agent? {
+    phase.withLockedValue { phase in
+      guard case .running(let agent) = phase else { return nil }
+      return agent
+    }
+  }
 
+  /// The agent, once it has its socket.
   private var openAgent: Agent? {
     phase.withLockedValue { phase in
       switch phase {
@@ -135,14 +141,16 @@ extension UnumNode {
   public var current: Stamp? {
     let stamp = heldStamp
     if stamp.generation > configuration.initialGeneration { return stamp }
+    if lacksValue(holding: stamp) { return nil }
     // Read again, because the node may have learnt the cluster's value since the first reading.
-    return lacksValue(holding: stamp) ? nil : heldStamp
+    return heldStamp
   }
 
   /// The time left on ``current`` if it is a timed write, by this node's count; nil if it is not, and before the node's
   /// start. It stays at zero while voters have yet to agree on the end.
   public var timeLeft: Duration? {
-    heldStamp.timer == nil ? nil : agent?.timeLeft
+    guard heldStamp.timer != nil else { return nil }
+    return agent?.timeLeft
   }
 
   /// The current stamp, and then the newest after each change. A slow reader skips those in between. There is no first
@@ -187,7 +195,10 @@ extension UnumNode {
 
   /// The node's series of `/metrics`; none before its start. It takes time in proportion to the members.
   /// ``MetricsReporter`` hands them to swift-metrics.
-  public var metrics: [Metric] { snapshot.map(metrics(with:)) ?? [] }
+  public var metrics: [Metric] {
+    guard let snapshot else { return [] }
+    return metrics(with: snapshot)
+  }
 }
 
 // MARK: Waiting
@@ -198,15 +209,19 @@ extension UnumNode {
   public func waitUntilStarted() async throws { try await wait { agent != nil } }
 
   /// Returns once the node is `ready` or `alone`. In a running cluster that takes milliseconds, and three seconds if no
-  /// seed answers. A node with a size and without a value waits until it has met a majority.
+  /// seed responds. A node with a size and without a value waits until it has met a majority.
   /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
   public func waitUntilReady() async throws { try await wait { agent != nil && published.readiness.serving != nil } }
 
   private func wait(until condition: () -> Bool) async throws {
     let changes = changes(of: .readiness)
-    while await changes.nextUntilShutdown() { if condition() { return } }
+    while await changes.nextUntilShutdown() {
+      if condition() { return }
+    }
     try Task.checkCancellation()
-    throw phase.withLockedValue { if case .failed(let error) = $0 { error } else { StoppedError() } }
+    let finalPhase = phase.withLockedValue { $0 }
+    if case .failed(let error) = finalPhase { throw error }
+    throw StoppedError()
   }
 
   /// Returns once the node's loop has run and taken the node's lock, for a watchdog. If either hangs, it never returns.
@@ -232,7 +247,10 @@ extension UnumNode {
   package var detailedReadiness: DetailedReadiness { published.readiness }
 
   /// The time left on this stamp's timer; nil unless the node holds that stamp. An untimed stamp takes no lock.
-  package func timeLeft(of stamp: Stamp) -> Duration? { stamp.timer == nil ? nil : agent?.timeLeft(of: stamp) }
+  package func timeLeft(of stamp: Stamp) -> Duration? {
+    guard stamp.timer != nil else { return nil }
+    return agent?.timeLeft(of: stamp)
+  }
 
   /// How the node became ready, also while it drains; nil if it does not serve clients.
   package var serving: Connectivity? { published.serving }
@@ -246,18 +264,22 @@ extension UnumNode {
   /// Whether ``current`` is nil, given a reading of ``heldStamp``. Takes no lock after a write.
   private func lacksValue(holding stamp: Stamp) -> Bool {
     guard stamp.generation <= configuration.initialGeneration else { return false }
-    guard !configuration.seeds.isEmpty || (configuration.size ?? 1) > 1 else {
+    let size = configuration.size ?? 1
+    let expectsPeers = size > 1 || !configuration.seeds.isEmpty
+    guard expectsPeers else {
+      // Only the disk could hold another value, and the node reads it before it begins.
       return configuration.dataDirectory != nil && !hasBegun
     }
-    guard !knowsValue else { return false }
+    if knowsValue { return false }
+    guard let agent else { return true }
     // The core may have a new stamp that is not published yet.
-    return agent?.hasSettled(on: stamp) != true
+    return !agent.hasSettled(on: stamp)
   }
 
   /// Why this machine refuses to send the node's datagrams, as a clause; nil if it sends them.
   package var sendingProblem: String? { agent?.sendingFault?.detail }
 
-  /// Adds a source of ``alarms``. The node keeps it, so it should not keep the node.
+  /// Adds a source of ``alarms``. The node retains the source, so the source should not retain the node.
   package func addAlarmSource(_ source: @escaping AlarmSource) { alarmSources.withLockedValue { $0.append(source) } }
 
   /// The keys for members' notifies; nil for a node without keys.
@@ -273,14 +295,19 @@ extension UnumNode {
 
   private func metrics(with status: StatusSnapshot) -> [Metric] {
     // Prometheus would rename a label `cluster` wherever the targets have one, as they often do on Kubernetes.
-    let name = Metric.gauge(
+    let clusterInfo = Metric.gauge(
       "unum_cluster_info", "Always 1; the label names the node's cluster.", 1,
       labels: [("unum_cluster", configuration.cluster)])
-    let size = configuration.size.map { Metric.gauge("unum_cluster_size", "The stated size of the cluster.", $0) }
-    let hidden = lacksValue(holding: status.stamp) ? ["unum_value", "unum_generation"] : []
-    return Metric.all(of: status, detailedReadiness).filter { !hidden.contains($0.name) }
-      + [name, size].compactMap(\.self)
-      + Metric.gauges(of: alarms) + (agent?.metrics() ?? [])
+    let hidesValue = lacksValue(holding: status.stamp)
+    var metrics = Metric.all(of: status, detailedReadiness)
+    if hidesValue { metrics.removeAll { $0.name == "unum_value" || $0.name == "unum_generation" } }
+    metrics.append(clusterInfo)
+    if let size = configuration.size {
+      metrics.append(.gauge("unum_cluster_size", "The stated size of the cluster.", size))
+    }
+    metrics += Metric.gauges(of: alarms)
+    if let agent { metrics += agent.metrics() }
+    return metrics
   }
 
   package func changes(of topics: ChangeKinds) -> ChangeSubscription { published.changes(of: topics) }

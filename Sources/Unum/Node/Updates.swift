@@ -25,9 +25,9 @@ public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
     /// The newest element, once it differs from the last; nil at a graceful shutdown, the node's end or cancellation.
     public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> Element? {
       while await changes.nextUntilShutdown() {
-        guard let now = sequence.read(sequence.published), now != last else { continue }
-        last = now
-        return now
+        guard let element = sequence.read(sequence.published), element != last else { continue }
+        last = element
+        return element
       }
       return nil
     }
@@ -37,12 +37,18 @@ public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
 extension MemberEvent {
   /// The changes between two member lists. Round trips and copies do not count, because they change all the time.
   package static func between(_ old: [Member], and new: [Member]) -> [MemberEvent] {
-    var before = Dictionary(old.map { ($0.address, $0) }) { first, _ in first }
-    let changed = new.filter { member in
-      guard let was = before.removeValue(forKey: member.address) else { return true }
-      return (was.status, was.incarnation, was.name) != (member.status, member.incarnation, member.name)
+    var unmatched = Dictionary(old.map { ($0.address, $0) }) { first, _ in first }
+    var events: [MemberEvent] = []
+    for member in new {
+      let previous = unmatched.removeValue(forKey: member.address)
+      if let previous, isUnchanged(member, since: previous) { continue }
+      events.append(.changed(member))
     }
-    return changed.map { .changed($0) } + before.keys.sorted().map { .forgotten($0) }
+    return events + unmatched.keys.sorted().map { .forgotten($0) }
+  }
+
+  private static func isUnchanged(_ member: Member, since previous: Member) -> Bool {
+    member.status == previous.status && member.incarnation == previous.incarnation && member.name == previous.name
   }
 }
 
@@ -57,17 +63,17 @@ public struct MemberEvents: AsyncSequence, Sendable {
   public struct Iterator: AsyncIteratorProtocol {
     fileprivate let node: UnumNode
     fileprivate let changes: ChangeSubscription
-    fileprivate var known: [Member] = []
-    fileprivate var due: ArraySlice<MemberEvent> = []
+    fileprivate var lastMembers: [Member] = []
+    fileprivate var pendingEvents: ArraySlice<MemberEvent> = []
 
     /// The next event; nil at a graceful shutdown, after the node's end, or if the task is cancelled.
     public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> MemberEvent? {
-      while due.isEmpty, await changes.nextUntilShutdown() {
+      while pendingEvents.isEmpty, await changes.nextUntilShutdown() {
         let members = node.members
-        due = MemberEvent.between(known, and: members)[...]
-        known = members
+        pendingEvents = MemberEvent.between(lastMembers, and: members)[...]
+        lastMembers = members
       }
-      return due.popFirst()
+      return pendingEvents.popFirst()
     }
   }
 }

@@ -16,12 +16,9 @@ package struct Latch: Sendable {
   /// Opens the latch, and returns whether this call was the first, for work that must be done only once.
   @discardableResult
   package func open() -> Bool {
-    let (first, waiting) = state.withLockedValue { state in
-      defer { state = State(isOpen: true) }
-      return (!state.isOpen, state.waiting)
-    }
-    for continuation in waiting { continuation.resume() }
-    return first
+    let previous = state.withLockedValue { exchange(&$0, with: State(isOpen: true)) }
+    for continuation in previous.waiting { continuation.resume() }
+    return !previous.isOpen
   }
 
   package func wait() async {

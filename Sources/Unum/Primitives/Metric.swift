@@ -42,7 +42,8 @@ public struct Metric: Sendable {
   ///   - isCounter: whether the value only rises; otherwise the series is a gauge.
   ///   - value: the current value.
   package init(name: String, help: String, labels: [(String, String)] = [], isCounter: Bool = true, value: Double) {
-    self.init(name, help, isCounter ? .counter : .gauge, [Sample(name: name, labels: labels, text: Metric.text(value))])
+    let kind: Kind = isCounter ? .counter : .gauge
+    self.init(name, help, kind, [Sample(name: name, labels: labels, text: Metric.text(value))])
   }
 
   package init(name: String, help: String, labels: [(String, String)] = [], _ histogram: TimeHistogram) {
@@ -77,7 +78,11 @@ public struct Metric: Sendable {
 
   /// Formats a number for Prometheus. A whole number has no decimal point, as long as a double holds it exactly.
   private static func text(_ value: Double) -> String {
-    guard value.isFinite else { return value.isNaN ? "NaN" : value < 0 ? "-Inf" : "+Inf" }
-    return value == value.rounded() && value.magnitude < 0x1p53 ? "\(Int64(value))" : "\(value)"
+    if value.isNaN { return "NaN" }
+    if value == .infinity { return "+Inf" }
+    if value == -.infinity { return "-Inf" }
+    let exactIntegerLimit = Double(1 << 53)
+    if value == value.rounded(), value.magnitude < exactIntegerLimit { return "\(Int64(value))" }
+    return "\(value)"
   }
 }

@@ -11,9 +11,13 @@ package final class RequestCancellation: Sendable {
 
   package init() {}
 
-  package var isCancelled: Bool { state.withLockedValue { if case .cancelled = $0 { true } else { false } } }
+  package var isCancelled: Bool {
+    state.withLockedValue { state in
+      if case .cancelled = state { true } else { false }
+    }
+  }
 
-  /// Cancels the request: the client no longer wants an answer, or wants it now.
+  /// Cancels the request: the client no longer wants a result, or wants it now.
   package func cancel() {
     let action = state.withLockedValue { state -> (@Sendable () -> Void)? in
       guard case .open(let action) = state else { return nil }

@@ -19,12 +19,14 @@ package enum SecretFileParser {
   /// The words of each line, with its number. Empty lines and lines that begin with `#` are skipped.
   package static func lines(in text: [UInt8]) -> [(number: Int, words: [ArraySlice<UInt8>])] {
     // Some editors begin a file with a byte order mark.
-    let text = text.starts(with: [0xEF, 0xBB, 0xBF]) ? text.dropFirst(3) : text[...]
-    return text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated().compactMap {
-      index, line in
+    let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
+    var content = text[...]
+    if content.starts(with: byteOrderMark) { content.removeFirst(byteOrderMark.count) }
+    let lines = content.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+    return zip(1..., lines).compactMap { number, line in
       let words = line.split { " \t\r".utf8.contains($0) }
-      guard let first = words.first, first.first != UInt8(ascii: "#") else { return nil }
-      return (index + 1, words)
+      guard let firstWord = words.first, !firstWord.starts(with: "#".utf8) else { return nil }
+      return (number, words)
     }
   }
 }

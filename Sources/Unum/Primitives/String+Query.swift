@@ -9,7 +9,9 @@ extension String {
   package var queryEncoded: String {
     var url = URLComponents()
     url.queryItems = [URLQueryItem(name: "", value: self)]
-    // Servers take a plus for a space, and Go's refuses a semicolon.
-    return String(url.percentEncodedQuery?.dropFirst() ?? "").replacing("+", with: "%2B").replacing(";", with: "%3B")
+    // The query is "=value", because its one item has no name.
+    let encoded = String(url.percentEncodedQuery?.dropFirst() ?? "")
+    // Servers take a plus for a space, and Go's server refuses a semicolon.
+    return encoded.replacing("+", with: "%2B").replacing(";", with: "%3B")
   }
 }

@@ -4,12 +4,17 @@ package import UnumCore
 
 extension Metric {
   package static func all(of status: StatusSnapshot, _ readiness: DetailedReadiness) -> [Metric] {
-    let parts: [[Metric]] = [
-      value(status), timer(status), members(status), versions(status), detection(status.counters),
-      datagrams(status.counters, hasVoters: status.consensus != nil),
-      status.consensus.map { voters($0, own: status.members.first(where: \.isSelf)) } ?? [], health(status, readiness),
-    ]
-    return parts.flatMap(\.self)
+    var metrics = value(status)
+    metrics += timer(status)
+    metrics += members(status)
+    metrics += versions(status)
+    metrics += detection(status.counters)
+    metrics += datagrams(status.counters, hasVoters: status.consensus != nil)
+    if let consensus = status.consensus {
+      metrics += voters(consensus, localMember: status.members.first(where: \.isSelf))
+    }
+    metrics += health(status, readiness)
+    return metrics
   }
 
   /// One series for each kind of alarm, so that a query can tell a healthy node from one that is not scraped.
@@ -19,6 +24,12 @@ extension Metric {
         "unum_alarm", "Whether this node has the alarm that the label names.", alarms.count { $0.kind == kind },
         labels: [("alarm", kind.name)])
     }
+  }
+
+  /// A gauge that is 1 or 0.
+  private static func flag(_ name: String, _ help: String, _ isSet: Bool, labels: [(String, String)] = []) -> Metric {
+    let value = isSet ? 1 : 0
+    return gauge(name, help, value, labels: labels)
   }
 
   private static func value(_ status: StatusSnapshot) -> [Metric] {
@@ -69,25 +80,31 @@ extension Metric {
         labels: [("key", key)])
     }
     let counts = status.convergence
-    let copies = [(Convergence.current, counts.current), (.behind, counts.behind), (.unheard, counts.unheard)].map {
+    let byConvergence = [(Convergence.current, counts.current), (.behind, counts.behind), (.unheard, counts.unheard)]
+    let copies = byConvergence.map { convergence, count in
       gauge(
-        "unum_members_convergence", "Other active members, by how their copy compares with ours.", $1,
-        labels: [("copy", $0.rawValue)])
+        "unum_members_convergence", "Other active members, by how their copy compares with ours.", count,
+        labels: [("copy", convergence.rawValue)])
     }
     return [clocks] + states + keys + copies
   }
 
   /// Counts members by version. A member that lies could name many, so all beyond the most common few are `other`.
   private static func versions(_ status: StatusSnapshot) -> [Metric] {
-    let shown = 8
+    let maximumVersions = 8
     let active = status.members.filter(\.isActive)
     let counts = Dictionary(active.map { ($0.version ?? "unknown", 1) }, uniquingKeysWith: +)
-      .sorted { ($1.value, $0.key) < ($0.value, $1.key) }
-    let rest = counts.dropFirst(shown).reduce(0) { $0 + $1.value }
-    return (Array(counts.prefix(shown)) + (rest > 0 ? [(key: "other", value: rest)] : [])).map {
+    let byFrequency = counts.sorted { one, other in
+      if one.value != other.value { return one.value > other.value }
+      return one.key < other.key
+    }
+    var shown = Array(byFrequency.prefix(maximumVersions))
+    let otherCount = byFrequency.dropFirst(maximumVersions).reduce(0) { $0 + $1.value }
+    if otherCount > 0 { shown.append((key: "other", value: otherCount)) }
+    return shown.map { version, count in
       gauge(
-        "unum_members_versions", "Active members, this node included, by the version of Unum that they run.", $0.value,
-        labels: [("version", $0.key)])
+        "unum_members_versions", "Active members, this node included, by the version of Unum that they run.", count,
+        labels: [("version", version)])
     }
   }
 
@@ -109,17 +126,19 @@ extension Metric {
   }
 
   private static func datagrams(_ counters: Counters, hasVoters: Bool) -> [Metric] {
-    let kinds = Message.Kind.allCases.filter { hasVoters || $0 != .consensus }.flatMap { kind in
-      TrafficDirection.allCases.map {
+    let kindsInUse = Message.Kind.allCases.filter { hasVoters || $0 != .consensus }
+    let kinds = kindsInUse.flatMap { kind in
+      TrafficDirection.allCases.map { direction in
         counter(
-          "unum_datagrams_total", "Datagrams, by kind and direction.", counters.datagrams(kind, $0),
-          labels: [("kind", kind.name), ("direction", $0.rawValue)])
+          "unum_datagrams_total", "Datagrams, by kind and direction.", counters.datagrams(kind, direction),
+          labels: [("kind", kind.name), ("direction", direction.rawValue)])
       }
     }
-    let bytes = [(TrafficDirection.sent, counters.bytesSent), (.received, counters.bytesReceived)].map {
+    let byDirection = [(TrafficDirection.sent, counters.bytesSent), (.received, counters.bytesReceived)]
+    let bytes = byDirection.map { direction, count in
       counter(
-        "unum_datagram_bytes_total", "Bytes of datagrams without headers, by direction.", $1,
-        labels: [("direction", $0.rawValue)])
+        "unum_datagram_bytes_total", "Bytes of datagrams without headers, by direction.", count,
+        labels: [("direction", direction.rawValue)])
     }
     let drops = DropReason.allCases.map {
       counter(
@@ -129,20 +148,20 @@ extension Metric {
     return kinds + bytes + drops
   }
 
-  private static func voters(_ status: ConsensusStatus, own: Member?) -> [Metric] {
+  private static func voters(_ status: ConsensusStatus, localMember: Member?) -> [Metric] {
     let counts = [
       gauge("unum_voters", "How many voters the cluster has.", status.voters.count),
       gauge("unum_voters_active", "Voters that can vote now.", status.voting.count),
     ]
     let states = status.voters.flatMap { voter in
-      VoterState.allCases.map {
-        gauge(
+      VoterState.allCases.map { state in
+        flag(
           "unum_voter_state", "1 for each voter's current state, and 0 for the others.",
-          voter.state == $0 ? 1 : 0, labels: [("voter", voter.name), ("state", $0.rawValue)])
+          voter.state == state, labels: [("voter", voter.name), ("state", state.rawValue)])
       }
     }
     let progress = [
-      gauge("unum_is_proposer", "Whether this node is the proposer (leader).", own?.role == .proposer ? 1 : 0),
+      flag("unum_is_proposer", "Whether this node is the proposer (leader).", localMember?.role == .proposer),
       gauge("unum_consensus_ballot", "The highest ballot seen; it rises when the proposer changes.", status.ballot),
       gauge("unum_consensus_round", "The last round that this voter knows to be decided.", status.round),
     ]
@@ -153,17 +172,17 @@ extension Metric {
     [
       ("done", counts.done), ("condition_failed", counts.conditionFailed), ("overflow", counts.overflow),
       ("timer_running", counts.timerRunning), ("not_applied", counts.notApplied), ("unknown", counts.unknown),
-    ].map {
+    ].map { outcome, count in
       counter(
-        "unum_consensus_operations_total", "Writes and linearizable reads at this node, by outcome.", $1,
-        labels: [("outcome", $0)])
+        "unum_consensus_operations_total", "Writes and linearizable reads at this node, by outcome.", count,
+        labels: [("outcome", outcome)])
     }
   }
 
   private static func health(_ status: StatusSnapshot, _ readiness: DetailedReadiness) -> [Metric] {
     [
       gauge("unum_local_health", "Lifeguard's local health score; 0 is healthy.", status.localHealth),
-      gauge("unum_ready", "Whether this node is ready, as in /readyz.", readiness.isReady ? 1 : 0),
+      flag("unum_ready", "Whether this node is ready, as in /readyz.", readiness.isReady),
     ]
   }
 }

@@ -12,9 +12,9 @@ package struct AddressSelector: Sendable {
   /// The addresses whose routes to try, starting with those most likely to lead to the cluster.
   private var targets: [Target] = []
   /// Whether some seed or member is on another machine.
-  private var hasOthers = false
+  private var hasRemotePeers = false
   /// Whether some seed does not resolve. It may well be on another machine: without a network, no name resolves.
-  private var hasUnresolved = false
+  private var hasUnresolvedSeed = false
 
   private struct Target {
     var address: Address
@@ -38,91 +38,115 @@ package struct AddressSelector: Sendable {
     self.bound = bound
     self.port = port
     self.scope = scope
-    let few = { (all: [Address]) in all.filter(bound.canSend).prefix(AddressSelector.maximumTargetsPerSource) }
+    func candidates(_ addresses: [Address]) -> ArraySlice<Address> {
+      addresses.filter(bound.canSend).prefix(AddressSelector.maximumTargetsPerSource)
+    }
     for (seed, addresses) in seeds {
       guard let host = HostPort(seed, defaultPort: DefaultPort.gossip)?.host else { continue }
       // Many systems resolve their own name to loopback, and a shared list of seeds names this node too. Others cannot
       // reach that address, so only a seed that is explicitly loopback may select it.
       let isExplicit = host == "localhost" || Address(ip: host, port: 0) != nil
-      targets += few(addresses).map { Target(address: $0, source: .route(seed: seed), mayBeLoopback: isExplicit) }
-      hasUnresolved = hasUnresolved || addresses.isEmpty
+      targets += candidates(addresses).map {
+        Target(address: $0, source: .route(seed: seed), mayBeLoopback: isExplicit)
+      }
+      if addresses.isEmpty { hasUnresolvedSeed = true }
     }
-    targets += few(members).map { Target(address: $0, source: .member($0)) }
-    hasOthers = targets.contains { !$0.address.isLoopback }
-    targets += few(AddressSelector.defaultRouteProbes).map { Target(address: $0, source: .defaultRoute) }
+    targets += candidates(members).map { Target(address: $0, source: .member($0)) }
+    hasRemotePeers = targets.contains { !$0.address.isLoopback }
+    targets += candidates(AddressSelector.defaultRouteProbes).map { Target(address: $0, source: .defaultRoute) }
   }
 
   /// The best address; nil if the machine has none that others could use.
   /// - Parameter route: the source that the machine uses towards an address, if it has a route.
   package func best(of machine: [InterfaceAddress], route: (Address) -> Address?) -> AdvertisedAddress? {
     let usable = machine.filter(isUsable)
-    let found = { (own: InterfaceAddress, source: AdvertisedAddress.Source) in
-      AdvertisedAddress(address: own.address.with(port: port), source: scope.map { .within($0) } ?? source)
+    if let boundAddress = usable.first(where: { $0.address == bound.with(port: 0) }) {
+      return advertised(boundAddress, source: .bound)
     }
-    if let own = usable.first(where: { $0.address == bound.with(port: 0) }) { return found(own, .bound) }
     for target in targets {
-      guard let source = route(target.address), let used = machine.first(where: { $0.address == source }) else {
-        continue
+      guard let source = route(target.address) else { continue }
+      guard let routeSource = machine.first(where: { $0.address == source }) else { continue }
+      if let stable = stableAddress(near: routeSource, among: usable, for: target) {
+        return advertised(stable, source: target.source)
       }
-      if let own = stableAddress(near: used, among: usable, for: target) { return found(own, target.source) }
     }
-    let others = usable.filter { scope != nil || !$0.address.isLoopback && !$0.address.isLinkLocal }
-    return (others.first { $0.state == .stable } ?? others.first).map { found($0, .interface($0.interface)) }
+    // No route has helped, so take any address. Only the operator's scope may select one that is not routable.
+    var candidates = usable
+    if scope == nil { candidates.removeAll { $0.address.isLoopback || $0.address.isLinkLocal } }
+    let firstStable = candidates.first { $0.state == .stable }
+    guard let fallback = firstStable ?? candidates.first else { return nil }
+    return advertised(fallback, source: .interface(fallback.interface))
+  }
+
+  private func advertised(_ selected: InterfaceAddress, source: AdvertisedAddress.Source) -> AdvertisedAddress {
+    let address = selected.address.with(port: port)
+    if let scope { return AdvertisedAddress(address: address, source: .within(scope)) }
+    return AdvertisedAddress(address: address, source: source)
   }
 
   /// Why a node at this address should look for another; nil if it should not.
+  /// - Parameter isRefused: whether members report that they cannot reach the node at this address.
   package static func reasonToMove(from current: AdvertisedAddress, on machine: [InterfaceAddress], isRefused: Bool)
     -> MoveReason?
   {
     guard current.source != .loopback else { return .networkAppeared }
-    let isThere = machine.contains { own in
-      guard own.address == current.address.with(port: 0) else { return false }
-      return if case .interface(let name) = current.source.scope { own.interface == name } else { true }
+    let stillExists = machine.contains { candidate in
+      guard candidate.address == current.address.with(port: 0) else { return false }
+      guard case .interface(let name) = current.source.scope else { return true }
+      return candidate.interface == name
     }
-    return !isThere ? .vanished : isRefused ? .refused : nil
+    guard stillExists else { return .vanished }
+    return isRefused ? .refused : nil
   }
 
   /// The address to move to; nil if no other is worth a move. A node never moves to loopback.
   package func successor(of current: AdvertisedAddress, on machine: [InterfaceAddress], route: (Address) -> Address?)
     -> AdvertisedAddress?
   {
-    guard let best = best(of: machine, route: route), best.address != current.address, !best.address.isLoopback else {
-      return nil
-    }
-    return isPremature(best) && current.source != .loopback ? nil : best
+    guard let best = best(of: machine, route: route) else { return nil }
+    if best.address == current.address || best.address.isLoopback { return nil }
+    // Even an address without a route to the cluster is better than loopback.
+    if isPremature(best), current.source != .loopback { return nil }
+    return best
   }
 
   /// Whether the network is not up yet: the cluster is on other machines, and this address has no route to them.
   package func isPremature(_ found: AdvertisedAddress?) -> Bool {
-    guard let found else { return hasOthers || hasUnresolved }
-    return if case .interface = found.source { hasOthers } else { false }
+    guard let found else { return hasRemotePeers || hasUnresolvedSeed }
+    // `best` gives this source only to an address that no route has selected.
+    guard case .interface = found.source else { return false }
+    return hasRemotePeers
   }
 
-  private func isUsable(_ own: InterfaceAddress) -> Bool {
-    guard own.state != .tentative, bound.canSend(to: own.address), own.address.with(port: 1).isReachable else {
-      return false
-    }
+  private func isUsable(_ candidate: InterfaceAddress) -> Bool {
+    guard candidate.state != .tentative else { return false }
+    guard bound.canSend(to: candidate.address), candidate.address.isUnicastHost else { return false }
     // An address of fe80::/10 means nothing without the name of an interface, which differs from machine to machine.
-    guard own.address.isIPv4 || !own.address.isLinkLocal else { return false }
+    if candidate.address.isLinkLocal, !candidate.address.isIPv4 { return false }
     switch scope {
-    case nil: return own.hasCarrier
-    case .interface(let name): return own.interface == name && !own.address.isLinkLocal
-    case .network(let network): return network.contains(own.address)
+    case nil: return candidate.hasCarrier
+    case .interface(let name): return candidate.interface == name && !candidate.address.isLinkLocal
+    case .network(let network): return network.contains(candidate.address)
     }
   }
 
   /// Prefers a stable address on the route's interface to the route's own source, if possible one in the same network.
-  private func stableAddress(near used: InterfaceAddress, among usable: [InterfaceAddress], for target: Target)
+  private func stableAddress(near routeSource: InterfaceAddress, among usable: [InterfaceAddress], for target: Target)
     -> InterfaceAddress?
   {
-    let siblings = usable.filter { own in
-      own.interface == used.interface && own.address.isIPv4 == used.address.isIPv4
-        && own.address.isLoopback == used.address.isLoopback && (!own.address.isLoopback || target.mayBeLoopback)
-        && (!own.address.isLinkLocal || target.address.isLinkLocal)
+    let siblings = usable.filter { candidate in
+      let address = candidate.address
+      if address.isLoopback, !target.mayBeLoopback { return false }
+      if address.isLinkLocal, !target.address.isLinkLocal { return false }
+      let isSameKind =
+        address.isIPv4 == routeSource.address.isIPv4 && address.isLoopback == routeSource.address.isLoopback
+      return isSameKind && candidate.interface == routeSource.interface
     }
-    let rank = { (own: InterfaceAddress) in (own.state == .stable ? 1 : 0, own.address.bitsInCommon(with: used.address))
+    let stableSiblings = siblings.filter { $0.state == .stable }
+    let candidates = stableSiblings.isEmpty ? siblings : stableSiblings
+    return candidates.max {
+      $0.address.bitsInCommon(with: routeSource.address) < $1.address.bitsInCommon(with: routeSource.address)
     }
-    return siblings.max { rank($0) < rank($1) }
   }
 }
 
@@ -135,5 +159,12 @@ package enum MoveReason: String, Sendable {
 
 extension Address {
   /// Whether the address is in 169.254.0.0/16 or fe80::/10, which no router forwards.
-  fileprivate var isLinkLocal: Bool { isIPv4 ? (low >> 16) & 0xFFFF == 0xA9FE : high >> 54 == 0xFE80 >> 6 }
+  fileprivate var isLinkLocal: Bool {
+    if isIPv4 {
+      let firstTwoBytes = UInt16(truncatingIfNeeded: low >> 16)
+      return firstTwoBytes == 0xA9FE
+    }
+    let firstGroup = high >> 48
+    return (0xFE80...0xFEBF).contains(firstGroup)
+  }
 }

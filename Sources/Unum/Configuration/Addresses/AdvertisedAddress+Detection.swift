@@ -13,7 +13,7 @@ extension AdvertisedAddress {
   package typealias LookUp = @Sendable (HostPort, any EventLoop) -> EventLoopFuture<[Address]>
 
   /// The timeout for looking up all seeds. A node must start without its name server, before its supervisor kills it
-  /// for being slow. Name servers in the same network answer in milliseconds, or after one retry.
+  /// for being slow. Name servers in the same network respond in milliseconds, or after one retry.
   package static let lookupTimeout: TimeAmount = .seconds(2)
 
   /// How long to wait for an address that leads to seeds on other machines. A longer wait would cover slower
@@ -28,16 +28,17 @@ extension AdvertisedAddress {
     within time: TimeAmount = lookupTimeout, lookUp: LookUp = { NameResolver.lookUp($0, on: $1) },
     onWait: () -> Void = {}
   ) async throws -> AdvertisedAddress {
-    func choice(_ scope: InterfaceFilter? = nil, port: UInt16 = 0) async -> AddressSelector {
-      let lookUps = seeds.map { seed in
-        HostPort(seed, defaultPort: DefaultPort.gossip).map { lookUp($0, loop) } ?? loop.makeSucceededFuture([])
+    func makeSelector(_ scope: InterfaceFilter? = nil, port: UInt16 = 0) async -> AddressSelector {
+      let lookUps = seeds.map { seed -> EventLoopFuture<[Address]> in
+        guard let host = HostPort(seed, defaultPort: DefaultPort.gossip) else { return loop.makeSucceededFuture([]) }
+        return lookUp(host, loop)
       }
       let found = await addresses(lookUps, loop: loop, within: time)
-      return AddressSelector(
-        bound: bound, port: port == 0 ? bound.port : port, scope: scope, seeds: Array(zip(seeds, found)))
+      let advertisedPort = port == 0 ? bound.port : port
+      return AddressSelector(bound: bound, port: advertisedPort, scope: scope, seeds: Array(zip(seeds, found)))
     }
     func within(_ scope: InterfaceFilter, port: UInt16) async throws -> AdvertisedAddress {
-      if let found = best(await choice(scope, port: port)) { return found }
+      if let found = best(await makeSelector(scope, port: port)) { return found }
       // A container host has hundreds of addresses, and the error is one line.
       let others = machine.filter { !$0.address.isLoopback }.prefix(8)
       throw StartError.nothingToAdvertise(
@@ -51,18 +52,18 @@ extension AdvertisedAddress {
       return try await within(.interface(name.host), port: name.port)
     case .name(let name):
       let found = await addresses([lookUp(name, loop)], loop: loop, within: max(time, ownNameTimeout))
-      return try checked(address(of: name, among: Array(found.joined()), bound: bound), bound: bound)
+      let resolved = try address(of: name, among: Array(found.joined()), bound: bound)
+      return try checked(resolved, bound: bound)
     case nil:
       guard bound.isUnspecified else { return AdvertisedAddress(address: bound, source: .bound) }
-      var present = await choice()
-      if present.isPremature(best(present)) {
+      var selector = await makeSelector()
+      if selector.isPremature(best(selector)) {
         onWait()
-        await waitForNetwork(present)
+        await waitForNetwork(selector)
         // The name server may be available now.
-        present = await choice()
+        selector = await makeSelector()
       }
-      return best(present)
-        ?? AdvertisedAddress(address: Address(ipv4: 0x7F00_0001, port: bound.port), source: .loopback)
+      return best(selector) ?? AdvertisedAddress(address: .ipv4Loopback(port: bound.port), source: .loopback)
     }
   }
 
@@ -71,35 +72,38 @@ extension AdvertisedAddress {
 
   private static var machine: [InterfaceAddress] { (try? InterfaceAddress.all()) ?? [] }
 
-  private static func best(_ choice: AddressSelector) -> AdvertisedAddress? {
-    choice.best(of: machine, route: SocketCalls.source)
+  private static func best(_ selector: AddressSelector) -> AdvertisedAddress? {
+    selector.best(of: machine, route: SocketCalls.source)
   }
 
   private static func checked(_ configured: Address, bound: Address) throws(StartError) -> AdvertisedAddress {
-    let address = configured.port == 0 ? configured.with(port: bound.port) : configured
+    var address = configured
+    if address.port == 0 { address = address.with(port: bound.port) }
     guard address.isReachable else { throw .notReachable(address) }
     guard bound.canSend(to: address) else { throw .otherFamily(advertised: address, bound: bound) }
     return AdvertisedAddress(address: address, source: .configured)
   }
 
   /// The address that a host name stands for: one of this machine's if possible, else presumably a gateway's.
-  private static func address(of name: HostPort, among all: [Address], bound: Address) throws(StartError) -> Address {
-    let real = all.filter { !$0.isLoopback || name.host == "localhost" }
-    let usable = real.filter(bound.canSend)
-    let own = machine.map(\.address)
-    if let address = usable.first(where: { own.contains($0.with(port: 0)) }) ?? usable.first ?? real.first {
-      return address
-    }
-    let reason = all.first.map { "it resolves to \($0.host), which only this machine reaches" } ?? "it does not resolve"
-    throw .unknownName(name.host, reason: reason)
+  private static func address(of name: HostPort, among resolved: [Address], bound: Address) throws(StartError)
+    -> Address
+  {
+    let candidates = resolved.filter { !$0.isLoopback || name.host == "localhost" }
+    let usable = candidates.filter(bound.canSend)
+    let localAddresses = machine.map(\.address)
+    if let local = usable.first(where: { localAddresses.contains($0.with(port: 0)) }) { return local }
+    // An address of the wrong family is returned too, so that `checked` can explain the problem.
+    if let address = usable.first ?? candidates.first { return address }
+    guard let loopback = resolved.first else { throw .unknownName(name.host, reason: "it does not resolve") }
+    throw .unknownName(name.host, reason: "it resolves to \(loopback.host), which only this machine reaches")
   }
 
   /// Returns when the machine has a usable address, or when the time is up.
-  private static func waitForNetwork(_ choice: AddressSelector) async {
+  private static func waitForNetwork(_ selector: AddressSelector) async {
     let deadline = ContinuousClock.now + networkTimeout
     try? await cancelWhenGracefulShutdown {
       // A delay of half a second goes unnoticed, and a check takes only a few system calls.
-      while .now < deadline, choice.isPremature(best(choice)) { try await Task.sleep(for: .milliseconds(500)) }
+      while .now < deadline, selector.isPremature(best(selector)) { try await Task.sleep(for: .milliseconds(500)) }
     }
   }
 
@@ -111,11 +115,14 @@ extension AdvertisedAddress {
     let promises = lookUps.map { _ in loop.makePromise(of: [Address].self) }
     let giveUp: @Sendable () -> Void = { for promise in promises { promise.succeed([]) } }
     for (lookUp, promise) in zip(lookUps, promises) { promise.completeWith(lookUp) }
-    let bound = loop.scheduleTask(in: time, giveUp)
-    defer { bound.cancel() }
+    let timeout = loop.scheduleTask(in: time, giveUp)
+    defer { timeout.cancel() }
     return await withTaskCancellationOrGracefulShutdownHandler {
       var found: [[Address]] = []
-      for promise in promises { found.append((try? await promise.futureResult.get()) ?? []) }
+      for promise in promises {
+        let addresses = try? await promise.futureResult.get()
+        found.append(addresses ?? [])
+      }
       return found
     } onCancelOrGracefulShutdown: {
       giveUp()

@@ -31,7 +31,7 @@ package struct AdvertisedAddress: Equatable, Sendable {
     /// The address to which the socket is bound. It sends from no other.
     case bound
     case route(seed: String)
-    /// The source of the route to this member. Only a node that moves knows members.
+    /// The source of the route to this member. Used only for a move, because a starting node knows no members.
     case member(Address)
     case defaultRoute
     case interface(String)
@@ -58,7 +58,8 @@ package struct AdvertisedAddress: Equatable, Sendable {
   /// is withheld, because other nodes would be refused there, or reach another process on their own machine. Any other
   /// socket may be reachable through a port mapping.
   package func httpPort(of bound: Address?) -> UInt16 {
-    guard let bound, !bound.isLoopback || address.isLoopback else { return 0 }
+    guard let bound else { return 0 }
+    if bound.isLoopback, !address.isLoopback { return 0 }
     return bound.port
   }
 }

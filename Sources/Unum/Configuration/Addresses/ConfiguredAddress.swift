@@ -14,23 +14,23 @@ extension ConfiguredAddress {
   /// Parses the setting, and validates it as far as that is possible without the machine's interfaces.
   init(_ text: String, boundTo bind: Address) throws(StartError) {
     let remedy = "give the ip, interface, network or host name at which others reach this node, with :port if needed"
-    guard let wanted = ConfiguredAddress(text) else {
+    guard let parsed = ConfiguredAddress(text) else {
       throw .wrong(.advertise, "not an IP address, an interface, a network such as 10.0.0.0/8, or a host name", remedy)
     }
-    self = wanted
+    self = parsed
     let address: Address
-    switch wanted {
+    switch parsed {
     case .name: return
     case .network(let network, _): address = network.base
     case .literal(let literal):
-      guard literal.with(port: 1).isReachable else {
+      guard literal.isUnicastHost else {
         throw .wrong(.advertise, "an unspecified, multicast or broadcast address reaches no node", remedy)
       }
       address = literal
     }
     guard bind.canSend(to: address) else {
       throw .wrong(
-        .advertise, "is \(address.isIPv4 ? "IPv4" : "IPv6"), but the bound address \(bind) is not",
+        .advertise, "is \(address.familyName), but the bound address \(bind) is not",
         "bind to [::]:\(bind.port), which takes both, or advertise an address of the other family")
     }
   }
@@ -38,18 +38,30 @@ extension ConfiguredAddress {
   /// Parses any of the forms. A network's port follows its length, as in `fd00::/8:7000`, so it needs no brackets.
   private init?(_ text: String) {
     if let slash = text.firstIndex(of: "/") {
-      guard let rest = HostPort(typed: String(text[slash...].dropFirst()), defaultPort: 0), let length = Int(rest.host),
-        let base = HostPort(typed: String(text[..<slash]), defaultPort: 0)?.address, base.port == 0,
-        let network = Subnet(base, length: length)
-      else { return nil }
-      self = .network(network, port: rest.port)
+      let baseText = String(text[..<slash])
+      guard let base = HostPort(typed: baseText, defaultPort: 0)?.address, base.port == 0 else { return nil }
+      // `length:port` has the same syntax as `host:port`.
+      guard let lengthAndPort = HostPort(typed: String(text[slash...].dropFirst()), defaultPort: 0) else { return nil }
+      guard let length = Int(lengthAndPort.host), let network = Subnet(base, length: length) else { return nil }
+      self = .network(network, port: lengthAndPort.port)
       return
     }
     guard let name = HostPort(typed: text, defaultPort: 0) else { return nil }
-    // The interface of a VLAN ends in a number, as in `eth0.100`, which no host name does.
-    let isVLAN = name.host.first?.isLetter == true && !name.host.contains(":") && name.host.utf8.count < 16
-    guard name.address != nil || isVLAN || HostPort.isPlausible(text, defaultPort: 1) else { return nil }
-    self = name.address.map { .literal($0) } ?? .name(name)
+    if let address = name.address {
+      self = .literal(address)
+      return
+    }
+    guard Self.mayBeInterface(name.host) || HostPort.isPlausible(text, defaultPort: 1) else { return nil }
+    self = .name(name)
+  }
+
+  /// The kernel's `IFNAMSIZ`, without the terminating zero.
+  private static let maximumInterfaceNameSize = 15
+
+  /// Whether an interface could have this name. A VLAN's ends in a number, as in `eth0.100`, which no host name does.
+  private static func mayBeInterface(_ name: String) -> Bool {
+    guard let initial = name.first, initial.isLetter else { return false }
+    return name.utf8.count <= maximumInterfaceNameSize && !name.contains(":")
   }
 }
 
@@ -60,21 +72,27 @@ package struct Subnet: Equatable, Sendable, CustomStringConvertible {
 
   /// Makes a subnet; nil if the address has fewer than `length` bits.
   package init?(_ base: Address, length: Int) {
-    guard (0...(base.isIPv4 ? 32 : 128)).contains(length) else { return nil }
+    guard (0...base.bitWidth).contains(length) else { return nil }
     self.base = base
     self.length = length
   }
 
   package func contains(_ address: Address) -> Bool {
-    address.isIPv4 == base.isIPv4 && address.bitsInCommon(with: base) >= length + (base.isIPv4 ? 96 : 0)
+    guard address.isIPv4 == base.isIPv4 else { return false }
+    // An IPv4 address is stored in its mapped form, after a fixed prefix.
+    let mappedPrefixLength = 128 - base.bitWidth
+    return address.bitsInCommon(with: base) >= mappedPrefixLength + length
   }
 
   package var description: String { "\(base.host)/\(length)" }
 }
 
 extension Address {
+  fileprivate var bitWidth: Int { isIPv4 ? 32 : 128 }
+
   /// The length of the common prefix of two addresses, out of 128 bits.
   func bitsInCommon(with other: Address) -> Int {
-    high == other.high ? 64 + (low ^ other.low).leadingZeroBitCount : (high ^ other.high).leadingZeroBitCount
+    guard high == other.high else { return (high ^ other.high).leadingZeroBitCount }
+    return UInt64.bitWidth + (low ^ other.low).leadingZeroBitCount
   }
 }

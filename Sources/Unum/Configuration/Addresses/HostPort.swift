@@ -13,7 +13,8 @@ extension Address {
 
   /// Parses a numeric address without a port: `10.0.0.1`, `fd00::1` or `[fd00::1]`; nil for any other text.
   package init?(ip text: String, port: UInt16) {
-    let bare = text.hasPrefix("[") && text.hasSuffix("]") ? String(text.dropFirst().dropLast()) : text
+    let hasBrackets = text.hasPrefix("[") && text.hasSuffix("]")
+    let bare = hasBrackets ? String(text.dropFirst().dropLast()) : text
     guard let socket = try? SocketAddress(ipAddress: bare, port: Int(port)) else { return nil }
     self.init(socket)
   }
@@ -24,7 +25,18 @@ extension Address {
   package func canSend(to target: Address) -> Bool { isDualStack || isIPv4 == target.isIPv4 }
 
   /// The address families that a socket bound to this address can send to.
-  package var reach: Settings.Reach { isIPv4 ? .ipv4 : isDualStack ? .both : .ipv6 }
+  package var reach: Settings.Reach {
+    if isIPv4 { return .ipv4 }
+    return isDualStack ? .both : .ipv6
+  }
+
+  var familyName: String { isIPv4 ? "IPv4" : "IPv6" }
+
+  /// Whether the IP address is reachable, whatever the port: it is not unspecified, multicast or broadcast.
+  var isUnicastHost: Bool { with(port: 1).isReachable }
+
+  /// 127.0.0.1 with this port.
+  static func ipv4Loopback(port: UInt16) -> Address { Address(ipv4: 0x7F00_0001, port: port) }
 }
 
 extension SocketAddress {
@@ -44,9 +56,12 @@ package struct HostPort: Equatable, Sendable {
     if text.hasPrefix("["), let close = text.firstIndex(of: "]") {
       host = String(text[text.index(after: text.startIndex)..<close])
       let rest = text[text.index(after: close)...]
-      guard rest.isEmpty || rest.hasPrefix(":") else { return nil }
-      guard let port = rest.isEmpty ? defaultPort : HostPort.port(rest.dropFirst()) else { return nil }
-      self.port = port
+      if rest.isEmpty {
+        port = defaultPort
+      } else {
+        guard rest.hasPrefix(":"), let port = HostPort.port(rest.dropFirst()) else { return nil }
+        self.port = port
+      }
     } else if colons == 1, let colon = text.firstIndex(of: ":") {
       host = String(text[..<colon])
       guard let port = HostPort.port(text[text.index(after: colon)...]) else { return nil }
@@ -55,27 +70,39 @@ package struct HostPort: Equatable, Sendable {
       host = text
       port = defaultPort
     }
-    guard !host.isEmpty, host.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else { return nil }
+    let visibleASCII = UInt8(ascii: "!")...UInt8(ascii: "~")
+    guard !host.isEmpty, host.utf8.allSatisfy(visibleASCII.contains) else { return nil }
     guard !host.contains(where: { $0 == "[" || $0 == "]" }) else { return nil }
   }
 
   /// Parses a port of digits only. The standard library would also take a sign.
   private static func port(_ text: Substring) -> UInt16? {
-    text.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) } ? UInt16(text) : nil
+    guard isDecimalNumber(text) else { return nil }
+    return UInt16(text)
+  }
+
+  private static func isDecimalNumber(_ text: Substring) -> Bool {
+    let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
+    return !text.isEmpty && text.utf8.allSatisfy(digits.contains)
   }
 }
 
 extension HostPort {
   /// The longest host name in DNS, as text (RFC 1035, section 2.3.4).
-  private static let longestName = 253
+  private static let maximumNameSize = 253
 
   /// Parses strictly: only the characters that a host or a port may have, and brackets only around IPv6.
   init?(typed text: String, defaultPort: UInt16) {
-    let letters = UInt8(ascii: "a")...UInt8(ascii: "z")
-    let isPlain = { (byte: UInt8) in letters.contains(byte | 0x20) || "0123456789.:-_[]".utf8.contains(byte) }
-    guard text.utf8.allSatisfy(isPlain) else { return nil }
+    guard text.utf8.allSatisfy(HostPort.isAllowed) else { return nil }
     self.init(text, defaultPort: defaultPort)
     if text.hasPrefix("["), !host.contains(":") { return nil }
+  }
+
+  private static func isAllowed(_ byte: UInt8) -> Bool {
+    switch Unicode.Scalar(byte) {
+    case "a"..."z", "A"..."Z", "0"..."9", ".", ":", "-", "_", "[", "]": true
+    default: false
+    }
   }
 
   /// The address, if the host is an IP literal.
@@ -86,19 +113,19 @@ extension HostPort {
   package static func isPlausible(_ text: String, defaultPort: UInt16) -> Bool {
     guard let parsed = HostPort(typed: text, defaultPort: defaultPort) else { return false }
     if let address = parsed.address { return address.isReachable }
-    let isName = parsed.host.utf8.count <= longestName && !parsed.host.contains(":") && parsed.port != 0
-    let last = parsed.host.split(separator: ".").last ?? ""
-    return isName && !last.isEmpty && !last.allSatisfy(\.isNumber)
+    guard parsed.port != 0 else { return false }
+    guard parsed.host.utf8.count <= maximumNameSize, !parsed.host.contains(":") else { return false }
+    guard let lastLabel = parsed.host.split(separator: ".").last else { return false }
+    return !lastLabel.allSatisfy(\.isNumber)
   }
 
   /// The port's digits if the text is valid except for a port that is out of range; otherwise nil.
   static func impossiblePort(_ text: String) -> Substring? {
     guard let colon = text.lastIndex(of: ":") else { return nil }
     let port = text[text.index(after: colon)...]
-    let isNumber = !port.isEmpty && port.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
-    guard isNumber, UInt16(port) == nil, HostPort(typed: String(text[...colon]) + "1", defaultPort: 1) != nil else {
-      return nil
-    }
+    guard isDecimalNumber(port), UInt16(port) == nil else { return nil }
+    let withValidPort = String(text[...colon]) + "1"
+    guard HostPort(typed: withValidPort, defaultPort: 1) != nil else { return nil }
     // Keeps the error short.
     return port.prefix(20)
   }
@@ -116,7 +143,7 @@ extension Address {
       }
       throw .wrong(setting, "there is no port \(port)", "give one from 1 to 65535, or 0 for any free one")
     }
-    guard address.isUnspecified || address.with(port: 1).isReachable else {
+    guard address.isUnspecified || address.isUnicastHost else {
       throw .wrong(setting, "a node cannot listen on a multicast or broadcast address", remedy)
     }
     self = address

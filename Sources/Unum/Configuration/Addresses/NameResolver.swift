@@ -1,6 +1,6 @@
 // Looks up the configured seeds when the node asks: all IPv4 and IPv6 addresses of each, off the event loops.
 //
-// Answers are not cached, because nodes seldom ask, and seeds move. Rejected: NIO's own resolver, which gives one
+// Results are not cached, because nodes seldom ask, and seeds move. Rejected: NIO's own resolver, which gives one
 // address of each family, whereas a name in a compose file or of a headless service stands for all of its members.
 
 import NIOConcurrencyHelpers
@@ -9,7 +9,7 @@ package import NIOPosix
 import UnumSystem
 
 package final class NameResolver: Sendable {
-  /// Receives each answer on the loop: the seed's number, and its addresses or why there are none.
+  /// Receives each result on the loop: the seed's number, and its addresses or why there are none.
   package typealias Receiver = @Sendable (Int, [Address], String?) -> Void
 
   private let seeds: [HostPort?]
@@ -26,7 +26,7 @@ package final class NameResolver: Sendable {
     var unresolved: [Int: String] = [:]
   }
 
-  /// The most addresses of one name: as many as an answer over TCP, of 64 KB, can hold. The node chooses which of them
+  /// The limit for one name: as many addresses as a 64 KB response over TCP holds. The node chooses which of them
   /// to contact and when, so that the name server's ordering does not matter.
   private static let maximumAddresses = 4096
 
@@ -58,11 +58,8 @@ package final class NameResolver: Sendable {
     guard seeds.indices.contains(seed) else { return }
     guard let host = seeds[seed] else { return deliver(seed, .failure(LookupError("not a host or host:port"))) }
     if let numeric = Address(ip: host.host, port: host.port) { return deliver(seed, .success([numeric])) }
-    let isFirst = state.withLockedValue { state in
-      defer { state.inFlight[seed] = true }
-      return !state.inFlight[seed]
-    }
-    guard isFirst else { return }
+    let wasInFlight = state.withLockedValue { exchange(&$0.inFlight[seed], with: true) }
+    guard !wasInFlight else { return }
     NameResolver.lookUp(host, on: loop, threads: threads).whenComplete { [self] result in
       state.withLockedValue { $0.inFlight[seed] = false }
       deliver(seed, result.mapError { $0 as? LookupError ?? LookupError("\($0)") })
@@ -92,7 +89,7 @@ package final class NameResolver: Sendable {
   private func usable(_ addresses: [Address]) -> Result<[Address], LookupError> {
     let usable = addresses.filter { bound.canSend(to: $0) && $0.isReachable }
     if usable.isEmpty, let other = addresses.first(where: \.isReachable) {
-      let reason = "only to \(other.isIPv4 ? "IPv4" : "IPv6"), such as \(other), but this node is bound to \(bound)"
+      let reason = "only to \(other.familyName), such as \(other), but this node is bound to \(bound)"
       return .failure(LookupError("\(reason): the bind address [::]:\(bound.port) takes both families"))
     }
     if usable.isEmpty, !addresses.isEmpty {

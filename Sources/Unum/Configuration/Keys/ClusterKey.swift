@@ -15,8 +15,9 @@ package struct ClusterKey: EncryptionKey {
   package init?(_ bytes: [UInt8]) {
     guard bytes.count == ClusterKey.size else { return nil }
     secret = SymmetricKey(data: bytes)
-    let name = ClusterKey.derive(from: secret, for: "unum key id")
-    id = unsafe KeyID(name.withUnsafeBytes { unsafe $0.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } })
+    let fingerprint = ClusterKey.derive(from: secret, for: "unum key id")
+    let leadingWord = unsafe fingerprint.withUnsafeBytes { unsafe $0.loadUnaligned(as: UInt64.self) }
+    id = KeyID(UInt64(bigEndian: leadingWord))
   }
 
   /// The bytes of a new key, from the system's random generator.
@@ -58,9 +59,10 @@ private struct GCMKey: ProcessKey {
   }
 
   func decrypt(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
-    let start = EncryptedDatagram.bodyOffset
-    guard let box = try? AES.GCM.SealedBox(combined: datagram[(start - EncryptedDatagram.nonceSize)...]),
-      let body = try? AES.GCM.open(box, using: key, authenticating: datagram[..<start])
+    let bodyOffset = EncryptedDatagram.bodyOffset
+    let nonceOffset = bodyOffset - EncryptedDatagram.nonceSize
+    guard let box = try? AES.GCM.SealedBox(combined: datagram[nonceOffset...]),
+      let body = try? AES.GCM.open(box, using: key, authenticating: datagram[..<bodyOffset])
     else { return false }
     plain += body
     return true
@@ -68,5 +70,7 @@ private struct GCMKey: ProcessKey {
 }
 
 extension UInt64 {
-  var bigEndianBytes: [UInt8] { (0..<8).map { UInt8(truncatingIfNeeded: self >> (56 - 8 * $0)) } }
+  var bigEndianBytes: [UInt8] {
+    (0..<8).reversed().map { byteIndex in UInt8(truncatingIfNeeded: self >> (8 * byteIndex)) }
+  }
 }

@@ -31,7 +31,7 @@ public struct ClusterKeys: Sendable {
         mode = named
         continue
       }
-      guard let key = Base64.bytes(words[0]).flatMap({ ClusterKey($0) }) else {
+      guard let bytes = Base64.bytes(words[0]), let key = ClusterKey(bytes) else {
         throw SecretError(
           problem: "line \(number) is not a key of \(ClusterKey.size) bytes in base64", remedy: remedy)
       }

@@ -6,12 +6,12 @@ package import UnumCore
 /// the loop uses it for datagrams, and other threads for status requests.
 package final class DatagramEncryption: Sendable {
   private let encryption: NIOLockedValueBox<Encryption<ClusterKey>?>
-  private let ownHosts: NIOLockedValueBox<Set<Address>>
+  private let localHosts: NIOLockedValueBox<Set<Address>>
 
   package init(_ keys: KeyRing<ClusterKey>?, cluster: String) {
     var system = SystemRandomNumberGenerator()
     let boot = BootID(high: system.next(), low: system.next())
-    ownHosts = NIOLockedValueBox(keys == nil ? [] : DatagramEncryption.findOwnHosts())
+    localHosts = NIOLockedValueBox(keys == nil ? [] : DatagramEncryption.findLocalHosts())
     encryption = NIOLockedValueBox(keys.map { Encryption($0, cluster: Hash.of(cluster), boot: boot) })
   }
 
@@ -26,7 +26,8 @@ package final class DatagramEncryption: Sendable {
       // only for the same bytes.
       let salt: UInt32 = system.next()
       return datagrams.compactMap { bytes, target in
-        encryption?.encrypt(bytes, salt: salt).map { ($0, target) }
+        guard let ciphertext = encryption?.encrypt(bytes, salt: salt) else { return nil }
+        return (ciphertext, target)
       }
     }
   }
@@ -35,9 +36,8 @@ package final class DatagramEncryption: Sendable {
     encryption.withLockedValue { encryption in
       guard encryption != nil else { return .success(bytes) }
       do throws(DecodeError) {
-        return .success(
-          try encryption?.decrypt(
-            bytes, isFromHere: isOwn(source), at: .sinceBoot) ?? bytes)
+        let plaintext = try encryption?.decrypt(bytes, isFromHere: isLocal(source), at: .sinceBoot)
+        return .success(plaintext ?? bytes)
       } catch {
         return .failure(error)
       }
@@ -46,26 +46,29 @@ package final class DatagramEncryption: Sendable {
 
   /// Reloads the machine's addresses, because a lost one may belong to another machine by now.
   func addressesChanged() {
-    let hosts = DatagramEncryption.findOwnHosts()
-    ownHosts.withLockedValue { $0 = hosts }
+    let hosts = DatagramEncryption.findLocalHosts()
+    localHosts.withLockedValue { $0 = hosts }
   }
 
-  private func isOwn(_ source: Address) -> Bool {
-    source.isLoopback || ownHosts.withLockedValue { $0.contains(source.with(port: 0)) }
+  private func isLocal(_ source: Address) -> Bool {
+    source.isLoopback || localHosts.withLockedValue { $0.contains(source.with(port: 0)) }
   }
 
-  /// Marks a handled datagram as fresh: it answered one of the node's requests, so it is not a replay.
+  /// Marks a handled datagram as fresh: it responds to one of the node's requests, so it is not a replay.
   func prove(_ bytes: [UInt8]) { encryption.withLockedValue { $0?.prove(bytes, at: .sinceBoot) } }
 
   /// Adds the key that encrypted each member's last datagram, and the key that this node encrypts with.
-  func addKeys(to members: inout [Member]) { encryption.withLockedValue { $0?.keysInUse }?.add(to: &members) }
+  func addKeys(to members: inout [Member]) {
+    let keysInUse = encryption.withLockedValue { $0?.keysInUse }
+    keysInUse?.add(to: &members)
+  }
 
   /// This machine's addresses that cannot be spoofed from the network, without ports. The kernel drops spoofed packets
   /// for loopback and IPv4 addresses, but accepts them for other IPv6 addresses. A node that is its own only seed, at
   /// such an address or behind a gateway, therefore waits 3 s to become ready.
-  private static func findOwnHosts() -> Set<Address> {
+  private static func findLocalHosts() -> Set<Address> {
     let devices = (try? System.enumerateDevices()) ?? []
-    let all = devices.compactMap { $0.address.flatMap { Address($0) }?.with(port: 0) }
-    return Set(all.filter { $0.isIPv4 || $0.isLoopback })
+    let hosts = devices.compactMap(\.address).compactMap { Address($0)?.with(port: 0) }
+    return Set(hosts.filter { $0.isIPv4 || $0.isLoopback })
   }
 }

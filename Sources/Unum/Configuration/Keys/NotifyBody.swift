@@ -28,7 +28,7 @@ package typealias NotifyContent = (stamp: Stamp, lineage: Lineage, notifier: Str
 
 /// Writes and reads encrypted notifies.
 package enum NotifyBody {
-  /// The `Content-Type` that marks one.
+  /// The `Content-Type` of an encrypted notify.
   package static let mediaType = "application/octet-stream"
   private static let saltOffset = 8
   private static let nonceOffset = saltOffset + 16
@@ -47,10 +47,10 @@ package enum NotifyBody {
 
   /// The plaintext of a body; nil unless this key encrypted it for this cluster.
   static func decrypt(_ body: [UInt8], with key: ClusterKey, cluster: UInt64) -> [UInt8]? {
-    guard body.count > nonceOffset, body.starts(with: cluster.bigEndianBytes),
-      let box = try? AES.GCM.SealedBox(combined: body[nonceOffset...]),
-      let plaintext = try? AES.GCM.open(box, using: derive(from: key, cluster, Array(body[saltOffset..<nonceOffset])))
-    else { return nil }
+    guard body.count > nonceOffset, body.starts(with: cluster.bigEndianBytes) else { return nil }
+    guard let box = try? AES.GCM.SealedBox(combined: body[nonceOffset...]) else { return nil }
+    let salt = Array(body[saltOffset..<nonceOffset])
+    guard let plaintext = try? AES.GCM.open(box, using: derive(from: key, cluster, salt)) else { return nil }
     return Array(plaintext)
   }
 
@@ -58,7 +58,7 @@ package enum NotifyBody {
     key.derived(for: "unum encrypted notify 1", cluster: cluster, salt: salt)
   }
 
-  /// The first 48 bytes of a plaintext. A signature covers the same.
+  /// The first 48 bytes of a plaintext. A signature covers the same bytes.
   static func numbers(of stamp: Stamp, _ lineage: Lineage) -> [UInt8] {
     let numbers = [stamp.generation, UInt64(bitPattern: stamp.value), lineage.recent, lineage.older]
     let timer = [UInt64(stamp.timer?.milliseconds ?? 0), UInt64(bitPattern: stamp.timer?.then ?? 0)]
@@ -77,11 +77,14 @@ package enum NotifyBody {
     guard let (generation, value) = buffer.readMultipleIntegers(as: (UInt64, Int64).self),
       let (recent, older) = buffer.readMultipleIntegers(as: (UInt64, UInt64).self),
       let (milliseconds, then) = buffer.readMultipleIntegers(as: (Int64, Int64).self),
-      let length = buffer.readInteger(as: UInt8.self), let padded = buffer.readBytes(length: Wire.maximumName),
-      length <= padded.count, let name = String(validating: padded.prefix(Int(length)), as: UTF8.self)
+      let nameLength = buffer.readInteger(as: UInt8.self),
+      let paddedName = buffer.readBytes(length: Wire.maximumName)
     else { return nil }
+    guard nameLength <= paddedName.count else { return nil }
+    guard let name = String(validating: paddedName.prefix(Int(nameLength)), as: UTF8.self) else { return nil }
     let timer = Stamp.Timer(duration: .milliseconds(milliseconds), then: then)
-    guard timer != nil || milliseconds == 0 else { return nil }
+    let isTimed = milliseconds != 0
+    if isTimed, timer == nil { return nil }
     return (Stamp(generation: generation, value: value, timer: timer), Lineage(recent: recent, older: older), name)
   }
 }

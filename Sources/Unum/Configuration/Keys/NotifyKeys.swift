@@ -11,6 +11,8 @@ import UnumText
 package struct NotifyKeys: Equatable, Sendable {
   /// The request header that carries a signature.
   package static let signatureField = "Unum-Signature"
+  /// How many bytes of that header to decode. A valid signature has 44.
+  private static let maximumSignatureSize = 64
 
   private let ring: KeyRing<ClusterKey>
   private let cluster: UInt64
@@ -49,7 +51,7 @@ package struct NotifyKeys: Equatable, Sendable {
 
   /// Whether `text` is a signature of exactly this notify with one of our keys.
   package func accept(_ text: String, for stamp: Stamp, _ lineage: Lineage, by notifier: String) -> Bool {
-    guard let code = Base64.bytes(Array(text.utf8.prefix(64))) else { return false }
+    guard let code = Base64.bytes(Array(text.utf8.prefix(NotifyKeys.maximumSignatureSize))) else { return false }
     let message = NotifyKeys.message(stamp, lineage, notifier)
     return signingKeys.contains { HMAC<SHA256>.isValidAuthenticationCode(code, authenticating: message, using: $0) }
   }

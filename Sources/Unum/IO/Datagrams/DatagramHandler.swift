@@ -7,16 +7,16 @@ final class DatagramHandler: ChannelInboundHandler {
   typealias InboundIn = AddressedEnvelope<ByteBuffer>
 
   private let receiver: ([UInt8], Address, Bool) -> Void
-  /// Nil if no datagram is too old.
+  /// Gets the source of each datagram that is dropped as stale. If this is nil, no datagram is dropped.
   private let dropped: ((Address) -> Void)?
   private let isSelfTest: ([UInt8]) -> Bool
   private let countError: () -> Void
   private let closed: () -> Void
   /// The datagrams of the current read so far.
   private var batch: [AddressedEnvelope<ByteBuffer>] = []
-  private var backlog = LoadShedder()
-  /// The last datagram read. It is handed on when the next one, or the end of this read, shows whether more follow.
-  private var last: (bytes: [UInt8], sender: Address)?
+  private var loadShedder = LoadShedder()
+  /// The last datagram read. It is delivered when the next one, or the end of this read, shows whether more follow.
+  private var pending: (bytes: [UInt8], sender: Address)?
 
   init(
     receiver: @escaping ([UInt8], Address, Bool) -> Void, dropped: ((Address) -> Void)?,
@@ -36,32 +36,36 @@ final class DatagramHandler: ChannelInboundHandler {
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     batch.append(unwrapInboundIn(data))
-    if batch.count == LoadShedder.batchSize { takeBatch(from: context.channel) }
+    if batch.count == LoadShedder.batchSize { processBatch(from: context.channel) }
   }
 
   func channelReadComplete(context: ChannelHandlerContext) {
-    if !batch.isEmpty { takeBatch(from: context.channel) }
-    handOn(moreFollow: false)
+    if !batch.isEmpty { processBatch(from: context.channel) }
+    deliverPending(moreFollow: false)
   }
 
-  private func takeBatch(from channel: any Channel) {
-    let isStale = backlog.isStale(
-      count: batch.count, age: channel.withSocket(SocketCalls.ageOfLastDatagram) ?? .zero, at: .sinceBoot)
+  private func processBatch(from channel: any Channel) {
+    let age = channel.withSocket(SocketCalls.ageOfLastDatagram) ?? .zero
+    let isStale = loadShedder.isStale(count: batch.count, age: age, at: .sinceBoot)
     defer { batch.removeAll(keepingCapacity: true) }
     for envelope in batch {
       guard let sender = Address(envelope.remoteAddress) else { continue }
-      if isStale, let dropped { dropped(sender) } else { take(Array(envelope.data.readableBytesView), from: sender) }
+      if isStale, let dropped {
+        dropped(sender)
+      } else {
+        enqueue(Array(envelope.data.readableBytesView), from: sender)
+      }
     }
   }
 
-  private func take(_ bytes: [UInt8], from sender: Address) {
+  private func enqueue(_ bytes: [UInt8], from sender: Address) {
     guard !isSelfTest(bytes) else { return }
-    handOn(moreFollow: true)
-    last = (bytes, sender)
+    deliverPending(moreFollow: true)
+    pending = (bytes, sender)
   }
 
-  private func handOn(moreFollow: Bool) {
-    guard let (bytes, sender) = last.take() else { return }
+  private func deliverPending(moreFollow: Bool) {
+    guard let (bytes, sender) = pending.take() else { return }
     receiver(bytes, sender, moreFollow)
   }
 

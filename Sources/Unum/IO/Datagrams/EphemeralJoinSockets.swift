@@ -3,7 +3,7 @@
 // A seed's address may be load-balanced over many nodes, as a Kubernetes service is. Connection tracking picks a
 // backend for the first datagram from a port, and keeps it while more follow. If every join left from the node's own
 // port, all would reach one backend, often the node itself. So most joins leave from a new port. Not all do, because a
-// stateless firewall lets answers in only at the node's own port.
+// stateless firewall lets responses in only at the node's own port.
 
 import NIOCore
 import NIOPosix
@@ -12,6 +12,7 @@ import UnumCore
 final class EphemeralJoinSockets: Sendable {
   typealias Batch = [(bytes: [UInt8], to: Address)]
 
+  /// The node's own socket.
   private let usual: UDPTransport
   private let lifetime: TimeAmount
   private let state: NIOLoopBoundBox<State>
@@ -20,6 +21,7 @@ final class EphemeralJoinSockets: Sendable {
     /// Each seed address's position in its cycle. At 0 or below, the next join leaves from the usual socket.
     var turns: [Address: Int] = [:]
     var open: [any Channel] = []
+    /// How many sockets are still being bound.
     var opening = 0
     var isClosed = false
   }
@@ -27,12 +29,12 @@ final class EphemeralJoinSockets: Sendable {
   /// One in this many joins to an address leaves from the usual socket. With a longer cycle, a node behind a stateless
   /// firewall would wait longer after a lost join.
   private static let cycle = 3
-  /// The most open sockets: enough for a few seeds contacted every second. Each takes a file descriptor from clients.
+  /// The limit of open sockets: enough for a few seeds contacted every second. Each costs a file descriptor.
   static let maximumOpen = 8
   /// The size at which `turns` is cleared: twice the addresses of one name, so only seeds that keep moving reach it.
   private static let maximumTurns = 8192
 
-  /// `lifetime` is how long a socket waits for answers. The last answer is a seed's notice that it cannot reach our
+  /// `lifetime` is how long a socket waits for responses. The last one is a seed's notice that it cannot reach our
   /// advertised address, after a second or two.
   init(beside usual: UDPTransport, lifetime: TimeAmount = .seconds(3)) {
     self.usual = usual
@@ -48,8 +50,13 @@ final class EphemeralJoinSockets: Sendable {
     let seeds = seeds()
     var parts: (usual: Batch, joins: Batch) = ([], [])
     for datagram in batch {
-      let isToSeed = DatagramPreview(datagram.bytes)?.kind == .join && seeds.contains(datagram.to)
-      if isToSeed, takeTurn(of: datagram.to) > 0 { parts.joins.append(datagram) } else { parts.usual.append(datagram) }
+      let isJoin = DatagramPreview(datagram.bytes)?.kind == .join
+      guard isJoin, seeds.contains(datagram.to) else {
+        parts.usual.append(datagram)
+        continue
+      }
+      let turn = takeTurn(of: datagram.to)
+      if turn > 0 { parts.joins.append(datagram) } else { parts.usual.append(datagram) }
     }
     return parts
   }
@@ -57,9 +64,12 @@ final class EphemeralJoinSockets: Sendable {
   /// Sends the next joins to this address from the usual socket, after an undecryptable datagram from there. A node
   /// with another key can recognise us only by our source address, and stays unready only while it does.
   func keepUsualPort(for source: Address) {
-    if state.value.turns[source] != nil { state.value.turns[source] = 1 - EphemeralJoinSockets.cycle }
+    guard state.value.turns[source] != nil else { return }
+    // Counting up from here gives a whole cycle of turns at 0 or below.
+    state.value.turns[source] = 1 - EphemeralJoinSockets.cycle
   }
 
+  /// Returns the seed's position in its cycle, and advances it.
   private func takeTurn(of seed: Address) -> Int {
     let turn = state.value.turns[seed] ?? 0
     state.value.turns[seed] = (turn + 1) % EphemeralJoinSockets.cycle
@@ -68,18 +78,18 @@ final class EphemeralJoinSockets: Sendable {
 
   /// Sends datagrams from one new port, or from the usual socket if no new one can be bound.
   func send(_ batch: Batch) {
-    guard !state.value.isClosed, state.value.open.count + state.value.opening < EphemeralJoinSockets.maximumOpen,
-      let anyPort = try? SocketAddress(usual.localAddress.with(port: 0))
-    else { return usual.send(batch) }
+    let socketCount = state.value.open.count + state.value.opening
+    guard !state.value.isClosed, socketCount < EphemeralJoinSockets.maximumOpen else { return usual.send(batch) }
+    guard let anyPort = try? SocketAddress(usual.localAddress.with(port: 0)) else { return usual.send(batch) }
     state.value.opening += 1
     UDPTransport.bootstrap(for: usual.localAddress, loop: usual.loop).bind(to: anyPort).whenComplete { [self] result in
       state.value.opening -= 1
       guard case .success(let channel) = result else { return usual.send(batch) }
       guard !state.value.isClosed else { return channel.close(promise: nil) }
       state.value.open.append(channel)
-      let end = usual.loop.scheduleTask(in: lifetime) { channel.close(promise: nil) }
+      let expiry = usual.loop.scheduleTask(in: lifetime) { channel.close(promise: nil) }
       usual.readDatagrams(from: channel) { [self] in
-        end.cancel()
+        expiry.cancel()
         state.value.open.removeAll { $0 === channel }
       }
       usual.transmit(batch, on: ChannelSocket(channel))

@@ -80,16 +80,17 @@ package final class UDPTransport: Sendable {
   package func sendToItself() async -> Errno? {
     let selfTest = (0..<8).map { _ in UInt8.random(in: 0...255) }
     // A wildcard socket also listens on loopback; an IPv6 socket takes that address in its mapped form.
-    let target = localAddress.isUnspecified ? Address(ipv4: 0x7F00_0001, port: localAddress.port) : localAddress
+    let target = localAddress.isUnspecified ? Address.ipv4Loopback(port: localAddress.port) : localAddress
     let sending = loop.submit { [self] () -> Errno? in
-      let failure = state.value.socket?.withDescriptor {
+      let attempt = state.value.socket?.withDescriptor {
         SocketCalls.transmit(selfTest, to: target, on: $0, isV6: !localAddress.isIPv4)
       }
-      if case .some(.none) = failure { state.value.selfTest = selfTest }
-      return failure ?? .socketNotConnected
+      guard let failure = attempt else { return .socketNotConnected }
+      if failure == nil { state.value.selfTest = selfTest }
+      return failure
     }
     // This fails only if the loop is gone.
-    return (try? await sending.get()) ?? nil
+    return try? await sending.get()
   }
 
   /// Whether this is the test datagram, which the receiver must not see. Runs on the loop.
@@ -135,10 +136,12 @@ package final class UDPTransport: Sendable {
       for (bytes, target) in datagrams {
         guard let failure = SocketCalls.transmit(bytes, to: target, on: descriptor, isV6: isV6) else { continue }
         count(failure, times: 1)
-        guard failure != .wouldBlock, failure != .noBufferSpace else { continue }
+        let isBufferFull = failure == .wouldBlock || failure == .noBufferSpace
+        if isBufferFull { continue }
         counts.withLockedValue { $0.refusals[target] = Refusal(error: failure, target: target) }
       }
     }
+    // `withDescriptor` returns nil if the socket is closed.
     if sent == nil { count(.socketNotConnected, times: datagrams.count) }
   }
 
@@ -189,13 +192,13 @@ extension UDPTransport {
   private func adopt(_ socket: ChannelSocket) {
     state.value.socket = socket
     guard state.value.receiver != nil else { return }
-    readDatagrams(from: socket.channel) { [weak self] in self?.closed() }
+    readDatagrams(from: socket.channel) { [weak self] in self?.channelClosed() }
   }
 
   /// Hands every datagram that arrives on a channel to the receiver. Runs on the loop.
   func readDatagrams(from channel: any Channel, closed: @escaping () -> Void) {
     let handler = DatagramHandler(
-      receiver: { [weak self] in self?.state.value.receiver?($0, $1, $2) },
+      receiver: { [weak self] bytes, source, moreFollow in self?.state.value.receiver?(bytes, source, moreFollow) },
       dropped: state.value.dropped,
       isSelfTest: { [weak self] in self?.isSelfTest($0) ?? false },
       countError: { [weak self] in self?.counts.withLockedValue { $0.receiveErrors += 1 } }, closed: closed)
@@ -209,7 +212,7 @@ extension UDPTransport {
   }
 
   /// Binds again after the channel has closed, unless `close` closed it. Runs on the loop.
-  private func closed() {
+  private func channelClosed() {
     state.value.socket = nil
     guard !state.value.isClosed else { return }
     rebind(after: UDPTransport.rebindDelays.first)

@@ -14,9 +14,10 @@ extension Lineage {
   /// Parses a lineage; nil for anything but 32 hexadecimal digits.
   package init?(text: String) {
     // `UInt64` alone would take a sign.
-    guard text.utf8.count == 32, text.utf8.allSatisfy({ Character(Unicode.Scalar($0)).isHexDigit }),
-      let recent = UInt64(text.prefix(16), radix: 16), let older = UInt64(text.suffix(16), radix: 16)
-    else { return nil }
+    guard text.utf8.count == 32, text.utf8.allSatisfy({ Character(Unicode.Scalar($0)).isHexDigit }) else { return nil }
+    guard let recent = UInt64(text.prefix(16), radix: 16), let older = UInt64(text.suffix(16), radix: 16) else {
+      return nil
+    }
     self.init(recent: recent, older: older)
   }
 }

@@ -14,13 +14,13 @@ package import UnumCore
 
 package final class Notifier: Sendable {
   package enum PostResult: String, CaseIterable, Sendable {
-    /// The peer answered 200, or is a member that is behind and waits for the voters' decision.
+    /// The peer responded with 200, or is a member that is behind and waits for the voters' decision.
     case delivered = "delivered"
-    /// The peer gave any other answer.
+    /// The peer gave any other response.
     case rejected = "rejected"
     /// Nothing listens at the peer's port.
     case refused = "refused"
-    /// There was no connection, no answer in time, or an invalid one.
+    /// There was no connection, no response in time, or an invalid one.
     case failed = "failed"
     /// The post was not tried, because too many were in flight.
     case dropped = "dropped"
@@ -66,7 +66,15 @@ package final class Notifier: Sendable {
     var next: Notify?
     var connection: NotifyConnection?
     /// Closes the connection once it has been idle for a while.
-    var idle: Scheduled<Void>?
+    var idleTimer: Scheduled<Void>?
+
+    /// Queues a notify behind the request in flight. Only the newest stamp is kept.
+    mutating func enqueue(_ notify: Notify, to newDestination: Destination) {
+      if destination != newDestination { hasMoved = true }
+      destination = newDestination
+      if let next, next.stamp >= notify.stamp { return }
+      next = notify
+    }
   }
 
   private enum Destination: Equatable {
@@ -76,12 +84,12 @@ package final class Notifier: Sendable {
 
   /// How many idle connections to keep. In a small cluster, the two random members of each round soon repeat. In a
   /// large one, reuse is rare, and a hundred nodes in one process must stay within the usual limit of 1,024 open files.
-  private static let keptConnections = 4
-  /// The most posts to members in flight, as a guard against bugs: about one starts each second, and takes a few.
+  private static let maximumIdleConnections = 4
+  /// The limit of posts in flight to members, to guard against bugs: normally there are fewer than ten.
   private static let maximumBusy = 64
 
   /// Makes a notifier that posts under this name and cluster, to members and to the extra `peers`.
-  /// - Parameter report: called when a member answers, and when a monitored connection ends.
+  /// - Parameter report: called when a member responds, and when a monitored connection ends.
   package init(
     peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton,
     times: NotifyTimeouts = NotifyTimeouts(),
@@ -112,10 +120,10 @@ package final class Notifier: Sendable {
   /// Keeps the connections to these members, and only these, for as long as they last. Any thread may call it.
   package func keepConnections(to members: [Address]) {
     loop.execute { [self] in
-      let others = state.value.monitored
+      let previouslyMonitored = state.value.monitored
       state.value.monitored = members.map { .member($0) }
-      for key in state.value.monitored { state.value.peers[key]?.idle?.cancel() }
-      for key in others where state.value.peers[key]?.isBusy == false { keepIdle(key) }
+      for key in state.value.monitored { state.value.peers[key]?.idleTimer?.cancel() }
+      for key in previouslyMonitored where state.value.peers[key]?.isBusy == false { keepIdle(key) }
     }
   }
 
@@ -133,12 +141,12 @@ package final class Notifier: Sendable {
     }
   }
 
-  /// Closes all connections permanently. One with a request in flight closes after the answer or its timeout.
+  /// Closes all connections permanently. One with a request in flight closes after the response or its timeout.
   package func close() async {
     let closing = loop.submit { [self] in
       state.value.isClosed = true
       for peer in state.value.peers.values {
-        peer.idle?.cancel()
+        peer.idleTimer?.cancel()
         peer.connection?.close()
       }
       state.value.peers = [:]
@@ -156,9 +164,7 @@ extension Notifier {
     guard !state.value.isClosed else { return }
     var peer = state.value.peers[key] ?? Peer(destination: destination)
     if peer.isBusy {
-      peer.hasMoved = peer.hasMoved || peer.destination != destination
-      peer.destination = destination
-      if peer.next.map({ $0.stamp < notify.stamp }) ?? true { peer.next = notify }
+      peer.enqueue(notify, to: destination)
       state.value.peers[key] = peer
       return
     }
@@ -170,14 +176,15 @@ extension Notifier {
       peer.destination = destination
     }
     peer.isBusy = true
-    peer.idle?.cancel()
-    peer.idle = nil
-    let kept = peer.connection.flatMap { $0.isOpen ? $0 : nil }
-    let hasEnded = peer.connection != nil && kept == nil
-    peer.connection = nil
+    peer.idleTimer?.cancel()
+    peer.idleTimer = nil
+    let idleConnection = peer.connection.take()
     state.value.peers[key] = peer
-    if hasEnded { reportEnd(key) }
-    if let kept { deliver(kept, notify, key, isFresh: false) } else { connect(notify, key, destination) }
+    if let idleConnection {
+      if idleConnection.isOpen { return deliver(idleConnection, notify, key, isNewConnection: false) }
+      reportEnd(key)
+    }
+    connect(notify, key, destination)
   }
 
   /// Whether a post may begin. Only members count towards `maximumBusy`, so extra peers never delay them: a hung name
@@ -207,8 +214,10 @@ extension Notifier {
           guard !state.value.isClosed else { return connection.close() }
           // Register only once, because a connection keeps every callback until it closes.
           connection.whenClosed { [weak self] in self?.forgetIfGone(key) }
-          deliver(connection, notify, key, isFresh: true)
-        case .failure(let error): conclude(key, NotifyConnection.isRefusal(error) ? .refused : .failed, nil)
+          deliver(connection, notify, key, isNewConnection: true)
+        case .failure(let error):
+          let outcome: PostResult = NotifyConnection.isRefusal(error) ? .refused : .failed
+          conclude(key, outcome, reusing: nil)
         }
       }
   }
@@ -223,43 +232,48 @@ extension Notifier {
       }
       return connection.post("/notify", fields: ["Content-Type": NotifyBody.mediaType], body: body, within: timeout)
     }
-    let lineage = notify.lineage == .unknown ? "" : "&lineage=\(notify.lineage.text)"
-    let timer = notify.stamp.timer.map { "&for=\($0.milliseconds)ms&then=\($0.then)" } ?? ""
-    let uri = "/notify/\(notify.stamp.value)/\(notify.stamp.generation)?\(query)\(lineage)\(timer)"
-    let signature = state.value.notifyKeys?.signature(of: notify.stamp, notify.lineage, by: name)
-    return connection.post(uri, fields: signature.map { [NotifyKeys.signatureField: $0] } ?? [:], within: timeout)
+    var uri = "/notify/\(notify.stamp.value)/\(notify.stamp.generation)?\(query)"
+    if notify.lineage != .unknown { uri += "&lineage=\(notify.lineage.text)" }
+    if let timer = notify.stamp.timer { uri += "&for=\(timer.milliseconds)ms&then=\(timer.then)" }
+    guard let keys = state.value.notifyKeys else { return connection.post(uri, within: timeout) }
+    let signature = keys.signature(of: notify.stamp, notify.lineage, by: name)
+    return connection.post(uri, fields: [NotifyKeys.signatureField: signature], within: timeout)
   }
 
-  private func deliver(_ connection: NotifyConnection, _ notify: Notify, _ key: Key, isFresh: Bool) {
+  private func deliver(_ connection: NotifyConnection, _ notify: Notify, _ key: Key, isNewConnection: Bool) {
     send(notify, to: key, on: connection).assumeIsolated().whenComplete { [self] result in
       switch result {
-      case .success(let answer):
-        conclude(key, Notifier.isDelivered(answer, to: key) ? .delivered : .rejected, connection)
+      case .success(let response):
+        let outcome: PostResult = Notifier.isDelivered(response, to: key) ? .delivered : .rejected
+        conclude(key, outcome, reusing: connection)
         // A 401 also shows that the member is alive.
-        if answer.status.code == 401, case .member(let member) = key {
+        if response.status.code == 401, case .member(let member) = key {
           report(.notifyDelivered(member, isTaken: false))
         }
       case .failure(let error):
         connection.close()
-        // After a timeout, we closed the connection ourselves.
-        if !isFresh, (error as? NotifyError) != .timedOut { reportEnd(key) }
+        if isNewConnection { return conclude(key, .failed, reusing: nil) }
+        // After a timeout it was this node that ended the connection, not the peer.
+        let hasTimedOut = (error as? NotifyError) == .timedOut
+        if !hasTimedOut { reportEnd(key) }
         // A peer may close a kept connection just when we use it. That says nothing about the peer, and sending a
         // notify twice does no harm, so try a new connection.
-        guard !isFresh, !state.value.isClosed, let destination = state.value.peers[key]?.destination else {
-          return conclude(key, .failed, nil)
+        guard !state.value.isClosed, let destination = state.value.peers[key]?.destination else {
+          return conclude(key, .failed, reusing: nil)
         }
         connect(notify, key, destination)
       }
     }
   }
 
-  /// Whether an answer counts as delivered. With voters, a member that is behind answers 409 with its stamp as ETag.
-  private static func isDelivered(_ answer: HTTPResponseHead, to key: Key) -> Bool {
-    guard case .member = key, answer.status.code == 409 else { return answer.status.code == 200 }
-    return answer.headers.contains(name: "ETag")
+  /// Whether a response counts as delivered. With voters, a member that is behind sends 409 with its stamp as ETag.
+  private static func isDelivered(_ response: HTTPResponseHead, to key: Key) -> Bool {
+    if case .member = key, response.status.code == 409 { return response.headers.contains(name: "ETag") }
+    return response.status.code == 200
   }
 
-  private func conclude(_ key: Key, _ outcome: PostResult, _ connection: NotifyConnection?) {
+  /// Ends a post: counts its outcome, keeps the connection if it is reusable, and starts the queued notify.
+  private func conclude(_ key: Key, _ outcome: PostResult, reusing connection: NotifyConnection?) {
     count(outcome)
     guard !state.value.isClosed, var peer = state.value.peers[key] else {
       connection?.close()
@@ -270,7 +284,8 @@ extension Notifier {
     peer.next = nil
     // A connection to the member's old address leads nowhere, or to somebody else.
     if peer.hasMoved { connection?.close() }
-    peer.connection = connection.flatMap { $0.isOpen && !peer.hasMoved ? $0 : nil }
+    let isReusable = connection?.isOpen == true && !peer.hasMoved
+    peer.connection = isReusable ? connection : nil
     peer.hasMoved = false
     state.value.peers[key] = peer
     if let next { post(next, key, peer.destination) } else { keepIdle(key) }
@@ -279,18 +294,21 @@ extension Notifier {
 
   /// Keeps the peer's connection for a while, if there is one and room for it; otherwise forgets the peer.
   private func keepIdle(_ key: Key) {
-    if state.value.monitored.contains(key), state.value.peers[key]?.connection != nil { return }
-    let kept = state.value.peers.values.count { $0.connection != nil && !$0.isBusy }
-    guard state.value.peers[key]?.connection != nil, kept <= Notifier.keptConnections else { return forget(key) }
+    guard state.value.peers[key]?.connection != nil else { return forget(key) }
+    // A monitored member's connection has no idle timeout.
+    if state.value.monitored.contains(key) { return }
+    let idleCount = state.value.peers.values.count { $0.connection != nil && !$0.isBusy }
+    guard idleCount <= Notifier.maximumIdleConnections else { return forget(key) }
     let timeout = state.value.times.idle
-    state.value.peers[key]?.idle = loop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in
+    state.value.peers[key]?.idleTimer = loop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in
       self?.forget(key)
     }
   }
 
   /// Forgets a peer that has closed its kept connection, and reports the end.
   private func forgetIfGone(_ key: Key) {
-    guard let peer = state.value.peers[key], !peer.isBusy, peer.connection?.isOpen == false else { return }
+    guard let peer = state.value.peers[key], !peer.isBusy else { return }
+    guard let connection = peer.connection, !connection.isOpen else { return }
     forget(key)
     reportEnd(key)
   }
@@ -302,7 +320,7 @@ extension Notifier {
 
   private func forget(_ key: Key) {
     let peer = state.value.peers.removeValue(forKey: key)
-    peer?.idle?.cancel()
+    peer?.idleTimer?.cancel()
     peer?.connection?.close()
   }
 }

@@ -1,5 +1,5 @@
-// A keep-alive connection to a peer's HTTP port. Each answer is read to its end before the next request is sent. An
-// answer that breaks a limit, or arrives without a request, ends the connection.
+// A keep-alive connection to a peer's HTTP port. Each response is read to its end before the next request is sent. A
+// response that breaks a limit, or arrives without a request, ends the connection.
 
 package import NIOCore
 import NIOHTTP1
@@ -10,7 +10,7 @@ import SystemPackage
 package struct NotifyTimeouts: Sendable {
   /// The connect timeout. A peer in the same network accepts in milliseconds; a lost SYN is sent again after a second.
   package var connect: TimeAmount = .milliseconds(1500)
-  /// The timeout for the whole answer. A `/notify` needs no work; a peer that is slower than this is stalled.
+  /// The timeout for the whole response. A `/notify` needs no work; a peer that is slower than this is stalled.
   package var answer: TimeAmount = .seconds(2)
   /// How long to keep an idle connection: less than the 60 s after which servers close one themselves.
   package var idle: TimeAmount = .seconds(10)
@@ -39,27 +39,28 @@ final class NotifyConnection: Sendable {
   ) -> EventLoopFuture<NotifyConnection> {
     let usable = addresses.filter(\.isReachable).prefix(maximumAddresses)
     guard let first = usable.first else { return loop.makeFailedFuture(NotifyError.noAddress) }
-    return usable.dropFirst().reduce(open(first, on: loop, times: times)) { attempt, address in
-      attempt.flatMapError { _ in open(address, on: loop, times: times) }
+    var attempt = open(first, on: loop, times: times)
+    for fallback in usable.dropFirst() {
+      attempt = attempt.flatMapError { _ in open(fallback, on: loop, times: times) }
     }
+    return attempt
   }
 
   private static func open(
     _ address: Address, on loop: any EventLoop, times: NotifyTimeouts
   ) -> EventLoopFuture<NotifyConnection> {
     var limits = NIOHTTPDecoderLimitConfiguration()
-    limits.maxHeaderFieldSize = 8 << 10
-    limits.maxHeaderListSize = 16 << 10
-    let bounds = limits
+    limits.maxHeaderFieldSize = 8 * 1024
+    limits.maxHeaderListSize = 16 * 1024
     return loop.makeCompletedFuture { try SocketAddress(address) }
-      .flatMap { socket in
+      .flatMap { [limits] socket in
         ClientBootstrap(group: loop)
           .connectTimeout(times.connect)
           .channelOption(.tcpOption(.tcp_nodelay), value: 1)
           .channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
               let pipeline = channel.pipeline.syncOperations
-              try pipeline.addHTTPClientHandlers(decoderLimitConfiguration: bounds)
+              try pipeline.addHTTPClientHandlers(decoderLimitConfiguration: limits)
               try pipeline.addHandler(NotifyHandler())
             }
           }
@@ -84,7 +85,7 @@ final class NotifyConnection: Sendable {
     channel.closeFuture.assumeIsolated().whenComplete { _ in body() }
   }
 
-  /// Sends the request, and returns the head of the answer.
+  /// Sends the request, and returns the head of the response.
   func post(
     _ uri: String, fields: HTTPHeaders = [:], body: [UInt8] = [], within time: TimeAmount
   ) -> EventLoopFuture<HTTPResponseHead> {
@@ -105,12 +106,12 @@ final class NotifyConnection: Sendable {
   }
 }
 
-/// Why a post got no answer.
+/// Why a post got no response.
 enum NotifyError: Error {
   case noAddress, timedOut, tooLong, unsolicited, closed, cipherFailed
 }
 
-/// Collects one answer at a time.
+/// Collects one response at a time.
 final class NotifyHandler: ChannelInboundHandler {
   typealias InboundIn = HTTPClientResponsePart
 
@@ -120,8 +121,8 @@ final class NotifyHandler: ChannelInboundHandler {
   /// Whether the next request may go out on the same connection.
   private(set) var isReusable = true
 
-  /// The longest body. A notify's answer is empty, but an error page should not cost the connection.
-  private static let maximumBody = 16 << 10
+  /// A notify's response is empty. This limit leaves room for an error page, which should not cost the connection.
+  private static let maximumBodySize = 16 * 1024
 
   func expect(_ promise: EventLoopPromise<HTTPResponseHead>) {
     self.promise = promise
@@ -142,7 +143,7 @@ final class NotifyHandler: ChannelInboundHandler {
     case .head(let head): self.head = head
     case .body(let bytes):
       bodySize += bytes.readableBytes
-      if bodySize > NotifyHandler.maximumBody { end(context, NotifyError.tooLong) }
+      if bodySize > NotifyHandler.maximumBodySize { end(context, NotifyError.tooLong) }
     case .end:
       guard let head else { return end(context, NotifyError.unsolicited) }
       // Take the promise before the connection closes, which would otherwise fail the request.

@@ -5,7 +5,7 @@ import NIOCore
 import NIOPosix
 
 enum PortProbe {
-  /// Returns whether the port accepts a connection, which is closed at once; fails if nothing answers. Thread-safe.
+  /// Returns whether the port accepts a connection, which is closed at once; fails if nothing responds. Thread-safe.
   ///
   /// The kernel resends a lost SYN only after a second. So we make several attempts, each of which ends when the next
   /// begins. Only the first and the last wait for the full timeout, for distant members.
@@ -13,28 +13,32 @@ enum PortProbe {
   static func dial(
     _ address: Address, within timeout: TimeAmount = .seconds(1), on loop: any EventLoop
   ) -> EventLoopFuture<Bool> {
-    let answer = loop.makePromise(of: Bool.self)
-    let tries = (0..<tries).map { number in
-      let time = number == 0 || number == Self.tries - 1 ? timeout : spacing
+    let result = loop.makePromise(of: Bool.self)
+    let attempts = (0..<attemptCount).map { number in
+      let isFirstOrLast = number == 0 || number == attemptCount - 1
+      let attemptTimeout = isFirstOrLast ? timeout : spacing
       return loop.scheduleTask(in: spacing * Int64(number)) {
-        attempt(address, for: time, on: loop).whenSuccess(answer.succeed)
+        attempt(address, for: attemptTimeout, on: loop).whenSuccess(result.succeed)
       }
     }
-    let end = loop.scheduleTask(in: timeout) { answer.fail(ChannelError.connectTimeout(timeout)) }
-    // Fail the answer if the loop shuts down first.
-    end.futureResult.cascadeFailure(to: answer)
-    return answer.futureResult.always { _ in for task in tries + [end] { task.cancel() } }
+    let timer = loop.scheduleTask(in: timeout) { result.fail(ChannelError.connectTimeout(timeout)) }
+    // Fail the result if the loop shuts down first.
+    timer.futureResult.cascadeFailure(to: result)
+    return result.futureResult.always { _ in
+      for task in attempts { task.cancel() }
+      timer.cancel()
+    }
   }
 
   /// How many attempts to make: at 20 % loss each way, all six fail only once in five hundred times.
-  private static let tries = 6
+  private static let attemptCount = 6
   private static let spacing: TimeAmount = .milliseconds(30)
 
   private static func attempt(_ address: Address, for time: TimeAmount, on loop: any EventLoop) -> EventLoopFuture<Bool>
   {
     loop.makeCompletedFuture { try SocketAddress(address) }
       .flatMap { ClientBootstrap(group: loop).connectTimeout(time).connect(to: $0) }
-      .flatMap { $0.close().map { true } }
+      .flatMap { channel in channel.close().map { true } }
       .flatMapErrorThrowing { error in
         guard NotifyConnection.isRefusal(error) else { throw error }
         return false

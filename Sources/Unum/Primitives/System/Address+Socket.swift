@@ -13,11 +13,11 @@ extension Address {
     guard size >= 2, let family = unsafe socketAddress?.pointee.sa_family else { return nil }
     let raw = unsafe UnsafeRawBufferPointer(start: socketAddress, count: size)
     switch Int32(family) {
-    case AF_INET where raw.count >= 16:
+    case AF_INET where raw.count >= MemoryLayout<sockaddr_in>.size:
       let port = unsafe UInt16(bigEndian: raw.loadUnaligned(fromByteOffset: 2, as: UInt16.self))
       let ipv4 = unsafe UInt32(bigEndian: raw.loadUnaligned(fromByteOffset: 4, as: UInt32.self))
       self.init(ipv4: ipv4, port: port)
-    case AF_INET6 where raw.count >= 28:
+    case AF_INET6 where raw.count >= MemoryLayout<sockaddr_in6>.size:
       let port = unsafe UInt16(bigEndian: raw.loadUnaligned(fromByteOffset: 2, as: UInt16.self))
       let high = unsafe UInt64(bigEndian: raw.loadUnaligned(fromByteOffset: 8, as: UInt64.self))
       let low = unsafe UInt64(bigEndian: raw.loadUnaligned(fromByteOffset: 16, as: UInt64.self))
@@ -33,8 +33,14 @@ extension Address {
     isV6: Bool, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Result
   ) -> Result {
     var storage = sockaddr_storage()
-    let size = socklen_t(isV6 ? 28 : 16)
-    storage.ss_family = sa_family_t(isV6 ? AF_INET6 : AF_INET)
+    let size: socklen_t
+    if isV6 {
+      storage.ss_family = sa_family_t(AF_INET6)
+      size = socklen_t(MemoryLayout<sockaddr_in6>.size)
+    } else {
+      storage.ss_family = sa_family_t(AF_INET)
+      size = socklen_t(MemoryLayout<sockaddr_in>.size)
+    }
     #if canImport(Darwin)
       storage.ss_len = UInt8(size)
     #endif

@@ -49,13 +49,18 @@ package struct InterfaceAddress: Equatable, Sendable {
       let address = unsafe Address(socketAddress: entry.ifa_addr, size: MemoryLayout<sockaddr_in6>.size)
       guard let address, flags & Int(IFF_UP) != 0 else { continue }
       let name = unsafe String(cString: entry.ifa_name)
-      found.append(InterfaceAddress(name, address, unstable[address] ?? .stable, hasCarrier: flags & carrier != 0))
+      let hasCarrier = flags & carrierFlags != 0
+      found.append(InterfaceAddress(name, address, unstable[address] ?? .stable, hasCarrier: hasCarrier))
     }
     return found
   }
 
   /// The flags for a carrier: IFF_RUNNING, and Linux's IFF_LOWER_UP, which comes up to a second earlier in a container.
-  private static let carrier = Int(IFF_RUNNING) | 0x10000
+  private static let carrierFlags = Int(IFF_RUNNING) | 0x10000
+  /// Linux's IFA_F_TENTATIVE and IFA_F_DADFAILED.
+  private static let tentativeFlags = 0x40 | 0x08
+  /// Linux's IFA_F_DEPRECATED and IFA_F_TEMPORARY.
+  private static let temporaryFlags = 0x20 | 0x01
 
   /// Reads Linux's table of IPv6 addresses; other systems have none. The path leads through `self`, because systemd's
   /// `ProcSubset=pid` hides `/proc/net`.
@@ -67,13 +72,20 @@ package struct InterfaceAddress: Equatable, Sendable {
     var states: [Address: State] = [:]
     for line in table.split(separator: UInt8(ascii: "\n")) {
       let fields = line.split(separator: UInt8(ascii: " ")).map { String(decoding: $0, as: UTF8.self) }
-      guard fields.count > 4, let high = UInt64(fields[0].prefix(16), radix: 16),
-        let low = UInt64(fields[0].suffix(16), radix: 16), let flags = Int(fields[4], radix: 16)
-      else { continue }
-      // IFA_F_TENTATIVE and IFA_F_DADFAILED; IFA_F_DEPRECATED and IFA_F_TEMPORARY.
-      states[Address(high: high, low: low, port: 0)] =
-        flags & 0x48 != 0 ? .tentative : flags & 0x21 != 0 ? .temporary : nil
+      // The columns are in hexadecimal: address, interface index, prefix length, scope and flags.
+      guard fields.count > 4, let flags = Int(fields[4], radix: 16) else { continue }
+      let digits = fields[0]
+      guard let high = UInt64(digits.prefix(16), radix: 16), let low = UInt64(digits.suffix(16), radix: 16) else {
+        continue
+      }
+      states[Address(high: high, low: low, port: 0)] = unstableState(flags: flags)
     }
     return states
+  }
+
+  private static func unstableState(flags: Int) -> State? {
+    if flags & tentativeFlags != 0 { return .tentative }
+    if flags & temporaryFlags != 0 { return .temporary }
+    return nil
   }
 }

@@ -13,13 +13,13 @@ import UnumSystem
 package enum SocketCalls {
   /// Up to `count` unread bytes of a connected socket, which stay in the socket; nil if none have arrived yet.
   package static func peek(_ count: Int, on socket: CInt) -> [UInt8]? {
-    var isNone = false
+    var hasFailed = false
     let bytes = unsafe [UInt8](unsafeUninitializedCapacity: count) { buffer, used in
       let found = unsafe recv(socket, buffer.baseAddress, count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
-      isNone = found < 0
+      hasFailed = found < 0
       used = max(0, found)
     }
-    return isNone ? nil : bytes
+    return hasFailed ? nil : bytes
   }
 
   /// Whether connections wait in a listening socket's accept queue.
@@ -34,11 +34,15 @@ package enum SocketCalls {
   /// client tries again after a second, and is refused before it has sent anything. Only Linux can do this.
   package static func ignoreNewConnections(on socket: CInt) {
     #if os(Linux)
-      // Classic BPF, as `struct sock_filter`: load TCP's flags; if SYN is set, drop the packet; otherwise keep it.
+      // A classic BPF program, as an array of `struct sock_filter`.
       let filter: [(code: UInt16, ifTrue: UInt8, ifFalse: UInt8, operand: UInt32)] = [
-        (0x30, 0, 0, 13), (0x45, 0, 1, 0x02), (0x06, 0, 0, 0), (0x06, 0, 0, .max),
+        (0x30, 0, 0, 13),  // Load byte 13 of the TCP header, which has the flags.
+        (0x45, 0, 1, 0x02),  // Unless SYN is set, skip the next instruction.
+        (0x06, 0, 0, 0),  // Drop the packet.
+        (0x06, 0, 0, .max),  // Keep the packet.
       ]
       unsafe filter.withUnsafeBytes { instructions in
+        // The tuple has the layout of `struct sock_fprog`.
         unsafe withUnsafeBytes(of: (UInt16(filter.count), instructions.baseAddress)) { program in
           _ = unsafe setsockopt(socket, SOL_SOCKET, SO_ATTACH_FILTER, program.baseAddress, socklen_t(program.count))
         }
@@ -137,6 +141,7 @@ struct ChannelSocket: Sendable {
   /// `body` never gets a number that belongs to another file.
   func withDescriptor<Result>(_ body: (NIOBSDSocket.Handle) -> Result) -> Result? {
     channel.eventLoop.preconditionInEventLoop()
-    return channel.isActive ? descriptor.map(body) : nil
+    guard channel.isActive, let descriptor else { return nil }
+    return body(descriptor)
   }
 }

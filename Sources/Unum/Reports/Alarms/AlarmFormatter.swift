@@ -1,4 +1,4 @@
-// Puts the faults that the protocol and the keys show into words, each with the best remedy that its facts allow.
+// Turns faults in a node's health snapshot and key ring into alarms, each with the most specific remedy available.
 
 import UnumCore
 import UnumText
@@ -16,8 +16,16 @@ struct AlarmFormatter {
       Alarm(.diskFailed, "the disk failed (\($0)), so this node takes no writes; reads and gossip continue")
     }
     return [
-      disk, voters(health), health.addressComplaint.map(address), cutOff(health), seed(health), forcing(health),
-      keys.flatMap(keyChange), duplicateVoter(health), initialValues(health), health.blockedMember.map(blocked),
+      disk,
+      voters(health),
+      health.addressComplaint.map(address),
+      cutOff(health),
+      seed(health),
+      forcing(health),
+      keys.flatMap(keyChange),
+      duplicateVoter(health),
+      initialValues(health),
+      health.blockedMember.map(blocked),
     ].compactMap(\.self)
   }
 
@@ -29,12 +37,11 @@ struct AlarmFormatter {
 
   private func voters(_ health: HealthSnapshot) -> Alarm? {
     guard let status = health.consensus, let problem = status.problem else { return nil }
-    let isCopy = problem == .noSeat && status.voters.contains { $0.state == .diskCopied }
-    return alarm(
-      problem == .noSeat ? .noSeat : .noQuorum,
-      "writes and linearizable reads fail, because \(problem.inWords(status.voters))",
-      remedy: isCopy ? "Restart the voter that has the copy on an empty directory" : problem.remedy,
-      about: problem.settings)
+    let detail = "writes and linearizable reads fail, because \(problem.inWords(status.voters))"
+    guard problem == .noSeat else { return alarm(.noQuorum, detail, remedy: problem.remedy, about: problem.settings) }
+    let hasCopiedDisk = status.voters.contains { $0.state == .diskCopied }
+    let remedy = hasCopiedDisk ? "Restart the voter that has the copy on an empty directory" : problem.remedy
+    return alarm(.noSeat, detail, remedy: remedy, about: problem.settings)
   }
 
   private func address(_ complaint: AddressComplaint) -> Alarm {
@@ -104,11 +111,13 @@ struct AlarmFormatter {
   private func minority(_ health: HealthSnapshot) -> Alarm? {
     guard health.isCutOff else { return nil }
     let risk = "so the value may be out of date"
-    guard health.consensus == nil else {
+    if health.consensus != nil {
       return Alarm(.cutOff, "no majority of the voters is active, \(risk)", remedy: Alarm.Kind.noQuorum.remedy)
     }
-    let active = configuration.size.map { "only \(health.activeCount) of \($0) members" } ?? "no other member"
-    return alarm(.cutOff, "\(active) \(health.activeCount == 1 ? "is" : "are") active, \(risk)", about: [.size])
+    let members =
+      if let size = configuration.size { "only \(health.activeCount) of \(size) members" } else { "no other member" }
+    let verb = health.activeCount == 1 ? "is" : "are"
+    return alarm(.cutOff, "\(members) \(verb) active, \(risk)", about: [.size])
   }
 
   /// The clause for silent seeds. It names two likely causes: a name that does not resolve, and an HTTP port.
@@ -118,15 +127,17 @@ struct AlarmFormatter {
       if let failure = unresolved[index] { return "\(name) does not resolve: \(UntrustedText.host(failure))" }
       // A seed without a port is asked at the default one, whichever port this node has bound.
       let lacksPort = HostPort(seed, defaultPort: 0)?.port == 0
-      return lacksPort ? "\(name) at port \(DefaultPort.gossip)" : name
+      if lacksPort { return "\(name) at port \(DefaultPort.gossip)" }
+      return name
     }
     // `unum local` serves up to a hundred nodes on the ports from the default HTTP port up.
-    let http = seeds.lazy.compactMap { HostPort($0, defaultPort: DefaultPort.gossip)?.port }
-      .first { DefaultPort.http...DefaultPort.http + 100 ~= $0 }
-    let hint = http.map {
-      "; \($0) is usually an HTTP port, but seeds are joined over UDP, usually at \(DefaultPort.gossip)"
+    let usualHTTPPorts = DefaultPort.http...(DefaultPort.http + 100)
+    let seedPorts = seeds.compactMap { HostPort($0, defaultPort: DefaultPort.gossip)?.port }
+    var text = "no seed has answered (\(list.joined(separator: ", ")))"
+    if let port = seedPorts.first(where: usualHTTPPorts.contains) {
+      text += "; \(port) is usually an HTTP port, but seeds are joined over UDP, usually at \(DefaultPort.gossip)"
     }
-    return "no seed has answered (\(list.joined(separator: ", ")))\(hint ?? "")"
+    return text
   }
 
   private func seed(_ health: HealthSnapshot) -> Alarm? {
@@ -140,19 +151,22 @@ struct AlarmFormatter {
   }
 
   private func forcing(_ health: HealthSnapshot) -> Alarm? {
-    guard let obstacle = health.forceObstacle else { return nil }
-    guard obstacle != .beforeRelease else {
+    guard let reason = health.forceObstacle else { return nil }
+    if reason == .beforeRelease {
       return Alarm(.cannotForce, "a write cannot be forced until this node's clock is set", remedy: "Set the clock")
     }
-    // Round down to seconds. Otherwise each write would change the text of the alarm.
-    let until = Timestamp.text(microseconds: health.latest.lastGeneration / 1000 * 1_000_000)
+    // A forced write's generation is its time in milliseconds. Round down, or each write would change the alarm's text.
+    let seconds = health.latest.lastGeneration / 1000
+    let until = Timestamp.text(microseconds: seconds * 1_000_000)
     return Alarm(
       .cannotForce, "a write cannot be forced until \(until), because the generation is ahead of this node's clock")
   }
 
   private func keyChange(_ ring: KeyRing<ClusterKey>) -> Alarm? {
-    guard ring.keys.count > 1 || ring.mode != .require else { return nil }
-    let accepted = ring.keys.map { "key \($0.id)" } + (ring.mode == .require ? [] : ["plain datagrams"])
+    let acceptsPlain = ring.mode != .require
+    guard ring.keys.count > 1 || acceptsPlain else { return nil }
+    var accepted = ring.keys.map { "key \($0.id)" }
+    if acceptsPlain { accepted.append("plain datagrams") }
     return alarm(.keyChangeUnfinished, "this node accepts \(accepted.joined(separator: " and "))", about: [.keys])
   }
 }

@@ -10,7 +10,20 @@ struct AlarmList {
     var raised: Alarm?
     /// The alarm as the log has it. It lags behind while lines are limited.
     var logged: Alarm?
+    /// The rate limit: no line may raise this kind of alarm before then.
     var quietUntil = Instant(microseconds: 0)
+
+    /// Takes the present fault, if any, and raises it once it has lasted for `delay`.
+    mutating func record(_ fault: Alarm?, delay: Duration, at now: Instant) {
+      raised = nil
+      guard let fault else {
+        since = nil
+        return
+      }
+      let start = since ?? now
+      since = start
+      if start + delay <= now { raised = fault }
+    }
   }
 
   private var entries: [Alarm.Kind: Entry] = [:]
@@ -20,16 +33,24 @@ struct AlarmList {
 
   /// Takes all present faults, and returns the lines for the log.
   mutating func update(_ faults: [Alarm], at now: Instant) -> [LogLine] {
-    guard !faults.isEmpty || !entries.isEmpty else { return [] }
-    return Alarm.Kind.allCases.compactMap { kind in update(kind, to: faults.first { $0.kind == kind }, at: now) }
+    if faults.isEmpty, entries.isEmpty { return [] }
+    return Alarm.Kind.allCases.compactMap { kind in
+      let fault = faults.first { $0.kind == kind }
+      return update(kind, to: fault, at: now)
+    }
   }
 
   private mutating func update(_ kind: Alarm.Kind, to fault: Alarm?, at now: Instant) -> LogLine? {
     var entry = entries[kind] ?? Entry()
-    defer { entries[kind] = fault == nil && entry.quietUntil <= now ? nil : entry }
-    entry.since = fault == nil ? nil : entry.since ?? now
-    entry.raised = entry.since.flatMap { $0 + kind.specification.delay <= now ? fault : nil }
-    guard entry.raised != entry.logged, entry.raised == nil || entry.quietUntil <= now else { return nil }
+    defer {
+      let isObsolete = fault == nil && entry.quietUntil <= now
+      entries[kind] = isObsolete ? nil : entry
+    }
+    entry.record(fault, delay: kind.specification.delay, at: now)
+    guard entry.raised != entry.logged else { return nil }
+    // The end of an alarm is logged at once.
+    let isRateLimited = entry.raised != nil && now < entry.quietUntil
+    if isRateLimited { return nil }
     entry.logged = entry.raised
     guard let alarm = entry.raised else {
       var line = LogLine(.notice, "Alarm \(kind.name) has ended").event("alarm_ended", ["alarm": kind.name])
@@ -38,10 +59,10 @@ struct AlarmList {
       return line
     }
     entry.quietUntil = now + AlarmList.logSpacing
-    return LogLine(.alarm(kind), "\(alarm.headline). \(alarm.remedy)").event(
-      "alarm_raised", ["alarm": kind.name])
+    return LogLine(.alarm(kind), "\(alarm.headline). \(alarm.remedy)").event("alarm_raised", ["alarm": kind.name])
   }
 
-  /// The least time between two lines that raise one kind, if it flaps or its facts change: that of the member log.
+  /// The minimum time between two lines that raise the same kind of alarm, which may flap or change its details. The
+  /// periodic log of members has the same interval.
   private static let logSpacing: Duration = .seconds(5)
 }

@@ -4,8 +4,9 @@
 // Threads may deliver a write and its loss in either order, so losses have their own ring, and name writes by their
 // stamps. The writer is not gossiped, which would cost every datagram; `unum history` asks the members instead.
 //
-// A run is a series of stamps with the same value and timer, as from a lock's holder or a periodic job. It takes one
-// entry for each writer and one for all that other nodes bring, however long it is, so it pushes no changes out.
+// A run is a series of stamps with the same value and timer, as from a lock's holder or a periodic job. However long a
+// run is, it takes one entry for each writer here, and one for all stamps from other nodes. So a run does not push the
+// real changes out of the ring.
 
 import NIOCore
 import UnumCore
@@ -34,19 +35,24 @@ package struct History: Sendable {
     fileprivate func matches(_ other: Source) -> Bool {
       switch (self, other) {
       case (.client(let one), .client(let other)):
-        one.address?.with(port: 0) == other.address?.with(port: 0) && one.token == other.token
+        return Source.isSameClient(one, other)
       case (.notifier(_, let one), .notifier(_, let other)):
-        one?.token == other?.token
-          && (one?.token == nil || one?.address?.with(port: 0) == other?.address?.with(port: 0))
-      case (.application, .application): true
-      default: false
+        let areAnonymous = one?.token == nil && other?.token == nil
+        return areAnonymous || Source.isSameClient(one, other)
+      case (.application, .application): return true
+      default: return false
       }
+    }
+
+    private static func isSameClient(_ one: Client?, _ other: Client?) -> Bool {
+      let isSameHost = one?.address?.with(port: 0) == other?.address?.with(port: 0)
+      return isSameHost && one?.token == other?.token
     }
 
     fileprivate var isNotifier: Bool { if case .notifier = self { true } else { false } }
   }
 
-  /// Counts what was recorded, so that `HistoryFile` can tell what it lacks.
+  /// Counts what was recorded, so that `HistoryFile` can tell whether it is out of date.
   struct Revision: Equatable {
     var changes: UInt64 = 0
     var repetitions: UInt64 = 0
@@ -61,8 +67,9 @@ package struct History: Sendable {
     var repeated: (count: UInt64, generation: UInt64, time: UInt64)?
 
     mutating func addRepetition(_ other: Value) {
-      let generation = max(other.stamp.generation, repeated?.generation ?? stamp.generation)
-      repeated = ((repeated?.count ?? 0) + 1, generation, other.time)
+      let count = repeated?.count ?? 0
+      let lastGeneration = repeated?.generation ?? stamp.generation
+      repeated = (count: count + 1, generation: max(lastGeneration, other.stamp.generation), time: other.time)
     }
   }
 
@@ -72,7 +79,7 @@ package struct History: Sendable {
     case replaced(through: Stamp)
   }
 
-  /// The size of each ring. It holds months of manual writes, in 50 kB. More would make each answer longer, and a
+  /// The size of each ring. It holds months of manual writes, in 50 kB. More would make each response longer, and a
   /// program that writes in a loop fills any ring.
   private static let limit = 500
 
@@ -95,7 +102,7 @@ package struct History: Sendable {
     restored = CircularBuffer(entries.suffix(History.limit))
   }
 
-  /// Records the stamp that the node starts with, unless its origin is known. This alone is not worth saving.
+  /// Records the stamp that the node starts with, unless a restored entry has it. This does not trigger a save.
   mutating func begin(with stamp: Stamp, from source: Source, at time: UInt64) {
     newest = stamp
     if restored.contains(where: { $0.beginsOrEnds(with: stamp) }) { return }
@@ -106,22 +113,27 @@ package struct History: Sendable {
   /// - Returns: whether the stamp only repeats a timed write, and names no new writer.
   @discardableResult
   mutating func add(_ stamp: Stamp, from source: Source, isForced: Bool = false, at time: UInt64) -> Bool {
-    let isSame = stamp.hasSameContent(as: newest)
-    // With voters, a write that was made here may first arrive as another node's news.
-    if stamp > newest || stamp == newest && !source.isNotifier { newestSource = source }
+    let hasSameContent = stamp.hasSameContent(as: newest)
+    // With voters, a write that was made here may first arrive from another node.
+    if stamp == newest, !source.isNotifier { newestSource = source }
     if stamp > newest {
       // A forced write skips generations by design.
-      if !isSame || !isForced && stamp.generation > newest.lastGeneration &+ 1 { lastChange = stamp.generation }
+      let mayHaveMissedWrites = !isForced && stamp.generation > newest.lastGeneration &+ 1
+      if !hasSameContent || mayHaveMissedWrites { lastChange = stamp.generation }
       newest = stamp
+      newestSource = source
     }
     var value = Value(stamp: stamp, source: source, isForced: isForced, time: time)
-    if isSame, fold(&value) {
-      revision.repetitions += 1
-      return stamp.timer != nil
+    if hasSameContent {
+      let wasFolded = fold(&value)
+      if wasFolded {
+        revision.repetitions += 1
+        return stamp.timer != nil
+      }
     }
     append(value)
     revision.changes += 1
-    return stamp.timer != nil && isSame && source.isNotifier
+    return stamp.timer != nil && hasSameContent && source.isNotifier
   }
 
   /// How this stamp came to the node, without naming a client; nil unless it is the newest, and came after the start.
@@ -138,16 +150,18 @@ package struct History: Sendable {
   /// Counts the value in its source's entry of the current run, and returns whether it did. If the run is full, it
   /// removes the client's address from the value.
   private mutating func fold(_ value: inout Value) -> Bool {
-    var run = values.count..<values.count
-    while run.lowerBound > 0, values[offset: run.lowerBound - 1].stamp.hasSameContent(as: value.stamp) {
-      run = run.lowerBound - 1..<values.count
+    var runStart = values.count
+    while runStart > 0, values[offset: runStart - 1].stamp.hasSameContent(as: value.stamp) {
+      runStart -= 1
     }
+    let run = runStart..<values.count
     let isFull = run.count >= History.runLimit
-    // Only we know who made a write here, so one that may be a change gets its own entry.
-    guard value.stamp.generation > lastChange || value.source.isNotifier || isFull else { return false }
+    // Only this node knows who made a local write, so a write that may have changed the value gets its own entry.
+    let mayBeLocalChange = value.stamp.generation <= lastChange && !value.source.isNotifier
+    if mayBeLocalChange, !isFull { return false }
     if fold(value, into: run) { return true }
     guard isFull, case .client(let client) = value.source else { return false }
-    value.source = .client((nil, client.token))
+    value.source = .client((address: nil, token: client.token))
     return fold(value, into: run)
   }
 
@@ -155,12 +169,16 @@ package struct History: Sendable {
     let match = run.last {
       values[offset: $0].isForced == value.isForced && values[offset: $0].source.matches(value.source)
     }
-    if let match { values[offset: match].addRepetition(value) }
-    return match != nil
+    guard let match else { return false }
+    values[offset: match].addRepetition(value)
+    return true
   }
 
   private mutating func append(_ value: Value) {
-    if restored.count + values.count == History.limit, restored.popFirst() == nil { values.removeFirst() }
+    if restored.count + values.count == History.limit {
+      // Drop the oldest entry. Restored entries are older than all others.
+      if restored.isEmpty { values.removeFirst() } else { restored.removeFirst() }
+    }
     values.append(value)
   }
 
@@ -185,9 +203,9 @@ package struct History: Sendable {
     revision.changes += 1
     switch (losses.last, loss) {
     case (.replaced(let earlier), .replaced(let last)) where earlier < last: losses[offset: losses.count - 1] = loss
-    case (.unknown(let some, let earlier), .unknown(let more, let stamp))
+    case (.unknown(let earlierCount, let earlier), .unknown(let count, let stamp))
     where stamp.hasSameContent(as: earlier) && earlier.generation >= lastChange:
-      losses[offset: losses.count - 1] = .unknown(count: some + more, before: stamp)
+      losses[offset: losses.count - 1] = .unknown(count: earlierCount + count, before: stamp)
     default:
       if losses.count == History.limit { losses.removeFirst() }
       losses.append(loss)
@@ -206,35 +224,39 @@ package struct History: Sendable {
     }
     // With voters, a write here also arrives as an agreed value, or as the end of a timer if it equals that.
     let written = Set(entries.filter(\.isWrite).flatMap { [$0.stamp, $0.lastStamp] })
-    entries.removeAll {
-      ($0.origin == .notifier || $0.origin == .timer) && written.isSuperset(of: [$0.stamp, $0.lastStamp])
+    entries.removeAll { entry in
+      guard entry.origin == .notifier || entry.origin == .timer else { return false }
+      return written.contains(entry.stamp) && written.contains(entry.lastStamp)
     }
     markLosses(in: &entries)
     return Array(restored) + entries
   }
 
   private func markLosses(in entries: inout [HistoryEntry]) {
-    // Our writes for which no loss has been seen yet, in order.
-    var open = entries.indices.filter { entries[$0].isWrite }.sorted { entries[$0].stamp < entries[$1].stamp }
+    // The indices of our writes for which no loss has been seen yet, in the order of their stamps.
+    var unmarked = entries.indices.filter { entries[$0].isWrite }
+    unmarked.sort { entries[$0].stamp < entries[$1].stamp }
     for loss in losses {
       switch loss {
       case .overwritten(let write, let winner):
-        guard let place = open.firstIndex(where: { entries[$0].beginsOrEnds(with: write) }) else { continue }
-        let index = open.remove(at: place)
+        guard let place = unmarked.firstIndex(where: { entries[$0].beginsOrEnds(with: write) }) else { continue }
+        let index = unmarked.remove(at: place)
         entries[index].outcome = .overwritten
         entries[index].overwrittenBy = winner
       case .unknown(var count, let stamp):
         // The report has only a count. It refers to our latest writes below the new stamp, repetitions included.
-        while count > 0, let place = open.lastIndex(where: { entries[$0].stamp < stamp }) {
-          let index = open.remove(at: place)
+        while count > 0, let place = unmarked.lastIndex(where: { entries[$0].stamp < stamp }) {
+          let index = unmarked.remove(at: place)
           entries[index].outcome = .unknown
-          count -= min(count, 1 + entries[index].latest.count)
+          let writesInEntry = 1 + entries[index].latest.count
+          count -= min(count, writesInEntry)
         }
       case .replaced(let last):
-        for index in open where entries[index].forced == nil && entries[index].latest.generation <= last.generation {
-          entries[index].outcome = .replaced
+        for index in unmarked {
+          let isPlainWrite = entries[index].forced == nil
+          if isPlainWrite, entries[index].latest.generation <= last.generation { entries[index].outcome = .replaced }
         }
-        open.removeAll { entries[$0].outcome != nil }
+        unmarked.removeAll { entries[$0].outcome != nil }
       }
     }
   }

@@ -62,14 +62,16 @@ public struct HistoryEntry: Codable, Sendable {
   public internal(set) var overwrittenBy: Stamp?
   /// The repetitions, such as a lock's renewals. They have no entries of their own.
   public private(set) var repeatedUntil: Repetition?
-  /// The number of the bit, if the value differs in exactly one from the value before it in the list.
+  /// The number of the bit, if the value differs in exactly one bit from the value before it in the list.
   public private(set) var changedBit: Int?
 
   init(
     _ stamp: Stamp, from source: History.Source, isForced: Bool, at time: UInt64, on node: String,
     repeated: (count: UInt64, generation: UInt64, time: UInt64)?
   ) {
-    repeatedUntil = repeated.map { Repetition(count: $0, generation: $1, time: Timestamp.text(microseconds: $2)) }
+    repeatedUntil = repeated.map { count, generation, time in
+      Repetition(count: count, generation: generation, time: Timestamp.text(microseconds: time))
+    }
     self.stamp = stamp
     self.time = Timestamp.text(microseconds: time)
     self.node = node
@@ -98,6 +100,7 @@ public struct HistoryEntry: Codable, Sendable {
   /// Whether the entry is a write, or a notify that came with a named token.
   private var knowsWriter: Bool { isWrite || token != nil }
 
+  /// The repetitions. If there are none, the count is 0, and the generation and time are the entry's own.
   var latest: Repetition { repeatedUntil ?? Repetition(count: 0, generation: stamp.generation, time: time) }
 
   /// The stamp of the last repetition, or else the entry's own.
@@ -108,52 +111,73 @@ public struct HistoryEntry: Codable, Sendable {
   /// Merges the entries of several nodes: every write, and for each other stamp an entry that knows its writer, or else
   /// the first. The result is in the order of the stamps, which decides which write wins; the clocks may differ.
   package static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
-    let order = { (entry: HistoryEntry) -> (Stamp, Int, Int, String, String) in
-      (entry.stamp, entry.isWrite ? 0 : 1, entry.knowsWriter ? 0 : 1, entry.time, entry.node)
-    }
-    var runs: [[HistoryEntry]] = []
     let stamps = Set(entries.map(\.stamp))
-    for entry in entries.flatMap({ $0.split(around: stamps, among: entries) }).sorted(by: { order($0) < order($1) }) {
-      if runs.last?.last?.stamp.hasSameContent(as: entry.stamp) != true { runs.append([]) }
-      runs[runs.count - 1].append(entry)
+    let splitEntries = entries.flatMap { $0.split(around: stamps, among: entries) }
+    // A run is a series of entries with the same value and timer.
+    var runs: [[HistoryEntry]] = []
+    for entry in splitEntries.sorted(by: precedes) {
+      if let previous = runs.last?.last, previous.stamp.hasSameContent(as: entry.stamp) {
+        runs[runs.count - 1].append(entry)
+      } else {
+        runs.append([entry])
+      }
     }
     return markingBits(in: markingCollisions(in: runs.flatMap(folded)))
+  }
+
+  /// Orders entries by stamp. Among those of one stamp, the entry that says most about the writer comes first.
+  private static func precedes(_ one: HistoryEntry, _ other: HistoryEntry) -> Bool {
+    if one.stamp != other.stamp { return one.stamp < other.stamp }
+    if one.isWrite != other.isWrite { return one.isWrite }
+    if one.knowsWriter != other.knowsWriter { return one.knowsWriter }
+    return (one.time, one.node) < (other.time, other.node)
   }
 
   /// Of different writes in one generation, at most one was kept. If no node has said which, as after a restart, their
   /// outcomes are unknown.
   private static func markingCollisions(in entries: [HistoryEntry]) -> [HistoryEntry] {
     var marked = entries
-    let open = entries.indices.filter { entries[$0].isWrite && entries[$0].outcome == nil }
-    for rivals in Dictionary(grouping: open, by: { entries[$0].latest.generation }).values {
-      guard Set(rivals.map { entries[$0].lastStamp }).count > 1 else { continue }
+    let unmarkedWrites = entries.indices.filter { entries[$0].isWrite && entries[$0].outcome == nil }
+    let byGeneration = Dictionary(grouping: unmarkedWrites) { entries[$0].latest.generation }
+    for rivals in byGeneration.values {
+      let distinctStamps = Set(rivals.map { entries[$0].lastStamp })
+      guard distinctStamps.count > 1 else { continue }
       for index in rivals { marked[index].outcome = .unknown }
     }
     return marked
   }
 
-  /// Splits the repetitions off if another value came in between, as on the other side of a partition. One of them has
-  /// then changed the value. The second part begins with the first that we can prove, or else with the last.
+  /// Splits the repetitions off into a second entry if another value came in between, as on the other side of a
+  /// partition. One of the repetitions has then changed the value back. The second entry begins with the first
+  /// repetition that is known to follow the other value, or else with the last repetition.
   private func split(around stamps: Set<Stamp>, among entries: [HistoryEntry]) -> [HistoryEntry] {
-    guard repeatedUntil != nil,
-      let other = stamps.filter({ spans($0) && !$0.hasSameContent(as: stamp) }).max()
-    else { return [self] }
-    var first = self
-    (first.repeatedUntil, first.outcome, first.overwrittenBy) = (nil, nil, nil)
-    var last = lastRepetition
-    if isWrite, let copy = firstCopy(after: other, among: entries) { (last.stamp, last.time) = (copy.stamp, copy.time) }
-    last.extend(to: self, count: max(latest.count, 1) - 1)
-    return [first, last]
+    guard repeatedUntil != nil else { return [self] }
+    let interruptions = stamps.filter { spans($0) && !$0.hasSameContent(as: stamp) }
+    guard let lastInterruption = interruptions.max() else { return [self] }
+    var before = self
+    before.repeatedUntil = nil
+    before.outcome = nil
+    before.overwrittenBy = nil
+    var after = lastRepetition
+    if isWrite, let copy = firstCopy(after: lastInterruption, among: entries) {
+      after.stamp = copy.stamp
+      after.time = copy.time
+    }
+    // One repetition has become the second entry itself.
+    let remainingRepetitions = max(latest.count, 1) - 1
+    after.extend(to: self, count: remainingRepetitions)
+    return [before, after]
   }
 
-  /// Another node's entry for one of these repetitions, whose stamps are not recorded. A stamp is one of them if it
-  /// came from this entry's node, and no other entry of that node can stand for it.
+  /// Finds the first repetition after `other` that another node has recorded; this entry has only the last one's stamp.
+  /// A stamp counts as a repetition if it came from this entry's node, and no other entry of that node spans it.
   private func firstCopy(after other: Stamp, among entries: [HistoryEntry]) -> HistoryEntry? {
-    let same = entries.filter { $0.stamp.hasSameContent(as: stamp) }
-    let rivals = same.filter { $0.node == node && $0.stamp != stamp }
-    let sent = same.filter { $0.origin == .notifier && $0.from == node }
-    let copies = sent.filter { copy in
-      other < copy.stamp && copy.stamp < lastStamp && !rivals.contains(where: { $0.spans(copy.stamp) })
+    let sameContent = entries.filter { $0.stamp.hasSameContent(as: stamp) }
+    let otherEntriesOfNode = sameContent.filter { $0.node == node && $0.stamp != stamp }
+    let sentByNode = sameContent.filter { $0.origin == .notifier && $0.from == node }
+    let copies = sentByNode.filter { copy in
+      guard other < copy.stamp, copy.stamp < lastStamp else { return false }
+      return !otherEntriesOfNode.contains { $0.spans(copy.stamp) }
     }
     return copies.min { ($0.stamp, $0.time) < ($1.stamp, $1.time) }
   }
@@ -162,7 +186,9 @@ public struct HistoryEntry: Codable, Sendable {
 
   private var lastRepetition: HistoryEntry {
     var last = self
-    (last.stamp, last.time, last.repeatedUntil) = (lastStamp, latest.time, nil)
+    last.stamp = lastStamp
+    last.time = latest.time
+    last.repeatedUntil = nil
     return last
   }
 
@@ -171,16 +197,15 @@ public struct HistoryEntry: Codable, Sendable {
     var kept: [HistoryEntry] = []
     for entry in run {
       if let index = kept.lastIndex(where: entry.repeatsWrite) {
-        let (known, more) = (kept[index].latest.count, entry.latest.count)
-        // Two nodes have the same entry if one has a copy of the other's data directory.
-        let isCopy = (entry.stamp, entry.time) == (kept[index].stamp, kept[index].time)
-        kept[index].extend(to: entry, count: isCopy ? max(known, more) : known &+ 1 &+ more)
+        kept[index].addRepetitions(of: entry)
       } else if entry.isWrite || !kept.contains(where: entry.addsNothing) {
         kept.append(entry)
       }
     }
     // Other nodes may know of repetitions that no writer's node has told us about. Anybody may have made those.
-    for entry in run where entry.origin == .notifier && kept.allSatisfy({ $0.lastStamp < entry.lastStamp }) {
+    for entry in run where entry.origin == .notifier {
+      let isNewest = kept.allSatisfy { $0.lastStamp < entry.lastStamp }
+      guard isNewest else { continue }
       let last = kept.count - 1
       if kept[last].knowsWriter {
         kept.append(entry.lastRepetition)
@@ -189,6 +214,17 @@ public struct HistoryEntry: Codable, Sendable {
       }
     }
     return kept
+  }
+
+  /// Counts a later entry of the same writer, and that entry's repetitions, as repetitions of this one.
+  private mutating func addRepetitions(of later: HistoryEntry) {
+    // Two nodes have the same entry if one has a copy of the other's data directory.
+    let isCopy = later.stamp == stamp && later.time == time
+    if isCopy {
+      extend(to: later, count: max(latest.count, later.latest.count))
+    } else {
+      extend(to: later, count: latest.count &+ 1 &+ later.latest.count)
+    }
   }
 
   /// Whether both are writes by one writer. The node counts, because 127.0.0.1 is another machine on each.
@@ -200,9 +236,12 @@ public struct HistoryEntry: Codable, Sendable {
 
   /// Whether this entry, which is not a write, only shows that a node held the same value as the earlier one.
   private func addsNothing(to earlier: HistoryEntry) -> Bool {
-    let isSecondHand = origin == .notifier && !knowsWriter || origin == .disk
-    return stamp == earlier.stamp
-      || isSecondHand && earlier.origin != .initial && (forced == nil || earlier.forced == true)
+    if stamp == earlier.stamp { return true }
+    if earlier.origin == .initial { return false }
+    let isFromAnonymousNotifier = origin == .notifier && !knowsWriter
+    guard isFromAnonymousNotifier || origin == .disk else { return false }
+    // The entry still adds something if it alone shows that the value was forced.
+    return forced == nil || earlier.forced == true
   }
 
   private mutating func extend(to other: HistoryEntry, count: UInt64) {
@@ -214,57 +253,70 @@ public struct HistoryEntry: Codable, Sendable {
   static func markingBits(in entries: [HistoryEntry]) -> [HistoryEntry] {
     entries.indices.map { index in
       var entry = entries[index]
-      // A write that was kept is not based on one that was overwritten, and no write on one of its own generation.
-      let base = entries[..<index].last {
-        $0.stamp.generation < entry.stamp.generation && (!$0.isWhollyOverwritten || entry.isWhollyOverwritten)
-      }
-      let difference = entry.stamp.value ^ (base ?? entry).stamp.value
+      let base = entries[..<index].last(where: entry.mayBeBased) ?? entry
+      let difference = entry.stamp.value ^ base.stamp.value
       entry.changedBit = difference.nonzeroBitCount == 1 ? difference.trailingZeroBitCount : nil
       return entry
     }
   }
 
-  /// With repetitions, the outcome is that of the last one.
+  /// Whether this value may have been written on top of the earlier one.
+  private func mayBeBased(on earlier: HistoryEntry) -> Bool {
+    // A write that was kept is not based on one that was overwritten.
+    if earlier.isWhollyOverwritten, !isWhollyOverwritten { return false }
+    return earlier.stamp.generation < stamp.generation
+  }
+
+  /// Whether all of the entry's writes were overwritten. With repetitions, `outcome` applies only to the last one.
   private var isWhollyOverwritten: Bool { outcome == .overwritten && repeatedUntil == nil }
 
   /// Formats entries as a table for people, as `/history` shows it. Names are escaped, because they are untrusted.
   package static func table(_ entries: [HistoryEntry]) -> String {
     let rows = entries.map { entry in
-      [
-        UntrustedText.visible(entry.time), String(entry.stamp.generation), entry.valueInWords,
-        UntrustedText.name(entry.node),
-        entry.originInWords + (entry.token.map { " as \(UntrustedText.name($0))" } ?? "")
-          + (entry.forced == true ? ", forced" : ""),
-        entry.outcomeInWords,
+      var origin = entry.originDescription
+      if let token = entry.token { origin += " as \(UntrustedText.name(token))" }
+      if entry.forced == true { origin += ", forced" }
+      return [
+        UntrustedText.visible(entry.time), String(entry.stamp.generation), entry.valueDescription,
+        UntrustedText.name(entry.node), origin, entry.outcomeDescription,
       ]
     }
     return Table.aligned([["TIME", "GENERATION", "VALUE", "NODE", "ORIGIN", "OUTCOME"]] + rows)
   }
 
   /// The value. It names the changed bit only if the old or the new value has more than three digits, as the page does.
-  private var valueInWords: String {
+  private var valueDescription: String {
     guard let bit = changedBit else { return stamp.valueInWords }
     let mask: Int64 = 1 << bit
-    guard max(stamp.value.magnitude, (stamp.value ^ mask).magnitude) > 999 else { return stamp.valueInWords }
-    return "\(stamp.valueInWords) (bit \(bit) \(stamp.value & mask == 0 ? "off" : "on"))"
+    let oldValue = stamp.value ^ mask
+    guard stamp.value.magnitude > 999 || oldValue.magnitude > 999 else { return stamp.valueInWords }
+    let isSet = stamp.value & mask != 0
+    let bitState = isSet ? "on" : "off"
+    return "\(stamp.valueInWords) (bit \(bit) \(bitState))"
   }
 
-  private var outcomeInWords: String {
-    let parts = [
-      repeatedUntil.map {
-        "repeated \($0.count == 1 ? "once" : "\($0.count) times") until \(UntrustedText.visible($0.time))"
-      },
-      overwrittenBy.map { "overwritten by \($0.text)" } ?? outcome?.rawValue,
-    ].compactMap { $0 }
-    return parts.isEmpty ? "-" : parts.joined(separator: ", ")
+  private var outcomeDescription: String {
+    var parts: [String] = []
+    if let repeatedUntil {
+      let howOften = repeatedUntil.count == 1 ? "once" : "\(repeatedUntil.count) times"
+      parts.append("repeated \(howOften) until \(UntrustedText.visible(repeatedUntil.time))")
+    }
+    if let overwrittenBy {
+      parts.append("overwritten by \(overwrittenBy.text)")
+    } else if let outcome {
+      parts.append(outcome.rawValue)
+    }
+    if parts.isEmpty { return "-" }
+    return parts.joined(separator: ", ")
   }
 
-  private var originInWords: String {
+  private var originDescription: String {
     let from = from.map(UntrustedText.name)
+    let viaClause = if let via { " via \(UntrustedText.name(via))" } else { "" }
     return switch origin {
     case .client: "written by \(from ?? "a client")"
     case .application: "written by the application"
-    case .notifier: "brought by \(from ?? "somebody")" + (via.map { " via \(UntrustedText.name($0))" } ?? "")
+    case .notifier: "brought by \(from ?? "somebody")\(viaClause)"
     case .disk: "read from the disk"
     case .initial: "the initial value"
     case .clock: "taken when the clock was set back"
@@ -278,7 +330,7 @@ extension Stamp {
   func hasSameContent(as other: Stamp) -> Bool { value == other.value && timer == other.timer }
 }
 
-/// The answer to `/history`.
+/// The response to `/history`.
 package struct NodeHistory: Codable, Sendable {
   /// The node's gossip address, which is unique, unlike its name.
   package let address: String

@@ -30,9 +30,9 @@ final class HistoryFile: Sendable {
   }
 
   private static let name = "history"
-  /// The most bytes to read: about twice a full history with the longest names.
+  /// How many bytes to read at most: about twice a full history with the longest names.
   private static let sizeLimit = 1 << 20
-  /// How long repetitions alone stay unsaved. Less would let a lock's renewals wear the disk.
+  /// How long repetitions alone stay unsaved. A shorter time would let a lock's renewals wear the disk.
   private static let repetitionInterval: Duration = .seconds(60)
 
   /// The entries that the file held at the start.
@@ -59,8 +59,10 @@ final class HistoryFile: Sendable {
   /// Begins to save the history if it is time to, unless the disk is still busy with an earlier one.
   func saveIfDue(_ history: History, at now: Instant) {
     let state = state.withLockedValue { $0 }
-    let isDue = history.revision.changes != state.saved.changes || now - state.savedAt >= HistoryFile.repetitionInterval
-    if isDue, !state.isSaving { save(history, at: now) }
+    guard !state.isSaving else { return }
+    let hasUnsavedChanges = history.revision.changes != state.saved.changes
+    let areRepetitionsDue = now - state.savedAt >= HistoryFile.repetitionInterval
+    if hasUnsavedChanges || areRepetitionsDue { save(history, at: now) }
   }
 
   /// Begins to save the history, unless the file has all of it.

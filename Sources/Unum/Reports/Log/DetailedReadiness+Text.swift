@@ -1,4 +1,4 @@
-// Says in words why a node is ready, or why it is not.
+// Describes why a node is ready, or why it is not.
 
 package import UnumCore
 
@@ -6,10 +6,10 @@ extension DetailedReadiness {
   /// Whether `/readyz` says yes.
   package var isReady: Bool { if case .ready = self { true } else { false } }
 
-  /// How the node became ready, if it serves clients. Without its seat or its disk it does, although it is not ready.
+  /// How the node became ready, if it serves clients. A node that lacks its seat or disk is unready but may serve.
   package var serving: Connectivity? {
     switch self {
-    case .ready(let readiness), .withoutSeat(let readiness): readiness
+    case .ready(let connectivity), .withoutSeat(let connectivity): connectivity
     case .notStoring(_, let serving): serving
     case .starting, .unreachable, .heldBack, .withoutMajority, .leaving: nil
     }
@@ -25,7 +25,7 @@ extension DetailedReadiness {
       "member \(member) cannot reach this node at its advertised address"
     case .unreachable(.taken, let member):
       "member \(member) finds another process at this node's advertised address"
-    case .heldBack(let obstacle): obstacle.inWords
+    case .heldBack(let peer): peer.inWords
     case .withoutMajority(let met, let needed):
       "it has met \(met) of the \(needed) nodes that are a majority"
     case .notStoring(let reason, _): "its disk failed (\(reason)), so it takes no writes"
@@ -41,7 +41,7 @@ extension DetailedReadiness {
   package var settings: [ConfigurationKey] {
     switch self {
     case .unreachable: [.advertise]
-    case .heldBack(let obstacle): obstacle.settings
+    case .heldBack(let peer): peer.settings
     case .withoutMajority: [.size]
     case .starting, .ready, .notStoring, .withoutSeat, .leaving: []
     }

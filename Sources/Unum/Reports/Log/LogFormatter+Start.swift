@@ -24,22 +24,28 @@ extension LogFormatter {
 
   /// Warns of ports that require neither a key nor a token and are not on loopback; nil if there are none.
   package static func unauthenticatedPorts(datagrams: Address?, http: Address?) -> LogLine? {
-    let open = [("UDP", datagrams, "a key", ConfigurationKey.keys), ("HTTP", http, "a token", .tokens)].compactMap {
-      name, address, remedy, setting in
-      address.flatMap { $0.isLoopback ? nil : (port: "\(name) at \($0)", remedy: remedy, setting: setting) }
-    }
-    guard !open.isEmpty else { return nil }
+    var exposed: [(port: String, credential: String, setting: ConfigurationKey)] = []
+    if let datagrams, !datagrams.isLoopback { exposed.append(("UDP at \(datagrams)", "a key", .keys)) }
+    if let http, !http.isLoopback { exposed.append(("HTTP at \(http)", "a token", .tokens)) }
+    guard !exposed.isEmpty else { return nil }
+    let ports = exposed.map(\.port).joined(separator: " or ")
+    let credentials = exposed.map(\.credential).joined(separator: " and ")
+    let thePorts = exposed.count == 1 ? "the port" : "both ports"
     return LogLine(
       .configuration,
-      "Anyone who can reach \(open.map(\.port).joined(separator: " or ")) can replace the value: require "
-        + "\(open.map(\.remedy).joined(separator: " and ")), or keep \(open.count == 1 ? "the port" : "both ports") on "
-        + "a network that you trust", about: open.map(\.setting)
+      "Anyone who can reach \(ports) can replace the value: require \(credentials), or keep \(thePorts) on "
+        + "a network that you trust", about: exposed.map(\.setting)
     ).event("unauthenticated")
   }
 
   package static func encrypting(with keys: KeyRing<ClusterKey>) -> LogLine {
     let others = keys.keys.count - 1
-    let more = others == 0 ? "" : "; \(others) more \(others == 1 ? "key is" : "keys are") accepted"
+    let more =
+      switch others {
+      case 0: ""
+      case 1: "; 1 more key is accepted"
+      default: "; \(others) more keys are accepted"
+      }
     let line =
       switch keys.mode {
       case .require: LogLine(.info, "Keys: \(keys.first.id) encrypts all datagrams, and others are dropped\(more)")
@@ -63,8 +69,11 @@ extension LogFormatter {
 
   /// The lines about what the disk held at the start.
   static func restored(_ disk: Disk) -> [LogLine] {
-    let held = disk.written.map { $0.stamp.inWords + (disk.timeLeft.map { ", with \($0.asTimeLeft) left" } ?? "") }
-    let line = LogLine(.info, "Data: \(disk.path) has \(held ?? "no value yet")")
+    var content = "no value yet"
+    if let written = disk.written {
+      content = written.stamp.inWords
+      if let timeLeft = disk.timeLeft { content += ", with \(timeLeft.asTimeLeft) left" }
+    }
     let torn = LogLine(
       .notice,
       "A record of \(disk.path) is incomplete, as after a crash in the middle of a write; using the newest complete "
@@ -73,7 +82,10 @@ extension LogFormatter {
       .notice,
       "Data: as told, this node ignores the members of its last run (\(disk.forgotten)), and has removed their list",
       about: [.forgetsMembers])
-    let lines = (disk.wasTorn ? [torn] : []) + [line] + (disk.forgotten > 0 ? [forgot] : [])
+    var lines: [LogLine] = []
+    if disk.wasTorn { lines.append(torn) }
+    lines.append(LogLine(.info, "Data: \(disk.path) has \(content)"))
+    if disk.forgotten > 0 { lines.append(forgot) }
     return lines.map { $0.event("data_loaded", ["path": disk.path]) }
   }
 
@@ -88,12 +100,16 @@ extension LogFormatter {
     identity: Identity, found: AdvertisedAddress.Source, datagrams: Address, http: Address?, settings: Settings
   ) -> LogLine {
     let seeds = settings.seeds.map(UntrustedText.host).joined(separator: ", ")
-    let reach = identity.httpPort == 0 ? " (this machine only, so other nodes learn no HTTP port)" : ""
+    let seedsClause = seeds.isEmpty ? "no seeds" : "seeds \(seeds)"
+    var httpClause = "no HTTP"
+    if let http {
+      httpClause = "HTTP \(http)"
+      if identity.httpPort == 0 { httpClause += " (this machine only, so other nodes learn no HTTP port)" }
+    }
     return LogLine(
       .info,
       "Unum \(Release.version): \(UntrustedText.name(identity.name)) at \(identity.address) (\(found.words)), "
-        + "UDP \(datagrams), \(http.map { "HTTP \($0)\(reach)" } ?? "no HTTP"), "
-        + "cluster \(UntrustedText.name(settings.cluster)), \(seeds.isEmpty ? "no seeds" : "seeds \(seeds)")"
+        + "UDP \(datagrams), \(httpClause), cluster \(UntrustedText.name(settings.cluster)), \(seedsClause)"
         + role(of: identity.name, among: settings.voters)
     ).event("started", ["member": identity.name, "address": identity.address, "cluster": settings.cluster])
   }
@@ -101,9 +117,9 @@ extension LogFormatter {
   /// Sums up the drops between two readings of the counters; nil if there were none. A line for each drop would let any
   /// sender flood the log.
   static func dropped(_ now: Counters, since last: Counters, over interval: Duration) -> LogLine? {
-    let news = DropReason.allCases.filter { now.dropped($0) > last.dropped($0) }
-    guard !news.isEmpty else { return nil }
-    let list = news.map { "\(now.dropped($0) - last.dropped($0)) \($0.rawValue)" }.joined(separator: ", ")
+    let reasons = DropReason.allCases.filter { now.dropped($0) > last.dropped($0) }
+    guard !reasons.isEmpty else { return nil }
+    let list = reasons.map { "\(now.dropped($0) - last.dropped($0)) \($0.rawValue)" }.joined(separator: ", ")
     return LogLine(.notice, "Dropped in the last \(interval.inWords): \(list)").event("datagrams_dropped")
   }
 

@@ -39,10 +39,13 @@ extension ConsensusProblem {
 
   /// The problem as a clause, followed by the voters that cannot vote, and the proposer.
   func inWords(_ voters: [VoterStatus], proposer: String? = nil) -> String {
-    // Before the bootstrap nobody has a seat, and that would hide who is missing.
-    let obstacles = voters.filter { self != .notBootstrapped || $0.state != .noSeat }.compactMap(\.obstacle)
-    let details = obstacles + (proposer.map { ["\(UntrustedText.name($0)) proposes"] } ?? [])
-    return details.isEmpty ? inWords : "\(inWords) (\(details.joined(separator: ", ")))"
+    var voters = voters
+    // Before the bootstrap no voter has a seat. Saying so for each would hide which voters are missing.
+    if self == .notBootstrapped { voters.removeAll { $0.state == .noSeat } }
+    var details = voters.compactMap { $0.obstacle }
+    if let proposer { details.append("\(UntrustedText.name(proposer)) proposes") }
+    if details.isEmpty { return inWords }
+    return "\(inWords) (\(details.joined(separator: ", ")))"
   }
 
   var settings: [ConfigurationKey] { self == .notBootstrapped ? [.name, .voters, .seeds] : [] }
@@ -72,8 +75,7 @@ extension LogFormatter {
   /// The end of the log's first line: the voters, and whether this node is one.
   static func role(of name: String, among voters: VoterSet?) -> String {
     guard let voters else { return "" }
-    return
-      ", voters \(UntrustedText.list(voters.names)): this node "
-      + "\(voters.seat(of: name) == nil ? "does not vote" : "votes")"
+    let role = voters.seat(of: name) == nil ? "does not vote" : "votes"
+    return ", voters \(UntrustedText.list(voters.names)): this node \(role)"
   }
 }

@@ -21,7 +21,7 @@ package struct LogFormatter: Sendable {
   /// The line for a write accepted here. `isNew` is false if the log has the value already, as it may with voters.
   package static func written(_ stamp: Stamp, isNew: Bool = true) -> LogLine {
     guard isNew else { return LogLine(.info, "Written here: \(stamp.inWords)").event("write_confirmed", stamp) }
-    return newValueLine(stamp, notifier: ourselves).event("value_written", stamp)
+    return newValueLine(stamp, notifier: localNotifier).event("value_written", stamp)
   }
 
   /// The lines for a report: one, or for a summary one for the members and one for the state.
@@ -40,7 +40,7 @@ package struct LogFormatter: Sendable {
     case .valueChanged(_, let to, let notifier, _): Self.newValueLine(to, notifier: Self.notifier(notifier))
     case .timerEnded(let timed):
       Self.newValueLine(
-        timed.end ?? timed, notifier: "\(Self.timer) (the end of the timed write \(timed.text))")
+        timed.end ?? timed, notifier: "\(Self.timerNotifier) (the end of the timed write \(timed.text))")
     case .writeOverwritten(let write, let winner): Self.overwrittenLine(write, winner)
     case .writesUnknown(let count, let stamp): Self.unknownLine(count, stamp)
     case .writesReplaced(let last):
@@ -70,23 +70,25 @@ package struct LogFormatter: Sendable {
   }
 
   /// The notifier of values written here.
-  private static let ourselves = "self"
+  private static let localNotifier = "self"
   /// The notifier of a timed write's end.
-  private static let timer = "timer"
+  private static let timerNotifier = "timer"
 
   /// Escapes a notifier's name, and quotes it if it could pass for this node's own writes or for a timer.
   private static func notifier(_ name: String) -> String {
-    looks(name, like: ourselves) || looks(name, like: timer) ? UntrustedText.quoted(name) : UntrustedText.name(name)
+    if looks(name, like: localNotifier) || looks(name, like: timerNotifier) { return UntrustedText.quoted(name) }
+    return UntrustedText.name(name)
   }
 
   /// Whether a name is this word or a lookalike: I and 1 resemble l, and other scripts have letters like ours.
   private static func looks(_ name: String, like word: String) -> Bool {
     let letters = Array(name.unicodeScalars)
-    return letters.count == word.unicodeScalars.count
-      && zip(letters, word.unicodeScalars).allSatisfy { letter, own in
-        !letter.isASCII || letter.properties.lowercaseMapping == String(own)
-          || own == "l" && "I1".unicodeScalars.contains(letter)
-      }
+    guard letters.count == word.unicodeScalars.count else { return false }
+    return zip(letters, word.unicodeScalars).allSatisfy { letter, expected in
+      guard letter.isASCII else { return true }
+      if expected == "l", letter == "I" || letter == "1" { return true }
+      return letter.properties.lowercaseMapping == String(expected)
+    }
   }
 
   private static func newValueLine(_ stamp: Stamp, notifier: String) -> LogLine {
@@ -94,7 +96,8 @@ package struct LogFormatter: Sendable {
   }
 
   private func seedName(_ seed: Int) -> String {
-    seeds.indices.contains(seed) ? UntrustedText.host(seeds[seed]) : "number \(seed)"
+    guard seeds.indices.contains(seed) else { return "number \(seed)" }
+    return UntrustedText.host(seeds[seed])
   }
 
   private func readyLine(_ readiness: Connectivity) -> LogLine {
@@ -107,12 +110,13 @@ package struct LogFormatter: Sendable {
 
   /// The line of members, as in the Go tutorial: `Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead`.
   private static func membersLine(_ members: [MemberSummary], active: Int) -> LogLine {
-    let list = members.map { "\(UntrustedText.name($0.name)) \($0.address) \($0.status.rawValue)" }.joined(
-      separator: ", ")
+    let entries = members.map { "\(UntrustedText.name($0.name)) \($0.address) \($0.status.rawValue)" }
+    let list = entries.joined(separator: ", ")
+    let listedActive = members.count { $0.status == .alive || $0.status == .suspect }
+    if listedActive == active { return LogLine(.info, "Members: \(list)") }
     // In a large cluster the line lists only the members that changed, so it must say how many there are in all.
-    let isWhole = active == members.count { $0.status == .alive || $0.status == .suspect }
     let changed = list.isEmpty ? "none changed" : "changed: \(list)"
-    return LogLine(.info, isWhole ? "Members: \(list)" : "Members: \(active) active, \(changed)")
+    return LogLine(.info, "Members: \(active) active, \(changed)")
   }
 
   private static func mergeLine(through address: Address, member: Address) -> LogLine {
@@ -154,9 +158,10 @@ package struct LogFormatter: Sendable {
   }
 
   private static func clockLine(_ name: String, _ address: Address, _ ahead: Duration) -> LogLine {
-    LogLine(
+    let days = Int64(ahead.inSeconds) / 86_400
+    return LogLine(
       .note(.error),
-      "The clock of member \(UntrustedText.name(name)) \(address) is or was \(Int64(ahead.inSeconds) / 86_400) days "
+      "The clock of member \(UntrustedText.name(name)) \(address) is or was \(days) days "
         + "ahead of ours: correct the clocks of all nodes. Until then a forced write may lose to an earlier one; "
         + "more than a year off, nodes may refuse each other's writes. No restart is needed")
   }
@@ -164,27 +169,30 @@ package struct LogFormatter: Sendable {
   private static func changeLine(
     _ name: String, _ address: Address, _ from: MemberStatus?, _ to: MemberStatus, _ reason: StatusChangeReason
   ) -> LogLine {
-    let was = from.map { " (was \($0.rawValue))" } ?? ""
-    let subject: LogLine.Subject = to == .suspect || to == .dead ? .notice : .info
-    return LogLine(
-      subject, "Member: \(UntrustedText.name(name)) \(address) is \(to.rawValue)\(was): \(words(reason, to))")
+    let previous = if let from { " (was \(from.rawValue))" } else { "" }
+    let isFailure = to == .suspect || to == .dead
+    let subject: LogLine.Subject = isFailure ? .notice : .info
+    let cause = description(of: reason, newStatus: to)
+    return LogLine(subject, "Member: \(UntrustedText.name(name)) \(address) is \(to.rawValue)\(previous): \(cause)")
   }
 
-  private static func words(_ reason: StatusChangeReason, _ to: MemberStatus) -> String {
+  private static func pingCount(_ count: some BinaryInteger) -> String { count == 1 ? "1 ping" : "\(count) pings" }
+
+  private static func description(of reason: StatusChangeReason, newStatus: MemberStatus) -> String {
     switch reason {
     case .ourselves: "this node"
     case .joined: "it answered at its advertised address"
-    // An unknown member that answers us has joined.
-    case .told(let member) where to == .alive: "reachable only indirectly, through \(member)"
+    // A new member that we reach directly has the reason `joined` instead.
+    case .told(let member) where newStatus == .alive: "reachable only indirectly, through \(member)"
     case .told(let member): "reported by \(member)"
     case .presumed(let member): "reported by \(member), and not probed yet"
     case .refuted: "it answered again"
     case .probeFailed: "no ack to direct or indirect pings"
     case .suspicionExpired(let pings):
-      "the suspicion timed out, with \(pings) ping\(pings == 1 ? "" : "s") unanswered"
+      "the suspicion timed out, with \(pingCount(pings)) unanswered"
     case .connectionLost: "its connection ended, and its port refuses a new one"
     case .portRefused(let pings):
-      "its port refuses connections, and it did not answer \(pings) ping\(pings == 1 ? "" : "s")"
+      "its port refuses connections, and it did not answer \(pingCount(pings))"
     case .announced: "it left gracefully"
     }
   }
@@ -197,8 +205,8 @@ extension LogFormatter {
       + "report it, with what /trace says"
   ).event("replay_differs")
 
-  static func notForced(_ stamp: Stamp, _ obstacle: ForcedWrite.ObstacleError) -> LogLine {
-    LogLine(.event(.warning), obstacle.warning(about: stamp)).event("write_not_forced", stamp)
+  static func notForced(_ stamp: Stamp, _ error: ForcedWrite.ObstacleError) -> LogLine {
+    LogLine(.event(.warning), error.warning(about: stamp)).event("write_not_forced", stamp)
   }
 
   static func onlyCopyLost(_ write: Stamp) -> LogLine {

@@ -33,10 +33,10 @@ extension LogLine {
 
   /// Returns this line with an event name and the fields of a stamp.
   func event(_ word: String, _ stamp: Stamp, _ fields: [String: (any CustomStringConvertible)?] = [:]) -> LogLine {
-    let own: [String: (any CustomStringConvertible)?] = [
+    let stampFields: [String: (any CustomStringConvertible)?] = [
       "value": stamp.value, "generation": stamp.generation, "for_ms": stamp.timer?.milliseconds,
       "then": stamp.timer?.then,
     ]
-    return event(word, fields.merging(own) { $1 })
+    return event(word, fields.merging(stampFields) { _, new in new })
   }
 }

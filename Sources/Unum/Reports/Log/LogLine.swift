@@ -16,7 +16,7 @@ package struct LogLine: Equatable, Sendable {
   /// When the line was kept, in microseconds since 1970.
   package var time: UInt64 = 0
 
-  /// What a line is about. A standing fault can only be a warning as an alarm, so the status misses none.
+  /// What a line is about. A warning about a lasting fault must be an alarm, so that the status shows it too.
   package enum Subject {
     case info, notice
     /// Something that has happened once, and is over.
@@ -47,7 +47,10 @@ package struct LogLine: Equatable, Sendable {
   /// Returns this line with an event name and fields. The fields are untrusted, so they are escaped.
   package func event(_ word: String, _ fields: [String: (any CustomStringConvertible)?] = [:]) -> LogLine {
     var line = self
-    line.metadata = fields.compactMapValues { $0.map { .string(UntrustedText.host($0.description)) } }
+    line.metadata = fields.compactMapValues { field in
+      guard let field else { return nil }
+      return .string(UntrustedText.host(field.description))
+    }
     line.metadata["event"] = .string(word)
     return line
   }

@@ -10,15 +10,15 @@ struct LogRateLimiter: Sendable {
   /// cluster loses when a partition begins. After that, each kind gets one line a second.
   static let burst = 32
 
-  /// The kinds so far, and their drops. Each write of a flood comes here, and searching a few is quicker than hashing.
+  /// These are arrays, because each write of a flood comes here, and searching a few kinds is quicker than hashing.
   private var buckets: [(kind: String, bucket: TokenBucket)] = []
   private var dropped: [(kind: String, level: Logger.Level, count: UInt64)] = []
 
   /// Whether a line of this kind may be logged now.
   mutating func allows(_ kind: String, at now: Instant) -> Bool {
-    let index = buckets.firstIndex { $0.kind == kind } ?? buckets.count
-    if index == buckets.count { buckets.append((kind, TokenBucket(perSecond: 1, burst: Self.burst, at: now))) }
-    return buckets[index].bucket.take(at: now)
+    if let index = buckets.firstIndex(where: { $0.kind == kind }) { return buckets[index].bucket.take(at: now) }
+    buckets.append((kind, TokenBucket(perSecond: 1, burst: Self.burst, at: now)))
+    return buckets[buckets.count - 1].bucket.take(at: now)
   }
 
   mutating func countDropped(_ kind: String, level: Logger.Level) {
@@ -35,6 +35,9 @@ struct LogRateLimiter: Sendable {
 
   /// Returns how many lines of each level and kind were dropped since the last call.
   mutating func takeDropped() -> [Logger.Level: [String: UInt64]] {
-    exchange(&dropped, with: []).reduce(into: [:]) { $0[$1.level, default: [:]][$1.kind] = $1.count }
+    var counts: [Logger.Level: [String: UInt64]] = [:]
+    for (kind, level, count) in dropped { counts[level, default: [:]][kind] = count }
+    dropped = []
+    return counts
   }
 }

@@ -21,62 +21,69 @@ final class NodeLog: Sendable {
   let logger: Logger
   private let configuration: NodeConfiguration
   private let published: StatePublisher
-  let text: LogFormatter
+  let formatter: LogFormatter
   private let limits = NIOLockedValueBox(LogRateLimiter())
   /// With voters, the greatest stamp so far. A local write arrives twice, in either order: as agreed, and as ours.
   private let newest = NIOLockedValueBox<Stamp?>(nil)
-  /// The newest value, if its line is held back. The line counts as dropped once a later value has come.
+  /// The newest value, if its line is suppressed. The line counts as dropped once a later value has come.
   private let unlogged = NIOLockedValueBox<NewValue?>(nil)
 
   init(_ configuration: AgentConfiguration, logger: Logger, published: StatePublisher) {
     self.configuration = configuration.given
     self.logger = logger
     self.published = published
-    text = LogFormatter(seeds: configuration.settings.seeds)
+    formatter = LogFormatter(seeds: configuration.settings.seeds)
   }
 
-  /// Logs a line without a rate limit. Periodic lines are not `isNews`: they would displace those that clients see.
-  /// - Parameter writer: goes only to the logger. Any reader may watch the lines, but only admins may know who wrote.
-  func write(_ line: LogLine, isNews: Bool = true, by writer: History.Client? = nil) {
+  /// Logs a line without a rate limit.
+  /// - Parameters:
+  ///   - isPublished: whether clients see the line. Periodic lines are not published: they would displace all others.
+  ///   - writer: goes only to the logger. Any reader may watch the lines, but only admins may know who wrote.
+  func write(_ line: LogLine, isPublished: Bool = true, by writer: History.Client? = nil) {
     let level = line.loggerLevel ?? line.level
-    let metadata = line.metadata.merging(writer.map(Self.metadata) ?? [:]) { $1 }
+    var metadata = line.metadata
+    if let writer { metadata.merge(Self.metadata(writer)) { _, new in new } }
     var line = line
     line.message = configuration.message(line.message, about: line.settings)
     line.metadata = [:]
     logger.log(level: level, "\(line.message)", metadata: metadata)
-    if isNews { published.change(.log) { $0.add(line, at: Now.timeOfDay) } }
+    if isPublished { published.change(.log) { $0.add(line, at: Now.timeOfDay) } }
   }
 
   /// Logs a report, unless there are too many of its kind. `isRepetition` says that it only repeats a timed write.
   func write(_ report: Report, via client: History.Client?, isRepetition: Bool) {
     if let stamp = report.newStamp {
-      guard isNew(stamp) else { return }
+      let isNew = recordStamp(stamp)
+      guard isNew else { return }
       let value = NewValue(kind: "value_changed", stamp: stamp, report: report, writer: client)
       return write(value, isRepetition: isRepetition)
     }
-    for line in text.lines(for: report) {
-      if case .summary = report { write(line, isNews: false) } else { writeLimited(line) }
+    for line in formatter.lines(for: report) {
+      if case .summary = report { write(line, isPublished: false) } else { writeLimited(line) }
     }
   }
 
   /// Logs a line, unless there are too many of its kind.
   func writeLimited(_ line: LogLine, by writer: History.Client? = nil) {
-    if limits.withLockedValue({ $0.admit(line.kind, level: line.level, at: .sinceBoot) }) { write(line, by: writer) }
+    let isAllowed = limits.withLockedValue { $0.admit(line.kind, level: line.level, at: .sinceBoot) }
+    if isAllowed { write(line, by: writer) }
   }
 
   /// Logs a write that this node accepted, unless there are too many.
   func write(accepted stamp: Stamp, from source: History.Source, isRepetition: Bool) {
     let client: History.Client? = if case .client(let client) = source { client } else { nil }
-    let value = NewValue(kind: "value_written", stamp: stamp, isNew: isNew(stamp), writer: client)
+    let isNew = recordStamp(stamp)
+    let value = NewValue(kind: "value_written", stamp: stamp, isNew: isNew, writer: client)
     write(value, isRepetition: isRepetition)
   }
 
   /// Records the stamp, and returns whether it is the greatest so far. Always true without voters.
-  private func isNew(_ stamp: Stamp) -> Bool {
+  private func recordStamp(_ stamp: Stamp) -> Bool {
     guard !configuration.voters.isEmpty else { return true }
     return newest.withLockedValue { newest in
-      defer { newest = max(newest ?? stamp, stamp) }
-      return newest.map { $0 < stamp } ?? true
+      if let newest, newest >= stamp { return false }
+      newest = stamp
+      return true
     }
   }
 
@@ -86,14 +93,19 @@ final class NodeLog: Sendable {
     guard logger.logLevel <= .debug else { return }
     var line = line(for: value)
     line.level = .debug
-    write(line, isNews: false, by: value.writer)
+    write(line, isPublished: false, by: value.writer)
   }
 
   private func writeLimited(_ value: NewValue) {
     let isAllowed = limits.withLockedValue { $0.allows(value.kind, at: .sinceBoot) }
-    let droppedKind = unlogged.withLockedValue { last -> String? in
-      guard last.map({ $0.stamp <= value.stamp }) ?? true else { return isAllowed ? nil : value.kind }
-      return exchange(&last, with: isAllowed ? nil : value)?.kind
+    let droppedKind = unlogged.withLockedValue { unlogged -> String? in
+      if let unlogged, unlogged.stamp > value.stamp {
+        // A newer value already waits, so this one is logged now or never.
+        return isAllowed ? nil : value.kind
+      }
+      let supersededKind = unlogged?.kind
+      unlogged = isAllowed ? nil : value
+      return supersededKind
     }
     if let droppedKind { countDropped(droppedKind) }
     if isAllowed { write(line(for: value), by: value.writer) }
@@ -102,12 +114,13 @@ final class NodeLog: Sendable {
   private func countDropped(_ kind: String) { limits.withLockedValue { $0.countDropped(kind, level: .info) } }
 
   private func line(for value: NewValue) -> LogLine {
-    value.report.map { text.lines(for: $0)[0] } ?? LogFormatter.written(value.stamp, isNew: value.isNew)
+    if let report = value.report { return formatter.lines(for: report)[0] }
+    return LogFormatter.written(value.stamp, isNew: value.isNew)
   }
 
-  /// Logs the value that the node holds, if the rate limit has held its line back.
+  /// Logs the value that the node holds, if the rate limit has suppressed its line.
   func writeUnloggedValue() {
-    guard let value = unlogged.withLockedValue({ exchange(&$0, with: nil) }) else { return }
+    guard let value = unlogged.withLockedValue({ $0.take() }) else { return }
     guard value.stamp.value == published.stamp.value else { return countDropped(value.kind) }
     write(line(for: value), by: value.writer)
   }
@@ -115,8 +128,10 @@ final class NodeLog: Sendable {
   /// Logs how many lines the rate limit has dropped since the last call, at the level that those lines had.
   func writeDroppedCounts() {
     writeUnloggedValue()
-    for (level, kinds) in limits.withLockedValue({ $0.takeDropped() }).sorted(by: { $0.key < $1.key }) {
-      let counts = kinds.sorted { $0.key < $1.key }.map { "\($1) \($0)" }.joined(separator: ", ")
+    let dropped = limits.withLockedValue { $0.takeDropped() }
+    for (level, kinds) in dropped.sorted(by: { $0.key < $1.key }) {
+      let sortedKinds = kinds.sorted { $0.key < $1.key }
+      let counts = sortedKinds.map { kind, count in "\(count) \(kind)" }.joined(separator: ", ")
       write(LogLine(.event(level), "Too many lines; left out: \(counts)").event("lines_left_out"))
     }
   }

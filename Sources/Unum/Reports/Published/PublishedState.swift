@@ -17,7 +17,7 @@ struct PublishedState {
 
   init(stamp: Stamp) { self.stamp = stamp }
 
-  /// The answer to `/readyz`.
+  /// The readiness that `/readyz` reports.
   var readiness: DetailedReadiness { isDraining ? .leaving : announced }
   /// How the node became ready; nil if it does not serve clients. Draining does not change it.
   var serving: Connectivity? { announced.serving }
@@ -35,7 +35,8 @@ struct PublishedState {
   /// Keeps a log line among the most recent ones.
   mutating func add(_ line: LogLine, at wall: UInt64) {
     var line = line
-    line.number = (lines.last?.number ?? 0) + 1
+    let lastNumber = lines.last?.number ?? 0
+    line.number = lastNumber + 1
     line.time = wall
     if lines.count == PublishedState.keptLines { lines.removeFirst() }
     lines.append(line)

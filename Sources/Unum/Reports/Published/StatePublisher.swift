@@ -35,7 +35,7 @@ final class StatePublisher: Sendable {
     var listeners: [Int: (topics: ChangeKinds, wakeup: Wakeup)] = [:]
     var lastListener = 0
     var version: UInt64 = 0
-    var isOver = false
+    var hasEnded = false
   }
 
   private let state: NIOLockedValueBox<State>
@@ -64,16 +64,16 @@ final class StatePublisher: Sendable {
       body(&state.published)
       state.version += 1
       guard !state.listeners.isEmpty else { return [] }
-      let due = state.listeners.filter { $0.value.topics.contains(topic) }
-      for listener in due.keys { state.listeners[listener] = nil }
-      return due.map(\.value.wakeup)
+      let interested = state.listeners.filter { $0.value.topics.contains(topic) }
+      for listener in interested.keys { state.listeners[listener] = nil }
+      return interested.map(\.value.wakeup)
     }
   }
 
   /// Ends all subscriptions, once the node has ended.
   func finish() {
     let listeners = state.withLockedValue { state in
-      state.isOver = true
+      state.hasEnded = true
       return state.listeners.values
     }
     for listener in listeners { listener.wakeup.finish() }
@@ -87,11 +87,11 @@ final class StatePublisher: Sendable {
       return state.lastListener
     }
     return ChangeListener { [state] topics in
-      let isOver = state.withLockedValue { state in
+      let hasEnded = state.withLockedValue { state in
         state.listeners[listener] = topics.isEmpty ? nil : (topics, wakeup)
-        return state.isOver
+        return state.hasEnded
       }
-      if isOver { wakeup.finish() }
+      if hasEnded { wakeup.finish() }
     }
   }
 }
@@ -127,7 +127,8 @@ package final class ChangeSubscription {
 
   /// Returns when it is time to read the state; false if the node has ended, or the task is cancelled.
   package func next() async -> Bool {
-    guard await signals.next(isolation: #isolation) != nil, !Task.isCancelled else { return false }
+    let hasSignal = await signals.next(isolation: #isolation) != nil
+    guard hasSignal, !Task.isCancelled else { return false }
     listener.listen(to: topics)
     return true
   }
@@ -144,9 +145,18 @@ package final class ChangeSubscription {
   /// Waits until the condition holds; returns false if the time is up, or the changes end first.
   package func wait(atMost time: Duration, until condition: () -> Bool) async -> Bool {
     await withTaskGroup(of: Void.self) { tasks in
-      tasks.addTask { [wakeup] in if (try? await CancellableTimer.sleep(for: time)) != nil { wakeup.finish() } }
+      tasks.addTask { [wakeup] in
+        do {
+          try await CancellableTimer.sleep(for: time)
+          wakeup.finish()
+        } catch {
+          // The timer was cancelled, because the wait is over.
+        }
+      }
       defer { tasks.cancelAll() }
-      while await next() { if condition() { return true } }
+      while await next() {
+        if condition() { return true }
+      }
       return false
     }
   }
