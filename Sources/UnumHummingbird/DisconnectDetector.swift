@@ -19,7 +19,7 @@ struct DisconnectDetector: Sendable {
   private let hasBegun = NIOLockedValueBox(false)
 
   /// Runs the operation. The client's watch ends if it disconnects or the server stops; the wait for its write ends
-  /// only when the time for finishing is over, or the task is cancelled.
+  /// only `HTTPLimits.finishingTime` after the stop, or when the task is cancelled.
   @concurrent func watch<Result>(during operation: @concurrent () async throws -> Result) async rethrows -> Result {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { try? await detect() }
@@ -44,15 +44,23 @@ struct DisconnectDetector: Sendable {
       { body in
         // Hummingbird sees the close only after the body.
         for try await _ in body {}
+        // Keep the close handler installed until this task is cancelled.
         while true { try await CancellableTimer.sleep(for: WaitTime.longest) }
       }, onInboundClosed: client.watchCancellation.cancel)
   }
 
   /// Whether to send `Connection: close`, because detection has started, or will during a stream.
   func endsConnection(isStream: Bool) -> Bool {
-    // HTTP/2 forbids this field. A request does not say its version, but only HTTP/1 has it, or capitals in names.
-    let isHTTP1 = request.headers.contains { $0.name == .connection || $0.name.rawName != $0.name.canonicalName }
-    return isHTTP1 && (isStream || hasBegun.withLockedValue { $0 })
+    guard isHTTP1 else { return false }  // HTTP/2 forbids the Connection field.
+    return isStream || hasBegun.withLockedValue { $0 }
+  }
+
+  /// A request does not state its version, but only HTTP/1 has a Connection field, or capitals in field names.
+  private var isHTTP1: Bool {
+    request.headers.contains { field in
+      let hasCapitals = field.name.rawName != field.name.canonicalName
+      return field.name == .connection || hasCapitals
+    }
   }
 
   /// Whether the body still leads to a connection; it does not in a router's test, or if a middleware made a new
@@ -62,6 +70,7 @@ struct DisconnectDetector: Sendable {
   /// Searches by reflection, four levels deep: the body's storage, its case's values, an optional, and its content.
   private static func holdsConnection(_ value: Any, depth: Int) -> Bool {
     if String(describing: type(of: value)) == "NIOAsyncChannelRequestBody" { return true }
-    return depth > 0 && Mirror(reflecting: value).children.contains { holdsConnection($0.value, depth: depth - 1) }
+    guard depth > 0 else { return false }
+    return Mirror(reflecting: value).children.contains { holdsConnection($0.value, depth: depth - 1) }
   }
 }

@@ -19,14 +19,17 @@ extension UnumRoutes {
   ///     of the port that the node's configuration names.
   public func add(to router: some RouterMethods, only routes: Set<UnumRoute> = Set(UnumRoute.allCases)) {
     warnIfOpen(routes)
-    // Register more methods than we allow, because the router answers any other with 404, and we answer with 405.
-    let methods = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "QUERY"].compactMap(
-      HTTPRequest.Method.init(rawValue:))
+    // Register disallowed methods too, so that they get our 405 instead of the router's 404.
+    let methodNames = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "QUERY"]
+    let methods = methodNames.compactMap(HTTPRequest.Method.init(rawValue:))
     for route in routes {
-      let base = route.specification.path
-      for path in route.specification.arguments == nil ? [base] : [base, base + "/**"] {
+      var paths = [route.specification.path]
+      if route.specification.arguments != nil { paths.append(route.specification.path + "/**") }
+      for path in paths {
         for method in methods {
-          router.on(RouterPath(path), method: method) { [self] in try await respond(to: $0, for: route, $1) }
+          router.on(RouterPath(path), method: method) { [self] request, context in
+            try await respond(to: request, for: route, context)
+          }
         }
       }
     }
@@ -35,39 +38,47 @@ extension UnumRoutes {
   private func respond(to request: Request, for route: UnumRoute, _ context: some RequestContext) async throws
     -> Response
   {
-    let client = Client(address: (context as? any RemoteAddressRequestContext)?.remoteAddress.flatMap { Address($0) })
+    let remoteAddress = (context as? any RemoteAddressRequestContext)?.remoteAddress
+    let client = Client(address: remoteAddress.flatMap { Address($0) })
     var head = HTTPRequestHead(
       version: .http1_1, method: .init(rawValue: request.method.rawValue), uri: request.uri.string)
     head.headers = HTTPHeaders(request.headers.map { ($0.name.canonicalName, $0.value) })
     if let host = request.head.authority { head.headers.replaceOrAdd(name: "host", value: host) }
     var body: ByteBuffer?
-    do { body = try await request.body.collect(upTo: route.specification.bodyLimit) } catch is NIOTooManyBytesError {}
+    do {
+      body = try await request.body.collect(upTo: route.specification.bodyLimit)
+    } catch is NIOTooManyBytesError {
+      // The body stays nil, which the routes refuse as too long.
+    }
     let detector = DisconnectDetector(request: request, client: client, delay: configuration.disconnectDetectionDelay)
     let arguments = context.parameters.getCatchAll()
-    let answer = await detector.watch {
+    let routeResponse = await detector.watch {
       await self.response(to: head, for: route, argumentCount: arguments.count, body: body, from: client)
     }
-    var response = Response(answer, watchedBy: detector)
+    var response = Response(routeResponse, watchedBy: detector)
     guard request.method == .head else { return response }
-    // A stream has no length. Only with this status does Hummingbird's encoder add neither a length nor a last chunk.
-    if answer.stream != nil { response.status = .noContent }
+    // A stream has no length. With any status but 204, Hummingbird's encoder would add a length or a last chunk.
+    if routeResponse.stream != nil { response.status = .noContent }
     return response.createHeadResponse()
   }
 }
 
 extension Response {
-  fileprivate init(_ answer: RouteResponse, watchedBy detector: DisconnectDetector) {
-    var fields = answer.headerFields
-    if detector.endsConnection(isStream: answer.stream != nil) { fields[.connection] = "close" }
-    let body = answer.stream.map { stream in
-      ResponseBody(contentLength: nil) { writer in
-        try await detector.watch {
-          try await stream { if !$0.isEmpty { try await writer.write(ByteBuffer(string: $0)) } }
+  fileprivate init(_ routeResponse: RouteResponse, watchedBy detector: DisconnectDetector) {
+    var fields = routeResponse.headerFields
+    if detector.endsConnection(isStream: routeResponse.stream != nil) { fields[.connection] = "close" }
+    self.init(status: routeResponse.status, headers: fields, body: Self.body(of: routeResponse, watchedBy: detector))
+  }
+
+  private static func body(of response: RouteResponse, watchedBy detector: DisconnectDetector) -> ResponseBody {
+    guard let stream = response.stream else { return ResponseBody(byteBuffer: ByteBuffer(string: response.body)) }
+    return ResponseBody(contentLength: nil) { writer in
+      try await detector.watch {
+        try await stream { text in
+          if !text.isEmpty { try await writer.write(ByteBuffer(string: text)) }
         }
-        try await writer.finish(nil)
       }
+      try await writer.finish(nil)
     }
-    self.init(
-      status: answer.status, headers: fields, body: body ?? ResponseBody(byteBuffer: ByteBuffer(string: answer.body)))
   }
 }

@@ -1,10 +1,10 @@
-// What `/watch` says: server-sent events (WHATWG HTML, section 9.2).
+// The body of `/watch`: server-sent events (WHATWG HTML, section 9.2).
 //
 // A stream's next events depend only on its position and on the node's state. Most streams are at the same position,
 // so the encoder remembers its last results, and those streams share their bytes.
 //
-// Every block has data. Popular clients take a block without any for an empty event, so `retry:` and the heartbeat are
-// single lines, which become part of the next block.
+// A blank line ends an event, and popular clients report an event even if it has no data. So no blank line follows
+// `retry:` or a heartbeat: they become part of the next event.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -25,6 +25,12 @@ struct StreamPosition: Equatable, Sendable {
   /// The members as the client will know them, once it has got `unsent`.
   var members: [Member] = []
   var unsent: ArraySlice<MemberEvent> = []
+
+  /// Whether to send this stamp to the client, which may have got a newer one from another node.
+  fileprivate func needs(_ stamp: Stamp) -> Bool {
+    guard let seen else { return true }
+    return stamp.isUpdate(to: seen)
+  }
 }
 
 /// Encodes the events of all streams of one node.
@@ -51,9 +57,9 @@ final class EventEncoder: Sendable {
   /// How long a step is shared. A timer's `left_ms` and the members' round trips change without an event, and are at
   /// most this old. Some thousand streams get a step in that time.
   static let cacheTime: Duration = .milliseconds(20)
-  /// The most steps to remember: a few positions for each of the usual sets of topics. Each stream searches them.
-  private static let cachedSteps = 16
-  /// The most members in one piece. Encoding them takes a millisecond, in which a server's loop serves nobody else.
+  /// How many steps to remember: a few positions for each of the usual sets of topics. Each stream searches them.
+  private static let maximumCachedSteps = 16
+  /// The maximum for one piece. Encoding them takes a millisecond, in which a server's loop serves nobody else.
   static let membersPerPiece = 32
 
   private let node: UnumNode
@@ -66,14 +72,15 @@ final class EventEncoder: Sendable {
   /// Advances a position, and returns the events on the way; nil if the client has them all.
   func advance(_ position: inout StreamPosition, at now: Instant = .sinceBoot) -> StreamPiece? {
     let step = cache.withLockedValue { [position] cache in
-      if case let version = node.stateVersion, version != cache.stateVersion || now >= cache.expiry {
+      let version = node.stateVersion
+      if version != cache.stateVersion || now >= cache.expiry {
         cache = Cache(stateVersion: version, expiry: now + Self.cacheTime)
       }
       if let step = cache.steps.last(where: { $0.from == position }) { return step }
       var next = position
       let piece = StreamPiece(events(after: &next))
       let step = Step(from: position, to: next, piece: piece)
-      cache.steps = cache.steps.suffix(Self.cachedSteps - 1) + [step]
+      cache.steps = cache.steps.suffix(Self.maximumCachedSteps - 1) + [step]
       return step
     }
     position = step.to
@@ -81,8 +88,9 @@ final class EventEncoder: Sendable {
   }
 
   private func events(after position: inout StreamPosition) -> String {
-    // This tells a browser to come back a second after the stream ends. It then sends the id of the last event.
-    var text = position.hasBegun ? "" : "retry: 1000\n"
+    var text = ""
+    // This tells a browser to reconnect a second after the stream ends. It then sends the id of the last event.
+    if !position.hasBegun { text = "retry: 1000\n" }
     position.hasBegun = true
     text += valueEvents(after: &position)
     if position.topics.contains(.members) { text += memberEvents(after: &position) }
@@ -90,15 +98,17 @@ final class EventEncoder: Sendable {
     return text
   }
 
-  /// The node's state and its value. Only a value has an id, so the client keeps that of the last one.
+  /// The node's state and its value. Only value events have an id, so the client's Last-Event-ID is its last stamp.
   private func valueEvents(after position: inout StreamPosition) -> String {
     var text = ""
-    if position.topics.contains(.readiness), case let state = node.servingState, state != position.state {
-      position.state = state
-      text += event("state", ["state": state])
+    if position.topics.contains(.readiness) {
+      let state = node.servingState
+      if state != position.state {
+        position.state = state
+        text += event("state", ["state": state])
+      }
     }
-    // Another node may have shown the client a newer stamp.
-    if let stamp = node.current, position.seen.map({ stamp.isNews(after: $0) }) ?? true {
+    if let stamp = node.current, position.needs(stamp) {
       position.seen = stamp
       text += "id: \(stamp.text)\n" + event("value", JSON.WithTimeLeft(stamp, node.timeLeft(of: stamp)))
     }
@@ -108,7 +118,7 @@ final class EventEncoder: Sendable {
 
   private func logEvents(after position: inout StreamPosition) -> String {
     let lines = node.recentLines.filter { $0.number > position.logLine }
-    position.logLine = lines.last?.number ?? position.logLine
+    if let lastLine = lines.last { position.logLine = lastLine.number }
     return lines.map { line in
       let time = Timestamp.text(microseconds: line.time)
       return event("log", ["time": time, "level": line.level.rawValue, "message": line.message])
@@ -116,25 +126,28 @@ final class EventEncoder: Sendable {
   }
 
   private func memberEvents(after position: inout StreamPosition) -> String {
-    // Look for changes before the last piece, because no wakeup follows for those that came during the earlier ones.
-    if position.unsent.count <= Self.membersPerPiece {
-      let now = members(forcingRefresh: position.members.isEmpty)
-      if now != position.members { position.unsent += MemberEvent.between(position.members, and: now) }
-      position.members = now
+    // Members may have changed while earlier pieces were sent, and no wakeup follows for that. So check again before
+    // the last piece.
+    let isLastPiece = position.unsent.count <= Self.membersPerPiece
+    if isLastPiece {
+      let current = members(forcingRefresh: position.members.isEmpty)
+      if current != position.members { position.unsent += MemberEvent.between(position.members, and: current) }
+      position.members = current
     }
-    let due = position.unsent.prefix(Self.membersPerPiece)
-    // An empty slice would keep the whole array.
-    position.unsent = due.count < position.unsent.count ? position.unsent.dropFirst(due.count) : []
-    return due.map(event).joined()
+    let batch = position.unsent.prefix(Self.membersPerPiece)
+    position.unsent = position.unsent.dropFirst(batch.count)
+    // An empty slice would keep the whole array in memory.
+    if position.unsent.isEmpty { position.unsent = [] }
+    return batch.map(event).joined()
   }
 
   /// The members. With `forcingRefresh`, their RTTs and convergence are up to date too.
   private func members(forcingRefresh: Bool) -> [Member] {
-    memberList.withLockedValue { last in
+    memberList.withLockedValue { cached in
       let changes = node.memberChanges
-      if let last, last.changes == changes, !forcingRefresh { return last.members }
+      if !forcingRefresh, let cached, cached.changes == changes { return cached.members }
       let members = node.members
-      last = (changes, members)
+      cached = (changes, members)
       return members
     }
   }
@@ -156,16 +169,22 @@ final class EventEncoder: Sendable {
 }
 
 extension Stamp {
-  /// Whether to show this stamp to a client that has `known`: if it is newer; if `known` is another node's initial
-  /// value; or if `known` is above the ceiling, and so a mistake or a stamp that the cluster has discarded.
-  func isNews(after known: Stamp) -> Bool {
-    self > known || known.generation == 0 && self != known
-      || self < known
-        && known.generation > GenerationCeiling(wall: Now.timeOfDay, released: Settings().released).forMembers
+  /// Whether a client that has `clientStamp` should get this stamp. Usually that means that this stamp is newer.
+  func isUpdate(to clientStamp: Stamp) -> Bool {
+    if self > clientStamp { return true }
+    // Generation 0 is only some node's initial value, so any other stamp replaces it.
+    if clientStamp.generation == 0, self != clientStamp { return true }
+    guard self < clientStamp else { return false }
+    // A generation above the ceiling is a mistake, or belongs to a stamp that the cluster has discarded.
+    let ceiling = GenerationCeiling(wall: Now.timeOfDay, released: Settings().released)
+    return clientStamp.generation > ceiling.forMembers
   }
 }
 
 extension UnumNode {
   /// The value of `Unum-State`.
-  var servingState: Readiness { serving.map { Readiness(.ready($0)) } ?? .unready }
+  var servingState: Readiness {
+    guard let serving else { return .unready }
+    return Readiness(.ready(serving))
+  }
 }

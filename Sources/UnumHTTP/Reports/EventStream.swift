@@ -17,7 +17,7 @@ struct EventStream: Sendable {
   /// Whether the tokens are still those that let the client in.
   let isAllowed: @Sendable () -> Bool
 
-  /// The changes that may give the stream events. The value becomes known with a change of readiness.
+  /// The changes that wake the stream. Readiness is always one, because it changes when the node learns the value.
   var topics: ChangeKinds { position.topics.union(.readiness) }
 
   /// Whether the stream has another piece without a further change.
@@ -25,7 +25,9 @@ struct EventStream: Sendable {
 
   /// The events that the client does not have yet. Without any, it is a heartbeat if one is due, and otherwise nil.
   mutating func nextPiece(isHeartbeatDue: Bool) -> StreamPiece? {
-    guard let piece = encoder.advance(&position) else { return isHeartbeatDue ? Self.heartbeat : nil }
+    guard let piece = encoder.advance(&position) else {
+      return isHeartbeatDue ? Self.heartbeat : nil
+    }
     // Check after reading, or the client could see a value that was written after its token was revoked.
     if isAllowed() { return piece }
     slot.cancellation.cancel()
@@ -39,11 +41,19 @@ struct EventStream: Sendable {
     slot.cancellation.whenCancelled(changes.wakeup.finish)
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { [wakeup = changes.wakeup] in
-        while (try? await CancellableTimer.sleep(for: .seconds(HTTPLimits.heartbeatSeconds))) != nil { wakeup.yield() }
+        do {
+          while true {
+            try await CancellableTimer.sleep(for: .seconds(HTTPLimits.heartbeatSeconds))
+            wakeup.yield()
+          }
+        } catch {
+          // The stream has ended, and cancelled this task.
+        }
       }
       defer { tasks.cancelAll() }
       var stream = self
-      while await changes.next(), let piece = stream.nextPiece(isHeartbeatDue: true) {
+      while await changes.next() {
+        guard let piece = stream.nextPiece(isHeartbeatDue: true) else { break }
         try await write(piece.text)
         if stream.hasMore { changes.wakeup.yield() }
       }

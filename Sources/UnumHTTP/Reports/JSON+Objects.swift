@@ -34,8 +34,14 @@ extension JSON {
 
 extension Duration {
   /// Seconds with three decimals, rounded up, such as `29.950`.
-  var inDecimalSeconds: String { Duration.microseconds(wholeMilliseconds).inMilliseconds }
+  var inDecimalSeconds: String { Self.decimal(thousandths: Int64(wholeMilliseconds)) }
 
   /// Milliseconds with three decimals, such as `1.204`, so that columns line up.
-  var inMilliseconds: String { "\(microseconds / 1000).\(String(1000 + microseconds % 1000).dropFirst())" }
+  var inMilliseconds: String { Self.decimal(thousandths: microseconds) }
+
+  private static func decimal(thousandths: Int64) -> String {
+    // Adding 1000 and dropping the leading 1 pads the fraction with zeros.
+    let fraction = String(1000 + thousandths % 1000).dropFirst()
+    return "\(thousandths / 1000).\(fraction)"
+  }
 }

@@ -7,10 +7,14 @@ enum MetricsText {
 
   /// Renders the metrics. All series of one name go under one heading, in the order of their first appearance.
   static func render(_ metrics: [Metric]) -> String {
-    var families = Dictionary(grouping: metrics, by: \.name)
-    return metrics.compactMap { first in
-      families.removeValue(forKey: first.name).map { heading(first) + $0.flatMap(\.samples).map(line).joined() }
-    }.joined()
+    var remainingFamilies = Dictionary(grouping: metrics, by: \.name)
+    var text = ""
+    for metric in metrics {
+      guard let family = remainingFamilies.removeValue(forKey: metric.name) else { continue }
+      text += heading(metric)
+      for sample in family.flatMap(\.samples) { text += line(sample) }
+    }
+    return text
   }
 
   private static func heading(_ metric: Metric) -> String {
@@ -20,7 +24,9 @@ enum MetricsText {
   }
 
   private static func line(_ sample: Metric.Sample) -> String {
-    let list = sample.labels.map { "\($0.0)=\"\(UntrustedText.label($0.1))\"" }.joined(separator: ",")
-    return list.isEmpty ? "\(sample.name) \(sample.text)\n" : "\(sample.name){\(list)} \(sample.text)\n"
+    if sample.labels.isEmpty { return "\(sample.name) \(sample.text)\n" }
+    let labels = sample.labels.map { name, value in "\(name)=\"\(UntrustedText.label(value))\"" }
+    let list = labels.joined(separator: ",")
+    return "\(sample.name){\(list)} \(sample.text)\n"
   }
 }

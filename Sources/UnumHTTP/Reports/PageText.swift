@@ -2,7 +2,7 @@
 //
 // The page arrives with the current value, members and log, so it is readable without JavaScript; its script keeps them
 // current. It is embedded in the program, and talks only to its node. Only styles and scripts with a fresh nonce run,
-// so text that got past the escaping cannot. Hashes instead of the nonce would change with every edit of the script.
+// so injected text could not run even if the escaping missed it. Hashes, unlike a nonce, would change with every edit.
 
 import Logging
 import Unum
@@ -11,18 +11,20 @@ import UnumText
 enum PageText {
   /// The page, with the last lines of the log, which are given oldest first.
   static func page(_ status: ClusterStatus, _ lines: [LogLine]) -> RouteResponse {
-    let own = status.members.first(where: \.isSelf)
+    let localName = status.members.first(where: \.isSelf)?.name ?? ""
+    let members = status.members.filter(isInTrouble) + status.members.filter { !isInTrouble($0) }
     return page([
       "cluster": escaped(UntrustedText.visible(status.cluster)),
-      "name": escaped(own.map { UntrustedText.visible($0.name) } ?? ""),
-      "problems": escaped(StatusText.lines(status.problems)), "value": status.stamp.map { String($0.value) } ?? "?",
-      "generation": status.stamp.map { String($0.generation) } ?? "?",
+      "name": escaped(UntrustedText.visible(localName)),
+      "problems": escaped(StatusText.lines(status.problems)),
+      "value": status.stamp?.value.description ?? "?",
+      "generation": status.stamp?.generation.description ?? "?",
       "countdown": StatusText.lines([StatusText.timer(status.stamp, status.timeLeft)]),
       "copies": escaped(StatusText.lines([StatusText.value(status)] + status.notes)),
       "voters": escaped(StatusText.lines([StatusText.voters(status)])),
       "alarms": status.alarms.map(alarmItem).joined(),
-      "members": status.members.sorted { rank($0) < rank($1) }.map(row).joined(),
-      "lines": lines.reversed().map(item).joined(),
+      "members": members.map(row).joined(),
+      "lines": lines.reversed().map(logItem).joined(),
     ])
   }
 
@@ -36,21 +38,24 @@ enum PageText {
 
   private static func page(_ values: [String: String]) -> RouteResponse {
     let nonce = nonce()
-    let frame = ["nonce": nonce, "style": style, "script": script]
-    var response = RouteResponse(
-      template.filled(values.merging(frame) { value, _ in value }), type: "text/html; charset=utf-8")
+    var values = values
+    values["nonce"] = nonce
+    values["style"] = style
+    values["script"] = script
+    var response = RouteResponse(template.filled(values), type: "text/html; charset=utf-8")
     response.fields.add(["Content-Security-Policy": policy(nonce), "Referrer-Policy": "no-referrer"])
     return response
   }
 
   /// The overview in plain text, which `curl` gets for the bare address.
   static func summary(_ stamp: Stamp?, timeLeft: Duration?, hasVoters: Bool) -> RouteResponse {
-    let lines = Route.allCases.map(\.specification).flatMap { route in
-      (route.examples + (hasVoters ? route.examplesWithVoters : [])).map { suffix, meaning in
-        "  \(route.path + suffix) \(String(repeating: " ", count: max(24 - (route.path + suffix).count, 0)))\(meaning)"
+    let lines = Route.allCases.flatMap { exampleLines(of: $0.specification, hasVoters: hasVoters) }
+    let value =
+      if let stamp {
+        ": \(stamp.value) now, in generation \(stamp.generation)"
+      } else {
+        ". It does not know the value yet"
       }
-    }
-    let value = stamp.map { ": \($0.value) now, in generation \($0.generation)" } ?? ". It does not know the value yet"
     return RouteResponse(
       """
       This is a node of Unum, a database that holds one integer\(value).
@@ -62,6 +67,17 @@ enum PageText {
       """, type: RouteResponse.plainText)
   }
 
+  private static func exampleLines(of route: RouteSpecification, hasVoters: Bool) -> [String] {
+    let targetColumnWidth = 24
+    var examples = route.examples
+    if hasVoters { examples += route.examplesWithVoters }
+    return examples.map { suffix, meaning in
+      let target = route.path + suffix
+      let padding = String(repeating: " ", count: max(targetColumnWidth - target.count, 0))
+      return "  \(target) \(padding)\(meaning)"
+    }
+  }
+
   /// The content security policy: only the page's own script runs, and it may connect only to this node.
   private static func policy(_ nonce: String) -> String {
     "default-src 'none'; script-src 'nonce-\(nonce)'; style-src 'nonce-\(nonce)'; connect-src 'self'; "
@@ -71,32 +87,48 @@ enum PageText {
   /// 120 random bits in hexadecimal.
   private static func nonce() -> String {
     var system = SystemRandomNumberGenerator()
-    return [system.next(), system.next()].map { (number: UInt64) in String(number | 1 << 63, radix: 16).dropFirst() }
-      .joined()
+    func fifteenDigits() -> String {
+      // With its top bit set, the number always has 16 digits. The first is then not fully random, so drop it.
+      let topBit: UInt64 = 1 << 63
+      let digits = String(system.next() | topBit, radix: 16)
+      return String(digits.dropFirst())
+    }
+    return fifteenDigits() + fifteenDigits()
   }
 
   private static func alarmItem(_ alarm: Alarm) -> String {
     "<li><b>\(escaped(alarm.headline))</b><p>\(escaped(alarm.remedy)).</p>"
   }
 
-  /// Members in trouble come first. The page polls no members, so an unheard one does not count as such.
-  private static func rank(_ member: Member) -> Int {
-    member.status == .suspect || member.status == .dead || member.convergence == .behind ? 0 : 1
+  /// Whether to list a member first. Rendering the page polls no members, so one whose value is unknown does not count.
+  private static func isInTrouble(_ member: Member) -> Bool {
+    member.status == .suspect || member.status == .dead || member.convergence == .behind
   }
 
   private static func row(_ member: Member) -> String {
-    func cell(_ text: String?, _ name: String = "") -> String { "<td class=\"\(name)\">\(escaped(text ?? "–"))" }
-    let status = member.status.rawValue
-    let name = UntrustedText.visible(member.name) + (member.role.map { " (\($0.rawValue))" } ?? "")
-    return "<tr>" + cell(name) + cell("\(member.address)", "more") + cell(status, status)
-      + cell(member.version ?? "unknown", "more")
-      + cell(member.stamp.map { String($0.value) })
-      + cell(member.stamp.map { String($0.generation) }, "more")
-      + cell(member.roundTrip.map { "\($0.inMilliseconds) ms" }, "more")
-      + cell(member.isSelf ? "this node" : member.convergence?.rawValue)
+    var name = UntrustedText.visible(member.name)
+    if let role = member.role { name += " (\(role.rawValue))" }
+    let copy = member.isSelf ? "this node" : member.convergence?.rawValue
+    // Narrow screens hide the cells of the class "more".
+    let cells = [
+      cell(name),
+      cell("\(member.address)", cssClass: "more"),
+      cell(member.status.rawValue, cssClass: member.status.rawValue),
+      cell(member.version ?? "unknown", cssClass: "more"),
+      cell(member.stamp?.value.description),
+      cell(member.stamp?.generation.description, cssClass: "more"),
+      cell(member.roundTrip.map { "\($0.inMilliseconds) ms" }, cssClass: "more"),
+      cell(copy),
+    ]
+    return "<tr>" + cells.joined()
   }
 
-  private static func item(_ line: LogLine) -> String {
+  private static func cell(_ text: String?, cssClass: String = "") -> String {
+    let content = escaped(text ?? "–")
+    return "<td class=\"\(cssClass)\">\(content)"
+  }
+
+  private static func logItem(_ line: LogLine) -> String {
     let time = Timestamp.text(microseconds: line.time)
     return "<li class=\"\(line.level.rawValue)\"><time>\(time)</time>\(escaped(line.message))"
   }

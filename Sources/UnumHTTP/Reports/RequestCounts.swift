@@ -18,6 +18,8 @@ final class RequestCounts: Sendable {
     var statuses: [(status: Int, count: UInt64)] = []
     var times = TimeHistogram()
 
+    var routeName: String { route?.name ?? "other" }
+
     mutating func add(status: Int, after time: Duration?) {
       if let index = statuses.firstIndex(where: { $0.status == status }) {
         statuses[index].count += 1
@@ -29,7 +31,7 @@ final class RequestCounts: Sendable {
   }
 
   /// One tally per route, in an array: dictionaries would take a twentieth of a read's instructions.
-  private let tallies = NIOLockedValueBox((Route.allCases + [nil]).map { Tally(route: $0) })
+  private let tallies = NIOLockedValueBox(Route.allCases.map { Tally(route: $0) } + [Tally(route: nil)])
   let connections = NIOLockedValueBox<Connections?>(nil)
 
   /// Counts a response. `time` runs from the complete request to its response; nil if the client asked to wait.
@@ -47,30 +49,35 @@ final class RequestCounts: Sendable {
       Metric.gauge("unum_http_watchers", "Open HTTP connections that wait for a change.", watchers),
       Metric.gauge("unum_http_watchers_limit", "The most of them that may wait.", limit),
     ]
-    if let now = connections.withLockedValue({ $0 }) {
+    if let counts = connections.withLockedValue({ $0 }) {
       metrics += [
-        Metric.gauge("unum_http_connections", "Other open HTTP connections.", max(now.open - watchers, 0)),
-        Metric.gauge("unum_http_connections_limit", "The most of them that may be open.", now.limit),
+        Metric.gauge("unum_http_connections", "Other open HTTP connections.", max(counts.open - watchers, 0)),
+        Metric.gauge("unum_http_connections_limit", "The most of them that may be open.", counts.limit),
         Metric(
           name: "unum_http_connections_refused_total",
           help: "HTTP connections closed or refused because too many were open.",
-          value: Double(now.refused)),
+          value: Double(counts.refused)),
       ]
     }
-    let named = tallies.withLockedValue { $0 }.map { (route: $0.route?.name ?? "other", tally: $0) }
-    return metrics + named.sorted { $0.route < $1.route }.flatMap(RequestCounts.metrics)
+    let snapshot = tallies.withLockedValue { $0 }
+    let namedTallies = snapshot.map { (name: $0.routeName, tally: $0) }
+    for (name, tally) in namedTallies.sorted(by: { $0.name < $1.name }) {
+      metrics += RequestCounts.metrics(route: name, tally: tally)
+    }
+    return metrics
   }
 
   private static func metrics(route: String, tally: Tally) -> [Metric] {
-    let answers = tally.statuses.sorted { $0.status < $1.status }.map { status, count in
+    let responseCounts = tally.statuses.sorted { $0.status < $1.status }.map { status, count in
       Metric(
         name: "unum_http_requests_total", help: "HTTP requests answered, by route and status.",
         labels: [("route", route), ("status", "\(status)")], value: Double(count))
     }
+    if tally.times.counts.isEmpty { return responseCounts }
     let times = Metric(
       name: "unum_http_request_seconds", help: "From a complete request to its answer, by route.",
       labels: [("route", route)],
       tally.times)
-    return tally.times.counts.isEmpty ? answers : answers + [times]
+    return responseCounts + [times]
   }
 }

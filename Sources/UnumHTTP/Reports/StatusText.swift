@@ -1,4 +1,4 @@
-// A cluster's status in words, for `/status` and `unum status`. Other views take their sentences from here too.
+// A cluster's status as text, for `/status` and `unum status`. Other views take their sentences from here too.
 //
 // A client renders what a server has sent, so all text is untrusted, and not only the names.
 
@@ -6,14 +6,16 @@ package import Unum
 import UnumText
 
 package enum StatusText {
-  /// How many names a list shows before it is folded: about as many host names as fit in a line.
-  private static let shownNames = 5
+  /// How many names a list shows before "and 3 more": about as many host names as fit in a line.
+  private static let maximumListedNames = 5
 
   /// The whole report, without a last newline. Trouble comes first.
   package static func text(_ status: ClusterStatus) -> String {
-    let verdict = "Cluster \(UntrustedText.name(status.cluster)) is \(status.isHealthy ? "healthy" : "NOT healthy")"
+    let health = status.isHealthy ? "healthy" : "NOT healthy"
+    let verdict = "Cluster \(UntrustedText.name(status.cluster)) is \(health)"
     let head: [String?] = [verdict] + status.problems + alarms(status)
-    return String(lines(head + facts(status) + [keys(status.members)]).dropLast())
+    let report = lines(head + facts(status) + [keys(status.members)])
+    return String(report.dropLast())
   }
 
   /// Each sentence with its full stop, on a line of its own.
@@ -37,30 +39,39 @@ package enum StatusText {
     UntrustedText.isVisible(line) ? line : UntrustedText.visible(line, limit: .max)
   }
 
-  /// An alarm's name, its members, and the facts if the asked node has it.
+  /// An alarm's name, the members that have the alarm, and its detail if the reporting node is one of them.
   private static func headline(of alarm: Alarm, in status: ClusterStatus) -> String {
     let members = status.members(with: alarm)
     let head = "Alarm \(alarm.name) on \(folded(members.map(\.name)))"
-    guard let detail = alarm.detail, let own = members.first(where: \.isSelf) else { return head }
-    return members.count == 1 ? "\(head): \(detail)" : "\(head); \(UntrustedText.name(own.name)) says: \(detail)"
+    guard let detail = alarm.detail, let localMember = members.first(where: \.isSelf) else { return head }
+    if members.count == 1 { return "\(head): \(detail)" }
+    return "\(head); \(UntrustedText.name(localMember.name)) says: \(detail)"
   }
 
-  /// The count's sentence, as in `4 of 7 hold it; behind: n2; dead: n5; 1 missing from the size`.
+  /// Who holds the value, as in `4 of 7 hold it; behind: n2; dead: n5; 1 missing from the size`.
   static func summary(_ count: ValueCount?) -> String {
     guard let count else { return "This node does not know the value yet" }
     var clauses = ["\(count.holding) of \(count.all) hold it"]
-    let absent =
-      count.gone.count > count.dead.count
-      ? (count.dead.isEmpty ? "left" : "left or dead, the latest first", count.gone) : ("dead", count.dead)
-    for (label, names) in [("behind", count.behind), ("unheard", count.unheard), absent] where !names.isEmpty {
-      clauses.append("\(label): \(folded(names))")
+    func addClause(_ label: String, _ names: [String]) {
+      if !names.isEmpty { clauses.append("\(label): \(folded(names))") }
+    }
+    addClause("behind", count.behind)
+    addClause("unheard", count.unheard)
+    let someHaveLeft = count.gone.count > count.dead.count
+    if !someHaveLeft {
+      addClause("dead", count.dead)
+    } else if count.dead.isEmpty {
+      addClause("left", count.gone)
+    } else {
+      addClause("left or dead, the latest first", count.gone)
     }
     if count.missing > 0 { clauses.append("\(count.missing) missing from the size") }
     return clauses.joined(separator: "; ")
   }
 
   static func value(_ status: ClusterStatus) -> String {
-    (status.stamp.map { "Value \($0.value), generation \($0.generation): " } ?? "") + summary(status.count)
+    guard let stamp = status.stamp else { return summary(status.count) }
+    return "Value \(stamp.value), generation \(stamp.generation): " + summary(status.count)
   }
 
   /// The time that is left, and the value that follows; nil without a timer.
@@ -73,32 +84,44 @@ package enum StatusText {
   static func voters(_ status: ClusterStatus) -> String? {
     guard !status.voters.isEmpty else { return nil }
     let voting = status.voters.filter { $0.state == .voting }.map(\.name)
-    let able = voting.count == status.voters.count ? "all" : voting.isEmpty ? "none" : UntrustedText.list(voting)
-    var clauses = ["The voters are \(UntrustedText.list(status.voters.map(\.name)))", "\(able) can vote"]
+    let whoCanVote =
+      switch voting.count {
+      case status.voters.count: "all"
+      case 0: "none"
+      default: UntrustedText.list(voting)
+      }
+    let allVoters = UntrustedText.list(status.voters.map(\.name))
+    var clauses = ["The voters are \(allVoters)", "\(whoCanVote) can vote"]
     clauses += status.voters.compactMap(\.obstacle)
     if let proposer = status.proposer { clauses.append("\(UntrustedText.name(proposer)) proposes") }
     return clauses.joined(separator: "; ")
   }
 
-  /// Who encrypts with which key; nil if nobody encrypts. The dead count, because they may come back with an old key.
+  /// Who encrypts with which key; nil if nobody encrypts. Dead members are included, because they may come back with
+  /// an old key.
   private static func keys(_ listed: [Member]) -> String? {
     let members = listed.filter { $0.isActive || $0.status == .dead }
     guard let key = members.compactMap(\.encryptionKey).first else { return nil }
-    guard members.contains(where: { $0.encryptionKey != key }) else {
+    if members.allSatisfy({ $0.encryptionKey == key }) {
       let count = members.count(where: \.isActive)
-      return "Keys: \(count) active member\(count == 1 ? " uses" : "s use") \(key)"
+      let membersUse = count == 1 ? "member uses" : "members use"
+      return "Keys: \(count) active \(membersUse) \(key)"
     }
-    let uses = Dictionary(grouping: members) { member in
+    let groups = Dictionary(grouping: members) { member in
       let key = member.encryptionKey?.description
-      return member.isActive ? "\(key ?? "none") on" : "\(key ?? "unknown") on the dead"
+      if member.isActive { return "\(key ?? "none") on" }
+      return "\(key ?? "unknown") on the dead"
     }
-    return "Keys: " + uses.map { "\($0.key) \(folded($0.value.map(\.name)))" }.sorted().joined(separator: "; ")
+    let clauses = groups.map { label, group in "\(label) \(folded(group.map(\.name)))" }
+    return "Keys: " + clauses.sorted().joined(separator: "; ")
   }
 
   /// The first few names, and how many more there are.
   package static func folded(_ names: [String]) -> String {
-    let rest = names.count - shownNames
-    return UntrustedText.list(Array(names.prefix(shownNames))) + (rest > 0 ? " and \(rest) more" : "")
+    let list = UntrustedText.list(Array(names.prefix(maximumListedNames)))
+    let omittedCount = names.count - maximumListedNames
+    guard omittedCount > 0 else { return list }
+    return "\(list) and \(omittedCount) more"
   }
 }
 

@@ -4,7 +4,8 @@ import UnumText
 /// `/trace`: what a node did lately, and why. A busy node's trace has a hundred megabytes, so it is streamed.
 enum TraceText {
   static func response(_ trace: Trace, about member: String?, _ format: ResponseFormat) -> RouteResponse {
-    var response = RouteResponse(type: format == .text ? RouteResponse.plainText : "application/json")
+    let mediaType = format == .text ? RouteResponse.plainText : "application/json"
+    var response = RouteResponse(type: mediaType)
     response.stream = { write in
       switch format {
       case .text: try await writeText(of: trace, about: member, with: write)
@@ -19,7 +20,7 @@ enum TraceText {
   ) async throws {
     var isEmpty = true
     while let lines = trace.nextLines() {
-      isEmpty = isEmpty && lines.isEmpty
+      if !lines.isEmpty { isEmpty = false }
       let text = lines.map { line in
         let mark = line.mark.isEmpty ? "  " : line.mark
         return "\(Timestamp.text(microseconds: line.time)) \(mark) \(UntrustedText.visible(line.text, limit: .max))\n"
@@ -37,21 +38,28 @@ enum TraceText {
       "\n\(summary.events) events, replayed in \(summary.time.inMilliseconds) ms; the replay \(end).\n")
   }
 
-  /// Writes one JSON object in pieces: the lines without their brackets, and the summary without its first brace.
+  /// Writes one JSON object in pieces: the array `lines`, and then the fields of the summary.
   @concurrent private static func writeJSON(of trace: Trace, with write: RouteResponse.Writer) async throws {
     try await write(#"{"lines":["#)
     var comma = ""
     while let lines = trace.nextLines() {
       guard !lines.isEmpty else { continue }
       let objects = lines.map { line in
-        let direction = line.mark == "<<" ? "in" : line.mark == ">>" ? "out" : "none"
+        let direction =
+          switch line.mark {
+          case "<<": "in"
+          case ">>": "out"
+          default: "none"
+          }
         return ["time": Timestamp.text(microseconds: line.time), "direction": direction, "text": line.text]
       }
-      try await write(comma + JSON.text(objects).dropFirst().dropLast())
+      let arrayWithoutBrackets = JSON.text(objects).dropFirst().dropLast()
+      try await write(comma + arrayWithoutBrackets)
       comma = ","
     }
     let summary = trace.finish()
     let end = JSON.TraceEnd(events: summary.events, tookMs: summary.time.milliseconds, exact: summary.isExact)
-    try await write("]," + JSON.text(end).dropFirst() + "\n")
+    let endWithoutOpeningBrace = JSON.text(end).dropFirst()
+    try await write("]," + endWithoutOpeningBrace + "\n")
   }
 }

@@ -1,15 +1,15 @@
-// A bounded room for clients that wait.
+// Limits how many clients wait at once. Each takes a slot for as long as it waits.
 //
-// The routes have one for watchers, one for writes that wait for copies or for `seen=`, and one for reads that wait for
-// `seen=`. So no kind crowds out another, or ordinary requests. A cancelled wait is answered at once: a poll gets its
-// answer, a stream ends, and a write gets the receipt so far.
+// The routes have three registries: for watchers, for writes that wait for copies or for `seen=`, and for reads that
+// wait for `seen=`. So no kind crowds out another, or ordinary requests. A cancelled wait ends at once: a long poll
+// gets its response, a stream ends, and a write reports the copies that it has so far.
 
 import NIOConcurrencyHelpers
 import Unum
 import UnumText
 
 final class WatcherRegistry: Sendable {
-  /// Who waits. A watcher's wait ends when it closes its sending side, but a request's does not.
+  /// Who waits. A watcher's wait ends when it closes its sending side, but that of a read or a write does not.
   enum Kind: String { case watchers, reads, writes }
 
   private struct Entry {
@@ -19,19 +19,20 @@ final class WatcherRegistry: Sendable {
   }
 
   private struct State {
+    /// How many slots one machine may keep when all are taken.
     let share: Int
     /// The taken slots by number; older slots have lower numbers.
     var entries: [Int: Entry] = [:]
-    var machines: [Address: Int] = [:]
+    var slotCounts: [Address: Int] = [:]
     /// The machines that have more than their share, so that a refusal need not search all machines.
     var overShare: Set<Address> = []
     /// The slots of requests that have closed their sending side. They may still read, or they may be gone.
     var halfClosed: Set<Int> = []
-    /// The watchers that cannot apply the value, in words, by slot.
+    /// Descriptions of the watchers that report that they cannot apply the value, by slot.
     var failing: [Int: String] = [:]
     /// The names of the expected watches that have a stream, by slot.
     var names: [Int: String] = [:]
-    var last = 0
+    var lastNumber = 0
 
     @discardableResult
     mutating func remove(_ number: Int) -> Entry? {
@@ -40,14 +41,19 @@ final class WatcherRegistry: Sendable {
       halfClosed.remove(number)
       failing[number] = nil
       names[number] = nil
-      count(-1, for: entry.machine)
+      adjustSlotCount(by: -1, for: entry.machine)
       return entry
     }
 
-    mutating func count(_ change: Int, for machine: Address) {
-      let before = machines[machine, default: 0]
-      machines[machine] = before + change > 0 ? before + change : nil
-      if before + change > share { overShare.insert(machine) } else if before > share { overShare.remove(machine) }
+    mutating func adjustSlotCount(by change: Int, for machine: Address) {
+      let before = slotCounts[machine, default: 0]
+      let after = before + change
+      slotCounts[machine] = after > 0 ? after : nil
+      if after > share {
+        overShare.insert(machine)
+      } else if before > share {
+        overShare.remove(machine)
+      }
     }
 
     /// Frees the slot of a client that may be gone. Otherwise frees the oldest slot of the machine that has the most,
@@ -55,12 +61,12 @@ final class WatcherRegistry: Sendable {
     /// that condition clients would evict each other for ever.
     mutating func makeRoom(for machine: Address) -> Entry? {
       if let oldest = halfClosed.min() { return remove(oldest) }
-      guard machines[machine, default: 0] < share,
-        let most = overShare.max(by: { machines[$0, default: 0] < machines[$1, default: 0] })
-      else {
-        return nil
-      }
-      return entries.lazy.filter { $0.value.machine == most }.map(\.key).min().flatMap { remove($0) }
+      guard slotCounts[machine, default: 0] < share else { return nil }
+      let busiestMachine = overShare.max { slotCounts[$0, default: 0] < slotCounts[$1, default: 0] }
+      guard let busiestMachine else { return nil }
+      let slotNumbers = entries.lazy.filter { $0.value.machine == busiestMachine }.map(\.key)
+      guard let oldest = slotNumbers.min() else { return nil }
+      return remove(oldest)
     }
   }
 
@@ -109,30 +115,43 @@ final class WatcherRegistry: Sendable {
   }
 
   /// Takes a slot, if need be from another machine, or throws `overloaded`.
-  /// - Parameter report: the untrusted name under which the client reports that it cannot apply the value.
-  func enter(_ client: Client, named name: String? = nil, failingAs report: String? = nil) throws(RouteError) -> Slot {
-    let failing = report.map { "\(UntrustedText.quoted($0)) at \(client.address?.host ?? "an unknown address")" }
+  /// - Parameter failingName: the untrusted name under which the client reports that it cannot apply the value.
+  func enter(_ client: Client, named name: String? = nil, failingAs failingName: String? = nil) throws(RouteError)
+    -> Slot
+  {
+    let failingDescription = failingName.map { name in
+      let host = client.address?.host ?? "an unknown address"
+      return "\(UntrustedText.quoted(name)) at \(host)"
+    }
     let entry = Entry(client: client, machine: Client.machine(at: client.address), cancellation: RequestCancellation())
-    let (number, displaced) = state.withLockedValue { state -> (Int?, Entry?) in
-      let displaced = state.entries.count >= limit ? state.makeRoom(for: entry.machine) : nil
-      guard state.entries.count < limit else { return (nil, nil) }
+    var evicted: Entry?
+    let number = state.withLockedValue { state -> Int? in
+      if state.entries.count >= limit { evicted = state.makeRoom(for: entry.machine) }
+      guard state.entries.count < limit else { return nil }
       client.slots.withLockedValue { $0 += 1 }
-      state.last += 1
-      state.entries[state.last] = entry
-      state.failing[state.last] = failing
-      if let name, expected.contains(name) { state.names[state.last] = name }
-      state.count(1, for: entry.machine)
-      return (state.last, displaced)
+      state.lastNumber += 1
+      let number = state.lastNumber
+      state.entries[number] = entry
+      state.failing[number] = failingDescription
+      if let name, expected.contains(name) { state.names[number] = name }
+      state.adjustSlotCount(by: 1, for: entry.machine)
+      return number
     }
     guard let number else {
-      throw .notNow(
+      throw .retryable(
         "overloaded", "As many \(kind.rawValue) wait at this node as may (\(limit)); ask another node, or do not wait.")
     }
-    displaced?.cancellation.cancel()
-    (kind == .watchers ? client.watchCancellation : client.writeCancellation).whenCancelled(entry.cancellation.cancel)
-    if kind != .watchers {
+    evicted?.cancellation.cancel()
+    switch kind {
+    case .watchers:
+      client.watchCancellation.whenCancelled(entry.cancellation.cancel)
+    case .reads, .writes:
+      client.writeCancellation.whenCancelled(entry.cancellation.cancel)
+      // If the client closes its sending side, the request keeps waiting, but is the first to be evicted.
       client.watchCancellation.whenCancelled { [state] in
-        state.withLockedValue { if $0.entries[number] != nil { $0.halfClosed.insert(number) } }
+        state.withLockedValue { state in
+          if state.entries[number] != nil { state.halfClosed.insert(number) }
+        }
       }
     }
     return Slot(cancellation: entry.cancellation) { [state] in
@@ -141,6 +160,7 @@ final class WatcherRegistry: Sendable {
   }
 
   func cancelAll() {
-    for entry in state.withLockedValue({ Array($0.entries.values) }) { entry.cancellation.cancel() }
+    let entries = state.withLockedValue { Array($0.entries.values) }
+    for entry in entries { entry.cancellation.cancel() }
   }
 }

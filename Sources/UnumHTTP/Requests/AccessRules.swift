@@ -20,28 +20,41 @@ extension AccessScope {
 struct AccessRules: Equatable, Sendable {
   private let tokens: [AccessToken]
   private let opensNotify: Bool
-  private let open: AccessRights
+  private let anonymousRights: AccessRights
 
   /// Without `tokens` everything is open. `opensNotify` lets anybody post a stamp, as nodes without tokens do.
   init(tokens: AccessTokens?, opensNotify: Bool) {
     self.tokens = tokens?.all ?? []
     self.opensNotify = opensNotify
+    guard let tokens else {
+      anonymousRights = .all
+      return
+    }
+    var rights: AccessRights = []
     // An operator who hands out read tokens wants to keep other readers out.
-    let reading: AccessRights = self.tokens.contains { $0.scope == .read } ? [] : .read
-    open = tokens == nil ? .all : reading.union(opensNotify ? .notify : [])
+    let hasReadTokens = tokens.all.contains { $0.scope == .read }
+    if !hasReadTokens { rights.insert(.read) }
+    if opensNotify { rights.insert(.notify) }
+    anonymousRights = rights
   }
 
   /// The rights of a client with these Authorization values. If `isEncrypted`, members must sign their notifies, and
-  /// anybody else's need a token, even if writes need none.
+  /// an unsigned notify needs a token, even if writes need none.
   func rights(_ fields: [String] = [], isEncrypted: Bool = false) -> AccessRights {
-    open.subtracting(isEncrypted && !opensNotify ? .notify : []).union(rightsOfToken(in: fields))
+    var rights = anonymousRights
+    if isEncrypted, !opensNotify { rights.remove(.notify) }
+    return rights.union(rightsOfToken(in: fields))
   }
 
   /// What the token in these fields allows; nothing if there is none, or the node does not know it.
   private func rightsOfToken(in fields: [String]) -> AccessRights {
     guard fields.count == 1, let token = AccessRules.token(in: fields[0]) else { return [] }
     // Compare every byte of every token, or the timing would reveal how much of a guess is right.
-    return tokens.reduce([]) { $0.union(AccessRules.isEqual($1.bytes, token) ? $1.scope.rights : []) }
+    var rights: AccessRights = []
+    for candidate in tokens where AccessRules.isEqual(candidate.bytes, token) {
+      rights.formUnion(candidate.scope.rights)
+    }
+    return rights
   }
 
   /// The name of the token in these fields, if it has one. Only for clients that are already authorized.
@@ -52,15 +65,18 @@ struct AccessRules: Equatable, Sendable {
 
   /// The error for a client with these Authorization values that lacks a right.
   func problem(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> RouteError {
-    let scope = (AccessScope.allCases.first { $0.rights.contains(needed) } ?? .admin).rawValue
-    let example = fields.contains { Self.token(in: $0) != nil } ? "" : ", as in curl -H 'Authorization: Bearer <token>'"
+    let narrowestScope = AccessScope.allCases.first { $0.rights.contains(needed) }
+    let scope = (narrowestScope ?? .admin).rawValue
+    let hasToken = fields.contains { Self.token(in: $0) != nil }
+    let example = hasToken ? "" : ", as in curl -H 'Authorization: Bearer <token>'"
     var problem = RouteError(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
     if needed == .notify, hasKeys {
       problem.detail = "No member signed this with a key of this node; write with /set. " + problem.detail
       problem.settings = [.opensNotify]
     }
     var challenge = "Bearer realm=\"unum\""
-    if !rightsOfToken(in: fields).isEmpty {
+    let isTokenKnown = !rightsOfToken(in: fields).isEmpty
+    if isTokenKnown {
       problem.status = .forbidden
       problem.reason = "forbidden"
       challenge += ", error=\"insufficient_scope\", scope=\"\(scope)\""
@@ -81,6 +97,9 @@ struct AccessRules: Equatable, Sendable {
 
   /// Compares in a time that depends only on the lengths.
   private static func isEqual(_ one: [UInt8], _ other: [UInt8]) -> Bool {
-    one.count == other.count && zip(one, other).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
+    guard one.count == other.count else { return false }
+    var differingBits: UInt8 = 0
+    for (byte, otherByte) in zip(one, other) { differingBits |= byte ^ otherByte }
+    return differingBits == 0
   }
 }

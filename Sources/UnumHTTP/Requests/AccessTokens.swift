@@ -20,11 +20,11 @@ package struct AccessToken: Equatable, Sendable {
   }
 
   /// The shortest secret, in bytes: 128 bits. At a million guesses a second, finding it takes 10^25 years.
-  static let shortestSecret = 16
+  static let minimumSecretSize = 16
   /// The length of the shortest secret in base64.
   package static let shortest = 22
   /// The length of the longest token. Longer ones would only make requests longer.
-  package static let longest = 256
+  package static let maximumLength = 256
 }
 
 /// Hides the token's bytes, so that printing a configuration does not reveal them.
@@ -48,41 +48,50 @@ public struct AccessTokens: Sendable {
 
   /// The token with the widest scope, for a client that shares the nodes' file.
   package var strongest: String {
-    let best = AccessScope.allCases.reversed().lazy.compactMap { scope in all.first { $0.scope == scope } }.first
-    return String(decoding: best?.bytes ?? [], as: UTF8.self)
+    for scope in AccessScope.allCases.reversed() {
+      guard let token = all.first(where: { $0.scope == scope }) else { continue }
+      return String(decoding: token.bytes, as: UTF8.self)
+    }
+    return ""
   }
 
-  /// Whether several names may write, so that `strongest` may be somebody else's. Having no name counts as one.
-  package var isShared: Bool { Set(all.filter { $0.scope != .read }.map(\.name)).count > 1 }
+  /// Whether several owners may write, so that `strongest` may be somebody else's. Unnamed tokens count as one owner.
+  package var isShared: Bool {
+    let writerNames = all.filter { $0.scope != .read }.map(\.name)
+    return Set(writerNames).count > 1
+  }
 
   private static let remedy = "write a scope (read, write or admin), a token and perhaps a name on each line"
 
   package static func tokens(in text: [UInt8]) throws(SecretError) -> [AccessToken] {
     var tokens: [AccessToken] = []
     for (number, words) in SecretFileParser.lines(in: text) {
-      guard let scope = AccessScope(rawValue: String(decoding: words[0], as: UTF8.self)), (2...3).contains(words.count)
-      else {
+      let scopeName = String(decoding: words[0], as: UTF8.self)
+      let hasName = words.count == 3
+      guard let scope = AccessScope(rawValue: scopeName), words.count == 2 || hasName else {
         throw SecretError(problem: "line \(number) is not a scope and a token", remedy: remedy)
       }
       let token = Array(words[1])
-      guard token.allSatisfy(isPossible) else {
+      guard token.allSatisfy(isTokenCharacter) else {
         throw SecretError(
           problem: "the token in line \(number) has a character that no request may carry",
           remedy: "use letters, digits and - . _ ~ + / =")
       }
-      guard (AccessToken.shortest...AccessToken.longest).contains(token.count) else {
+      guard (AccessToken.shortest...AccessToken.maximumLength).contains(token.count) else {
         throw SecretError(
           problem: "the token in line \(number) has \(token.count) characters",
-          remedy: "use \(AccessToken.shortest) to \(AccessToken.longest), as from head -c 24 /dev/urandom | base64")
+          remedy:
+            "use \(AccessToken.shortest) to \(AccessToken.maximumLength), as from head -c 24 /dev/urandom | base64")
       }
-      guard
-        token.count >= 2 * AccessToken.shortestSecret || !token.allSatisfy({ Character(Unicode.Scalar($0)).isHexDigit })
-      else {
+      let isHexadecimal = token.allSatisfy { Character(Unicode.Scalar($0)).isHexDigit }
+      let minimumHexadecimalDigits = 2 * AccessToken.minimumSecretSize
+      if isHexadecimal, token.count < minimumHexadecimalDigits {
         throw SecretError(
           problem: "the token in line \(number) has \(token.count) hexadecimal digits, of four bits each",
-          remedy: "use \(2 * AccessToken.shortestSecret) or more, as from openssl rand -hex 16")
+          remedy: "use \(minimumHexadecimalDigits) or more, as from openssl rand -hex 16")
       }
-      tokens.append(AccessToken(scope, token, name: words.count == 3 ? try name(words[2], in: number) : nil))
+      let ownerName = hasName ? try name(words[2], in: number) : nil
+      tokens.append(AccessToken(scope, token, name: ownerName))
     }
     guard !tokens.isEmpty else { throw SecretError(problem: "has no token", remedy: remedy) }
     return tokens
@@ -90,7 +99,8 @@ public struct AccessTokens: Sendable {
 
   /// Parses a token's name. It must be shorter than any token, so that a second token in its place is never shown.
   private static func name(_ word: ArraySlice<UInt8>, in line: Int) throws(SecretError) -> String {
-    guard word.count < AccessToken.shortest, word.allSatisfy({ isPossible($0) || $0 == UInt8(ascii: "@") }) else {
+    let hasValidCharacters = word.allSatisfy { isTokenCharacter($0) || $0 == UInt8(ascii: "@") }
+    guard hasValidCharacters, word.count < AccessToken.shortest else {
       throw SecretError(
         problem: "the word after the token in line \(line) is not a name",
         remedy: "use up to \(AccessToken.shortest - 1) letters, digits and - . _ @")
@@ -99,8 +109,7 @@ public struct AccessTokens: Sendable {
   }
 
   /// Whether a token in a request may have this character (RFC 6750, section 2.1).
-  private static func isPossible(_ byte: UInt8) -> Bool {
-    let isLetter = (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
-    return isLetter || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || "-._~+/=".utf8.contains(byte)
+  private static func isTokenCharacter(_ byte: UInt8) -> Bool {
+    byte.isASCIILetter || byte.isASCIIDigit || "-._~+/=".utf8.contains(byte)
   }
 }

@@ -8,7 +8,7 @@
 // only with POST, which always has an Origin. curl, probes, services and peers never notice these rules.
 //
 // In Firefox and Safari a page can change its User-Agent, but it cannot suppress Accept-Language. So a request with
-// that field may come from a page, and must not use a host name that the page may own.
+// that field may come from a page, and must use one of the node's allowed host names.
 //
 // Rejected: refusing GET for writes, which the interface is known for, and CORS alone, because a browser checks it only
 // after it has sent a simple request.
@@ -25,27 +25,28 @@ private struct BrowserFields {
   let origin: String?
   /// Whether this is a prefetch, which the user has not asked for yet.
   let isPrefetch: Bool
-  /// Whether the User-Agent is that of a browser.
-  private let isNamed: Bool
+  private let hasBrowserUserAgent: Bool
   private let hasLanguageButNoMode: Bool
 
   init(_ fields: RequestFields) {
     site = fields["sec-fetch-site"]
     origin = fields["origin"]
+    // The prefix covers "prefetch", "prerender" and "preview".
     @inline(__always) func announcesPrefetch(_ name: String) -> Bool { fields[name]?.hasPrefix("pre") == true }
     // The last three are what browsers sent before there was a standard.
     isPrefetch =
       announcesPrefetch("sec-purpose") || announcesPrefetch("purpose") || announcesPrefetch("x-purpose")
       || announcesPrefetch("x-moz")
     // Every browser's User-Agent begins like this. So does PowerShell's, but people use that like curl.
-    isNamed = fields.values("user-agent").contains { $0.hasPrefix("Mozilla/") && !$0.contains("PowerShell") }
+    hasBrowserUserAgent = fields.values("user-agent").contains {
+      $0.hasPrefix("Mozilla/") && !$0.contains("PowerShell")
+    }
     hasLanguageButNoMode = fields["accept-language"] != nil && fields["sec-fetch-mode"] == nil
   }
 
-  /// Whether the request has a field that only browsers send.
-  var isCertain: Bool { site != nil || origin != nil || isPrefetch }
+  var hasBrowserOnlyField: Bool { site != nil || origin != nil || isPrefetch }
 
-  var isBrowser: Bool { isCertain || isNamed }
+  var isBrowser: Bool { hasBrowserOnlyField || hasBrowserUserAgent }
 
   /// Whether a page may have sent this with a false User-Agent. Node.js sends Accept-Language too, but with
   /// Sec-Fetch-Mode, which browsers send only together with Sec-Fetch-Site.
@@ -64,9 +65,9 @@ struct BrowserRules: Sendable {
 
   /// The CORS headers that let an allowed origin read a response; `check` still refuses that page's writes.
   /// Hummingbird's CORS middleware is not used, because it would cover an application's own routes too.
-  func grants(for request: RouteRequest) -> ResponseFields {
+  func corsFields(for request: RouteRequest) -> ResponseFields {
     guard !origins.isEmpty, request.specification.isCrossOrigin else { return ResponseFields() }
-    guard let origin = request.fields["origin"], Origin(origin).map(origins.contains) == true else {
+    guard let origin = request.fields["origin"], isAllowed(origin: origin) else {
       return ["Vary": "Origin"]
     }
     guard request.method == .OPTIONS else {
@@ -75,8 +76,9 @@ struct BrowserRules: Sendable {
         "Access-Control-Expose-Headers": "ETag, Retry-After, Unum-Cluster, Unum-State, Unum-Then, Unum-Time-Left",
       ]
     }
-    // A page may send any fields, as for tracing. We echo them, because `*` does not cover Authorization. GET and POST
-    // need no grant. Ten minutes save nearly all preflights; each response needs its own grant anyway.
+    // This is a preflight. A page may send any fields, such as those for tracing. We echo their names, because `*` does
+    // not cover Authorization. GET and POST need no Allow-Methods. Caching for ten minutes saves nearly all preflights,
+    // and is safe because each response still needs its own Allow-Origin.
     return [
       "Vary": "Origin, Access-Control-Request-Headers", "Access-Control-Allow-Origin": origin,
       "Access-Control-Allow-Headers": request.fields["access-control-request-headers"] ?? "",
@@ -84,32 +86,48 @@ struct BrowserRules: Sendable {
     ]
   }
 
-  /// Refuses a browser's request for an unknown host name, and its cross-site writes. Raising an alarm counts as one.
+  private func isAllowed(origin text: String) -> Bool {
+    guard let origin = Origin(text) else { return false }
+    return origins.contains(origin)
+  }
+
+  /// Refuses a browser's request for an unknown host name, and its cross-site writes.
   func check(_ request: RouteRequest) throws(RouteError) {
     let fields = BrowserFields(request.fields)
     // Monitors that ask whether a node is ready often pose as browsers.
     let isForMonitors = request.specification.isProbe && request.specification.rights.isEmpty
-    guard isForMonitors ? fields.isCertain : fields.mayBeBrowser else { return }
+    let needsCheck = isForMonitors ? fields.hasBrowserOnlyField : fields.mayBeBrowser
+    guard needsCheck else { return }
     let host = request.fields["host"].flatMap(Authority.init)
-    guard let host, isOurs(host) else {
+    guard let host, isAllowed(host: host) else {
+      let hostName = UntrustedText.visible(host?.host ?? "")
       throw RouteError(
         .misdirectedRequest, "other_host",
-        "This node does not answer browsers under the name \"\(UntrustedText.visible(host?.host ?? ""))\": "
+        "This node does not answer browsers under the name \"\(hostName)\": "
           + "ask for its IP address or localhost, or allow the name.", about: [.allowedHosts])
     }
-    let changesAlarm = request.route == .watch && (request["failing"] != nil || request["name"] != nil)
-    let writes = request.specification.effect != .reads || changesAlarm
+    guard changesState(request) else { return }
     // A false User-Agent does not help another site's page: setting it needs CORS, which adds an Origin field.
-    guard fields.isBrowser, writes, request.method != .OPTIONS, let reason = reason(fields, host) else { return }
+    guard fields.isBrowser else { return }
+    guard let reason = reasonToRefuseWrite(fields, host) else { return }
     throw RouteError(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
   }
 
-  /// Whether browsers may use this host name. Otherwise anyone could point a name here, and share our origin.
-  private func isOurs(_ host: Authority) -> Bool {
-    host.isNumeric || host.host == "localhost" || host.host.hasSuffix(".localhost") || names.contains(host.host)
+  /// Whether a request may change the value or an alarm. A watcher that gives its name may raise or clear an alarm.
+  private func changesState(_ request: RouteRequest) -> Bool {
+    if request.method == .OPTIONS { return false }
+    if request.route == .watch { return request["failing"] != nil || request["name"] != nil }
+    return request.specification.effect != .reads
   }
 
-  private func reason(_ fields: BrowserFields, _ host: Authority) -> String? {
+  /// Whether browsers may use this host name. Otherwise anyone could point a name here, and share our origin.
+  private func isAllowed(host authority: Authority) -> Bool {
+    if authority.isNumeric { return true }
+    let isLocalhost = authority.host == "localhost" || authority.host.hasSuffix(".localhost")
+    return isLocalhost || names.contains(authority.host)
+  }
+
+  private func reasonToRefuseWrite(_ fields: BrowserFields, _ host: Authority) -> String? {
     if fields.isPrefetch { return "a browser asked in advance, before anybody clicked" }
     if fields.site == nil, fields.origin == nil {
       return "a browser sent this, and browsers name the requesting page only with POST, over HTTPS or to localhost"
@@ -124,7 +142,9 @@ struct BrowserRules: Sendable {
   }
 
   /// Whether an origin is this host, in either scheme: a proxy in front may terminate TLS.
-  private static func isSame(_ origin: String, _ host: Authority) -> Bool {
-    Origin(origin).map { $0.host == host.host && $0.port == host.port ?? $0.usualPort } ?? false
+  private static func isSame(_ originText: String, _ authority: Authority) -> Bool {
+    guard let origin = Origin(originText) else { return false }
+    let port = authority.port ?? origin.defaultPort
+    return origin.host == authority.host && origin.port == port
   }
 }

@@ -10,12 +10,12 @@ import UnumText
 extension RouteRequest {
   private static let integer = "an integer from \(Int64.min) to \(Int64.max)"
   private static let valueForms = "\(integer), or up to 64 bits after 0x or 0b"
-  /// The most bytes of a body with a value: room for 64 binary digits, and for the whitespace around them.
-  private static let longestBody = 80
+  /// The maximum size of a body with a value: room for 64 binary digits, and for the whitespace around them.
+  private static let maximumValueBodySize = 80
 
   func write(hasVoters: Bool) throws(RouteError) -> Write {
     // A client that sends this header believes that retries are safe, and would add twice.
-    guard !hasVoters || fields["idempotency-key"] == nil else {
+    if hasVoters, fields["idempotency-key"] != nil {
       throw RouteError(
         .badRequest, "idempotency_key",
         "Nothing was written: a node remembers no Idempotency-Key, so leave it out. If-Match with the "
@@ -25,7 +25,10 @@ extension RouteRequest {
       throw .badRequest(
         "Nothing was written: there is always a value, so a write takes no If-None-Match; leave it out.")
     }
-    guard hasVoters || route == .set && fields["if-match"] == nil else { throw RouteError(.noVoters) }
+    if !hasVoters {
+      let isUnconditionalSet = route == .set && fields["if-match"] == nil
+      guard isUnconditionalSet else { throw RouteError(.noVoters) }
+    }
     var write = Write(try change(), ifCurrent: try condition())
     write.timeout = try timeout(hasVoters: hasVoters)
     write.copies = try parameter("wait", is: "majority, all or a number of members") { CopyGoal(text: $0) }
@@ -36,7 +39,7 @@ extension RouteRequest {
   private func change() throws(RouteError) -> Write.Change {
     guard route == .set else { return .add(try value()) }
     let (duration, then) = try timer()
-    guard arguments.first?.hasPrefix("bit-") != true else {
+    if namesSingleBit {
       guard duration == nil else {
         throw .badRequest("Nothing was written: only a whole value can be timed, so a single bit takes no for=.")
       }
@@ -44,19 +47,22 @@ extension RouteRequest {
       return .setBit(bit, to: isOn)
     }
     let value = try value()
-    return duration.map { .setTimed(value, for: $0, then: then) } ?? .set(value)
+    guard let duration else { return .set(value) }
+    return .setTimed(value, for: duration, then: then)
   }
 
   /// The condition that `/check` tests.
   func expectation() throws(RouteError) -> @Sendable (Int64) -> Bool {
-    if arguments.first?.hasPrefix("bit-") == true {
+    if namesSingleBit {
       let (bit, isOn) = try bitState()
-      return { ($0 >> bit & 1 == 1) == isOn }
+      return { value in value.isBitSet(bit) == isOn }
     }
     guard !arguments.isEmpty else { throw .badRequest("Say what to check, as in /check/0 or /check/bit-3/on.") }
     let expected = try value()
     return { $0 == expected }
   }
+
+  private var namesSingleBit: Bool { arguments.first?.hasPrefix("bit-") == true }
 
   /// Parses `bit-3/on` or `bit-3/off`. Bits are named as their flags are.
   private func bitState() throws(RouteError) -> (bit: Int, isOn: Bool) {
@@ -74,7 +80,7 @@ extension RouteRequest {
   private func timer() throws(RouteError) -> (duration: Duration?, then: Int64?) {
     let duration = try time("for", in: Stamp.Timer.durations)
     let then = try parameter("then", is: RouteRequest.valueForms) { Int64(valueText: $0) }
-    guard duration != nil || then == nil else {
+    if then != nil, duration == nil {
       throw .badRequest("Nothing was done: then= needs for=, the time after which it follows, as in for=30m&then=0.")
     }
     return (duration, then)
@@ -83,7 +89,12 @@ extension RouteRequest {
   /// The value to write or to add, from the path, or else from the body.
   private func value() throws(RouteError) -> Int64 {
     let text =
-      arguments.count == 1 ? arguments[0] : arguments.isEmpty ? try bodyText() : arguments.joined(separator: "/")
+      switch arguments.count {
+      case 0: try bodyText()
+      case 1: arguments[0]
+      // This is never a valid value, but the error quotes it.
+      default: arguments.joined(separator: "/")
+      }
     guard !text.isEmpty else { throw noValue }
     guard let value = Int64(valueText: text) else {
       throw .badRequest(
@@ -101,7 +112,7 @@ extension RouteRequest {
   /// The body without the whitespace that files and shells add. A value has 66 characters at most, in binary.
   private func bodyText() throws(RouteError) -> String {
     guard let body else { return "" }
-    guard body.readableBytes <= RouteRequest.longestBody else {
+    guard body.readableBytes <= RouteRequest.maximumValueBodySize else {
       throw .badRequest("Nothing was written: a value is \(RouteRequest.integer), and the body is longer than that.")
     }
     return String(buffer: body).split(whereSeparator: \.isWhitespace).joined(separator: " ")
@@ -118,12 +129,14 @@ extension RouteRequest {
   }
 
   var isEncryptedNotify: Bool {
-    route == .notify && method == .POST && arguments.isEmpty && fields["content-type"] == NotifyBody.mediaType
+    guard route == .notify, method == .POST else { return false }
+    return arguments.isEmpty && fields["content-type"] == NotifyBody.mediaType
   }
 
-  /// Decrypts the body. A node of another cluster must not answer 401, which a notifier takes for its member's answer.
+  /// Decrypts the body. The cluster is checked first, because a notifier takes a 401 as a sign that the member it
+  /// wanted to reach is alive.
   func notify(decryptedWith keys: NotifyKeys?, cluster: String) throws(RouteError) -> NotifyContent {
-    let bytes = body.map { Array(buffer: $0) } ?? []
+    let bytes = Array(buffer: body ?? ByteBuffer())
     guard NotifyBody.isFor(cluster: cluster, bytes) else {
       throw RouteError(.conflict, "other_cluster", "This notify is for another cluster.")
     }
@@ -133,6 +146,7 @@ extension RouteRequest {
     return notify
   }
 
+  /// Parses an unencrypted notify: `/notify/<value>/<generation>` and its query.
   func notify() throws(RouteError) -> NotifyContent {
     guard arguments.count == 2 else {
       throw .badRequest("A notify is /notify/<value>/<generation>?notifier=<name>, with exactly these two numbers.")
@@ -163,9 +177,8 @@ extension RouteRequest {
 
   /// How long the node may wait for the voters and then for copies; nil if the client does not say.
   func timeout(hasVoters: Bool) throws(RouteError) -> Duration? {
-    guard let time = try time("timeout", in: hasVoters ? WaitTime.forVoters : WaitTime.withoutVoters) else {
-      return nil
-    }
+    let allowedTimes = hasVoters ? WaitTime.forVoters : WaitTime.withoutVoters
+    guard let time = try time("timeout", in: allowedTimes) else { return nil }
     guard try isLinearizable() || isWrite else {
       throw .badRequest(
         "Nothing was done: a read takes timeout= only with linearizable. To wait for a change, give after= and wait=.")

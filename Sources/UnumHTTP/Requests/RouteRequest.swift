@@ -17,7 +17,7 @@ final class RouteRequest: Sendable {
   let body: ByteBuffer?
   let client: Client
   let format: ResponseFormat
-  let began = Instant.sinceBoot
+  private let receivedAt = Instant.sinceBoot
 
   init(
     _ route: Route, _ method: HTTPMethod, _ target: RequestTarget, argumentCount: Int, fields: RequestFields,
@@ -36,57 +36,82 @@ final class RouteRequest: Sendable {
 
   var isHead: Bool { method == .HEAD }
   var isWrite: Bool { specification.effect == .writes }
+  var bodySize: Int { body?.readableBytes ?? 0 }
+  /// The time since the routes got the request.
+  var age: Duration { Instant.sinceBoot - receivedAt }
   private var parameters: [(name: String, value: String)] { target.parameters }
 
   /// The path under which an application has mounted the routes; empty at the root.
   var prefix: String {
-    target.segments.dropLast(specification.segments.count + arguments.count).map { "/" + $0 }.joined()
+    let routeSegmentCount = specification.segments.count + arguments.count
+    return target.segments.dropLast(routeSegmentCount).map { "/" + $0 }.joined()
   }
 
+  /// The value of a query parameter.
   subscript(name: String) -> String? { parameters.first { $0.name == name }?.value }
 
   /// Whether the client is on the node's machine, and is not a proxy that says that it forwards the request.
   var isFromThisMachine: Bool {
-    let isForwarded = fields.all.contains { name, _ in
-      ["forwarded", "via", "x-real-ip"].contains { name.matches($0) } || name.matches("x-forwarded-", asPrefix: true)
-    }
+    let isForwarded = fields.all.contains { name, _ in Self.isProxyField(name) }
     return client.isLocal && !isForwarded
+  }
+
+  private static func isProxyField(_ name: String) -> Bool {
+    if name.matches("x-forwarded-", asPrefix: true) { return true }
+    return ["forwarded", "via", "x-real-ip"].contains { name.matches($0) }
+  }
+
+  /// Whether If-None-Match names this stamp, by the weak comparison of RFC 9110 (section 8.8.3.2).
+  func hasCachedCopy(of stamp: Stamp) -> Bool {
+    guard let list = fields["if-none-match"] else { return false }
+    // Our own tags contain no commas.
+    let tags = list.split { $0 == "," || $0.isWhitespace }
+    return tags.contains { tag in tag == "*" || Stamp(text: String(tag)) == stamp }
   }
 
   /// Whether the client wants the page: every browser accepts `text/html` when it opens an address.
   var wantsPage: Bool {
-    route == .summary && self["format"] == nil && ResponseFormat.names(["text/html"], in: fields["accept"])
+    guard route == .summary, self["format"] == nil else { return false }
+    return ResponseFormat.isAccepted(anyOf: ["text/html"], by: fields["accept"])
   }
 
   /// Refuses a request that is meant for another cluster. This comes before any check of tokens, because a notifier
   /// takes 401 as a sign that its member is alive. So anybody may get the error, which therefore omits our name.
   func checkCluster(_ cluster: String) throws(RouteError) {
     // Compare bytes, as the cluster's hash in a datagram does.
-    guard let other = parameters.first(where: { $0.name == "cluster" && !$0.value.utf8.elementsEqual(cluster.utf8) })
-    else { return }
+    let mismatch = parameters.first { name, value in name == "cluster" && !value.utf8.elementsEqual(cluster.utf8) }
+    guard let mismatch else { return }
     throw RouteError(
       .conflict, "other_cluster",
-      "Nothing was done: this node does not belong to the cluster \(quoted(other.value)); check the address.")
+      "Nothing was done: this node does not belong to the cluster \(quoted(mismatch.value)); check the address.")
   }
 
   /// Refuses a token sent in cleartext, whether it is valid or not.
   func checkEncryption() throws(RouteError) {
     guard client.avoidsTLS else { return }
-    guard fields.values("authorization").allSatisfy({ AccessRules.token(in: $0) == nil }) else { throw .tokenInClear }
+    let hasToken = fields.values("authorization").contains { AccessRules.token(in: $0) != nil }
+    if hasToken { throw .tokenInClear }
   }
 
   func checkMethod() throws(RouteError) {
-    if specification.methods(hasArguments: !arguments.isEmpty).contains(method) || method == .OPTIONS { return }
+    if routeMethods.contains(method) || method == .OPTIONS { return }
     let detail =
-      route == .set && method == .GET
-      ? noValue.detail : "\(method.rawValue) is not a method of \(specification.path); it takes \(allowedMethods)."
+      if route == .set, method == .GET {
+        // `GET /set/5` is allowed, so the mistake in `GET /set` is the missing value.
+        noValue.detail
+      } else {
+        "\(method.rawValue) is not a method of \(specification.path); it takes \(allowedMethods)."
+      }
     var problem = RouteError(.methodNotAllowed, "method_not_allowed", detail)
     problem.fields = ["Allow": allowedMethods]
     throw problem
   }
 
+  private var routeMethods: [HTTPMethod] { specification.methods(hasArguments: !arguments.isEmpty) }
+
+  /// The value of the Allow field.
   var allowedMethods: String {
-    (specification.methods(hasArguments: !arguments.isEmpty) + [.OPTIONS]).map(\.rawValue).joined(separator: ", ")
+    (routeMethods + [.OPTIONS]).map(\.rawValue).joined(separator: ", ")
   }
 
   /// Refuses unknown and repeated parameters, so that a typo cannot drop a guarantee that the client asked for.
@@ -95,26 +120,32 @@ final class RouteRequest: Sendable {
     guard !parameters.isEmpty, !specification.ignoresOtherParameters else { return }
     for (index, (name, _)) in parameters.enumerated() {
       guard specification.parameters.contains(name) else {
-        // A long name may be a token that somebody put in the wrong place.
-        let shown = name.utf8.count < AccessToken.shortest ? "parameter \(quoted(name))" : "such parameter"
-        let known = specification.parameters.joined(separator: ", ")
-        throw RouteError(
-          .badRequest, "unknown_parameter",
-          "Nothing was done: \(specification.path) has no \(shown); it takes \(known).")
+        throw unknownParameterError(name)
       }
-      guard !parameters[..<index].contains(where: { $0.name == name }) else {
+      let isRepeated = parameters[..<index].contains { $0.name == name }
+      if isRepeated {
         throw .badRequest("Nothing was done: \(name)= is given more than once.")
       }
     }
     _ = try parameter("format", is: "json or text", ResponseFormat.init(rawValue:))
   }
 
+  private func unknownParameterError(_ name: String) -> RouteError {
+    // A long name may be a token that somebody put in the wrong place.
+    let mayBeToken = name.utf8.count >= AccessToken.shortest
+    let subject = mayBeToken ? "such parameter" : "parameter \(quoted(name))"
+    let validNames = specification.parameters.joined(separator: ", ")
+    return RouteError(
+      .badRequest, "unknown_parameter",
+      "Nothing was done: \(specification.path) has no \(subject); it takes \(validNames).")
+  }
+
   /// Refuses a parameter in the body, where it would be ignored: `curl -d for=30m` would make a write that never ends.
   /// Other bodies, such as those of webhooks, are allowed. The large context of a flag is not searched.
   private func refuseParametersInBody() throws(RouteError) {
-    guard let bytes = body?.readableBytesView, bytes.count <= HTTPLimits.body,
-      let name = FormBody.fieldNames(in: bytes, fields: fields).first(where: { specification.parameters.contains($0) })
-    else { return }
+    guard let bytes = body?.readableBytesView, bytes.count <= HTTPLimits.maximumBodySize else { return }
+    let fieldNames = FormBody.fieldNames(in: bytes, fields: fields)
+    guard let name = fieldNames.first(where: { specification.parameters.contains($0) }) else { return }
     throw .badRequest("Nothing was done: \(name)= belongs in the query, after a ? in the address, and not in the body.")
   }
 
@@ -139,7 +170,11 @@ final class RouteRequest: Sendable {
 
   /// Parses a switch. Its name alone turns it on.
   func isOn(_ name: String) throws(RouteError) -> Bool {
-    try parameter(name, is: "true, false or empty") { $0.isEmpty ? true : Bool(switchText: $0) } ?? false
+    let setting = try parameter(name, is: "true, false or empty") { text -> Bool? in
+      if text.isEmpty { return true }
+      return Bool(switchText: text)
+    }
+    return setting ?? false
   }
 
   func quoted(_ text: String) -> String { "\"\(UntrustedText.visible(text))\"" }

@@ -26,8 +26,8 @@ final class PreparedResponses: Sendable {
     var responses: [Entry] = []
   }
 
-  /// The most responses to cache. There are some 80 kinds; only a mount under a wildcard path could make more.
-  private static let limit = 128
+  /// The size of the cache. There are some 80 kinds; only a mount under a wildcard path could make more.
+  private static let maximumResponses = 128
 
   private let prepared = NIOLockedValueBox(Prepared())
   private let common = NIOLockedValueBox((second: UInt64.zero, state: Readiness.starting, fields: ResponseFields()))
@@ -35,28 +35,33 @@ final class PreparedResponses: Sendable {
   func response(_ kind: Kind, at stamp: Stamp, in state: Readiness, otherwise make: () -> RouteResponse)
     -> RouteResponse
   {
-    let found = prepared.withLockedValue {
-      $0.stamp == stamp && $0.state == state ? $0.responses.first { $0.kind == kind }?.response : nil
+    let cached = prepared.withLockedValue { prepared -> RouteResponse? in
+      guard prepared.stamp == stamp, prepared.state == state else { return nil }
+      return prepared.responses.first { $0.kind == kind }?.response
     }
-    if let found { return found }
+    if let cached { return cached }
     let response = make()
     prepared.withLockedValue { prepared in
       if prepared.stamp != stamp || prepared.state != state { prepared = Prepared(stamp: stamp, state: state) }
-      if prepared.responses.count < Self.limit { prepared.responses.append(Entry(kind: kind, response: response)) }
+      if prepared.responses.count < Self.maximumResponses {
+        prepared.responses.append(Entry(kind: kind, response: response))
+      }
     }
     return response
   }
 
   /// The headers of every response. `Unum-State` lets a client recognise a ready node, and RFC 9110 (section 6.6.1)
-  /// requires the date. The next two keep browsers from running a response as a script, or giving it to another site.
+  /// requires the date. `nosniff` keeps browsers from running a response as a script, and `same-origin` from giving it
+  /// to another site.
   ///
   /// No cache may store a response. A stamp's ETag is the same for text and JSON, and while a timer runs down, so a
   /// `304` would let a cache reuse the wrong body.
   func commonFields(in state: Readiness) -> ResponseFields {
     let now = Now.timeOfDay
+    let second = now / 1_000_000
     return common.withLockedValue { common in
-      guard common.second != now / 1_000_000 || common.state != state else { return common.fields }
-      common.second = now / 1_000_000
+      if common.second == second, common.state == state { return common.fields }
+      common.second = second
       common.state = state
       common.fields = [
         "Unum-State": state.rawValue, "Date": Timestamp.http(microseconds: now), "X-Content-Type-Options": "nosniff",

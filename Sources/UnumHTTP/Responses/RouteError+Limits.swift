@@ -5,19 +5,19 @@ import NIOHTTP1
 
 extension RouteError {
   static let targetTooLong = RouteError(
-    .uriTooLong, "too_large", "A request's target has at most \(HTTPLimits.target) bytes.")
+    .uriTooLong, "too_large", "A request's target has at most \(HTTPLimits.maximumTargetSize) bytes.")
   static let bodyTooLong = RouteError(
     .contentTooLarge, "too_large",
-    "A body has at most \(HTTPLimits.body) bytes, or \(HTTPLimits.context) for flags; "
+    "A body has at most \(HTTPLimits.maximumBodySize) bytes, or \(HTTPLimits.maximumFlagContextSize) for flags; "
       + "POST /set needs only the value, and flags only the targetingKey.")
-  static let tooManyBodies = notNow(
+  static let tooManyBodies = retryable(
     "overloaded", "This node is receiving as many large bodies as it may; send yours again, or a smaller one.")
   static let tooSlow = RouteError(
     .requestTimeout, "too_slow", "The request did not arrive in full within \(HTTPLimits.requestSeconds) seconds.")
-  static let evicted = notNow(
+  static let evicted = retryable(
     "overloaded", "This node has as many connections open as it may; those that waited longest were closed.")
-  static let stopped = notNow("not_ready", "This node is stopping; ask another node.")
-  static let stalled = notNow(
+  static let stopped = retryable("not_ready", "This node is stopping; ask another node.")
+  static let stalled = retryable(
     "stalled", "This node stalled while your write waited, and did not apply it; send it again.")
   static let otherProtocol = RouteError(
     .httpVersionNotSupported, "bad_request",
@@ -40,8 +40,8 @@ extension RouteError {
     case .headerOverflow:
       self.init(
         .requestHeaderFieldsTooLarge, "too_large",
-        "A request has at most \(HTTPLimits.fieldCount) header fields, "
-          + "and with its target they have at most \(HTTPLimits.head) bytes."
+        "A request has at most \(HTTPLimits.maximumFieldCount) header fields, "
+          + "and with its target they have at most \(HTTPLimits.maximumHeadSize) bytes."
       )
     default: self = .badRequest("This is not an HTTP request: \(error).")
     }

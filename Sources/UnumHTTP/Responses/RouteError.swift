@@ -32,7 +32,7 @@ struct RouteError: Error, Sendable {
   static func badRequest(_ detail: String) -> RouteError { RouteError(.badRequest, "bad_request", detail) }
 
   /// A transient error, with `Retry-After`.
-  static func notNow(_ reason: String, _ detail: String, status: HTTPResponse.Status = .serviceUnavailable)
+  static func retryable(_ reason: String, _ detail: String, status: HTTPResponse.Status = .serviceUnavailable)
     -> RouteError
   {
     var problem = RouteError(status, reason, detail)
@@ -40,8 +40,8 @@ struct RouteError: Error, Sendable {
     return problem
   }
 
-  static let notStarted = notNow("not_ready", "This node has not started.")
-  static let behind = notNow(
+  static let notStarted = retryable("not_ready", "This node has not started.")
+  static let behind = retryable(
     "behind",
     "Nothing was done: this node is behind the stamp that you have seen. Try again, or ask another node. If all stay "
       + "behind, the cluster has lost that write, so leave out seen=.")
@@ -49,8 +49,15 @@ struct RouteError: Error, Sendable {
   /// The error for an unknown path. It does not repeat the target, which might contain a token.
   static let noSuchPath = RouteError(
     .notFound, "not_found",
-    "There is no such path here; the paths are "
-      + Route.allCases.map(\.specification).map { $0.path + ($0.arguments ?? "") }.joined(separator: ", ") + ".")
+    "There is no such path here; the paths are " + pathPatterns.joined(separator: ", ") + ".")
+
+  /// The path of each route with its arguments, as in `/set/<n>`.
+  private static var pathPatterns: [String] {
+    Route.allCases.map { route in
+      let arguments = route.specification.arguments ?? ""
+      return route.specification.path + arguments
+    }
+  }
 
   /// The error for a request without a token, where a token would have to come over TLS.
   static let tokenNeedsTLS = RouteError(
@@ -74,8 +81,13 @@ struct RouteError: Error, Sendable {
       default: error.description
       }
     let reason = error.code.rawValue
-    self = error.code.isRetryable ? .notNow(reason, detail) : RouteError(error.code.status, reason, detail)
-    settings = error.code == .noSize ? [.size] : error.code == .noVoters ? [.voters] : []
+    if error.code.isRetryable {
+      self = .retryable(reason, detail)
+    } else {
+      self = RouteError(error.code.status, reason, detail)
+    }
+    if error.code == .noSize { settings = [.size] }
+    if error.code == .noVoters { settings = [.voters] }
     receipt = error.receipt
     shortfalls = error.shortfalls
     current = error.current
@@ -88,7 +100,9 @@ extension StoreError.Code {
     switch self {
     case .conditionFailed: .preconditionFailed
     case .overflow, .timerRunning, .notAgreed, .overwritten: .conflict
-    default: wasWritten == false ? .badRequest : .gatewayTimeout
+    case _ where wasWritten == false: .badRequest
+    // The write took effect, or may have.
+    default: .gatewayTimeout
     }
   }
 }

@@ -23,7 +23,11 @@ package struct RouteResponse: Sendable {
   init(_ body: String = "", status: HTTPResponse.Status = .ok, type: String? = nil) {
     self.body = body
     self.status = status
-    fields = type.map { ["Content-Type": $0] } ?? ResponseFields()
+    if let type {
+      fields = ["Content-Type": type]
+    } else {
+      fields = ResponseFields()
+    }
   }
 
   /// A response in text or JSON. The caller ends its sentences with a newline.
@@ -52,11 +56,17 @@ package struct RouteResponse: Sendable {
 
   /// Appends the response as HTTP/1.1; of a stream, only the head. NIO's encoder would cut read throughput by a third.
   func write(to bytes: inout [UInt8], isHead: Bool) {
-    bytes.add(status.code == 200 ? "HTTP/1.1 200 OK\r\n" : "HTTP/1.1 \(status.code) \(status.reasonPhrase)\r\n")
+    if status.code == 200 {
+      // The usual status line needs no interpolation.
+      bytes.add("HTTP/1.1 200 OK\r\n")
+    } else {
+      bytes.add("HTTP/1.1 \(status.code) \(status.reasonPhrase)\r\n")
+    }
     bytes += fields.bytes
     bytes += commonFields.bytes
-    // These two have no body, and so no length (RFC 9110, section 8.6).
-    if stream == nil, status.code != 204, status.code != 304 { bytes.add("Content-Length", String(body.utf8.count)) }
+    // No Content and Not Modified have no body, and so no length (RFC 9110, section 8.6).
+    let statusAllowsBody = status.code != 204 && status.code != 304
+    if statusAllowsBody, stream == nil { bytes.add("Content-Length", String(body.utf8.count)) }
     bytes.add(pair: "\r", "\n")
     if !isHead { bytes.add(body) }
   }
@@ -101,12 +111,14 @@ struct ResponseFields: Sendable {
     bytes.add("\"\r\n")
   }
 
-  mutating func add(_ other: ResponseFields) { if !other.bytes.isEmpty { bytes += other.bytes } }
+  mutating func add(_ other: ResponseFields) {
+    if !other.bytes.isEmpty { bytes += other.bytes }
+  }
 
   fileprivate var parsed: HTTPFields {
     let fields = bytes.split(separator: UInt8(ascii: "\n")).compactMap { line in
       let name = line.prefix { $0 != UInt8(ascii: ":") }
-      let value = line.dropFirst(name.count + 2).dropLast()
+      let value = line.dropFirst(name.count + ": ".count).dropLast("\r".count)
       return HTTPField.Name(String(decoding: name, as: UTF8.self)).map { HTTPField(name: $0, value: value) }
     }
     return HTTPFields(fields)
@@ -114,7 +126,9 @@ struct ResponseFields: Sendable {
 }
 
 extension ResponseFields: ExpressibleByDictionaryLiteral {
-  init(dictionaryLiteral fields: (String, String)...) { for (name, value) in fields { add(name, value) } }
+  init(dictionaryLiteral fields: (String, String)...) {
+    for (name, value) in fields { add(name, value) }
+  }
 }
 
 extension JSON {

@@ -9,11 +9,15 @@ final class StreamPiece: Sendable {
   init?(_ text: String) {
     guard !text.isEmpty else { return nil }
     self.text = text
-    chunk = ByteBuffer(string: "\(String(text.utf8.count, radix: 16))\r\n\(text)\r\n")
+    let hexadecimalSize = String(text.utf8.count, radix: 16)
+    chunk = ByteBuffer(string: "\(hexadecimalSize)\r\n\(text)\r\n")
   }
 
   /// The piece as it goes onto a connection.
   func bytes(isChunked: Bool) -> ByteBuffer {
-    isChunked ? chunk : ByteBuffer(chunk.readableBytesView.dropLast(2).suffix(text.utf8.count))
+    if isChunked { return chunk }
+    // Slice the text out of the chunk, which avoids a copy.
+    let sizeLineAndText = chunk.readableBytesView.dropLast("\r\n".utf8.count)
+    return ByteBuffer(sizeLineAndText.suffix(text.utf8.count))
   }
 }

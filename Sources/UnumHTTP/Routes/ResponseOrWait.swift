@@ -4,13 +4,16 @@
 import Unum
 
 enum ResponseOrWait: Sendable {
+  /// Starts a write, a read or a merge on the node, which passes the result to the completion handler.
+  typealias Operation = @Sendable (@escaping WriteCompletion) -> Void
   /// The rest of a route's work, given the node's result.
   typealias Step = @Sendable (Result<WriteResult, StoreError>) throws(RouteError) -> ResponseOrWait
   typealias Work = @concurrent @Sendable () async throws(RouteError) -> ResponseOrWait
 
   case ready(RouteResponse)
-  /// An operation to start. The node calls back once, on any thread: at once, unless it needs a disk, voters or copies.
-  case operation(@Sendable (@escaping WriteCompletion) -> Void, then: Step)
+  /// An operation to start. The node calls back exactly once, on any thread. It does so immediately, unless it has to
+  /// wait for its disk, for voters or for copies.
+  case operation(Operation, then: Step)
   /// Work that waits, or that takes too long for the event loop.
   case task(Work)
   case poll(LongPoll)
@@ -18,27 +21,27 @@ enum ResponseOrWait: Sendable {
   indirect case events(RouteResponse, EventStream)
 }
 
-/// A request that waits until the node's stamp is above `known`, the time is up, or the slot is cancelled.
+/// A request that waits until the node's stamp is above `clientStamp`, the time is up, or the slot is cancelled.
 final class LongPoll: Sendable {
   let request: RouteRequest
-  let known: Stamp
+  let clientStamp: Stamp
   let time: Duration
   let slot: WatcherRegistry.Slot
 
-  init(_ request: RouteRequest, after known: Stamp, for time: Duration, in slot: WatcherRegistry.Slot) {
+  init(_ request: RouteRequest, after clientStamp: Stamp, for time: Duration, in slot: WatcherRegistry.Slot) {
     self.request = request
-    self.known = known
+    self.clientStamp = clientStamp
     self.time = time
     self.slot = slot
   }
 
-  func hasNews(at node: UnumNode) -> Bool { node.heldStamp > known }
+  func hasUpdate(at node: UnumNode) -> Bool { node.heldStamp > clientStamp }
 
   /// Waits in the caller's task, for an application's server.
   func wait(at node: UnumNode) async {
     defer { slot.leave() }
     let changes = node.changes(of: .value)
     slot.cancellation.whenCancelled(changes.wakeup.finish)
-    _ = await changes.wait(atMost: time) { hasNews(at: node) }
+    _ = await changes.wait(atMost: time) { hasUpdate(at: node) }
   }
 }

@@ -1,6 +1,6 @@
 // OpenFeature's remote evaluation protocol (OFREP 0.3), so that stock SDKs read the value in any language.
 //
-// After any error an SDK returns the application's default. So a node that does not know the value answers with an
+// After any error an SDK returns the application's default. So a node that does not know the value responds with an
 // error, and never with its initial value.
 
 import HTTPTypes
@@ -23,56 +23,65 @@ extension UnumRoutes {
   func flags(_ request: RouteRequest) -> RouteResponse {
     let key = request.arguments.isEmpty ? nil : request.arguments.joined(separator: "/")
     func failure(_ status: HTTPResponse.Status, _ code: String, _ details: String) -> RouteResponse {
-      // A long key may be a token that somebody put in the wrong place.
-      let shown = key.map { $0.utf8.count < AccessToken.shortest ? $0 : "…" }
-      return response(FlagEvaluation(shown, error: code, details), status)
+      response(FlagEvaluation(key.map(Self.redactedKey), error: code, details), status)
     }
     let flag = key.flatMap(FeatureFlag.named)
-    guard key == nil || flag != nil else {
+    if key != nil, flag == nil {
       return failure(.notFound, "FLAG_NOT_FOUND", "The flags are value, text, on, rollout, and bit-0 to bit-63.")
     }
     guard node.knowsValue else {
-      return failure(
-        .serviceUnavailable, "GENERAL",
-        node.configuration.message(
-          "This node is not ready: \(node.detailedReadiness.inWords).", about: node.detailedReadiness.settings)
-      )
+      let readiness = node.detailedReadiness
+      let details = node.configuration.message(
+        "This node is not ready: \(readiness.inWords).", about: readiness.settings)
+      return failure(.serviceUnavailable, "GENERAL", details)
     }
     let stamp = node.heldStamp
     let metadata = FeatureFlagMetadata(state: node.servingState, generation: stamp.generation)
-    let evaluation = (flag ?? .rollout).evaluate(stamp.value, for: request.body).with(metadata)
-    guard let flag else { return allFlags(request, of: stamp, metadata, rollout: evaluation) }
+    guard let flag else { return allFlags(request, of: stamp, metadata) }
+    let evaluation = flag.evaluate(stamp.value, for: request.body).with(metadata)
     return prepared.response(.flag(flag, outcome: evaluation.outcome), at: stamp, in: metadata.state) {
-      response(evaluation, evaluation.value == nil ? .badRequest : .ok)
+      let status: HTTPResponse.Status = evaluation.value == nil ? .badRequest : .ok
+      return response(evaluation, status)
     }
   }
 
-  private func allFlags(
-    _ request: RouteRequest, of stamp: Stamp, _ metadata: FeatureFlagMetadata, rollout: FlagEvaluation
-  )
-    -> RouteResponse
-  {
+  /// Hides a long key, which may be a token that somebody put in the wrong place.
+  private static func redactedKey(_ key: String) -> String {
+    key.utf8.count < AccessToken.shortest ? key : "…"
+  }
+
+  private func allFlags(_ request: RouteRequest, of stamp: Stamp, _ metadata: FeatureFlagMetadata) -> RouteResponse {
+    // The rollout is the only flag that depends on the context in the request's body.
+    let rollout = FeatureFlag.rollout.evaluate(stamp.value, for: request.body).with(metadata)
     // A web client keeps its ETag when another user signs in, so the tag must cover all that depends on the context.
     let tag = "\"\(stamp.text)-\(metadata.state.rawValue)-\(rollout.outcome)\""
-    var answer = RouteResponse(status: .notModified)
-    if request.fields["if-none-match"]?.contains(tag) != true {
-      let stream = streamPath(for: request)
-      answer = prepared.response(.allFlags(outcome: rollout.outcome, stream: stream), at: stamp, in: metadata.state) {
-        let flags = FeatureFlag.all.map { $0 == .rollout ? rollout : $0.evaluate(stamp.value, for: nil).with(metadata) }
-        let streams = stream.map { [Evaluations.Stream(endpoint: ["requestUri": $0])] }
-        return response(Evaluations(flags: flags, metadata: metadata, eventStreams: streams), .ok)
-      }
+    if let clientTags = request.fields["if-none-match"], clientTags.contains(tag) {
+      var notModified = RouteResponse(status: .notModified)
+      notModified.fields.add("ETag", tag)
+      return notModified
     }
-    answer.fields.add("ETag", tag)
-    return answer
+
+    let streamPath = streamPath(for: request)
+    let kind = PreparedResponses.Kind.allFlags(outcome: rollout.outcome, stream: streamPath)
+    var fullResponse = prepared.response(kind, at: stamp, in: metadata.state) {
+      let flags = FeatureFlag.all.map { flag in
+        if flag == .rollout { return rollout }
+        return flag.evaluate(stamp.value, for: nil).with(metadata)
+      }
+      let streams = streamPath.map { path in [Evaluations.Stream(endpoint: ["requestUri": path])] }
+      return response(Evaluations(flags: flags, metadata: metadata, eventStreams: streams), .ok)
+    }
+    fullResponse.fields.add("ETag", tag)
+    return fullResponse
   }
 
   /// The path at which a browser learns of changes; nil if that needs a token, which an EventSource cannot send.
   private func streamPath(for request: RouteRequest) -> String? {
-    allows(Route.watch.specification.rights) ? request.prefix + "/watch?flags" : nil
+    guard allows(Route.watch.specification.rights) else { return nil }
+    return request.prefix + "/watch?flags"
   }
 
-  private func response(_ answer: some Encodable, _ status: HTTPResponse.Status) -> RouteResponse {
-    RouteResponse(JSON.text(answer, keepsNames: true) + "\n", status: status, type: "application/json")
+  private func response(_ body: some Encodable, _ status: HTTPResponse.Status) -> RouteResponse {
+    RouteResponse(JSON.text(body, keepsNames: true) + "\n", status: status, type: "application/json")
   }
 }

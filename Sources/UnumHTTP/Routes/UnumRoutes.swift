@@ -1,5 +1,5 @@
 // The steps common to every request, in `UnumServer` and in an application's router: access control, errors and shared
-// headers. `UnumRoutes+Handlers` has the handler of each route.
+// headers. `UnumRoutes+Handlers` dispatches to the handler of each route.
 
 import HTTPTypes
 import Logging
@@ -29,12 +29,12 @@ public final class UnumRoutes: Sendable {
     /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all. A proxy
     /// counts as one machine.
     public var connectionsPerClient: Int?
-    /// The connections besides watchers. Waiting writes may have half of them, and waiting reads an eighth.
-    var connections = HTTPLimits.usualConnections
-    /// The names of the watches that must have a stream. The node has an alarm while one has none.
+    /// The limit on connections other than watchers. Waiting writes may use half, and waiting reads an eighth.
+    var connections = HTTPLimits.defaultConnections
+    /// The names (`/watch?name=`) of the watchers that must be connected. The node raises an alarm if one is missing.
     package var expectedWatches: [String] = []
-    /// How long a mounted route waits before it watches for a disconnect, which costs the client its connection: longer
-    /// than most waits for copies, but too short for stale slots to pile up.
+    /// How long a request waits in an application's router before disconnect detection starts, which prevents the reuse
+    /// of its connection. It is longer than most waits for copies, but too short for stale slots to pile up.
     package var disconnectDetectionDelay: Duration = .seconds(1)
     /// More series for `/metrics`.
     package var extraMetrics: @Sendable () -> [Metric] = { [] }
@@ -70,13 +70,13 @@ public final class UnumRoutes: Sendable {
     self.node = node
     self.configuration = configuration
     events = EventEncoder(node: node)
-    func room(for kind: WatcherRegistry.Kind, limit: Int, expecting names: [String] = []) -> WatcherRegistry {
-      WatcherRegistry(
-        of: kind, limit: limit, share: configuration.connectionsPerClient ?? limit / 16, expecting: Set(names))
+    func makeRegistry(of kind: WatcherRegistry.Kind, limit: Int, expecting names: [String] = []) -> WatcherRegistry {
+      let share = configuration.connectionsPerClient ?? (limit / HTTPLimits.shareCount)
+      return WatcherRegistry(of: kind, limit: limit, share: share, expecting: Set(names))
     }
-    watchers = room(for: .watchers, limit: configuration.watchers, expecting: configuration.expectedWatches)
-    waitingReads = room(for: .reads, limit: configuration.connections / 8)
-    waitingWrites = room(for: .writes, limit: max(configuration.connections / 2, 1))
+    watchers = makeRegistry(of: .watchers, limit: configuration.watchers, expecting: configuration.expectedWatches)
+    waitingReads = makeRegistry(of: .reads, limit: configuration.connections / 8)
+    waitingWrites = makeRegistry(of: .writes, limit: max(configuration.connections / 2, 1))
     browsers = BrowserRules(
       names: [node.configuration.name ?? "", Machine.hostName] + configuration.allowedHosts,
       origins: configuration.allowedOrigins)
@@ -95,15 +95,12 @@ public final class UnumRoutes: Sendable {
   /// Switches to these tokens at once, even on open connections. Clients that wait for a change have to ask again.
   public func replaceTokens(with tokens: AccessTokens?) {
     let new = AccessRules(tokens: tokens, opensNotify: configuration.opensNotify)
-    let old = access.withLockedValue { rules in
-      defer { rules = new }
-      return rules
-    }
+    let old = access.withLockedValue { rules in exchange(&rules, with: new) }
     guard new != old else { return }
     watchers.cancelAll()
-    let opened = new.rights().subtracting(old.rights())
-    guard !opened.isEmpty else { return }
-    let action = opened.contains(.write) ? "write" : "read"
+    let newAnonymousRights = new.rights().subtracting(old.rights())
+    guard !newAnonymousRights.isEmpty else { return }
+    let action = newAnonymousRights.contains(.write) ? "write" : "read"
     node.logger.warning(
       "The new tokens open this node: anybody may \(action) now, which needed a token before",
       metadata: ["event": "unauthenticated"]
@@ -112,8 +109,9 @@ public final class UnumRoutes: Sendable {
 
   /// Warns if some of these routes, which an application serves, let anybody change the value.
   package func warnIfOpen(_ routes: Set<UnumRoute>) {
-    let open = routes.map(\.specification).filter { $0.effect != .reads && allows($0.rights) }.map(\.path)
-    if !open.isEmpty { warn(ofOpen: open.sorted().joined(separator: " or ")) }
+    let writingRoutes = routes.map(\.specification).filter { $0.effect != .reads }
+    let openPaths = writingRoutes.filter { allows($0.rights) }.map(\.path)
+    if !openPaths.isEmpty { warn(ofOpen: openPaths.sorted().joined(separator: " or ")) }
   }
 
   func warn(ofOpen place: String) {
@@ -136,11 +134,11 @@ extension UnumRoutes {
       if case .OPTIONS = request.method, !request.specification.isProbe { return .ready(RouteResponse()) }
       // The page's script asks the user for a token.
       if request.wantsPage, !allows(.read, in: request) { return .ready(PageText.lockedPage) }
-      // Its handler authorizes it, by decrypting it.
-      if request.isEncryptedNotify { return try answer(request) }
+      // An encrypted notify needs no token: its handler refuses it unless one of the node's keys decrypts it.
+      if request.isEncryptedNotify { return try dispatch(request) }
       try authorize(request)
       try request.checkParameters()
-      return try answer(request)
+      return try dispatch(request)
     } catch {
       return refuse(request, error)
     }
@@ -173,27 +171,31 @@ extension UnumRoutes {
     var problem = problem
     if problem.reason == StoreError.Code.notReady.rawValue { problem.settings += node.detailedReadiness.settings }
     problem.detail = node.configuration.message(problem.detail, about: problem.settings)
-    // These errors quote the request. Others name the cluster or its members, whose names may look like tokens.
+    // Client errors quote the request, which may contain a token. Conflicts and server errors are left alone, because
+    // they name the cluster or its members, whose names may merely look like tokens.
     if problem.status.kind == .clientError, problem.status != .conflict {
       problem.detail = UntrustedText.withoutSecrets(problem.detail)
     }
     let stamp = problem.current ?? problem.receipt?.stamp
-    if stamp != nil || !problem.shortfalls.isEmpty, !allows(.read, in: request) {
-      var hidden = RouteError(problem.status, problem.reason, Self.hiddenDetails(problem.shortfalls))
-      hidden.shortfalls = problem.shortfalls
-      return .ready(RouteResponse(hidden, request.format))
+    let revealsValue = stamp != nil || !problem.shortfalls.isEmpty
+    if revealsValue, !allows(.read, in: request) {
+      var redacted = RouteError(problem.status, problem.reason, Self.redactedDetail(problem.shortfalls))
+      redacted.shortfalls = problem.shortfalls
+      return .ready(RouteResponse(redacted, request.format))
     }
     guard let stamp else { return .ready(RouteResponse(problem, request.format)) }
     return .ready(response(about: stamp) { RouteResponse(problem, request.format, timeLeft: $0) })
   }
 
-  /// What a client that may not read is told in place of a sentence that names the value.
-  static func hiddenDetails(_ shortfalls: [Shortfall]) -> String {
-    (shortfalls.isEmpty ? "" : "Written, but not as asked: \(shortfalls.map(\.rawValue).joined(separator: ", ")). ")
-      + "The details name the value, so they need a token for reading."
+  /// The detail for a client without the right to read. It replaces a detail that names the value.
+  static func redactedDetail(_ shortfalls: [Shortfall]) -> String {
+    let explanation = "The details name the value, so they need a token for reading."
+    if shortfalls.isEmpty { return explanation }
+    let list = shortfalls.map(\.rawValue).joined(separator: ", ")
+    return "Written, but not as asked: \(list). \(explanation)"
   }
 
-  /// Answers a request that another server has read, in that server's task. `argumentCount` counts the path's segments
+  /// Handles a request that another server has read, in that server's task. `argumentCount` counts the path's segments
   /// after the route's own, and `body` is nil if it is longer than the route allows.
   package func response(
     to head: HTTPRequestHead, for route: Route, argumentCount: Int, body: ByteBuffer?, from client: Client
@@ -206,7 +208,9 @@ extension UnumRoutes {
       switch result {
       case .ready(let response): return finished(response, to: request)
       case .operation(let start, let next):
-        let outcome = await withCheckedContinuation { waiting in start { waiting.resume(returning: $0) } }
+        let outcome = await withCheckedContinuation { continuation in
+          start { outcome in continuation.resume(returning: outcome) }
+        }
         result = resume(request) { () throws(RouteError) in try next(outcome) }
       case .task(let work): result = await resume(request, after: work)
       case .poll(let poll):
@@ -221,16 +225,18 @@ extension UnumRoutes {
 
   /// Adds the fields that do not come from the route, and counts the response.
   func finished(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
-    if request.isEncryptedNotify { return onlyStatus(response.status, to: request) }
+    if request.isEncryptedNotify { return statusOnlyResponse(response.status, to: request) }
     if case .OPTIONS = request.method { response.fields.add("Allow", request.allowedMethods) }
-    response.fields.add(browsers.grants(for: request))
+    response.fields.add(browsers.corsFields(for: request))
     let hasWaited = response.stream != nil || request["wait"] != nil
-    return finished(response, of: request.route, after: hasWaited ? nil : .sinceBoot - request.began)
+    let latency = hasWaited ? nil : request.age
+    return finished(response, of: request.route, after: latency)
   }
 
-  /// Makes and counts the response to an encrypted notify. It travels in clear, and errors may name stamps or members.
-  private func onlyStatus(_ status: HTTPResponse.Status, to request: RouteRequest) -> RouteResponse {
-    var response = finished(RouteResponse(status: status), of: request.route, after: .sinceBoot - request.began)
+  /// Makes and counts the response to an encrypted notify. It has only a status, because it is not encrypted, and an
+  /// error's text may name stamps or members.
+  private func statusOnlyResponse(_ status: HTTPResponse.Status, to request: RouteRequest) -> RouteResponse {
+    var response = finished(RouteResponse(status: status), of: request.route, after: request.age)
     response.commonFields = ["Cache-Control": "no-store"]
     return response
   }
@@ -260,40 +266,48 @@ extension UnumRoutes {
 extension UnumRoutes {
   func allows(_ needed: AccessRights, with authorization: [String] = []) -> Bool {
     let isEncrypted = needed.contains(.notify) && node.notifyKeys?.areRequired == true
-    return access.withLockedValue { $0.rights(authorization, isEncrypted: isEncrypted) }.contains(needed)
+    let granted = access.withLockedValue { $0.rights(authorization, isEncrypted: isEncrypted) }
+    return granted.contains(needed)
   }
 
   func allows(_ needed: AccessRights, in request: RouteRequest) -> Bool {
     allows(needed, with: request.fields.values("authorization"))
   }
 
-  /// A condition that holds until the tokens change. With it, a stream need not keep its request.
-  func whileTokensStay() -> @Sendable () -> Bool {
-    { [access, rules = access.withLockedValue { $0 }] in access.withLockedValue { $0 == rules } }
+  /// Makes a check that passes until the tokens change, so that a stream need not keep its request to authorize again.
+  func makeTokensUnchangedCheck() -> @Sendable () -> Bool {
+    let originalRules = access.withLockedValue { $0 }
+    return { [access] in
+      access.withLockedValue { rules in rules == originalRules }
+    }
   }
 
   /// Refuses a client that lacks the route's rights. A notify that a member has signed needs no token.
   func authorize(_ request: RouteRequest) throws(RouteError) {
-    guard !allows(request.specification.rights, in: request) else { return }
-    if request.route == .notify, let signature = request.fields["unum-signature"], let notify = try? request.notify(),
-      node.notifyKeys?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true
-    {
-      return
-    }
+    if allows(request.specification.rights, in: request) { return }
+    if request.route == .notify, isSignedByMember(request) { return }
     // A 401 would invite the client to send its token in clear. Members' notifies carry none, and rely on the 401.
     if request.client.avoidsTLS, request.route != .notify { throw .tokenNeedsTLS }
-    throw access.withLockedValue { $0 }
-      .problem(
-        for: request.specification.rights, request.fields.values("authorization"), hasKeys: node.notifyKeys != nil)
+    let rules = access.withLockedValue { $0 }
+    let authorization = request.fields.values("authorization")
+    throw rules.problem(for: request.specification.rights, authorization, hasKeys: node.notifyKeys != nil)
+  }
+
+  private func isSignedByMember(_ request: RouteRequest) -> Bool {
+    guard let signature = request.fields["unum-signature"], let notify = try? request.notify() else { return false }
+    guard let keys = node.notifyKeys else { return false }
+    return keys.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier)
   }
 
   /// The client's address and the name of its token, for the history.
   func writer(of request: RouteRequest) -> History.Client {
     let authorization = request.fields.values("authorization")
-    let name = authorization.isEmpty ? nil : access.withLockedValue { $0.nameOfToken(in: authorization) }
-    // A local command may have picked somebody else's line from the node's file. `admin` is nobody's name. Clients on
-    // other machines are not believed, or a stolen token could hide its name.
-    if let name, request.fields["unum-shared-token"] == "true", name != "admin", request.isFromThisMachine {
+    if authorization.isEmpty { return (request.client.address, nil) }
+    let name = access.withLockedValue { $0.nameOfToken(in: authorization) }
+    // A command that takes its token from the node's own file says so, because the token may be another person's. Only
+    // local clients may claim this, or a thief could hide the name of a stolen token.
+    let namesPerson = name != nil && name != "admin"
+    if namesPerson, request.fields["unum-shared-token"] == "true", request.isFromThisMachine {
       return (request.client.address, "a shared file")
     }
     return (request.client.address, name)

@@ -1,11 +1,11 @@
-// Gives each stream and long poll of a server its turn after a change, on their event loop.
+// Delivers each change to a server's watchers (its streams and long polls), on their event loop.
 //
 // The node has one listener for all of them, so a write costs the protocol the same with any number of watchers. A pass
 // visits every watcher once, and each gets what is newest at its turn. Changes that come meanwhile share the next pass.
 // A pass runs in slices, between which the loop serves everybody else.
 //
 // Rejected: a task for each watcher. NIO reads its sockets only when no task is queued, so under steady writes a
-// thousand such tasks kept the node from answering anybody.
+// thousand such tasks kept the node from responding to anybody.
 
 import NIOCore
 import Unum
@@ -18,29 +18,29 @@ protocol Watcher: AnyObject {
 
 /// The watchers of one server. Used only on their loop.
 final class Broadcaster {
-  /// The usual time of a slice, which is what another client waits for each step of its request. With shorter slices,
+  /// The usual duration of a slice. Other clients wait this long at each step of their requests. With shorter slices,
   /// the pauses would be a large part of a pass.
   static let sliceTime: TimeAmount = .microseconds(500)
-  /// The limit of a slice on a loop that others keep busy. There a slice takes a quarter of the time that the others
-  /// took since the last one, or a flood of requests would hold up a pass for minutes.
-  static let longestSlice: TimeAmount = .milliseconds(20)
-  /// The least time between two slices. NIO runs all timers that are due before it reads any socket, so the next slice
-  /// must not be due when NIO looks again.
+  /// The maximum duration of a slice on a busy loop. There a slice gets a quarter of the time that other work took
+  /// since the previous slice. Otherwise a flood of requests would delay a pass for minutes.
+  static let maximumSliceTime: TimeAmount = .milliseconds(20)
+  /// The minimum time between two slices. NIO runs all timers that are due before it reads any socket, so the next
+  /// slice must not be due when NIO looks again.
   static let shortestPause: TimeAmount = .microseconds(40)
 
   private let loop: any EventLoop
   private let clock: () -> NIODeadline
   private var listener: ChangeListener?
-  /// The topics that any watcher has asked for since there was none.
+  /// The topics that watchers have asked for. They are reset only when the last watcher leaves.
   private var topics: ChangeKinds = []
   private var watchers: [any Watcher] = []
   private var indices: [ObjectIdentifier: Int] = [:]
   /// The watchers that the present pass has yet to visit, from the last to the first.
   private var pass: [any Watcher] = []
-  /// Who is in the next pass: all watchers, or else those that have asked for it.
-  private var areAllDue = false
-  private var due: [ObjectIdentifier: any Watcher] = [:]
-  /// Whether a slice runs or is scheduled. With two chains of slices one would always be due, and NIO would not read.
+  /// Whether the next pass visits all watchers, or only those in `requestedVisits`.
+  private var isFullPassRequested = false
+  private var requestedVisits: [ObjectIdentifier: any Watcher] = [:]
+  /// Whether a slice runs or is scheduled. If two were scheduled, one would always be due, and NIO would never read.
   private var isRunning = false
   /// The time between two slices. On a slow processor it is four times what setting the last timer took.
   private var pause = Broadcaster.shortestPause
@@ -64,11 +64,12 @@ final class Broadcaster {
 
   func remove(_ watcher: any Watcher) {
     guard let index = indices.removeValue(forKey: ObjectIdentifier(watcher)) else { return }
+    // Move the last watcher into the gap.
     watchers.swapAt(index, watchers.count - 1)
     watchers.removeLast()
     if index < watchers.count { indices[ObjectIdentifier(watchers[index])] = index }
     guard watchers.isEmpty else { return }
-    // Give back the memory that a crowd has needed.
+    // Release the capacity that many watchers have needed.
     watchers = []
     indices = [:]
     topics = []
@@ -78,13 +79,13 @@ final class Broadcaster {
   /// Visits every watcher, after the pass that may be running.
   func visitAll() {
     guard !watchers.isEmpty else { return }
-    areAllDue = true
+    isFullPassRequested = true
     start()
   }
 
   /// Visits one watcher, after the pass that may be running, and never before this call has returned.
   func visitSoon(_ watcher: any Watcher) {
-    due[ObjectIdentifier(watcher)] = watcher
+    requestedVisits[ObjectIdentifier(watcher)] = watcher
     start()
   }
 
@@ -98,15 +99,18 @@ final class Broadcaster {
     let now = clock()
     endOfPause = now + time
     loop.assumeIsolated().scheduleTask(in: time) { self.runSlice() }
-    pause = min(max((clock() - now) * 4, Self.shortestPause), Self.sliceTime)
+    let schedulingTime = clock() - now
+    let safePause = max(schedulingTime * 4, Self.shortestPause)
+    pause = min(safePause, Self.sliceTime)
   }
 
   private func runSlice() {
     if pass.isEmpty { beginPass() }
     var now = clock()
-    let share = TimeAmount.nanoseconds((now - endOfPause).nanoseconds / 4)
-    let end = now + min(max(share, Self.sliceTime), Self.longestSlice)
-    while now < end, let watcher = pass.popLast() {
+    let timeOfOtherWork = now - endOfPause
+    let fairSliceTime = max(.nanoseconds(timeOfOtherWork.nanoseconds / 4), Self.sliceTime)
+    let deadline = now + min(fairSliceTime, Self.maximumSliceTime)
+    while now < deadline, let watcher = pass.popLast() {
       watcher.visit(at: now)
       now = clock()
     }
@@ -115,14 +119,19 @@ final class Broadcaster {
   }
 
   private func beginPass() {
-    if areAllDue { listener?.listen(to: topics) }
-    pass = areAllDue ? watchers.reversed() : Array(due.values)
-    areAllDue = false
-    due = [:]
+    if isFullPassRequested {
+      listener?.listen(to: topics)
+      pass = watchers.reversed()
+    } else {
+      pass = Array(requestedVisits.values)
+    }
+    isFullPassRequested = false
+    requestedVisits = [:]
   }
 
   private func beginPause() {
-    guard pass.isEmpty, due.isEmpty, !areAllDue else { return scheduleSlice(in: pause) }
+    let needsNextPass = isFullPassRequested || !requestedVisits.isEmpty
+    if !pass.isEmpty || needsNextPass { return scheduleSlice(in: pause) }
     pass = []
     isRunning = false
     endOfPause = clock() + pause

@@ -15,42 +15,56 @@ final class ConnectionShedder: ChannelInboundHandler {
   typealias InboundIn = any Channel
   typealias InboundOut = any Channel
 
+  /// What a connection's first bytes show.
+  private enum FirstBytes { case healthProbe, other, notArrived }
+
   private let table: ConnectionTable
   private var evictions = TokenBucket(
     perSecond: HTTPLimits.replacementsPerSecond, burst: HTTPLimits.replacementsPerSecond / 10, at: .sinceBoot)
   /// How many more connections may wait for their first bytes.
-  private var undecided: Int
+  private var freeWaitingSlots: Int
 
+  /// How the request line of a health probe begins.
   private static let probes = ["GET", "HEAD", "OPTIONS"].flatMap { method in
     [Route.livez, .readyz].map { Array("\(method) \($0.specification.path)".utf8) }
   }
-  /// How long to wait for the first bytes, which a real client sends at once. Longer waits use up `undecided`, and then
+  /// How long to wait for the first bytes, which a real client sends at once. Longer waits use up the slots, and then
   /// probes are refused. With 10,000 clients, a third of them silent, that happened to 0.5 % of probes at 50 ms, to
   /// 0.1 % at 20 ms, and to none of 5,800 at 5 ms.
-  private static let firstBytes: TimeAmount = .milliseconds(5)
+  private static let firstBytesTimeout: TimeAmount = .milliseconds(5)
+  /// Enough bytes for the longest of `probes`.
+  private static let peekSize = 16
+  /// How long to pause after a failed accept.
+  private static let acceptBackoff: TimeAmount = .milliseconds(100)
 
   init(table: ConnectionTable, limits: HTTPLimits) {
     self.table = table
-    undecided = max(1, limits.connections / 4)
+    freeWaitingSlots = max(1, limits.connections / 4)
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     let connection = unwrapInboundIn(data)
-    guard table.isOverShare(by: connection.remoteAddress.flatMap { Address($0) }), !evictions.take(at: .sinceBoot)
-    else {
-      return context.fireChannelRead(data)
+    let address = connection.remoteAddress.flatMap { Address($0) }
+    guard table.isOverShare(by: address) else { return context.fireChannelRead(data) }
+    let isWithinRateLimit = evictions.take(at: .sinceBoot)
+    if isWithinRateLimit { return context.fireChannelRead(data) }
+
+    switch Self.firstBytes(of: connection) {
+    case .healthProbe: context.fireChannelRead(data)
+    case .notArrived where freeWaitingSlots > 0: decideLater(about: connection, context: context)
+    case .notArrived, .other: reject(connection)
     }
-    switch ConnectionShedder.isProbe(connection) {
-    case true?: context.fireChannelRead(data)
-    case nil where undecided > 0:
-      undecided -= 1
-      context.eventLoop.assumeIsolated().scheduleTask(in: ConnectionShedder.firstBytes) { [self] in
-        undecided += 1
-        guard ConnectionShedder.isProbe(connection) == true, context.channel.isActive else { return reject(connection) }
-        context.fireChannelRead(wrapInboundOut(connection))
-        context.fireChannelReadComplete()
-      }
-    case nil, false?: reject(connection)
+  }
+
+  /// Waits briefly for the connection's first bytes, and admits it only if they are a health probe.
+  private func decideLater(about connection: any Channel, context: ChannelHandlerContext) {
+    freeWaitingSlots -= 1
+    context.eventLoop.assumeIsolated().scheduleTask(in: Self.firstBytesTimeout) { [self] in
+      freeWaitingSlots += 1
+      let isProbe = Self.firstBytes(of: connection) == .healthProbe
+      guard isProbe, context.channel.isActive else { return reject(connection) }
+      context.fireChannelRead(wrapInboundOut(connection))
+      context.fireChannelReadComplete()
     }
   }
 
@@ -63,7 +77,7 @@ final class ConnectionShedder: ChannelInboundHandler {
     guard error is IOError, let options = context.channel.syncOptions else { return context.fireErrorCaught(error) }
     // These fail only if the channel is closed, and then there is nothing to pause.
     try? options.setOption(.autoRead, value: false)
-    context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) {
+    context.eventLoop.assumeIsolated().scheduleTask(in: Self.acceptBackoff) {
       try? options.setOption(.autoRead, value: true)
     }
   }
@@ -73,9 +87,11 @@ final class ConnectionShedder: ChannelInboundHandler {
     connection.close(promise: nil)
   }
 
-  /// Whether a connection begins with a health probe; nil if no bytes have arrived yet.
-  private static func isProbe(_ connection: any Channel) -> Bool? {
-    guard let bytes = connection.withSocket({ SocketCalls.peek(16, on: $0) }) else { return false }
-    return bytes.map { bytes in probes.contains { bytes.starts(with: $0) } }
+  private static func firstBytes(of connection: any Channel) -> FirstBytes {
+    // The outer optional is nil without a socket, and the inner one without any bytes.
+    guard let peeked = connection.withSocket({ SocketCalls.peek(peekSize, on: $0) }) else { return .other }
+    guard let bytes = peeked else { return .notArrived }
+    let isProbe = probes.contains { bytes.starts(with: $0) }
+    return isProbe ? .healthProbe : .other
   }
 }

@@ -1,12 +1,13 @@
-// What a connection does, as a value: events in, actions out. `HTTPConnection` carries the actions out.
+// The logic of a connection, without I/O: events in, actions out. `HTTPConnection` carries the actions out.
 //
-// A connection decodes one request at a time, and reads no more while bytes wait behind that request. So a request has
-// a deadline, responses keep their order, and a client that pipelines without reading makes us hold little. Rejected:
-// NIO's pipelining handler, which cannot take a response as bytes and does not notice that a watcher has gone; and an
-// idle timeout, which a client resets with each byte that it drips.
+// A connection decodes one request at a time, and stops reading while bytes of the next one are buffered. So each
+// request has a deadline, responses keep their order, and a client that pipelines without reading costs little memory.
 //
-// Time is counted in sweeps, one a second, so serving a request sets no timer. A long poll or a stream of events has
-// no task either. The `Broadcaster` visits it after each change and each sweep, and the machine says what is due.
+// Rejected: NIO's pipelining handler, which cannot take a response as bytes and does not notice that a watcher has
+// gone; and an idle timeout, which a slow client resets with each byte that it sends.
+//
+// Time is counted in sweeps: `ConnectionTable` sweeps over all connections once a second, so a request needs no timer.
+// A long poll or a stream of events needs no task: the `Broadcaster` visits it after each change and each sweep.
 
 import NIOCore
 import NIOHTTP1
@@ -18,26 +19,26 @@ enum ServerPhase: Comparable, CaseIterable {
   case draining
   /// Streams and long polls end, and no new connection is made.
   case stopping
-  /// Requests that were on their way have arrived, so idle connections that had an answer close. A listener closes
-  /// once its accept queue is empty.
+  /// Requests that were on their way have arrived, so idle connections close, unless they are new. A listener
+  /// closes once its accept queue is empty.
   case finishing
 }
 
 struct ConnectionStateMachine {
   enum State {
-    /// Between two requests, or before the first. Can move to: receiving, answered.
+    /// Between two requests, or before the first. Can move to: receiving, responded.
     case idle(isNew: Bool)
-    /// A request has begun to arrive. Can move to: held, answering, answered.
+    /// A request has begun to arrive. Can move to: held, responding, responded.
     case receiving(RequestFramer)
-    /// A write waits for the end of the loop's turn, and longer after a stall. Can move to: answering, answered.
+    /// A write waits for the end of the loop's turn, and longer after a stall. Can move to: responding, responded.
     case held(RequestSummary)
-    /// The routes have the request. Can move to: idle, polling, watching, streaming, answered.
+    /// The routes have the request. Can move to: idle, polling, watching, streaming, responded.
     case answering(RequestSummary)
-    /// A long poll waits for a change. Can move to: answering.
+    /// A long poll waits for a change. Can move to: responding.
     case polling(RequestSummary)
-    /// The head of a stream of events is sent. A heartbeat is due at this sweep. Can move to: idle, answered.
+    /// The head of a stream of events is sent. A heartbeat is due at this sweep. Can move to: idle, responded.
     case watching(ResponseFraming, heartbeat: Int)
-    /// The head of a long report is sent, and a task writes the rest. Can move to: idle, answered.
+    /// The head of a long report is sent, and a task writes the rest. Can move to: idle, responded.
     case streaming(ResponseFraming)
     /// The last response is written, and further input is thrown away. Can move to: flushing.
     case answered
@@ -50,8 +51,14 @@ struct ConnectionStateMachine {
     case closed
   }
 
-  /// How the body of a response comes.
-  enum Body { case whole, events, stream }
+  /// How the body of a response is produced.
+  enum Body {
+    case whole
+    /// Server-sent events, which are sent when the `Broadcaster` visits.
+    case events
+    /// A long report, which a task writes in pieces.
+    case stream
+  }
 
   enum Event {
     /// The socket is registered. A sweep may come earlier, and NIO would ignore a read that we asked for then.
@@ -70,7 +77,7 @@ struct ConnectionStateMachine {
     case holdEnded
     case responseReady(Body)
     case pollBegan
-    /// It is this watcher's turn. `isOver` says that its slot is cancelled, or that a poll has news or no time left.
+    /// It is this watcher's turn. `isOver` says that its slot is cancelled, or that a poll has an update or timed out.
     case visited(isOver: Bool)
     case streamEnded
     case flushed
@@ -96,9 +103,9 @@ struct ConnectionStateMachine {
     /// Join the broadcaster, which passes in `visited`.
     case subscribe
     case requestVisit
-    /// See to it that the poll is visited at its deadline.
+    /// Make sure that the poll is visited at its deadline.
     case setTimer
-    /// Leave the broadcaster, let the routes answer the poll, and pass in `responseReady`.
+    /// Leave the broadcaster, let the routes respond to the poll, and pass in `responseReady`.
     case answerPoll
     case sendEvents(isChunked: Bool, isHeartbeatDue: Bool)
     /// End the body. A stream of events first sends what it still has, and leaves the broadcaster.
@@ -123,6 +130,11 @@ struct ConnectionStateMachine {
     case blocked(since: Int)
     /// The client waits for a response.
     case busy(since: Int)
+
+    var isBusy: Bool {
+      guard case .busy = self else { return false }
+      return true
+    }
   }
 
   private enum Input { case inactive, paused, reading, closed }
@@ -134,7 +146,7 @@ struct ConnectionStateMachine {
   /// The bytes that the decoder has not got yet.
   private var backlog = ByteBuffer()
   private(set) var isWritable = true
-  private var server = ServerPhase.serving
+  private var serverPhase = ServerPhase.serving
 
   init(at sweep: Int) { since = sweep }
 
@@ -144,9 +156,11 @@ struct ConnectionStateMachine {
   /// state is a late one, such as the response to a request that was aborted, and is ignored.
   mutating func handle(_ event: Event, at sweep: Int) -> Action? {
     switch event {
-    case .activated: if input == .inactive { input = .paused }
-    case .received(let bytes): keep(bytes)
-    case .readCompleted: if input == .reading { input = .paused }
+    case .activated:
+      if input == .inactive { input = .paused }
+    case .received(let bytes): appendToBacklog(bytes)
+    case .readCompleted:
+      if input == .reading { input = .paused }
     case .inputClosed:
       input = .closed
       return .endWatch
@@ -154,31 +168,28 @@ struct ConnectionStateMachine {
       self.isWritable = isWritable
       since = sweep
       if isWritable, case .watching = state { return .requestVisit }
-    case .headDecoded(let summary): return begin(summary, at: sweep)
+    case .headDecoded(let summary): return headDecoded(summary, at: sweep)
     case .requestDecoded:
       guard case .receiving(let framer) = state, let request = framer.summary else { return nil }
-      enter(request.isWrite ? .held(request) : .answering(request), at: sweep)
-      return request.isWrite ? .enqueue : .start
-    // After a stall, the client may have given up and written something else on another node. Then the old write would
-    // come last and win. The client's close is queued behind its request, so give the loop time to see it.
-    case .turnEnded(let mayBeStale):
-      if case .held(let request) = state { return mayBeStale ? .hold : start(request, at: sweep) }
+      guard request.isWrite else { return start(request, at: sweep) }
+      enter(.held(request), at: sweep)
+      return .enqueue
+    case .turnEnded(let mayBeStale): return turnEnded(mayBeStale: mayBeStale, at: sweep)
     case .requestFailed(let problem):
       if case .receiving(let framer) = state { return refuse(problem, isHead: framer.isHead, at: sweep) }
-    case .holdEnded:
-      guard case .held(let request) = state else { return nil }
-      return input == .closed ? refuse(.stalled, isHead: request.isHead, at: sweep) : start(request, at: sweep)
+    case .holdEnded: return holdEnded(at: sweep)
     case .responseReady(let body): return respond(with: body, at: sweep)
     case .pollBegan: return beginPoll(at: sweep)
     case .visited(let isOver): return visit(isOver: isOver, at: sweep)
-    case .streamEnded: if case .streaming(let framing) = state { return endStream(framing, at: sweep) }
+    case .streamEnded:
+      if case .streaming(let framing) = state { return endStream(framing, at: sweep) }
     case .flushed:
       guard case .flushing = state else { return nil }
       enter(.lingering, at: sweep)
-      return input == .closed ? nil : .closeOutput
+      if input != .closed { return .closeOutput }
     case .serverEntered(let phase):
-      server = phase
-      return phase >= .stopping ? .endWatch : nil
+      serverPhase = phase
+      if phase >= .stopping { return .endWatch }
     case .swept: return enforceTimeouts(at: sweep)
     case .aborted(let problem): return abort(because: problem, at: sweep)
     case .closed: enter(.closed, at: sweep)
@@ -186,13 +197,16 @@ struct ConnectionStateMachine {
     return nil
   }
 
-  /// Adds to the backlog. We ask for a read only when that is empty, but when a client closes its sending side, NIO
-  /// reads all that the kernel holds, which `HTTPLimits.receiveBuffer` bounds.
-  private mutating func keep(_ bytes: ByteBuffer) {
+  /// Adds to the backlog, which is usually empty, because we read only then. But when a client closes its sending side,
+  /// NIO reads all that the kernel holds, up to `HTTPLimits.receiveBuffer`.
+  private mutating func appendToBacklog(_ bytes: ByteBuffer) {
     guard takesRequests else { return }
-    guard backlog.readableBytes > 0 else { return backlog = bytes }
-    backlog.discardReadBytes()
-    backlog.writeImmutableBuffer(bytes)
+    if backlog.readableBytes == 0 {
+      backlog = bytes
+    } else {
+      backlog.discardReadBytes()
+      backlog.writeImmutableBuffer(bytes)
+    }
   }
 
   private var takesRequests: Bool {
@@ -202,12 +216,26 @@ struct ConnectionStateMachine {
     }
   }
 
-  private mutating func begin(_ summary: RequestSummary, at sweep: Int) -> Action? {
+  private mutating func headDecoded(_ summary: RequestSummary, at sweep: Int) -> Action? {
     guard case .receiving(var framer) = state else { return nil }
     guard !framer.isOtherProtocol else { return refuse(.otherProtocol, isHead: summary.isHead, at: sweep) }
     framer.summary = summary
     state = .receiving(framer)
     return nil
+  }
+
+  private mutating func turnEnded(mayBeStale: Bool, at sweep: Int) -> Action? {
+    guard case .held(let request) = state else { return nil }
+    // After a stall, the client may have given up and written something else on another node. Then the old write would
+    // come last and win. The client's close is queued behind its request, so give the loop time to see it.
+    if mayBeStale { return .hold }
+    return start(request, at: sweep)
+  }
+
+  private mutating func holdEnded(at sweep: Int) -> Action? {
+    guard case .held(let request) = state else { return nil }
+    if input == .closed { return refuse(.stalled, isHead: request.isHead, at: sweep) }
+    return start(request, at: sweep)
   }
 
   private mutating func start(_ request: RequestSummary, at sweep: Int) -> Action {
@@ -217,12 +245,15 @@ struct ConnectionStateMachine {
 
   private mutating func respond(with body: Body, at sweep: Int) -> Action? {
     guard case .answering(let request) = state else { return nil }
-    let streams = body != .whole && !request.isHead
+    // The response to HEAD is complete with its head, even if it describes a stream.
+    let sentBody = request.isHead ? Body.whole : body
     // HTTP/1.0 has no chunks, so there a stream ends with its connection.
+    let endsByClosing = sentBody != .whole && request.isHTTP10
+    let isLast = request.isLast || serverPhase >= .draining || endsByClosing
+    let isChunked = body != .whole && !request.isHTTP10
     let framing = ResponseFraming(
-      hasBody: !request.isHead, isLast: request.isLast || server >= .draining || streams && request.isHTTP10,
-      isChunked: body != .whole && !request.isHTTP10, confirmsKeepAlive: request.isHTTP10)
-    switch streams ? body : .whole {
+      hasBody: !request.isHead, isLast: isLast, isChunked: isChunked, confirmsKeepAlive: request.isHTTP10)
+    switch sentBody {
     case .whole: endResponse(framing, at: sweep)
     case .events: enter(.watching(framing, heartbeat: sweep + HTTPLimits.heartbeatSeconds), at: sweep)
     case .stream: enter(.streaming(framing), at: sweep)
@@ -231,7 +262,11 @@ struct ConnectionStateMachine {
   }
 
   private mutating func endResponse(_ framing: ResponseFraming, at sweep: Int) {
-    enter(framing.isLast || server >= .draining ? .answered : .idle(isNew: false), at: sweep)
+    if framing.isLast || serverPhase >= .draining {
+      enter(.answered, at: sweep)
+    } else {
+      enter(.idle(isNew: false), at: sweep)
+    }
   }
 
   private mutating func endStream(_ framing: ResponseFraming, at sweep: Int) -> Action {
@@ -255,9 +290,11 @@ struct ConnectionStateMachine {
     // A client that does not read skips values, and gets the newest one once it has room.
     case .watching where !isWritable: return enforceTimeouts(at: sweep)
     case .watching(let framing, let heartbeat):
-      // Events do not restart this count, or one write would make the heartbeats of all streams fall into one sweep.
-      if sweep >= heartbeat { state = .watching(framing, heartbeat: sweep + HTTPLimits.heartbeatSeconds) }
-      return .sendEvents(isChunked: framing.isChunked, isHeartbeatDue: sweep >= heartbeat)
+      // Events do not postpone the heartbeat, or one write would make the heartbeats of all streams fall into one
+      // sweep.
+      let isHeartbeatDue = sweep >= heartbeat
+      if isHeartbeatDue { state = .watching(framing, heartbeat: sweep + HTTPLimits.heartbeatSeconds) }
+      return .sendEvents(isChunked: framing.isChunked, isHeartbeatDue: isHeartbeatDue)
     case .idle, .receiving, .held, .answering, .streaming, .answered, .flushing, .lingering, .aborted, .closed:
       return nil
     }
@@ -275,7 +312,8 @@ struct ConnectionStateMachine {
     case .receiving(let framer): refusal = refuse(problem, isHead: framer.isHead, at: sweep)
     case .held(let request), .polling(let request): refusal = refuse(problem, isHead: request.isHead, at: sweep)
     case .answering(let request):
-      refusal = refuse(request.isWrite ? .interrupted(by: problem) : problem, isHead: request.isHead, at: sweep)
+      let error = request.isWrite ? RouteError.interrupted(by: problem) : problem
+      refusal = refuse(error, isHead: request.isHead, at: sweep)
     case .idle, .watching, .streaming, .answered, .flushing, .lingering, .aborted: refusal = nil
     case .closed: return nil
     }
@@ -289,21 +327,25 @@ struct ConnectionStateMachine {
     if !takesRequests { backlog = ByteBuffer() }
   }
 
-  // MARK: What is due
+  // MARK: The next action
 
   /// The next thing to do; nil if the connection waits for an event.
   mutating func nextAction(at sweep: Int) -> Action? {
     switch state {
     case .idle where backlog.readableBytes > 0:
       guard isWritable else { return nil }
-      // Empty lines between requests are no request (RFC 9112, section 2.2).
-      while let byte: UInt8 = backlog.peekInteger(), byte == 0x0D || byte == 0x0A {
+      // Empty lines between requests are ignored (RFC 9112, section 2.2).
+      while let byte: UInt8 = backlog.peekInteger(), byte.isLineBreak {
         backlog.moveReaderIndex(forwardBy: 1)
       }
       if backlog.readableBytes > 0 { enter(.receiving(RequestFramer()), at: sweep) }
       return nextAction(at: sweep)
-    // A new connection's request is on its way, perhaps behind a TLS handshake, and a client cannot repeat a write.
-    case .idle(let isNew): return input == .closed || server == .finishing && !isNew ? flush(at: sweep) : read()
+    case .idle(let isNew):
+      if input == .closed { return flush(at: sweep) }
+      // A stop spares a new connection. Its first request is on its way, perhaps behind a TLS handshake, and may be a
+      // write, which the client cannot safely repeat.
+      if serverPhase == .finishing, !isNew { return flush(at: sweep) }
+      return read()
     case .receiving(let framer): return receive(framer, at: sweep)
     case .answered: return flush(at: sweep)
     // While a response is pending we read only to notice that the client has gone.
@@ -324,9 +366,10 @@ struct ConnectionStateMachine {
       state = .receiving(framer)
       return .decode(piece)
     }
-    guard framer.room > 0 else {
-      return refuse(
-        framer.summary == nil ? RouteError(.headerOverflow) : .bodyTooLong, isHead: framer.isHead, at: sweep)
+    guard framer.remainingAllowance > 0 else {
+      let isInHead = framer.summary == nil
+      let error = isInHead ? RouteError(.headerOverflow) : .bodyTooLong
+      return refuse(error, isHead: framer.isHead, at: sweep)
     }
     guard input != .closed else { return flush(at: sweep) }
     guard framer.summary?.awaitsContinue == true else { return read() }
@@ -353,20 +396,27 @@ struct ConnectionStateMachine {
     case .lingering, .aborted, .closed: .answered(since: since)
     case .answered, .flushing: .blocked(since: since)
     case _ where !isWritable: .blocked(since: since)
-    case .idle(let isNew): isNew && sweep - since <= 1 ? .unfinished(since: since) : .idle(since: since)
+    // The first request of a connection that has just opened is probably on its way.
+    case .idle(isNew: true) where sweep - since <= 1: .unfinished(since: since)
+    case .idle: .idle(since: since)
     case .receiving: .unfinished(since: since)
     case .held, .answering, .polling, .watching, .streaming: .busy(since: since)
     }
   }
 
   private mutating func enforceTimeouts(at sweep: Int) -> Action? {
-    switch (activity(at: sweep), state) {
-    case (_, .closed), (.busy, _): break
-    case (.unfinished, _):
-      if sweep - since >= HTTPLimits.requestSeconds { return handle(.requestFailed(.tooSlow), at: sweep) }
-    case (.answered, _): if sweep - since >= HTTPLimits.lingerSeconds { enter(.aborted, at: sweep) }
-    case (.blocked, _): if sweep - since >= HTTPLimits.blockedSeconds { enter(.aborted, at: sweep) }
-    case (.idle, _): if sweep - since >= HTTPLimits.idleSeconds { enter(.aborted, at: sweep) }
+    if case .closed = state { return nil }
+    let elapsedSeconds = sweep - since
+    switch activity(at: sweep) {
+    case .busy: break
+    case .unfinished:
+      if elapsedSeconds >= HTTPLimits.requestSeconds { return handle(.requestFailed(.tooSlow), at: sweep) }
+    case .answered:
+      if elapsedSeconds >= HTTPLimits.lingerSeconds { enter(.aborted, at: sweep) }
+    case .blocked:
+      if elapsedSeconds >= HTTPLimits.blockedSeconds { enter(.aborted, at: sweep) }
+    case .idle:
+      if elapsedSeconds >= HTTPLimits.idleSeconds { enter(.aborted, at: sweep) }
     }
     return nil
   }
@@ -379,6 +429,6 @@ struct ResponseFraming: Equatable {
   /// Whether the connection ends with this response.
   var isLast: Bool
   var isChunked = false
-  /// Whether to say that the connection stays, which an HTTP/1.0 client does not assume.
+  /// Whether to say that the connection stays open, which an HTTP/1.0 client does not assume.
   var confirmsKeepAlive = false
 }

@@ -20,7 +20,25 @@ final class ConnectionTable {
     var bodyBytes = 0
   }
 
-  private typealias Entry = (guard: HTTPConnection, share: Share, number: Int)
+  private struct Entry {
+    let connection: HTTPConnection
+    let share: Share
+    /// Older connections have lower numbers.
+    let number: Int
+  }
+
+  /// The order in which connections are evicted, lowest first.
+  private struct EvictionRank: Comparable {
+    let isOverShare: Bool
+    let activity: ConnectionStateMachine.Activity
+    let number: Int
+
+    static func < (one: Self, other: Self) -> Bool {
+      if one.isOverShare != other.isOverShare { return one.isOverShare }
+      if one.activity != other.activity { return one.activity < other.activity }
+      return one.number < other.number
+    }
+  }
 
   let routes: UnumRoutes
   let broadcaster: Broadcaster
@@ -37,11 +55,11 @@ final class ConnectionTable {
   private var writers = CircularBuffer<HTTPConnection>()
   private var unflushed = CircularBuffer<HTTPConnection>()
   private var isEndOfTurnScheduled = false
-  /// Sweeps so far.
-  private(set) var tick = 0
+  /// The number of calls of `sweep`, one a second. Connections measure their timeouts with it.
+  private(set) var sweepCount = 0
   private let limits: HTTPLimits
   private var connections: [ObjectIdentifier: Entry] = [:]
-  /// The connections that the broadcaster does not have. Sweeps and evictions search only these.
+  /// The connections that are not subscribed to the broadcaster. Sweeps and evictions search only these.
   private var unsubscribed: [ObjectIdentifier: Entry] = [:]
   private var machines: [Address: Share] = [:]
   /// The memory of each large body, from its arrival until its response, and the sum.
@@ -50,13 +68,13 @@ final class ConnectionTable {
   private var lastNumber = 0
   /// The clock that detects stalls. Unlike the loop's, it also runs while the machine sleeps.
   private let clock: () -> Instant
-  private var swept: Instant
+  private var lastSweep: Instant
   /// When the loop will have caught up after a stall.
-  private var caughtUp = Instant(microseconds: 0)
+  private var caughtUpAt = Instant(microseconds: 0)
 
   /// The gap between sweeps that counts as a stall: the loop stood still for at least a second, and few clients give up
   /// sooner. It takes about as long to read the backlog afterwards.
-  private static let stall: Duration = .seconds(2)
+  private static let stallThreshold: Duration = .seconds(2)
   /// How often a stop checks whether an accept queue is empty. The stop takes at most this much longer for it.
   private static let queueCheckInterval: TimeAmount = .milliseconds(10)
 
@@ -69,7 +87,7 @@ final class ConnectionTable {
     self.jobs = jobs
     self.limits = limits
     self.clock = clock
-    swept = clock()
+    lastSweep = clock()
     broadcaster = Broadcaster(node: routes.node, loop: loop) { loop.now }
     routes.counts.connections.withLockedValue { $0 = RequestCounts.Connections(limit: limits.connections) }
   }
@@ -77,27 +95,28 @@ final class ConnectionTable {
   /// Whether the process or its machine has just stalled. Input that we read now may have waited as long.
   private var hasStalled: Bool {
     let now = clock()
-    return now < caughtUp || now - swept > ConnectionTable.stall
+    return now < caughtUpAt || now - lastSweep > ConnectionTable.stallThreshold
   }
 
-  /// Flushes the connection at the end of the loop's turn, with all others that have output, as Redis does. Answers
-  /// sent one by one each wake their client, which doubles the kernel's time for a request.
+  /// Flushes the connection at the end of the loop's turn, with all others that have output, as Redis does. Sending
+  /// responses one by one wakes a client for each, which doubles the kernel's time for a request.
   func flushLater(_ connection: HTTPConnection) {
     unflushed.append(connection)
     scheduleEndOfTurn()
   }
 
   /// Starts the connection's write at the end of the loop's turn, with all others that have arrived by then. They share
-  /// a round of the voters, which the first would otherwise begin alone. No write waits for another to arrive.
+  /// one consensus round, which the first write would otherwise have to itself. No write waits for another to arrive.
   func startLater(_ connection: HTTPConnection) {
     writers.append(connection)
     scheduleEndOfTurn()
   }
 
   private func scheduleEndOfTurn() {
-    guard !exchange(&isEndOfTurnScheduled, with: true) else { return }
+    if isEndOfTurnScheduled { return }
+    isEndOfTurnScheduled = true
     loop.assumeIsolated().execute { [self] in
-      // An answer or a flush may make room for requests that a client has pipelined, which join the queues.
+      // A response or a flush may make room for requests that a client has pipelined, which join the queues.
       repeat {
         while !writers.isEmpty { startWrites() }
         while let connection = unflushed.popFirst() { connection.flush() }
@@ -109,39 +128,51 @@ final class ConnectionTable {
   /// Starts one write of each waiting connection. Pipelined writes make further batches, so that the node's timers run
   /// in between. A batch costs the node one more event, which a single write can do without.
   private func startWrites() {
-    func start() { for _ in 0..<writers.count { writers.removeFirst().handle(.turnEnded(mayBeStale: hasStalled)) } }
-    if writers.count > 1 { routes.node.batchRequests(start) } else { start() }
+    func startBatch() {
+      for _ in 0..<writers.count {
+        let connection = writers.removeFirst()
+        connection.handle(.turnEnded(mayBeStale: hasStalled))
+      }
+    }
+    if writers.count > 1 {
+      routes.node.batchRequests(startBatch)
+    } else {
+      startBatch()
+    }
   }
 
   /// Closes connections that have timed out, and sends the heartbeats that are due. Called once a second.
   func sweep() {
-    tick += 1
+    sweepCount += 1
     let now = clock()
-    if now - swept > ConnectionTable.stall { caughtUp = now + ConnectionTable.stall }
-    swept = now
-    for connection in unsubscribed.values { connection.guard.handle(.swept) }
+    if now - lastSweep > ConnectionTable.stallThreshold { caughtUpAt = now + ConnectionTable.stallThreshold }
+    lastSweep = now
+    for entry in unsubscribed.values { entry.connection.handle(.swept) }
     broadcaster.visitAll()
   }
 
   /// The number of connections besides watchers, which have a limit of their own.
-  private var ordinary: Int { connections.count - routes.watchers.count }
+  private var nonWatcherCount: Int { connections.count - routes.watchers.count }
 
   /// Whether there is no room, and the machine at this address has more than its share.
   func isOverShare(by address: Address?) -> Bool {
-    ordinary >= limits.connections && (machines[Client.machine(at: address)]?.connections ?? 0) > limits.share
+    guard nonWatcherCount >= limits.connections else { return false }
+    let machineConnections = machines[Client.machine(at: address)]?.connections ?? 0
+    return machineConnections > limits.share
   }
 
   func countRefusal() { routes.counts.connections.withLockedValue { $0?.refused += 1 } }
 
   func add(_ connection: HTTPConnection) {
-    if ordinary >= limits.connections { makeRoom() }
+    if nonWatcherCount >= limits.connections { makeRoom() }
     let machine = Client.machine(at: connection.client.address)
     let share = machines[machine] ?? Share()
     machines[machine] = share
     share.connections += 1
     lastNumber += 1
-    connections[ObjectIdentifier(connection)] = (connection, share, lastNumber)
-    unsubscribed[ObjectIdentifier(connection)] = (connection, share, lastNumber)
+    let entry = Entry(connection: connection, share: share, number: lastNumber)
+    connections[ObjectIdentifier(connection)] = entry
+    unsubscribed[ObjectIdentifier(connection)] = entry
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
@@ -168,14 +199,18 @@ final class ConnectionTable {
   /// Evicts the idlest connection, preferring those of machines that have more than their share. The spare connections
   /// are used up before we evict a client that waits for us, or one of a machine within its share.
   private func makeRoom() {
-    var lowest: (rank: (Int, ConnectionStateMachine.Activity, Int), guard: HTTPConnection)?
-    for (connection, share, number) in unsubscribed.values {
-      let rank = (share.connections > limits.share ? 0 : 1, connection.activity, number)
-      if lowest.map({ rank < $0.rank }) ?? true, !connection.client.isWaiting { lowest = (rank, connection) }
+    var lowest: (rank: EvictionRank, connection: HTTPConnection)?
+    for entry in unsubscribed.values {
+      let isOverShare = entry.share.connections > limits.share
+      let rank = EvictionRank(isOverShare: isOverShare, activity: entry.connection.activity, number: entry.number)
+      if let lowest, rank >= lowest.rank { continue }
+      if entry.connection.client.isWaiting { continue }
+      lowest = (rank, entry.connection)
     }
     guard let (rank, connection) = lowest else { return }
-    let isExpendable = rank.0 == 0 && rank.1 < .busy(since: .min)
-    guard isExpendable || ordinary >= limits.connections + limits.spare else { return }
+    let isExpendable = rank.isOverShare && !rank.activity.isBusy
+    let hardLimit = limits.connections + limits.spare
+    guard isExpendable || nonWatcherCount >= hardLimit else { return }
     countRefusal()
     remove(connection)
     connection.handle(.aborted(.evicted))
@@ -188,25 +223,31 @@ final class ConnectionTable {
     bodies[ObjectIdentifier(connection)] = bytes
     share.bodyBytes += bytes
     bodyBytes += bytes
-    while bodyBytes > HTTPLimits.largeBodies, let greediest, let eviction = greediest.eviction {
-      releaseBody(of: greediest)
-      greediest.handle(eviction)
+    while bodyBytes > HTTPLimits.maximumLargeBodyMemory {
+      guard let victim = nextBodyToEvict, let event = victim.bodyEvictionEvent else { return }
+      releaseBody(of: victim)
+      victim.handle(event)
     }
   }
 
   func releaseBody(of connection: HTTPConnection) {
-    guard !bodies.isEmpty, let bytes = bodies.removeValue(forKey: ObjectIdentifier(connection)) else { return }
+    if bodies.isEmpty { return }
+    guard let bytes = bodies.removeValue(forKey: ObjectIdentifier(connection)) else { return }
     connections[ObjectIdentifier(connection)]?.share.bodyBytes -= bytes
     bodyBytes -= bytes
   }
 
-  /// The connection whose body to drop first; among equals, the oldest.
-  private var greediest: HTTPConnection? {
-    let ranked = bodies.compactMap { key, bytes -> (rank: (Int, Int, Int), guard: HTTPConnection)? in
-      guard let entry = connections[key], entry.guard.eviction != nil else { return nil }
-      return ((entry.share.bodyBytes, bytes, -entry.number), entry.guard)
+  /// The connection whose body to drop first: by the memory of its machine, then the body's size, then its age.
+  private var nextBodyToEvict: HTTPConnection? {
+    typealias Rank = (machineBytes: Int, bodyBytes: Int, age: Int)
+    var highest: (rank: Rank, connection: HTTPConnection)?
+    for (key, bytes) in bodies {
+      guard let entry = connections[key], entry.connection.bodyEvictionEvent != nil else { continue }
+      let rank = (machineBytes: entry.share.bodyBytes, bodyBytes: bytes, age: lastNumber - entry.number)
+      if let highest, rank <= highest.rank { continue }
+      highest = (rank, entry.connection)
     }
-    return ranked.max { $0.rank < $1.rank }?.guard
+    return highest?.connection
   }
 }
 
@@ -218,7 +259,11 @@ extension ConnectionTable {
     guard phase == .serving else { return listener.close(promise: nil) }
     listeners.append(listener)
     listener.closeFuture.assumeIsolated().whenComplete { [self] _ in
-      if phase == .finishing { finishIfClosed() } else { jobs.finish(throwing: ChannelError.alreadyClosed) }
+      if phase == .finishing {
+        finishIfClosed()
+      } else {
+        jobs.finish(throwing: ChannelError.alreadyClosed)
+      }
     }
   }
 
@@ -229,7 +274,7 @@ extension ConnectionTable {
       if phase == .stopping { listener.withSocket(SocketCalls.ignoreNewConnections) }
       if phase == .finishing { closeWhenEmpty(listener) }
     }
-    for connection in Array(connections.values) { connection.guard.handle(.serverEntered(phase)) }
+    for entry in Array(connections.values) { entry.connection.handle(.serverEntered(phase)) }
     finishIfClosed()
   }
 
@@ -241,16 +286,18 @@ extension ConnectionTable {
   }
 
   private func finishIfClosed() {
-    if phase == .finishing, connections.isEmpty, !listeners.contains(where: \.isActive) { jobs.finish() }
+    guard phase == .finishing, connections.isEmpty else { return }
+    let isListening = listeners.contains(where: \.isActive)
+    if !isListening { jobs.finish() }
   }
 
   /// Ends all connections. A write that waits for copies gets its receipt so far, and any other request an error.
   func closeAll() {
     enter(.finishing)
     for listener in listeners { listener.close(promise: nil) }
-    for connection in Array(connections.values) {
-      connection.guard.client.endAllWaits()
-      connection.guard.handle(.aborted(.stopped))
+    for entry in Array(connections.values) {
+      entry.connection.client.endAllWaits()
+      entry.connection.handle(.aborted(.stopped))
     }
   }
 }

@@ -16,49 +16,55 @@ final class HTTPConnection: ChannelInboundHandler {
   private var context: ChannelHandlerContext?
   /// The context in front of the decoder.
   fileprivate var decoderContext: ChannelHandlerContext?
-  /// The present request, from its head until its response; and that response, until it is sent.
+  /// The present request, from its head until its response.
   private var request: IncomingRequest?
+  /// The response to that request, until it is sent.
   private var response: RouteResponse?
   /// The buffer of the last response, which the next one reuses once it is sent.
   private var output = ByteBuffer()
   /// The promise that a stream waits for while the connection is not writable.
-  private var room: EventLoopPromise<Void>?
+  private var writablePromise: EventLoopPromise<Void>?
   /// The present long poll or stream of events, while the machine is polling or watching.
   private var poll: (wait: LongPoll, deadline: NIODeadline)?
   private var events: EventStream?
   /// When the last timer for a poll fires. A later poll uses that timer too, unless it needs an earlier one.
-  private var timer = NIODeadline.distantPast
+  private var timerDeadline = NIODeadline.distantPast
   private var isFlushDue = false
   /// Whether `handle` is running. Actions cause events, and an action must end before the next request begins.
   private var isAdvancing = false
 
   /// The largest output buffer, in bytes, that is kept for the next response. Values and flags fit, and pages do not.
-  private static let keptOutput = 1024
-  /// How long a write is held after a stall: some turns of the loop, in which it reads the closes that are waiting.
+  private static let maximumReusedBufferSize = 1024
+  /// How long a write is held after a stall: long enough for the loop to see which clients have closed.
   private static let holdTime: TimeAmount = .milliseconds(10)
   /// How long before its deadline a poll gets a timer: two sweeps. Most polls end earlier, and NIO would search all of
   /// its timers to cancel one, so these timers are set late and never cancelled.
   private static let timerHorizon: TimeAmount = .seconds(2)
+  /// A stream buffers little, so that a client that does not read skips values instead of getting stale ones later.
+  private static let streamWaterMark = ChannelOptions.Types.WriteBufferWaterMark(low: 512, high: 1024)
+  /// The cap on what one response counts towards the memory limit. A large cluster's members may exceed the whole
+  /// limit.
+  private static let maximumResponseCharge = HTTPLimits.maximumLargeBodyMemory / 4
 
   init(client: Client, table: ConnectionTable) {
     self.client = client
     self.table = table
-    machine = ConnectionStateMachine(at: table.tick)
+    machine = ConnectionStateMachine(at: table.sweepCount)
   }
 
   /// The pipeline that ends in this handler, without TLS.
   var handlers: [any ChannelHandler] {
     var limits = NIOHTTPDecoderLimitConfiguration()
-    limits.maxHeaderFieldSize = HTTPLimits.head
-    limits.maxHeaderListSize = HTTPLimits.head
-    limits.maxHeaderFieldCount = HTTPLimits.fieldCount
+    limits.maxHeaderFieldSize = HTTPLimits.maximumHeadSize
+    limits.maxHeaderListSize = HTTPLimits.maximumHeadSize
+    limits.maxHeaderFieldCount = HTTPLimits.maximumFieldCount
     return [RawInputHandler(self), ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: limits)), self]
   }
 
-  var activity: ConnectionStateMachine.Activity { machine.activity(at: table.tick) }
+  var activity: ConnectionStateMachine.Activity { machine.activity(at: table.sweepCount) }
 
   /// The event that frees a large body; nil unless the client is slow to send one, or to read one.
-  var eviction: ConnectionStateMachine.Event? {
+  var bodyEvictionEvent: ConnectionStateMachine.Event? {
     if case .receiving = machine.state { return .requestFailed(.tooManyBodies) }
     return machine.isWritable ? nil : .aborted(.evicted)
   }
@@ -66,10 +72,11 @@ final class HTTPConnection: ChannelInboundHandler {
   // MARK: Events
 
   func handle(_ event: ConnectionStateMachine.Event) {
-    let sweep = table.tick
-    let wasAdvancing = exchange(&isAdvancing, with: true)
+    let sweep = table.sweepCount
+    let isNestedCall = isAdvancing
+    isAdvancing = true
     if let action = machine.handle(event, at: sweep) { perform(action) }
-    guard !wasAdvancing else { return }
+    if isNestedCall { return }
     while let action = machine.nextAction(at: sweep) { perform(action) }
     isAdvancing = false
   }
@@ -91,7 +98,7 @@ final class HTTPConnection: ChannelInboundHandler {
     unsubscribe()
     table.remove(self)
     client.endAllWaits()
-    room.take()?.fail(ChannelError.ioOnClosedChannel)
+    writablePromise.take()?.fail(ChannelError.ioOnClosedChannel)
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -111,7 +118,7 @@ final class HTTPConnection: ChannelInboundHandler {
 
   private func add(_ bytes: ByteBuffer) throws(RouteError) {
     try request?.add(bytes)
-    guard let body = request?.body, body.readableBytes > HTTPLimits.body else { return }
+    guard let body = request?.body, body.readableBytes > HTTPLimits.maximumBodySize else { return }
     table.charge(self, forBody: body.capacity)
   }
 
@@ -122,7 +129,7 @@ final class HTTPConnection: ChannelInboundHandler {
 
   func channelWritabilityChanged(context: ChannelHandlerContext) {
     if context.channel.isWritable {
-      room.take()?.succeed()
+      writablePromise.take()?.succeed()
       if request == nil { table.releaseBody(of: self) }
     }
     handle(.writabilityChanged(context.channel.isWritable))
@@ -130,7 +137,14 @@ final class HTTPConnection: ChannelInboundHandler {
 
   /// Takes the routes' response to the present request.
   func answer(_ response: consuming RouteResponse) {
-    let body: ConnectionStateMachine.Body = response.stream == nil ? .whole : events == nil ? .stream : .events
+    let body: ConnectionStateMachine.Body =
+      if response.stream == nil {
+        .whole
+      } else if events != nil {
+        .events
+      } else {
+        .stream
+      }
     self.response = consume response
     handle(.responseReady(body))
     self.response = nil
@@ -145,21 +159,22 @@ final class HTTPConnection: ChannelInboundHandler {
     case .sendContinue: send(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n"))
     case .enqueue: table.startLater(self)
     case .hold: table.loop.assumeIsolated().scheduleTask(in: HTTPConnection.holdTime) { self.handle(.holdEnded) }
-    case .start: if let request { start(request) }
-    case .respond(let framing): if let response = response.take() { send(response, framing) }
-    case .refuse(let problem, let framing):
-      let format = request.map { ResponseFormat(of: $0.target, $0.fields) } ?? .text
-      send(table.routes.finished(RouteResponse(problem, format), of: request?.route, after: nil), framing)
+    case .start:
+      if let request { start(request) }
+    case .respond(let framing):
+      if let response = response.take() { send(response, framing) }
+    case .refuse(let problem, let framing): refuse(with: problem, framing)
     case .subscribe: subscribe()
     case .requestVisit: table.broadcaster.visitSoon(self)
     case .setTimer: setTimer()
-    case .answerPoll: answerPoll()
+    case .answerPoll: respondToPoll()
     case .sendEvents(let isChunked, let isHeartbeatDue):
       sendEvents(isChunked: isChunked, isHeartbeatDue: isHeartbeatDue)
     case .endStream(let isChunked):
       sendEvents(isChunked: isChunked, isHeartbeatDue: false)
       unsubscribe()
-      if isChunked { send(ByteBuffer(string: "0\r\n\r\n")) }
+      let lastChunk = "0\r\n\r\n"
+      if isChunked { send(ByteBuffer(string: lastChunk)) }
     case .endWatch: client.watchCancellation.cancel()
     case .flush:
       let written = table.loop.makePromise(of: Void.self)
@@ -167,10 +182,17 @@ final class HTTPConnection: ChannelInboundHandler {
       send(ByteBuffer(), promise: written)
     case .closeOutput: context?.close(mode: .output, promise: nil)
     case .close:
-      // A response may still wait for the end of the loop's turn, and its write has taken effect.
+      // Send any response that still waits for the end of the loop's turn: it may confirm a write that took effect.
       flush()
       context?.close(promise: nil)
     }
+  }
+
+  private func refuse(with problem: RouteError, _ framing: ResponseFraming) {
+    var format = ResponseFormat.text
+    if let request { format = ResponseFormat(of: request.target, request.fields) }
+    let response = table.routes.finished(RouteResponse(problem, format), of: request?.route, after: nil)
+    send(response, framing)
   }
 
   private func start(_ request: IncomingRequest) {
@@ -184,17 +206,21 @@ final class HTTPConnection: ChannelInboundHandler {
     proceed(request, with: table.routes.handle(request))
   }
 
+  /// Sends a handler's response, or starts what the handler waits for and comes back here afterwards.
   private func proceed(_ request: RouteRequest, with result: ResponseOrWait) {
     switch result {
     case .ready(let response): answer(table.routes.finished(response, to: request))
     case .operation(let start, let next):
-      start { [bound, routes = table.routes] outcome in
-        bound.run { $0.proceed(request, with: routes.resume(request) { () throws(RouteError) in try next(outcome) }) }
+      start { [loopBoundSelf, routes = table.routes] outcome in
+        loopBoundSelf.run { connection in
+          let result = routes.resume(request) { () throws(RouteError) in try next(outcome) }
+          connection.proceed(request, with: result)
+        }
       }
     case .task(let work):
-      table.jobs.yield { [bound, routes = table.routes] in
+      table.jobs.yield { [loopBoundSelf, routes = table.routes] in
         let result = await routes.resume(request, after: work)
-        bound.run { $0.proceed(request, with: result) }
+        loopBoundSelf.run { $0.proceed(request, with: result) }
       }
     case .poll(let wait):
       poll = (wait, table.loop.now + TimeAmount(wait.time))
@@ -206,45 +232,52 @@ final class HTTPConnection: ChannelInboundHandler {
   }
 
   /// This connection, for code on other threads.
-  private var bound: NIOLoopBound<HTTPConnection> { NIOLoopBound(self, eventLoop: table.loop) }
+  private var loopBoundSelf: NIOLoopBound<HTTPConnection> { NIOLoopBound(self, eventLoop: table.loop) }
 
   // MARK: Output
 
   private func send(_ response: consuming RouteResponse, _ framing: ResponseFraming) {
     request = nil
     table.releaseBody(of: self)
-    if framing.isLast || framing.confirmsKeepAlive {
-      response.fields.add("Connection", framing.isLast ? "close" : "keep-alive")
+    if framing.isLast {
+      response.fields.add("Connection", "close")
+    } else if framing.confirmsKeepAlive {
+      response.fields.add("Connection", "keep-alive")
     }
     if framing.isChunked { response.fields.add("Transfer-Encoding", "chunked") }
     table.scratch.removeAll(keepingCapacity: true)
     response.write(to: &table.scratch, isHead: !framing.hasBody)
-    if table.scratch.count <= HTTPConnection.keptOutput {
+    if table.scratch.count <= HTTPConnection.maximumReusedBufferSize {
       output.clear()
       output.writeBytes(table.scratch)
       send(output)
     } else {
       let bytes = ByteBuffer(bytes: table.scratch)
       send(bytes)
-      // Cap the charge, because one response with a large cluster's members may exceed the whole limit.
-      if !machine.isWritable { table.charge(self, forBody: min(bytes.capacity, HTTPLimits.largeBodies / 4)) }
+      if !machine.isWritable { table.charge(self, forBody: min(bytes.capacity, Self.maximumResponseCharge)) }
     }
     guard framing.hasBody, let stream = response.stream else { return }
-    // A client that does not read should skip values, and not get stale ones later.
-    try? context?.channel.syncOptions?.setOption(.writeBufferWaterMark, value: .init(low: 512, high: 1024))
+    try? context?.channel.syncOptions?.setOption(.writeBufferWaterMark, value: Self.streamWaterMark)
     output = ByteBuffer()
-    if case .watching = machine.state { subscribe() } else { begin(stream, isChunked: framing.isChunked) }
+    if case .watching = machine.state {
+      subscribe()
+    } else {
+      begin(stream, isChunked: framing.isChunked)
+    }
   }
 
   private func begin(_ stream: @escaping RouteResponse.Stream, isChunked: Bool) {
-    table.jobs.yield { [bound] in
+    table.jobs.yield { [loopBoundSelf] in
       do {
         try await stream { text in
-          try await bound.eventLoop.flatSubmit { bound.value.send(piece: text, isChunked: isChunked) }.get()
+          let readyForMore = loopBoundSelf.eventLoop.flatSubmit {
+            loopBoundSelf.value.send(piece: text, isChunked: isChunked)
+          }
+          try await readyForMore.get()
         }
-        bound.run { $0.handle(.streamEnded) }
+        loopBoundSelf.run { $0.handle(.streamEnded) }
       } catch {
-        bound.run { $0.handle(.aborted(.stopped)) }
+        loopBoundSelf.run { $0.handle(.aborted(.stopped)) }
       }
     }
   }
@@ -253,16 +286,21 @@ final class HTTPConnection: ChannelInboundHandler {
   private func send(piece text: String, isChunked: Bool) -> EventLoopFuture<Void> {
     if let piece = StreamPiece(text) { send(piece.bytes(isChunked: isChunked)) }
     guard context != nil else { return table.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
-    if !machine.isWritable { room = table.loop.makePromise() }
-    return room?.futureResult ?? table.loop.makeSucceededVoidFuture()
+    if !machine.isWritable { writablePromise = table.loop.makePromise() }
+    return writablePromise?.futureResult ?? table.loop.makeSucceededVoidFuture()
   }
 
-  /// Writes, and flushes at the end of the loop's turn; or at once, if that may make room for the next response. A large
-  /// response is flushed at once too, because behind TLS only flushed bytes make the connection unwritable.
+  /// Writes, and flushes at the end of the loop's turn; or at once, if that may make room for the next response. A
+  /// large response is flushed at once too, because behind TLS only flushed bytes make the connection unwritable.
   private func send(_ bytes: ByteBuffer, promise: EventLoopPromise<Void>? = nil) {
-    guard let context else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
+    guard let context else {
+      promise?.fail(ChannelError.ioOnClosedChannel)
+      return
+    }
     context.write(NIOAny(bytes), promise: promise)
-    guard machine.isWritable, bytes.readableBytes <= HTTPConnection.keptOutput else { return context.flush() }
+    guard machine.isWritable, bytes.readableBytes <= HTTPConnection.maximumReusedBufferSize else {
+      return context.flush()
+    }
     if !isFlushDue { table.flushLater(self) }
     isFlushDue = true
   }
@@ -281,18 +319,25 @@ extension HTTPConnection: Watcher {
 
   func visit(at now: NIODeadline) {
     guard let slot else { return }
-    let isPollOver = poll.map { now >= $0.deadline || $0.wait.hasNews(at: table.routes.node) } ?? false
+    var isPollOver = false
+    if let poll { isPollOver = now >= poll.deadline || poll.wait.hasUpdate(at: table.routes.node) }
     handle(.visited(isOver: isPollOver || slot.cancellation.isCancelled))
-    // Sending is most of a visit's time, so it must count towards the slice.
+    // Sending is most of a visit's time, so it must count towards the broadcaster's time slice.
     flush()
   }
 
   private func subscribe() {
     let topics = events?.topics ?? .value
     table.subscribe(self, to: topics)
-    slot?.cancellation.whenCancelled { [bound] in bound.run { $0.perform(.requestVisit) } }
-    // The first members and lines of the log take long to encode, so they wait for a slice.
-    if topics.isDisjoint(with: [.members, .log]) { visit(at: table.loop.now) } else { perform(.requestVisit) }
+    slot?.cancellation.whenCancelled { [loopBoundSelf] in
+      loopBoundSelf.run { connection in connection.perform(.requestVisit) }
+    }
+    if topics.contains(.members) || topics.contains(.log) {
+      // The initial member list and log take long to encode, so they wait for one of the broadcaster's time slices.
+      perform(.requestVisit)
+    } else {
+      visit(at: table.loop.now)
+    }
   }
 
   private func sendEvents(isChunked: Bool, isHeartbeatDue: Bool) {
@@ -308,7 +353,7 @@ extension HTTPConnection: Watcher {
     table.unsubscribe(self)
   }
 
-  private func answerPoll() {
+  private func respondToPoll() {
     guard let wait = poll?.wait else { return }
     unsubscribe()
     proceed(wait.request, with: table.routes.resume(wait))
@@ -316,10 +361,10 @@ extension HTTPConnection: Watcher {
 
   private func setTimer() {
     let now = table.loop.now
-    guard let deadline = poll?.deadline, deadline < now + Self.timerHorizon, timer <= now || deadline < timer else {
-      return
-    }
-    timer = deadline
+    guard let deadline = poll?.deadline, deadline < now + Self.timerHorizon else { return }
+    let isTimerPending = timerDeadline > now
+    if isTimerPending, timerDeadline <= deadline { return }
+    timerDeadline = deadline
     table.loop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] in self?.perform(.requestVisit) }
   }
 }
@@ -344,6 +389,10 @@ private final class RawInputHandler: ChannelInboundHandler {
 extension NIOLoopBound<HTTPConnection> {
   /// Runs the body on the connection's loop: at once, if the caller is on that loop.
   fileprivate func run(_ body: @escaping @Sendable (HTTPConnection) -> Void) {
-    if eventLoop.inEventLoop { body(value) } else { eventLoop.execute { body(value) } }
+    if eventLoop.inEventLoop {
+      body(value)
+    } else {
+      eventLoop.execute { body(value) }
+    }
   }
 }

@@ -18,34 +18,53 @@ final class IncomingRequest {
   /// - Parameter knownHost: the last host that a request named, which need not be checked again.
   init(_ head: HTTPRequestHead, isSecure: Bool, knownHost: inout String) throws(RouteError) {
     guard head.version.major == 1 else { throw .otherProtocol }
-    guard head.uri.utf8.count <= HTTPLimits.target else { throw .targetTooLong }
+    guard head.uri.utf8.count <= HTTPLimits.maximumTargetSize else { throw .targetTooLong }
     method = head.method
     let isHTTP10 = head.version.minor == 0
     var fields = RequestFields(head.headers)
-    // Several fields are joined by commas, so they never equal a known host.
+    // Several Host fields are joined by commas, so they never equal `knownHost`, and are always checked.
     if fields.host != knownHost { knownHost = try IncomingRequest.host(in: fields, isHTTP10: isHTTP10) }
     let expect = fields["expect"]
-    guard expect?.matches("100-continue") ?? true else {
+    if let expect, !expect.matches("100-continue") {
       throw RouteError(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")
     }
-    // The decoder reads no more requests after an Upgrade field.
-    let isLast = fields["upgrade"] != nil || (isHTTP10 || fields["connection"] != nil) && !head.isKeepAlive
+    let isLast = IncomingRequest.endsConnection(head, fields, isHTTP10: isHTTP10)
     target = RequestTarget(try IncomingRequest.pathAndQuery(of: head, isSecure: isSecure, &fields))
     route = Route(matching: target.segments)
     self.fields = fields
     let specification = route?.specification
-    argumentCount = target.segments.count - (specification?.segments.count ?? 0)
+    let routeSegmentCount = specification?.segments.count ?? 0
+    argumentCount = target.segments.count - routeSegmentCount
     summary = RequestSummary(
-      isHead: head.method == .HEAD, isWrite: specification?.effect == .writes, isHTTP10: isHTTP10, isLast: isLast,
-      awaitsContinue: expect != nil && !isHTTP10, bodyLength: fields["content-length"].map { Int($0) ?? .max } ?? 0,
-      bodyLimit: specification?.bodyLimit ?? HTTPLimits.body)
+      isHead: head.method == .HEAD,
+      isWrite: specification?.effect == .writes,
+      isHTTP10: isHTTP10,
+      isLast: isLast,
+      awaitsContinue: expect != nil && !isHTTP10,
+      bodyLength: IncomingRequest.contentLength(in: fields),
+      bodyLimit: specification?.bodyLimit ?? HTTPLimits.maximumBodySize)
     guard summary.bodyLength <= summary.bodyLimit else { throw .bodyTooLong }
+  }
+
+  private static func endsConnection(_ head: HTTPRequestHead, _ fields: RequestFields, isHTTP10: Bool) -> Bool {
+    // The decoder reads no more requests after an Upgrade field.
+    if fields["upgrade"] != nil { return true }
+    // HTTP/1.1 keeps the connection by default, so the usual request skips the search in `isKeepAlive`.
+    if !isHTTP10, fields["connection"] == nil { return false }
+    return !head.isKeepAlive
+  }
+
+  /// The declared length of the body; 0 if there is none, and `Int.max` if it is too large to parse.
+  private static func contentLength(in fields: RequestFields) -> Int {
+    guard let text = fields["content-length"] else { return 0 }
+    return Int(text) ?? .max
   }
 
   private static func host(in fields: RequestFields, isHTTP10: Bool) throws(RouteError) -> String {
     let hosts = fields.values("host")
+    if isHTTP10, hosts.isEmpty { return "" }
     // With several hosts, or none in HTTP/1.1, the target is ambiguous (RFC 9112, section 3.2).
-    guard hosts.count == 1 || hosts.isEmpty && isHTTP10 else {
+    guard hosts.count == 1 else {
       throw .badRequest("A request has exactly one Host field, and this one has \(hosts.count).")
     }
     // Some probes send an empty Host, which is valid (RFC 9110, section 7.2).
@@ -69,11 +88,10 @@ final class IncomingRequest {
   {
     var target = head.uri
     if case .CONNECT = head.method { throw .noSuchPath }
-    let (isASCII, hasFragment) = target.withUTF8 {
-      unsafe ($0.allSatisfy { $0 < 0x80 }, $0.contains(UInt8(ascii: "#")))
-    }
+    let isASCII = target.withUTF8 { bytes in unsafe bytes.allSatisfy { $0.isASCII } }
     guard isASCII else { throw .noSuchPath }
-    // No client should send a fragment, and it is not part of a name.
+    let hasFragment = target.withUTF8 { bytes in unsafe bytes.contains(UInt8(ascii: "#")) }
+    // No client should send a fragment, and it is not part of the path or the query.
     if hasFragment, let fragment = target.utf8.firstIndex(of: UInt8(ascii: "#")) { target.removeSubrange(fragment...) }
     if target.utf8.first == UInt8(ascii: "/") { return target }
     if head.method == .OPTIONS, target == "*" { return "/" }
@@ -88,7 +106,8 @@ final class IncomingRequest {
   }
 
   func add(_ more: ByteBuffer) throws(RouteError) {
-    guard (body?.readableBytes ?? 0) + more.readableBytes <= summary.bodyLimit else { throw .bodyTooLong }
+    let receivedSize = body?.readableBytes ?? 0
+    guard receivedSize + more.readableBytes <= summary.bodyLimit else { throw .bodyTooLong }
     body.setOrWriteImmutableBuffer(more)
   }
 }

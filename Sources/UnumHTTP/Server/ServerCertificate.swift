@@ -24,23 +24,23 @@ public struct ServerCertificate: Sendable {
   public let expiry: String
   let context: NIOSSLContext
   /// The first and the last second of validity, since 1970.
-  private let start: Int
-  private let end: Int
+  private let validFrom: Int
+  private let validUntil: Int
 
-  /// The most seconds by which the alarm precedes the expiry: two weeks, which leave time to renew by hand.
-  private static let longestNotice = 14 * 86_400
+  /// How long before the expiry the alarm may begin: two weeks, which leave time to renew by hand.
+  private static let maximumNoticeSeconds = 14 * 86_400
 
   /// Checks that the key belongs to the certificate. It may be outside its dates; its server then raises an alarm.
   /// - Parameters:
   ///   - chain: in PEM format: the server's certificate, and then those of intermediate authorities.
   ///   - key: in PEM format, without a passphrase.
   public init(chain: String, key: String) throws(LoadError) {
-    guard let chain = try? NIOSSLCertificate.fromPEMBytes(Array(chain.utf8)), let own = chain.first else {
+    guard let chain = try? NIOSSLCertificate.fromPEMBytes(Array(chain.utf8)), let leaf = chain.first else {
       throw LoadError(isOfKey: false, problem: "no certificate can be read from it", remedy: "give one in PEM format")
     }
-    start = own.notValidBefore
-    end = own.notValidAfter
-    expiry = Self.text(seconds: end)
+    validFrom = leaf.notValidBefore
+    validUntil = leaf.notValidAfter
+    expiry = Self.text(seconds: validUntil)
     var configuration = TLSConfiguration.makeServerConfiguration(
       certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(try Self.privateKey(key)))
     // RFC 8996 forbids the older versions.
@@ -62,7 +62,9 @@ public struct ServerCertificate: Sendable {
 
   private static func privateKey(_ text: String) throws(LoadError) -> NIOSSLPrivateKey {
     // Without a callback, the library may ask the terminal for a passphrase.
-    let key = try? NIOSSLPrivateKey(bytes: Array(text.utf8), format: .pem) { (give: ([UInt8]) -> Void) in give([]) }
+    let key = try? NIOSSLPrivateKey(bytes: Array(text.utf8), format: .pem) { (setPassphrase: ([UInt8]) -> Void) in
+      setPassphrase([])
+    }
     guard let key else {
       throw LoadError(
         isOfKey: true, problem: "no private key can be read from it",
@@ -75,30 +77,33 @@ public struct ServerCertificate: Sendable {
 // MARK: Dates
 
 extension ServerCertificate {
-  var isValid: Bool { start <= Self.now && Self.now <= end }
+  var isValid: Bool { validFrom <= Self.now && Self.now <= validUntil }
 
-  /// What the dates mean now, as words that follow "the certificate".
+  /// Whether the certificate is valid now, as the rest of a sentence that begins with "the certificate".
   package var validity: String {
-    if Self.now < start { return "is not valid before \(Self.text(seconds: start))" }
+    if Self.now < validFrom { return "is not valid before \(Self.text(seconds: validFrom))" }
     return isValid ? "is valid until \(expiry)" : "expired at \(expiry)"
   }
 
-  /// The alarm of a server that presents this certificate. One with a short life gets it in the last quarter, because
-  /// automatic renewal usually comes when a third is left.
+  /// The alarm of a server that presents this certificate. For a short-lived certificate it begins only in the last
+  /// quarter of the lifetime, because automatic renewal usually comes when a third is left.
   var alarm: Alarm? {
     guard isValid else {
       return Alarm(
         .certificateExpiring, "the certificate \(validity), so clients refuse HTTPS",
         remedy: "Replace the certificate, or correct this machine's clock")
     }
-    guard end - Self.now < min((end - start) / 4, Self.longestNotice) else { return nil }
+    let lifetime = validUntil - validFrom
+    let noticeSeconds = min(lifetime / 4, Self.maximumNoticeSeconds)
+    let secondsLeft = validUntil - Self.now
+    guard secondsLeft < noticeSeconds else { return nil }
     return Alarm(.certificateExpiring, "the certificate expires at \(expiry)")
   }
 
   var expiryGauge: Metric {
     Metric(
       name: "unum_certificate_expiry_timestamp_seconds", help: "When the certificate in use expires.",
-      isCounter: false, value: Double(end))
+      isCounter: false, value: Double(validUntil))
   }
 
   private static var now: Int { Int(Now.timeOfDay / 1_000_000) }

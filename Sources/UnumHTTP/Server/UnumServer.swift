@@ -4,7 +4,7 @@
 // datagram. To stop, the node first says that it is not ready, and may keep serving for a while, so that load balancers
 // notice. Then the server finishes what clients began, and only then does the node leave, so their writes still spread.
 //
-// Rejected: Hummingbird as the server. A route of its own answered 0.42 to 0.58 times as many reads a second as the Go
+// Rejected: Hummingbird as the server. A native route there served 0.42 to 0.58 times as many reads a second as the Go
 // tutorial, and this server about 1.5 times as many. It also has no deadline for a whole request and no share of the
 // connections for each client, so it needed a second server in front. `UnumHummingbird` mounts the same routes there.
 
@@ -51,7 +51,7 @@ public final class UnumServer: Service {
     /// The address that the server will bind for ``secureAddress``, by default with port 8443; nil if there is none.
     package func secureBindAddress() throws(StartError) -> Address? {
       guard let secureAddress else { return nil }
-      return try Address(listening: secureAddress, defaultPort: 8443, for: .secureAddress)
+      return try Address(listening: secureAddress, defaultPort: UnumServer.defaultSecurePort, for: .secureAddress)
     }
   }
 
@@ -66,8 +66,9 @@ public final class UnumServer: Service {
   private let bound = NIOLockedValueBox<[ConfigurationKey: Address]>([:])
   private let certificate: NIOLockedValueBox<ServerCertificate?>
 
-  /// How long a stop waits for connections, and further requests, on their way: a round trip around the world. A client
-  /// whose connection is closed under its write cannot know that the write was never read.
+  private static let defaultSecurePort: UInt16 = 8443
+  /// How long a stop waits for connections and requests that are already in flight: a round trip around the world. If
+  /// we closed a connection while a write was in flight, the client could not know that the write was never read.
   private static let arrivalTime: Duration = .milliseconds(250)
 
   /// Makes a server, without any I/O.
@@ -87,14 +88,17 @@ public final class UnumServer: Service {
     limits = HTTPLimits(
       openFiles: configuration.openFiles ?? Machine.openFiles, watchers: max(configuration.routes.watchers, 0),
       share: configuration.routes.connectionsPerClient)
-    var access = configuration.routes
-    access.watchers = limits.watchers
-    access.connections = limits.connections
-    access.connectionsPerClient = limits.share
-    access.extraMetrics = { [certificate] in
-      configuration.routes.extraMetrics() + [certificate.withLockedValue { $0?.expiryGauge }].compactMap(\.self)
+    var routesConfiguration = configuration.routes
+    routesConfiguration.watchers = limits.watchers
+    routesConfiguration.connections = limits.connections
+    routesConfiguration.connectionsPerClient = limits.share
+    routesConfiguration.extraMetrics = { [certificate] in
+      var metrics = configuration.routes.extraMetrics()
+      let expiryGauge = certificate.withLockedValue { $0?.expiryGauge }
+      if let expiryGauge { metrics.append(expiryGauge) }
+      return metrics
     }
-    routes = UnumRoutes(node: node, configuration: access)
+    routes = UnumRoutes(node: node, configuration: routesConfiguration)
     node.addAlarmSource { [certificate] in certificate.withLockedValue { $0 }?.alarm }
   }
 
@@ -108,7 +112,7 @@ public final class UnumServer: Service {
   /// - Throws: if the new certificate is outside its dates while the present one is valid. Try again when it is valid.
   public func replaceCertificate(with new: ServerCertificate) throws(ServerCertificate.LoadError) {
     guard let present = certificate.withLockedValue({ $0 }) else { return }
-    guard new.isValid || !present.isValid else {
+    if !new.isValid, present.isValid {
       throw ServerCertificate.LoadError(
         isOfKey: false, problem: "the certificate \(new.validity)",
         remedy: "get another, or correct this machine's clock")
@@ -121,17 +125,18 @@ public final class UnumServer: Service {
   /// - Throws: a `StartError` if a setting, a port or the directory cannot be used.
   public func run() async throws {
     try await node.run {
-      guard (configuration.secureAddress == nil) == (configuration.certificate == nil) else {
+      let hasSecureAddress = configuration.secureAddress != nil
+      let hasCertificate = configuration.certificate != nil
+      guard hasSecureAddress == hasCertificate else {
         throw StartError(
           .configuration, "TLS needs a secure address and a certificate", remedy: "give both or neither",
           with: [.secureAddress]
         )
       }
-      let addresses = [
-        ConfigurationKey.address: try configuration.bindAddress(),
-        .secureAddress: try configuration.secureBindAddress(),
-      ]
-      try await serve(at: addresses.compactMapValues { $0 })
+      var addresses: [ConfigurationKey: Address] = [:]
+      addresses[.address] = try configuration.bindAddress()
+      addresses[.secureAddress] = try configuration.secureBindAddress()
+      try await serve(at: addresses)
     }
   }
 
@@ -153,15 +158,19 @@ public final class UnumServer: Service {
     try await withThrowingDiscardingTaskGroup { tasks in
       tasks.addTask { [self] in await closeAtStop(table) }
       defer { tasks.cancelAll() }
-      var real = addresses
+      var boundAddresses = addresses
       for (setting, address) in addresses.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
-        do { real[setting] = try await listen(at: address, isSecure: setting == .secureAddress, table) } catch {
+        do {
+          boundAddresses[setting] = try await listen(at: address, isSecure: setting == .secureAddress, table)
+        } catch {
           throw StartError.binding(setting, to: address, error)
         }
       }
-      bound.withLockedValue { $0 = real }
-      begin()
-      for try await job in jobs { tasks.addTask { await job() } }
+      bound.withLockedValue { $0 = boundAddresses }
+      startNode()
+      for try await job in jobs {
+        tasks.addTask { await job() }
+      }
     }
   }
 
@@ -189,7 +198,8 @@ public final class UnumServer: Service {
       .bind(to: SocketAddress(address))
       .map { channel in
         table.value.add(listener: channel)
-        return channel.localAddress.flatMap { Address($0) } ?? address
+        guard let localAddress = channel.localAddress else { return address }
+        return Address(localAddress) ?? address
       }.get()
   }
 
@@ -198,21 +208,24 @@ public final class UnumServer: Service {
     // The bootstrap's `childChannelOption` would cost each connection 40,000 more instructions.
     guard let options = channel.syncOptions else { throw ChannelError.operationUnsupported }
     try options.setOption(.allowRemoteHalfClosure, value: true)
-    try options.setOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.read))
+    try options.setOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.maximumReadSize))
     try options.setOption(.maxMessagesPerRead, value: 1)
-    try options.setOption(.writeBufferWaterMark, value: .init(low: HTTPLimits.unsent / 2, high: HTTPLimits.unsent))
+    try options.setOption(
+      .writeBufferWaterMark, value: .init(low: HTTPLimits.maximumUnsentBytes / 2, high: HTTPLimits.maximumUnsentBytes))
     try options.setOption(.autoRead, value: false)
     let tls = certificate.withLockedValue { $0?.context }
-    let client = Client(
-      address: channel.remoteAddress.flatMap { Address($0) }, of: channel.localAddress.flatMap { Address($0) },
-      isSecure: isSecure, isOfferedTLS: tls != nil)
+    let remoteAddress = channel.remoteAddress.flatMap { Address($0) }
+    let localAddress = channel.localAddress.flatMap { Address($0) }
+    let client = Client(address: remoteAddress, of: localAddress, isSecure: isSecure, isOfferedTLS: tls != nil)
     if isSecure, let tls { try channel.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: tls)) }
     try channel.pipeline.syncOperations.addHandlers(HTTPConnection(client: client, table: table).handlers)
   }
 
   /// Closes all sockets: step by step after a graceful shutdown, and at once when the task is cancelled.
   private func closeAtStop(_ table: NIOLoopBound<ConnectionTable>) async {
-    if (try? await gracefulShutdown()) != nil {
+    // This waits for the shutdown, and throws if the task is cancelled first.
+    let isGraceful = (try? await gracefulShutdown()) != nil
+    if isGraceful {
       loop.execute { table.value.enter(.draining) }
       await node.beginDraining(for: configuration.drainTime)
       loop.execute { table.value.enter(.stopping) }
@@ -224,9 +237,10 @@ public final class UnumServer: Service {
   }
 
   /// Starts the node. Called once all listeners are open, so that a node that cannot bind its ports never joins.
-  private func begin() {
+  private func startNode() {
     let isOpen = routes.allows(.write) || routes.allows(.notify)
-    routes.securePort.withLockedValue { [port = secureAddress?.port] in $0 = port }
+    let securePort = secureAddress?.port
+    routes.securePort.withLockedValue { $0 = securePort }
     node.begin(http: address, isOpen: isOpen)
     guard let secureAddress, let validity = configuration.certificate?.validity else { return }
     node.logger.info(

@@ -13,7 +13,7 @@ struct Authority: Equatable {
     let host: Substring
     if text.hasPrefix("["), let end = text.utf8.firstIndex(of: UInt8(ascii: "]")) {
       host = text[...end]
-      guard host.contains(":"), Address(ip: String(host), port: 1) != nil else { return nil }
+      guard host.contains(":"), Authority.isIPAddress(String(host)) else { return nil }
     } else {
       host = text.prefix { $0 != ":" }
       guard !host.isEmpty, Authority.isName(host) else { return nil }
@@ -25,7 +25,7 @@ struct Authority: Equatable {
       return
     }
     let digits = rest.dropFirst()
-    guard rest.hasPrefix(":"), digits.utf8.allSatisfy(Authority.isDigit) else { return nil }
+    guard rest.hasPrefix(":"), digits.utf8.allSatisfy(\.isASCIIDigit) else { return nil }
     // `host:` without a port means the default port (RFC 3986, section 3.2.3).
     guard !digits.isEmpty else {
       port = nil
@@ -36,15 +36,18 @@ struct Authority: Equatable {
   }
 
   /// Whether this is an IP address, which DNS cannot rebind.
-  var isNumeric: Bool { Address(ip: host, port: 1) != nil }
+  var isNumeric: Bool { Authority.isIPAddress(host) }
+
+  private static func isIPAddress(_ host: String) -> Bool {
+    let anyPort: UInt16 = 1
+    return Address(ip: host, port: anyPort) != nil
+  }
 
   /// Whether this is a host name. RFC 3986 (section 3.2.2) allows more characters than real names use. Percent-encoded
   /// ones would be a second spelling of the same name, and no client sends them.
   private static func isName(_ text: Substring) -> Bool {
     text.utf8.allSatisfy { byte in
-      (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte) || isDigit(byte) || "-._~".utf8.contains(byte)
+      byte.isASCIILetter || byte.isASCIIDigit || "-._~".utf8.contains(byte)
     }
   }
-
-  private static func isDigit(_ byte: UInt8) -> Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) }
 }

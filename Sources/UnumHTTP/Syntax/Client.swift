@@ -8,7 +8,7 @@ package final class Client: Sendable {
   let address: Address?
   /// Ends the client's stream or long poll, once the client has closed its sending side, or the server stops.
   package let watchCancellation = RequestCancellation()
-  /// Ends the wait for the copies of the client's write, or for its status, once the response can wait no longer.
+  /// Ends the client's wait for copies of its write, or for `/status`, when the connection has to close.
   let writeCancellation = RequestCancellation()
   /// How many slots the client has in the `WatcherRegistry`: one while it waits.
   let slots = NIOLockedValueBox(0)
@@ -21,7 +21,11 @@ package final class Client: Sendable {
 
   /// Makes a client that has connected to `server`. It counts as local if it connects from that same address.
   package init(address: Address?, of server: Address? = nil, isSecure: Bool = false, isOfferedTLS: Bool = false) {
-    isLocal = address.map { $0.isLoopback || $0 == server?.with(port: $0.port) } ?? false
+    if let address {
+      isLocal = address.isLoopback || address == server?.with(port: address.port)
+    } else {
+      isLocal = false
+    }
     self.address = address
     self.isSecure = isSecure
     avoidsTLS = isOfferedTLS && !isSecure && !isLocal
@@ -36,6 +40,8 @@ package final class Client: Sendable {
 
   /// The machine behind an address. As in the core's rate limits, an IPv6 /64 counts as one machine.
   static func machine(at address: Address?) -> Address {
-    Address(high: address?.high ?? 0, low: address.map { $0.isIPv4 ? $0.low : 0 } ?? 0, port: 0)
+    guard let address else { return Address(high: 0, low: 0, port: 0) }
+    let low = address.isIPv4 ? address.low : 0
+    return Address(high: address.high, low: low, port: 0)
   }
 }

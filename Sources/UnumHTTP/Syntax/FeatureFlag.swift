@@ -31,22 +31,25 @@ enum FeatureFlag: Hashable, Sendable {
     case .text:
       return FlagEvaluation(key: key, value: .text(String(integer)), variant: String(integer), reason: "STATIC")
     case .on: return FlagEvaluation(key, isOn: integer != 0)
-    case .bit(let number): return FlagEvaluation(key, isOn: integer >> number & 1 == 1)
-    case .rollout where integer <= 0 || integer >= 100: return FlagEvaluation(key, isOn: integer > 0)
+    case .bit(let number): return FlagEvaluation(key, isOn: integer.isBitSet(number))
+    // For a rollout, the integer is the percentage of users who get the feature.
+    case .rollout where integer <= 0: return FlagEvaluation(key, isOn: false)
+    case .rollout where integer >= 100: return FlagEvaluation(key, isOn: true)
     case .rollout: return split(at: integer, for: body)
     }
   }
 
+  /// Evaluates a partial rollout for the user that the body names.
   private func split(at percentage: Int64, for body: ByteBuffer?) -> FlagEvaluation {
     // People who try a flag with curl send no body, which counts as no context.
-    let request = body.flatMap { $0.readableBytes > 0 ? String(buffer: $0) : nil } ?? "{}"
+    var request = "{}"
+    if let body, body.readableBytes > 0 { request = String(buffer: body) }
     let example = #"as in {"context":{"targetingKey":"1234"}}"#
     guard let parsed = JSON.value(FlagEvaluationRequest.self, from: request, keepsNames: true) else {
-      return JSON.value(AnyJSON.self, from: request) == nil
-        ? FlagEvaluation(
-          key, error: "PARSE_ERROR", "The body must be JSON, \(example).")
-        : FlagEvaluation(
-          key, error: "INVALID_CONTEXT", "The context must be an object, and its targetingKey a string, \(example).")
+      let isJSON = JSON.value(AnyJSON.self, from: request) != nil
+      guard isJSON else { return FlagEvaluation(key, error: "PARSE_ERROR", "The body must be JSON, \(example).") }
+      return FlagEvaluation(
+        key, error: "INVALID_CONTEXT", "The context must be an object, and its targetingKey a string, \(example).")
     }
     guard let target = parsed.context?.targetingKey, !target.isEmpty else {
       return FlagEvaluation(key, error: "TARGETING_KEY_MISSING", "A rollout needs a targetingKey, such as a user's ID.")
@@ -57,8 +60,15 @@ enum FeatureFlag: Hashable, Sendable {
   /// A user's rollout bucket: the first four bytes of the key's SHA-256, big-endian, modulo 100. The guide promises
   /// this, and a change would move users between groups. There are faster hashes, but every language has this one.
   private static func bucket(of target: String) -> Int64 {
-    SHA256.hash(data: Array(target.utf8)).prefix(4).reduce(0) { $0 << 8 | Int64($1) } % 100
+    let digest = SHA256.hash(data: Array(target.utf8))
+    let leadingNumber: Int64 = digest.prefix(4).reduce(0) { number, byte in (number << 8) | Int64(byte) }
+    return leadingNumber % 100
   }
+}
+
+extension Int64 {
+  /// Whether this bit is 1. Bit 0 is the least significant.
+  func isBitSet(_ bit: Int) -> Bool { (self >> bit) & 1 == 1 }
 }
 
 /// The part of a request that a rollout needs. A context may have any other attributes.
@@ -115,7 +125,8 @@ extension FlagEvaluation {
   }
 
   init(_ key: String, isOn: Bool, reason: String = "STATIC") {
-    self.init(key: key, value: .boolean(isOn), variant: isOn ? "on" : "off", reason: reason)
+    let variant = isOn ? "on" : "off"
+    self.init(key: key, value: .boolean(isOn), variant: variant, reason: reason)
   }
 
   /// A failed evaluation, with one of OpenFeature's error codes.

@@ -12,24 +12,34 @@ enum FormBody {
     let type = fields["content-type"] ?? ""
     let lines = String(decoding: body, as: UTF8.self).split(whereSeparator: \.isNewline)
     if type.matches("multipart/", asPrefix: true) { return lines.compactMap(partName) }
-    // Forms encode their spaces. After a space, a text may quote a link, whose query is not meant for this node.
-    let isForm = type.matches("application/x-www-form-urlencoded", asPrefix: true)
     let text = lines.joined(separator: "&")
-    let query = String(text.prefix { isForm || $0 != " " })
-    return query == text || query.contains("=") ? RequestTarget("?" + query).parameters.map(\.name) : []
+    if type.matches("application/x-www-form-urlencoded", asPrefix: true) { return names(inQuery: text) }
+    // Forms encode their spaces. After a space, a text may quote a link, whose query is not meant for this node.
+    let firstWord = String(text.prefix { $0 != " " })
+    let looksLikeForm = firstWord == text || firstWord.contains("=")
+    guard looksLikeForm else { return [] }
+    return names(inQuery: firstWord)
   }
 
-  /// Checks both ends, because a second `-d` appends its field to the JSON of the first.
+  private static func names(inQuery query: String) -> [String] {
+    RequestTarget("?" + query).parameters.map(\.name)
+  }
+
+  /// Checks both ends, because `curl -d '{}' -d for=30m` sends JSON with a form's field after it.
   private static func looksLikeJSON(_ body: ByteBufferView) -> Bool {
     let isVisible = { (byte: UInt8) in byte > UInt8(ascii: " ") && byte <= UInt8(ascii: "~") }
     guard let first = body.first(where: isVisible), let last = body.last(where: isVisible) else { return false }
-    return ["{}", "[]", "\"\""].contains { $0.utf8.elementsEqual([first, last]) }
+    let delimiterPairs = ["{}", "[]", "\"\""]
+    return delimiterPairs.contains { $0.utf8.elementsEqual([first, last]) }
   }
 
   /// The name in a line such as `Content-Disposition: form-data; name="for"` (RFC 7578, section 4.2).
   private static func partName(in line: Substring) -> String? {
     guard String(line).matches("content-disposition:", asPrefix: true) else { return nil }
-    let parameters = line.split(separator: ";").map { String($0).filter { !$0.isWhitespace && $0 != "\"" } }
-    return parameters.first { $0.matches("name=", asPrefix: true) }.map { String($0.dropFirst("name=".count)) }
+    for part in line.split(separator: ";") {
+      let parameter = String(part).filter { !$0.isWhitespace && $0 != "\"" }
+      if parameter.matches("name=", asPrefix: true) { return String(parameter.dropFirst("name=".count)) }
+    }
+    return nil
   }
 }

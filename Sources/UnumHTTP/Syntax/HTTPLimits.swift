@@ -3,25 +3,25 @@
 package struct HTTPLimits: Sendable {
   /// Bytes of a target. Our longest, a notify with fully encoded names, has 500. The limit is half of what RFC 9112
   /// (section 3) recommends, because our targets are numbers.
-  static let target = 4096
+  static let maximumTargetSize = 4096
   /// Bytes of the target and all fields. Browsers send 1 to 2 KiB, or up to 8 with cookies for other ports of the host.
-  static let head = 16_384
+  static let maximumHeadSize = 16_384
   /// Fields of one request, as a bound on allocations. Browsers send 15.
-  static let fieldCount = 100
+  static let maximumFieldCount = 100
   /// Bytes of a body. `/set` needs twenty. Clients may send one anywhere, but a larger one is a mistake.
-  static let body = 4096
+  static let maximumBodySize = 4096
   /// Bytes of a flag evaluation's body. An application has one context for all flags, perhaps with hundreds of groups.
-  static let context = 65_536
-  /// Bytes of memory for all unfinished bodies above `body`, and all responses that the kernel has not taken: 16 KiB on
-  /// every connection, or 256 of the largest bodies. Without this bound, each kind could take 64 MiB.
-  static let largeBodies = 16 << 20
+  static let maximumFlagContextSize = 65_536
+  /// Bytes of memory for all large request bodies that are still arriving, and all responses that the kernel has not
+  /// taken. That is 16 KiB per connection, or 256 of the largest bodies. Unbounded, each kind could take 64 MiB.
+  static let maximumLargeBodyMemory = 16 * 1024 * 1024
   /// Bytes of a request besides its body, including blanks and the framing of chunks, which no other limit counts.
-  static let request = 32_768
+  static let maximumRequestOverhead = 32_768
   /// Bytes of one read, after which other connections get their turn. A read holds at most 70 requests, which take the
   /// loop less than a millisecond.
-  static let read = 2048
+  static let maximumReadSize = 2048
   /// Bytes of responses that the kernel has not taken, above which the next request waits: about sixty values.
-  static let unsent = 16_384
+  static let maximumUnsentBytes = 16_384
   /// Bytes that the kernel keeps for one connection, which Linux doubles. By default it keeps megabytes, and they count
   /// against a container's memory. A watcher that does not read is then behind by a hundred events at most.
   static let receiveBuffer = 8192
@@ -37,8 +37,8 @@ package struct HTTPLimits: Sendable {
   /// Seconds after which we close a connection whose client reads or acknowledges nothing. Until then, a watch that is
   /// gone counts as running. A shorter time ends streams during a brief outage.
   static let blockedSeconds = 60
-  /// Seconds between a stream's heartbeats, which keep proxies from closing the connection and reveal a dead one. httpx
-  /// gives up after five seconds, and we promise four.
+  /// Seconds between a stream's heartbeats, which keep proxies from closing the connection and reveal a dead one. The
+  /// Python client httpx gives up after five seconds, and we promise four.
   static let heartbeatSeconds = 3
   /// Seconds that a client has to read our last response and close. If we closed with input unread, the kernel would
   /// reset the connection, and the response might be lost on the way (RFC 9112, section 9.6).
@@ -48,11 +48,18 @@ package struct HTTPLimits: Sendable {
   static let replacementsPerSecond = 1000
   /// Open connections, excluding watchers. A cluster of a hundred nodes and its monitors opens a few hundred. With
   /// more, one careless client could take the memory that the machine's other work needs.
-  static let usualConnections = 1024
+  static let defaultConnections = 1024
+  /// By default, a machine's ``share`` is one of this many equal parts of a limit.
+  static let shareCount = 16
+  private static let maximumSpareConnections = 64
+  /// File descriptors for the node itself. Sockets, event loops, the log, DNS lookups and notifies take about 30.
+  private static let reservedFiles = 32
+  /// File descriptors that stay unused, if there are enough.
+  private static let fileHeadroom = 32
 
-  /// ``usualConnections``, or fewer if file descriptors are scarce.
+  /// ``defaultConnections``, or fewer if file descriptors are scarce.
   let connections: Int
-  /// Extra connections that let health probes through when no greedy machine has a connection to evict.
+  /// Extra connections that let health probes through when no machine above its share has a connection to evict.
   let spare: Int
   /// Connections that wait for a change.
   let watchers: Int
@@ -62,15 +69,24 @@ package struct HTTPLimits: Sendable {
 
   /// Fits the limits into the available file descriptors. If connections used up all of them, the system would refuse
   /// to accept the next one, and that client would never learn why.
-  init(openFiles: Int, watchers wanted: Int, share: Int?) {
-    // Sockets, event loops, the log, DNS lookups and notifies take about 30. If possible, another 32 stay free.
-    let files = max(openFiles - 32, 2)
-    let ordinary = min(Self.usualConnections, max(files - 64 - 32, files / 2))
-    spare = min(64, files - ordinary)
-    // If files are scarce, watchers take a quarter of the ordinary connections.
-    let own = files - ordinary - spare - 32
-    watchers = min(wanted, max(own, ordinary / 4))
-    connections = watchers > own ? ordinary - watchers : ordinary
-    self.share = share ?? max(connections / 16, 1)
+  init(openFiles: Int, watchers requestedWatchers: Int, share: Int?) {
+    let availableFiles = max(openFiles - Self.reservedFiles, 2)
+    // Ordinary connections come first. They leave room for the spare ones and the headroom, but get at least half.
+    let filesAfterMargins = availableFiles - Self.maximumSpareConnections - Self.fileHeadroom
+    let filesForConnections = max(filesAfterMargins, availableFiles / 2)
+    let ordinaryConnections = min(Self.defaultConnections, filesForConnections)
+    spare = min(Self.maximumSpareConnections, availableFiles - ordinaryConnections)
+
+    // Watchers get the remaining files. If those are too few, watchers take up to a quarter of the ordinary
+    // connections.
+    let remainingFiles = availableFiles - ordinaryConnections - spare - Self.fileHeadroom
+    let maximumWatchers = max(remainingFiles, ordinaryConnections / 4)
+    watchers = min(requestedWatchers, maximumWatchers)
+    if watchers > remainingFiles {
+      connections = ordinaryConnections - watchers
+    } else {
+      connections = ordinaryConnections
+    }
+    self.share = share ?? max(connections / Self.shareCount, 1)
   }
 }

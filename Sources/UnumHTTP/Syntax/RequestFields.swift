@@ -12,14 +12,19 @@ struct RequestFields: Sendable {
   init(_ headers: HTTPHeaders) {
     all = headers
     for (name, value) in headers {
-      if name.matches("host") { host = host.map { $0 + ", " + value } ?? value }
-      lengths |= 1 &<< UInt64(name.utf8.count)
-      initials |= Self.initial(of: name)
+      if name.matches("host") { host = Self.appending(value, to: host) }
+      lengths |= Self.lengthBit(of: name)
+      initials |= Self.initialBit(of: name)
     }
   }
 
-  @inline(__always) private static func initial(of name: String) -> UInt64 {
-    1 &<< UInt64((name.utf8.first ?? 0) | 0x20)
+  /// The name's bit in `lengths`. The masking shift takes the length modulo 64.
+  @inline(__always) private static func lengthBit(of name: String) -> UInt64 { 1 &<< UInt64(name.utf8.count) }
+
+  /// The name's bit in `initials`.
+  @inline(__always) private static func initialBit(of name: String) -> UInt64 {
+    let initial = name.utf8.first ?? 0
+    return 1 &<< UInt64(initial.caseFolded)
   }
 
   /// The values of the fields with this name, without trailing whitespace (RFC 9110, section 5.5).
@@ -30,33 +35,48 @@ struct RequestFields: Sendable {
 
   /// Whether the field may be present; false for nearly all absent ones. That takes only a few instructions.
   @inline(__always) func mayHave(_ name: String) -> Bool {
-    lengths & 1 &<< UInt64(name.utf8.count) != 0 && initials & Self.initial(of: name) != 0
+    guard lengths & Self.lengthBit(of: name) != 0 else { return false }
+    return initials & Self.initialBit(of: name) != 0
   }
 
-  private func search(_ name: String) -> [String] { all.compactMap { $0.matches(name) ? Self.trimmed($1) : nil } }
+  private func search(_ name: String) -> [String] {
+    var values: [String] = []
+    for (field, value) in all where field.matches(name) { values.append(Self.trimmed(value)) }
+    return values
+  }
 
   private func joined(_ name: String) -> String? {
     var joined: String?
     for (field, value) in all where field.matches(name) {
-      joined = joined.map { $0 + ", " + Self.trimmed(value) } ?? Self.trimmed(value)
+      joined = Self.appending(Self.trimmed(value), to: joined)
     }
     return joined
   }
 
+  /// Appends a value to a comma-separated list.
+  @inline(__always) private static func appending(_ value: String, to list: String?) -> String {
+    guard let list else { return value }
+    return list + ", " + value
+  }
+
   private static func trimmed(_ value: String) -> String {
-    guard value.utf8.last ?? 0 <= UInt8(ascii: " ") else { return value }
-    let blanks = value.utf8.reversed().prefix { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
-    return blanks.isEmpty ? value : String(decoding: value.utf8.dropLast(blanks.count), as: UTF8.self)
+    guard let lastByte = value.utf8.last, lastByte.isSpaceOrTab else { return value }
+    let trailingBlanks = value.utf8.reversed().prefix { $0.isSpaceOrTab }
+    return String(decoding: value.utf8.dropLast(trailingBlanks.count), as: UTF8.self)
   }
 }
 
 extension String {
   /// Compares case-insensitively with a word, which must be in lower case.
   func matches(_ word: String, asPrefix: Bool = false) -> Bool {
-    guard utf8.count == word.utf8.count || asPrefix && utf8.count > word.utf8.count else { return false }
-    let own = utf8.span
-    let other = word.utf8.span
-    for index in other.indices where own[index] | 0x20 != other[index] { return false }
+    if asPrefix {
+      guard utf8.count >= word.utf8.count else { return false }
+    } else {
+      guard utf8.count == word.utf8.count else { return false }
+    }
+    let bytes = utf8.span
+    let wordBytes = word.utf8.span
+    for index in wordBytes.indices where bytes[index].caseFolded != wordBytes[index] { return false }
     return true
   }
 }

@@ -5,24 +5,29 @@ struct RequestTarget: Sendable {
   /// The parameters of the query, decoded.
   private(set) var parameters: [(name: String, value: String)] = []
 
-  init(_ text: consuming String) { text.withUTF8 { unsafe add($0) } }
+  init(_ text: consuming String) {
+    text.withUTF8 { bytes in unsafe parse(bytes) }
+  }
 
-  private mutating func add<Bytes: RandomAccessCollection<UInt8>>(_ bytes: Bytes) where Bytes.Index == Int {
+  private mutating func parse<Bytes: RandomAccessCollection<UInt8>>(_ bytes: Bytes) where Bytes.Index == Int {
     let pathEnd = bytes.firstIndex(of: UInt8(ascii: "?")) ?? bytes.endIndex
     segments.reserveCapacity(2)
     bytes[..<pathEnd].forEachPart(between: "/") { segments.append(String(decoding: $0, as: UTF8.self)) }
-    bytes[pathEnd...].dropFirst().forEachPart(between: "&") { parameter in
+    let query = bytes[pathEnd...].dropFirst()
+    query.forEachPart(between: "&") { parameter in
       let name = parameter.prefix { $0 != UInt8(ascii: "=") }
       // Scripts add names that begin with `_` to get around caches.
       guard name.first != UInt8(ascii: "_") else { return }
-      parameters.append((Self.decoded(form: name), Self.decoded(form: parameter.dropFirst(name.count + 1))))
+      let value = parameter.dropFirst(name.count + 1)
+      parameters.append((Self.decoded(form: name), Self.decoded(form: value)))
     }
   }
 
   /// Decodes a parameter's name or value. Forms, and most client libraries, write a space as a plus.
   private static func decoded(form bytes: some Collection<UInt8>) -> String {
     let text = String(decoding: bytes, as: UTF8.self)
-    return decoded(bytes.contains(UInt8(ascii: "+")) ? text.replacing("+", with: " ") : text)
+    guard bytes.contains(UInt8(ascii: "+")) else { return decoded(text) }
+    return decoded(text.replacing("+", with: " "))
   }
 
   /// Undoes percent-encoding (RFC 3986, section 2.1), unless an escape is broken. FoundationEssentials has no decoder.
@@ -30,10 +35,13 @@ struct RequestTarget: Sendable {
     guard text.utf8.contains(UInt8(ascii: "%")) else { return text }
     let parts = Array(text.utf8).split(separator: UInt8(ascii: "%"), omittingEmptySubsequences: false)
     var bytes = Array(parts[0])
+    // Every other part follows a percent sign, and so begins with two hexadecimal digits.
     for part in parts.dropFirst() {
       let digits = part.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
       guard digits.count == 2 else { return text }
-      bytes += [UInt8(digits[0] << 4 | digits[1])] + part.dropFirst(2)
+      let escapedByte = UInt8(digits[0] * 16 + digits[1])
+      bytes.append(escapedByte)
+      bytes += part.dropFirst(2)
     }
     return String(decoding: bytes, as: UTF8.self)
   }

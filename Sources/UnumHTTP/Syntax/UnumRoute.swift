@@ -65,11 +65,11 @@ package final class RouteSpecification: Sendable {
   /// The parameters of the query: the route's own, and `format` and `cluster`.
   let parameters: [String]
   let ignoresOtherParameters: Bool
-  /// Whether the status is the answer. OPTIONS is then answered as GET is, because HAProxy probes with it.
+  /// Whether this is a health check, whose status is its result. OPTIONS then acts as GET, because HAProxy uses it.
   let isProbe: Bool
   /// Whether the pages of allowed origins may read the route.
   let isCrossOrigin: Bool
-  /// The most bytes of a body.
+  /// The maximum size of a body, in bytes.
   package let bodyLimit: Int
   let examples: [Example]
   let examplesWithVoters: [Example]
@@ -77,7 +77,8 @@ package final class RouteSpecification: Sendable {
   fileprivate init(
     _ path: String, arguments: String? = nil, _ effect: Effect, needs rights: AccessRights, methods: [HTTPMethod],
     withArguments: [HTTPMethod]? = nil, parameters: [String] = [], ignoresOtherParameters: Bool = false,
-    isProbe: Bool = false, isCrossOrigin: Bool = false, bodyLimit: Int = HTTPLimits.body, examples: [Example] = [],
+    isProbe: Bool = false, isCrossOrigin: Bool = false, bodyLimit: Int = HTTPLimits.maximumBodySize,
+    examples: [Example] = [],
     withVoters examplesWithVoters: [Example] = []
   ) {
     self.path = path
@@ -96,6 +97,12 @@ package final class RouteSpecification: Sendable {
   }
 
   func methods(hasArguments: Bool) -> [HTTPMethod] { hasArguments ? methods.withArguments : methods.bare }
+
+  /// Whether a request's path is this route's own path, followed by arguments only if the route takes some.
+  fileprivate func matches(_ requestSegments: [String]) -> Bool {
+    if arguments == nil, requestSegments.count != segments.count { return false }
+    return requestSegments.starts(with: segments)
+  }
 }
 
 extension UnumRoute {
@@ -167,27 +174,30 @@ extension UnumRoute {
       .init(
         "/history", .reads, needs: .admin, methods: [.GET, .HEAD],
         examples: [("", "the last values, and who wrote them")])
-    // Only flags take a large body: they are answered at once, so we never keep it for long.
+    // Only flags take a large body: their handler never waits, so we do not keep the body for long.
     case .flags:
       .init(
         "/ofrep/v1/evaluate/flags", arguments: "", .reads, needs: .read, methods: [.POST], isCrossOrigin: true,
-        bodyLimit: HTTPLimits.context, examples: [("", "the value as feature flags, for OpenFeature (POST)")])
+        bodyLimit: HTTPLimits.maximumFlagContextSize,
+        examples: [("", "the value as feature flags, for OpenFeature (POST)")])
     }
   }
 
-  /// Each route with its specification, the most frequent first.
-  private static let table = ([.get, .set, .flags] + allCases).map { (route: $0, specification: $0.specify()) }
+  /// The routes that are searched first. That they appear in the table twice does no harm.
+  private static let frequentRoutes: [Route] = [.get, .set, .flags]
+  /// Each route with its specification, which is made only once.
+  private static let table = (frequentRoutes + allCases).map { (route: $0, specification: $0.specify()) }
 
   init?(matching segments: [String]) {
-    let match = Route.table.firstIndex { _, specification in
-      (segments.count == specification.segments.count || specification.arguments != nil)
-        && segments.starts(with: specification.segments)
-    }
+    let match = Route.table.firstIndex { $0.specification.matches(segments) }
     guard let match else { return nil }
     self = Route.table[match].route
   }
 
-  package var specification: RouteSpecification { Route.table.first { $0.route == self }?.specification ?? specify() }
+  package var specification: RouteSpecification {
+    let entry = Route.table.first { $0.route == self }
+    return entry?.specification ?? specify()
+  }
 
   var name: String { String(describing: self) }
 }

@@ -8,7 +8,8 @@ package enum WaitTime {
   package static let withoutVoters = Duration.zero...longest
   /// The times of `?timeout=` in a cluster with voters.
   package static let forVoters = Duration.milliseconds(1)...Settings.longestConsensusTimeout
-  /// How long a node waits for the stamp of `?seen=`: far longer than gossip takes, but a proxy may try every node.
+  /// How long a node waits for the stamp of `?seen=`. It is far longer than gossip takes, and yet short, because a
+  /// proxy may try every node in turn.
   static let forSeen: Duration = .milliseconds(500)
   /// How far back a trace may reach: a node remembers ten minutes.
   package static let ofTrace = Duration.milliseconds(1)...Duration.seconds(600)

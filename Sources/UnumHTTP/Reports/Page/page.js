@@ -1,36 +1,50 @@
 "use strict";
-// Keeps the page up to date. It asks only the node that it came from. /members answers at once with what that node knows;
-// /status has the count, the copies and the alarms, and takes longer because the node asks its members.
+// Keeps the page up to date. It asks only the node that it came from. /members responds at once with what that node
+// knows. /status has the count, the copies and the alarms, and takes longer because the node asks its members.
 
 const byId = id => document.getElementById(id);
 /** An application may have mounted the routes under a prefix. */
 const base = location.pathname.replace(/\/+$/, "").replace(/^\/+/, "/");
 for (const link of document.querySelectorAll("footer a")) link.setAttribute("href", base + link.getAttribute("href"));
 const numbers = new Intl.NumberFormat("en");
-const milliseconds = time => time == null ? "–" : `${time < 10 ? time.toFixed(1) : Math.round(time)} ms`;
+
+function milliseconds(time) {
+  if (time == null) return "–";
+  const rounded = time < 10 ? time.toFixed(1) : Math.round(time);
+  return `${rounded} ms`;
+}
 
 /** A node sends a heartbeat at least every 4 s. After two missed ones it is hung or unreachable. */
-const longestSilence = 9000;
+const maximumSilence = 9000;
 
-/** The last answers of /members and /status, and the cluster and the stamp that the page shows. */
-let view = null, report = null, cluster = null, shown = "";
+/** The last responses of /members and /status. */
+let lastMembers = null, lastStatus = null;
+/** The cluster and the stamp that the page shows. */
+let cluster = null, shownStamp = "";
+
+const isDenied = response => response.status === 401 || response.status === 403;
 
 /** Asks the node. If it wants a token, the user enters one, which is kept until the tab is closed. */
 async function ask(path, options = {}) {
   const token = sessionStorage.getItem("token");
-  const headers = { Accept: "application/json", ...options.headers, ...token && { Authorization: `Bearer ${token}` } };
+  const headers = { Accept: "application/json", ...options.headers };
+  if (token) headers.Authorization = `Bearer ${token}`;
   // Without a deadline, a browser that has no free connection would queue a write and send it at any later time.
-  const answer = await fetch(base + path, { signal: AbortSignal.timeout(longestSilence), ...options, headers });
-  if (answer.status === 401 || answer.status === 403) askForToken(token, answer.status, await answer.clone().json().catch(() => ({})));
-  return answer;
+  const response = await fetch(base + path, { signal: AbortSignal.timeout(maximumSilence), ...options, headers });
+  if (isDenied(response)) {
+    const problem = await response.clone().json().catch(() => ({}));
+    askForToken(token, response.status, problem);
+  }
+  return response;
 }
 
-function askForToken(refused, status, { reason, detail }) {
-  if (status === 403 && !refused && reason !== "tls_needed") return;
+function askForToken(refusedToken, status, { reason, detail }) {
+  // Any other 403 to a request without a token is not about tokens.
+  if (status === 403 && !refusedToken && reason !== "tls_needed") return;
   // The user may have entered another one since the request.
-  if (refused !== sessionStorage.getItem("token")) return;
+  if (refusedToken !== sessionStorage.getItem("token")) return;
   byId("access").hidden = false;
-  if (refused) byId("refusal").textContent = `The token was refused. ${detail ?? ""}`;
+  if (refusedToken) byId("refusal").textContent = `The token was refused. ${detail ?? ""}`;
   else if (reason === "tls_needed") byId("refusal").textContent ||= detail;
   // A token that is unknown here, or needs TLS, must not cross the network again with each retry.
   if (reason === "token_needed" || reason === "tls_needed") sessionStorage.removeItem("token");
@@ -48,11 +62,11 @@ function useToken(event) {
 
 // The value
 
-/** The address may come to lead to another cluster, as with a new tunnel. Nothing shown or typed for one carries over. */
+/** The address may lead to another cluster later, as with a new tunnel. Then clear all that was shown or typed. */
 function showCluster(name) {
   if (cluster !== null && cluster !== name) {
     expireStatus();
-    view = report = basis = null;
+    lastMembers = lastStatus = expectedStamp = null;
     samples.length = 0;
     shownHistory = "";
     for (const id of ["alarms", "ring", "copies", "rows", "tape", "entries"]) byId(id).replaceChildren();
@@ -64,31 +78,42 @@ function showCluster(name) {
 }
 
 function stampText({ generation, text, timer }) {
-  return [generation, text, ...timer ? [timer.for_ms, timer.then_text] : []].join(".");
+  const parts = [generation, text];
+  if (timer) parts.push(timer.for_ms, timer.then_text);
+  return parts.join(".");
 }
 
 /** A time rounded up to seconds, as in "1h 29m 5s". */
 function timeText(time) {
   const seconds = Math.ceil(time / 1000);
-  const parts = [`${Math.floor(seconds / 86400)}d`, `${Math.floor(seconds / 3600) % 24}h`, `${Math.floor(seconds / 60) % 60}m`];
+  const days = Math.floor(seconds / 86400);
+  const hours = Math.floor(seconds / 3600) % 24;
+  const minutes = Math.floor(seconds / 60) % 60;
+  const parts = [`${days}d`, `${hours}h`, `${minutes}m`];
   while (parts[0]?.startsWith("0")) parts.shift();
   return [...parts, `${seconds % 60}s`].join(" ");
 }
 
 let countdownTimer = 0;
 
-/** Counts down between the node's answers, each of which corrects it. Only the node says when the value changes. */
+/** Counts down between the node's responses, each of which corrects it. Only the node says when the value changes. */
 function showCountdown(stamp, since = performance.now()) {
   clearTimeout(countdownTimer);
-  const left = Math.max((stamp.left_ms ?? 0) - (performance.now() - since), 0);
-  byId("countdown").textContent = stamp.left_ms == null ? "" : `Timer: ${timeText(left)} left, then ${stamp.timer.then_text}.`;
-  if (left > 0) countdownTimer = setTimeout(showCountdown, left % 1000 + 1, stamp, since);
+  if (stamp.left_ms == null) {
+    byId("countdown").textContent = "";
+    return;
+  }
+  const elapsed = performance.now() - since;
+  const left = Math.max(stamp.left_ms - elapsed, 0);
+  byId("countdown").textContent = `Timer: ${timeText(left)} left, then ${stamp.timer.then_text}.`;
+  const untilNextSecond = left % 1000 + 1;
+  if (left > 0) countdownTimer = setTimeout(showCountdown, untilNextSecond, stamp, since);
 }
 
 function showValue(stamp) {
   showCountdown(stamp);
-  if (shown === stampText(stamp)) return;
-  shown = stampText(stamp);
+  if (shownStamp === stampText(stamp)) return;
+  shownStamp = stampText(stamp);
   showConfirmed();
   byId("number").textContent = stamp.text;
   byId("number").classList.toggle("long", stamp.text.length > 7);
@@ -98,61 +123,93 @@ function showValue(stamp) {
 
 /** A hidden tab does not follow the value, so its title has none. */
 function showTitle() {
-  document.title = `${byId("cluster").textContent}${document.hidden ? "" : `: ${byId("number").textContent}`} · Unum`;
+  let title = byId("cluster").textContent;
+  if (!document.hidden) title += `: ${byId("number").textContent}`;
+  document.title = `${title} · Unum`;
 }
 
 /** The node has started anew, and waits for the cluster's value. */
 function showNoValue() {
-  shown = "";
+  shownStamp = "";
   showConfirmed();
   showCountdown({});
   byId("number").textContent = "?";
 }
 
-/** The stream is quicker than /members, which may still speak of an earlier stamp. */
+/** The stream is quicker than /members, which may still report an earlier stamp. */
 function showWriter() {
-  const origin = view?.stamp && stampText(view.stamp) === shown && view.node.origin;
-  byId("origin").textContent = `Generation ${shown.split(".")[0] || "?"}${origin ? `, ${origin}` : ""}`;
+  const generation = shownStamp.split(".")[0] || "?";
+  let text = `Generation ${generation}`;
+  if (isShown(lastMembers?.stamp) && lastMembers.node.origin) text += `, ${lastMembers.node.origin}`;
+  byId("origin").textContent = text;
+}
+
+function isShown(stamp) {
+  return Boolean(stamp) && stampText(stamp) === shownStamp;
 }
 
 /** The stamp shown when the user began to type. The page keeps updating, but the If-Match condition must not. */
-let basis = null;
+let expectedStamp = null;
 
 function showReceipt(text, kind = "") {
   byId("receipt").textContent = text;
   byId("receipt").className = kind;
 }
 
-/** Writes on what the page shows: a node of another cluster refuses, and so does one that stays behind the shown stamp. */
+/** The path names what the page shows, so a node refuses if it is in another cluster, or stays behind that stamp. */
+function writePath(button) {
+  const query = new URLSearchParams({ wait: "all", timeout: "2s", cluster });
+  if (shownStamp) query.set("seen", shownStamp);
+  for (const name of ["for", "then"]) {
+    if (byId(name).value) query.set(name, byId(name).value);
+  }
+  const value = encodeURIComponent(byId("new").value.trim());
+  if (button === "add") return `/add/${value}?${query}`;
+  const force = byId("force").checked ? "&force" : "";
+  return `/set/${value}?${query}${force}`;
+}
+
+function showWriteResult(response, result) {
+  if (response.ok) {
+    expectedStamp = null;
+    const kind = result.warning ? "bad" : "";
+    showReceipt(result.warning ?? copiesText(result), kind);
+  } else {
+    // The condition failed. The error tells the user the current value, so the next attempt is based on that.
+    if (response.status === 412) expectedStamp = response.headers.get("ETag").slice(1, -1);
+    showReceipt(result.detail, "bad");
+  }
+  // With a dead member every write has too few copies, and a filled form would invite a second one.
+  if (response.ok || result.reason === "too_few_copies") byId("write").reset();
+}
+
 async function write(event) {
   event.preventDefault();
   const button = event.submitter?.id;
-  const running = byId("countdown").textContent;
-  if (running && button !== "add" && !confirm(`${running}\nThis write cancels that timer. Write anyway?`)) return;
-  const query = new URLSearchParams({ wait: "all", timeout: "2s", cluster, ...shown && { seen: shown } });
-  for (const name of ["for", "then"]) if (byId(name).value) query.set(name, byId(name).value);
-  const path = `/${button === "add" ? "add" : "set"}/${encodeURIComponent(byId("new").value.trim())}?${query}`
-    + (byId("force").checked && button !== "add" ? "&force" : "");
+  const countdown = byId("countdown").textContent;
+  if (countdown && button !== "add") {
+    const isConfirmed = confirm(`${countdown}\nThis write cancels that timer. Write anyway?`);
+    if (!isConfirmed) return;
+  }
+  const path = writePath(button);
+  const isSwap = button === "swap";
+  const headers = isSwap ? { "If-Match": `"${expectedStamp}"` } : {};
   showReceipt("Writing …");
   try {
-    const answer = await ask(path, { method: "POST", headers: button === "swap" && { "If-Match": `"${basis}"` } });
-    const result = await answer.json();
-    // The user has been told the current value, and may decide again.
-    if (answer.ok || answer.status === 412) basis = answer.ok ? null : answer.headers.get("ETag").slice(1, -1);
-    showReceipt(answer.ok ? result.warning ?? copiesText(result) : result.detail, answer.ok && !result.warning ? "" : "bad");
-    // With a dead member every write has too few copies, and a filled form would invite a second one.
-    if (answer.ok || result.reason === "too_few_copies") byId("write").reset();
+    const response = await ask(path, { method: "POST", headers });
+    showWriteResult(response, await response.json());
   } catch {
-    showReceipt("The node did not answer, so the outcome is unknown. "
-      + (button === "swap" ? "It is safe to press the same button again." : "If you write again, both may take effect."), "bad");
+    const advice = isSwap ? "It is safe to press the same button again." : "If you write again, both may take effect.";
+    showReceipt(`The node did not answer, so the outcome is unknown. ${advice}`, "bad");
   }
   refresh();
 }
 
 async function readLinearizable() {
   try {
-    const answer = await ask(`/get?linearizable&cluster=${encodeURIComponent(cluster)}`), result = await answer.json();
-    if (answer.ok) showReceipt(`The voters hold ${result.text}, in generation ${result.generation}.`);
+    const response = await ask(`/get?linearizable&cluster=${encodeURIComponent(cluster)}`);
+    const result = await response.json();
+    if (response.ok) showReceipt(`The voters hold ${result.text}, in generation ${result.generation}.`);
     else showReceipt(result.detail, "bad");
   } catch {
     showReceipt("The node did not answer.", "bad");
@@ -168,7 +225,7 @@ function copiesText(receipt) {
 const isActive = member => member.status === "alive" || member.status === "suspect";
 
 function roundTrips() {
-  return view.members.filter(isActive).map(member => member.rtt_ms).filter(time => time != null)
+  return lastMembers.members.filter(isActive).map(member => member.rtt_ms).filter(time => time != null)
     .sort((a, b) => a - b);
 }
 
@@ -176,7 +233,8 @@ function roundTrips() {
 function appearance(member) {
   if (member.status !== "alive") return member.status;
   if (member.alarms.length) return "alarmed";
-  return member.self || member.convergence === "current" ? "holds" : "lacks";
+  if (member.self || member.convergence === "current") return "holds";
+  return "lacks";
 }
 
 const shapes = {
@@ -186,37 +244,46 @@ const shapes = {
 };
 const nodes = new Map();
 
-function drawn(name, attributes) {
+function svgElement(name, attributes) {
   const element = document.createElementNS("http://www.w3.org/2000/svg", name);
   for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, value);
   return element;
 }
 
+const ringRadius = 80, maximumShapeSize = 13, maximumNamedMembers = 16, maximumLabelLength = 12;
+
 function drawRing(members) {
-  const size = Math.min(13, 190 / Math.max(members.length, 1));
-  const isNamed = members.length <= 16;
+  // The shapes shrink so that they all fit on the ring.
+  const size = Math.min(maximumShapeSize, 190 / Math.max(members.length, 1));
+  const isNamed = members.length <= maximumNamedMembers;
   members.forEach((member, index) => {
     let node = nodes.get(member.address);
     if (!node) {
-      node = { group: drawn("g", {}), shape: drawn("path", { stroke: "currentColor" }), title: drawn("title", {}) };
-      node.halo = drawn("circle", { fill: "none", stroke: "currentColor" });
-      node.text = drawn("text", {});
+      node = { group: svgElement("g", {}), shape: svgElement("path", { stroke: "currentColor" }), title: svgElement("title", {}) };
+      node.halo = svgElement("circle", { fill: "none", stroke: "currentColor" });
+      node.text = svgElement("text", {});
       node.group.append(node.title, node.halo, node.shape, node.text);
       nodes.set(member.address, node);
     }
+    // The first member is at the top.
     const angle = index / members.length * 2 * Math.PI - Math.PI / 2;
-    node.group.setAttribute("transform", `translate(${80 * Math.cos(angle)} ${80 * Math.sin(angle)})`);
+    node.group.setAttribute("transform", `translate(${ringRadius * Math.cos(angle)} ${ringRadius * Math.sin(angle)})`);
     node.shape.setAttribute("d", shapes[appearance(member)] || shapes.alive);
     node.shape.setAttribute("transform", `scale(${size})`);
-    node.shape.setAttribute("stroke-width", (isActive(member) ? 1 : 2) / size);
+    const strokeWidth = isActive(member) ? 1 : 2;
+    node.shape.setAttribute("stroke-width", strokeWidth / size);
     node.shape.setAttribute("class", appearance(member));
     node.halo.setAttribute("r", member.self ? size + 3 : 0);
     node.text.setAttribute("y", size + 9);
-    node.text.textContent = isNamed ? member.name.slice(0, 12) : "";
+    node.text.textContent = isNamed ? member.name.slice(0, maximumLabelLength) : "";
     node.title.textContent = [member.name, member.status, ...member.alarms].join(", ");
   });
   const listed = new Set(members.map(member => member.address));
-  for (const [address, node] of nodes) if (!listed.has(address)) { node.group.remove(); nodes.delete(address); }
+  for (const [address, node] of nodes) {
+    if (listed.has(address)) continue;
+    node.group.remove();
+    nodes.delete(address);
+  }
   byId("ring").replaceChildren(...members.map(member => nodes.get(member.address).group));
 }
 
@@ -231,31 +298,36 @@ function cell(text, name) { return textElement("td", text ?? "–", name); }
 
 function row(member) {
   const element = document.createElement("tr");
-  const name = cell(member.name + (member.role ? ` (${member.role})` : ""));
+  const role = member.role ? ` (${member.role})` : "";
+  const copy = member.self ? "this node" : member.convergence;
+  const name = cell(member.name + role);
   name.append(...member.alarms.map(alarm => textElement("small", alarm)));
   element.append(
     name, cell(member.address, "more"), cell(member.status, member.status), cell(member.version ?? "unknown", "more"),
     cell(member.text, "copy"), cell(member.generation, "more copy"), cell(milliseconds(member.rtt_ms), "more"),
-    cell(member.self ? "this node" : member.convergence, `copy ${member.convergence ?? ""}`));
+    cell(copy, `copy ${member.convergence ?? ""}`));
   return element;
 }
 
-/** A member with the copy and the alarms that /status has found. Only a member that has answered has a value. */
+/** A member with the copy and the alarms that /status has found. Only a member that has responded has a value. */
 function withReply(member, reply) {
-  const isHeard = isActive(member) && reply && isActive(reply) && reply.convergence !== "unheard";
-  if (isHeard) return { alarms: [], ...reply, status: member.status };
-  return { ...member, text: null, generation: null, alarms: [], convergence: isActive(member) ? "unheard" : null };
+  const withoutValue = { ...member, text: null, generation: null, alarms: [] };
+  if (!isActive(member)) return { ...withoutValue, convergence: null };
+  const hasResponded = reply && isActive(reply) && reply.convergence !== "unheard";
+  if (!hasResponded) return { ...withoutValue, convergence: "unheard" };
+  return { alarms: [], ...reply, status: member.status };
 }
 
 /** Members with alarms come first, then others in trouble. Those that left or were replaced come last. */
 function rank(member) {
-  return { alarmed: 0, suspect: 1, lacks: 1, dead: 2, holds: 3 }[appearance(member)] ?? 4;
+  const ranks = { alarmed: 0, suspect: 1, lacks: 1, dead: 2, holds: 3, other: 4 };
+  return ranks[appearance(member)] ?? ranks.other;
 }
 
 function showMembers() {
-  if (!view) return;
-  const replies = new Map(report?.members.map(member => [member.address, member]));
-  const members = view.members.map(member => withReply(member, replies.get(member.address)));
+  if (!lastMembers) return;
+  const replies = new Map(lastStatus?.members.map(member => [member.address, member]));
+  const members = lastMembers.members.map(member => withReply(member, replies.get(member.address)));
   drawRing(members);
   byId("rows").replaceChildren(...members.sort((a, b) => rank(a) - rank(b)).map(row));
 }
@@ -268,35 +340,38 @@ function showVoters({ voters, voters_summary: summary }) {
   byId("voters").className = voters.some(voter => voter.state !== "voting") ? "bad" : "";
 }
 
-function show(answer) {
-  showVoters(answer);
-  showCluster(answer.cluster);
-  byId("name").textContent = answer.members.find(member => member.self)?.name ?? "";
-  if (answer.stamp) showValue({ ...answer.stamp, left_ms: answer.left_ms }); else showNoValue();
+function show(response) {
+  showVoters(response);
+  showCluster(response.cluster);
+  byId("name").textContent = response.members.find(member => member.self)?.name ?? "";
+  if (response.stamp) showValue({ ...response.stamp, left_ms: response.left_ms });
+  else showNoValue();
   byId("write").hidden = false;
   showTitle();
-  view = answer;
+  lastMembers = response;
   showWriter();
   showMembers();
   const trips = roundTrips();
-  byId("trips").textContent = trips.length
-    ? `${milliseconds(trips[trips.length >> 1])}, ${milliseconds(trips[trips.length - 1])}` : "–";
-  byId("health").textContent = answer.node.local_health;
-  const { sets, overwritten_writes: least, unknown_writes: unknown } = answer.node;
-  const range = numbers.format(least) + (unknown ? ` to ${numbers.format(least + unknown)}` : "");
+  const median = trips[Math.floor(trips.length / 2)];
+  const maximum = trips.at(-1);
+  byId("trips").textContent = trips.length ? `${milliseconds(median)}, ${milliseconds(maximum)}` : "–";
+  byId("health").textContent = response.node.local_health;
+  const { sets, overwritten_writes: overwritten, unknown_writes: unknown } = response.node;
+  let range = numbers.format(overwritten);
+  if (unknown) range += ` to ${numbers.format(overwritten + unknown)}`;
   byId("writes").textContent = `${numbers.format(sets)}; ${range}`;
 }
 
 // The status
 
 /** How many members an alarm names, as in `unum status`. The table has all of them. */
-const mostNames = 5;
-/** False from when the page may have missed something until the next answer of /status. */
+const maximumNames = 5;
+/** Whether the last status is up to date. Once the page may have missed a change, it is false until the next one. */
 let isFresh = false;
 
 /** Nothing is green, and no copy is shown, unless the last status is fresh and about the value on the page. */
 function showConfirmed() {
-  const isConfirmed = isFresh && report.stamp && stampText(report.stamp) === shown;
+  const isConfirmed = isFresh && isShown(lastStatus.stamp);
   document.body.classList.toggle("unconfirmed", !isConfirmed);
 }
 
@@ -306,10 +381,10 @@ function expireStatus() {
 }
 
 function alarmItem(alarm) {
-  const names = report.members.filter(member => member.alarms?.includes(alarm.name)).map(member => member.name);
-  const more = names.length > mostNames ? ` and ${names.length - mostNames} more` : "";
+  const names = lastStatus.members.filter(member => member.alarms?.includes(alarm.name)).map(member => member.name);
+  const more = names.length > maximumNames ? ` and ${names.length - maximumNames} more` : "";
   const element = document.createElement("li");
-  element.append(textElement("b", `Alarm ${alarm.name} on ${names.slice(0, mostNames).join(", ")}${more}`));
+  element.append(textElement("b", `Alarm ${alarm.name} on ${names.slice(0, maximumNames).join(", ")}${more}`));
   if (alarm.detail) element.append(textElement("p", `This node: ${alarm.detail}.`));
   element.append(textElement("p", `${alarm.remedy}.`));
   return element;
@@ -317,26 +392,35 @@ function alarmItem(alarm) {
 
 /** The same alarms are left alone, so that the user can select their text. */
 function showAlarms() {
-  const items = report.alarms.map(alarmItem);
-  if (items.map(item => item.textContent).join("") !== byId("alarms").textContent) byId("alarms").replaceChildren(...items);
+  const items = lastStatus.alarms.map(alarmItem);
+  const text = items.map(item => item.textContent).join("");
+  if (text !== byId("alarms").textContent) byId("alarms").replaceChildren(...items);
 }
 
 /** What the page says in place of "Live"; null if all is well. */
 function trouble({ healthy, problems, count, summary, alarms }) {
   if (healthy) return null;
-  const causes = [...count && count.holding < count.all ? [summary] : [], ...problems];
-  return `Not healthy: ${causes.join(". ") || (alarms.length ? "see the alarms" : "a voter cannot vote")}`;
+  const causes = [...problems];
+  if (count && count.holding < count.all) causes.unshift(summary);
+  if (causes.length) return `Not healthy: ${causes.join(". ")}`;
+  if (alarms.length) return "Not healthy: see the alarms";
+  return "Not healthy: a voter cannot vote";
 }
 
-function showStatus(answer) {
-  showCluster(answer.cluster);
-  report = answer;
+function showStatus(response) {
+  showCluster(response.cluster);
+  lastStatus = response;
   isFresh = isConnected;
-  const { stamp, summary } = answer, problem = trouble(answer);
-  const count = (stamp ? `Value ${stamp.text}, generation ${stamp.generation}: ` : "") + `${summary}.`;
-  byId("copies").textContent = [count, ...answer.notes.map(note => `Note: ${note}.`)].join(" ");
+  const { stamp, summary } = response;
+  const problem = trouble(response);
+  const value = stamp ? `Value ${stamp.text}, generation ${stamp.generation}: ` : "";
+  const count = `${value}${summary}.`;
+  byId("copies").textContent = [count, ...response.notes.map(note => `Note: ${note}.`)].join(" ");
   byId("ring").setAttribute("aria-label", count);
-  if (isConnected) showLink(problem ?? "Live", problem ? "warning" : "live");
+  if (isConnected) {
+    if (problem) showLink(problem, "warning");
+    else showLink("Live", "live");
+  }
   showAlarms();
   showMembers();
   showConfirmed();
@@ -344,14 +428,14 @@ function showStatus(answer) {
 
 // Polling
 
-const memberCount = () => view?.members.length ?? 1;
+const memberCount = () => lastMembers?.members.length ?? 1;
 const sleep = time => new Promise(resolve => setTimeout(resolve, time));
 
-/** The JSON at a path; null after a failure. A status may wait for two rounds of pings, each of 5 ms for a member. */
+/** The JSON at a path; null after a failure. A status may wait for two rounds of pings, each taking 5 ms per member. */
 async function load(path) {
   try {
-    const answer = await ask(path, { signal: AbortSignal.timeout(longestSilence + memberCount() * 10) });
-    return answer.ok ? await answer.json() : null;
+    const response = await ask(path, { signal: AbortSignal.timeout(maximumSilence + memberCount() * 10) });
+    return response.ok ? await response.json() : null;
   } catch {
     return null;
   }
@@ -371,19 +455,20 @@ function poller(update) {
     await sleep(Math.max(60, memberCount()));
     isBusy = false;
     // Each status pings all members, so an idle page costs its node 100 pings a second at most.
-    timer = setTimeout(poll, isWanted ? 0 : Math.max(2000, memberCount() * 10));
+    const idleInterval = Math.max(2000, memberCount() * 10);
+    timer = setTimeout(poll, isWanted ? 0 : idleInterval);
   };
 }
 
 const pollMembers = poller(async () => {
-  const answer = await load("/members");
-  if (answer) show(answer);
+  const response = await load("/members");
+  if (response) show(response);
 });
 
 const pollStatus = poller(async () => {
-  const answer = await load("/status");
-  if (answer) {
-    showStatus(answer);
+  const response = await load("/status");
+  if (response) {
+    showStatus(response);
     return measure();
   }
   expireStatus();
@@ -397,6 +482,8 @@ function refresh() {
 
 // The log
 
+const maximumLogLines = 100;
+
 function showLine(line) {
   const time = document.createElement("time");
   time.dateTime = line.time;
@@ -406,32 +493,73 @@ function showLine(line) {
   element.append(time, line.message);
   const tape = byId("tape");
   tape.prepend(element);
-  while (tape.children.length > 100) tape.lastChild.remove();
+  while (tape.children.length > maximumLogLines) tape.lastChild.remove();
 }
 
 // The history
 
 const origins = {
-  client: entry => `written by ${entry.from ?? "a client"}`, application: () => "written by the application",
-  notifier: entry => `brought by ${entry.from}${entry.via ? ` via ${entry.via}` : ""}`,
-  disk: () => "read from the disk", initial: () => "the initial value", clock: () => "taken when the clock was set back",
+  client: entry => `written by ${entry.from ?? "a client"}`,
+  application: () => "written by the application",
+  notifier: entry => entry.via ? `brought by ${entry.from} via ${entry.via}` : `brought by ${entry.from}`,
+  disk: () => "read from the disk",
+  initial: () => "the initial value",
+  clock: () => "taken when the clock was set back",
   timer: () => "the end of a timed write",
 };
 let shownHistory = "", historyTimer = 0;
 
-function historyRow(entry) {
-  const { text, timer } = entry.stamp;
-  const value = timer ? `${text} (for ${timeText(timer.for_ms).replace(/( 0\w)+$/, "")}, then ${timer.then_text})` : text;
-  const { changed_bit: bit, repeated_until: last } = entry;
-  const isHardToRead = bit !== undefined && [text, BigInt(text) ^ 1n << BigInt(bit)].some(number => /\d{4}/.test(number));
-  const change = isHardToRead ? ` (bit ${bit} ${BigInt(text) >> BigInt(bit) & 1n ? "on" : "off"})` : "";
-  const repeated = last && `repeated ${last.count === 1 ? "once" : `${last.count} times`} until ${new Date(last.time).toLocaleString()}`;
+function valueText({ text, timer }) {
+  if (!timer) return text;
+  const trailingZeroUnits = /( 0\w)+$/;
+  const duration = timeText(timer.for_ms).replace(trailingZeroUnits, "");
+  return `${text} (for ${duration}, then ${timer.then_text})`;
+}
+
+/** Names the bit that a write changed, if the old or the new value has too many digits to see that at a glance. */
+function changedBitText(entry) {
+  if (entry.changed_bit === undefined) return "";
+  const mask = 1n << BigInt(entry.changed_bit);
+  const newValue = BigInt(entry.stamp.text);
+  const oldValue = newValue ^ mask;
+  const fourDigits = /\d{4}/;
+  if (!fourDigits.test(newValue) && !fourDigits.test(oldValue)) return "";
+  const isOn = (newValue & mask) !== 0n;
+  const state = isOn ? "on" : "off";
+  return ` (bit ${entry.changed_bit} ${state})`;
+}
+
+function originText(entry) {
+  let text = origins[entry.origin](entry);
+  if (entry.token) text += ` as ${entry.token}`;
+  if (entry.forced) text += ", forced";
+  return text;
+}
+
+function outcomeCell(entry) {
   const outcome = entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome;
+  const repeats = entry.repeated_until;
+  if (!repeats) return cell(outcome, entry.outcome ?? "none");
+  const times = repeats.count === 1 ? "once" : `${repeats.count} times`;
+  let text = `repeated ${times} until ${new Date(repeats.time).toLocaleString()}`;
+  if (outcome) text += `, ${outcome}`;
+  return cell(text, entry.outcome);
+}
+
+function historyNote(response) {
+  if (response.ok) return "This node knows only its own clients; unum history asks all members.";
+  if (isDenied(response)) return "This needs a token with the scope admin.";
+  return `/history answers ${response.status} here.`;
+}
+
+function historyRow(entry) {
   const element = document.createElement("tr");
   element.append(
-    cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(value + change),
-    cell(origins[entry.origin](entry) + (entry.token ? ` as ${entry.token}` : "") + (entry.forced ? ", forced" : "")),
-    cell(repeated && outcome ? `${repeated}, ${outcome}` : outcome ?? repeated, entry.outcome ?? (repeated ? "" : "none")));
+    cell(new Date(entry.time).toLocaleString()),
+    cell(entry.stamp.generation, "more"),
+    cell(valueText(entry.stamp) + changedBitText(entry)),
+    cell(originText(entry)),
+    outcomeCell(entry));
   return element;
 }
 
@@ -440,11 +568,13 @@ async function refreshHistory() {
   clearTimeout(historyTimer);
   if (!byId("history").open || document.hidden) return;
   try {
-    const answer = await ask("/history"), text = await answer.text();
-    const needsToken = answer.status === 401 || answer.status === 403;
-    byId("history-note").textContent = answer.ok ? "This node knows only its own clients; unum history asks all members."
-      : needsToken ? "This needs a token with the scope admin." : `/history answers ${answer.status} here.`;
-    if (text !== shownHistory) byId("entries").replaceChildren(...answer.ok ? JSON.parse(text).entries.reverse().map(historyRow) : []);
+    const response = await ask("/history");
+    const text = await response.text();
+    byId("history-note").textContent = historyNote(response);
+    if (text !== shownHistory) {
+      const entries = response.ok ? JSON.parse(text).entries : [];
+      byId("entries").replaceChildren(...entries.reverse().map(historyRow));
+    }
     shownHistory = text;
   } catch { /* watch() reports a lost connection. */ }
   clearTimeout(historyTimer);
@@ -454,13 +584,16 @@ async function refreshHistory() {
 // This node's statistics
 
 const samples = [];
+const minimumSampleInterval = 5000, maximumSampleAge = 60000;
 
 /** Runs between two requests for the status, whose pings would count as lost while they are under way. */
 async function measure() {
-  if (document.hidden || samples.length && performance.now() - samples.at(-1).time < 5000) return;
+  if (document.hidden) return;
+  const lastSample = samples.at(-1);
+  if (lastSample && performance.now() - lastSample.time < minimumSampleInterval) return;
   try {
-    const answer = await ask("/metrics");
-    const text = answer.ok ? await answer.text() : "";
+    const response = await ask("/metrics");
+    const text = response.ok ? await response.text() : "";
     const sum = pattern => [...text.matchAll(pattern)].reduce((total, found) => total + Number(found[1]), 0);
     if (text) samples.push({
       time: performance.now(),
@@ -474,14 +607,21 @@ async function measure() {
 }
 
 function showRates() {
-  while (samples.length > 2 && performance.now() - samples[0].time > 60000) samples.shift();
-  const last = samples[samples.length - 1], before = samples[samples.length - 2];
+  while (samples.length > 2 && performance.now() - samples[0].time > maximumSampleAge) samples.shift();
+  const last = samples.at(-1), before = samples.at(-2);
   // A node that was started again counts from zero.
-  if (!before || last.sent < before.sent) { samples.splice(0, samples.length - 1); return; }
+  if (!before || last.sent < before.sent) {
+    samples.splice(0, samples.length - 1);
+    return;
+  }
   const rate = key => ((last[key] - before[key]) / (last.time - before.time) * 1000).toFixed(1);
   byId("datagrams").textContent = `${rate("sent")}, ${rate("received")}`;
-  const pings = last.pings - samples[0].pings, missing = Math.max(pings - (last.acks - samples[0].acks), 0);
-  byId("unanswered").textContent = pings ? `${(missing / pings * 100).toFixed(missing ? 1 : 0)} %` : "–";
+  const pings = last.pings - samples[0].pings;
+  const acks = last.acks - samples[0].acks;
+  const missedPings = Math.max(pings - acks, 0);
+  const decimals = missedPings ? 1 : 0;
+  const percentage = (missedPings / pings * 100).toFixed(decimals);
+  byId("unanswered").textContent = pings ? `${percentage} %` : "–";
 }
 
 // The connection
@@ -494,46 +634,51 @@ function showLink(text, kind = "") {
   byId("link").className = kind;
 }
 
-/** Only the next answer of /status can tell whether the page is live. */
-function connected(isNow) {
+/** Only the next response of /status can tell whether the page is live. */
+function setConnected(isNowConnected) {
   const page = document.body.classList;
-  if (isNow) showLink("Connected");
+  if (isNowConnected) showLink("Connected");
   else if (!page.contains("stale")) {
     showLink(`No connection since ${new Date().toLocaleTimeString()}: this page is out of date`, "warning");
   }
-  isConnected = isNow;
-  page.toggle("stale", !isNow);
+  isConnected = isNowConnected;
+  page.toggle("stale", !isNowConnected);
 }
 
 /** Follows the node's events, and comes back a second after they end. An EventSource cannot send a token. */
 async function watch() {
   // A browser has six connections to a host for all its tabs, so a hidden tab holds none.
-  while (document.hidden) await new Promise(resolve => document.addEventListener("visibilitychange", resolve, { once: true }));
+  while (document.hidden) {
+    await new Promise(resolve => document.addEventListener("visibilitychange", resolve, { once: true }));
+  }
   const stream = new AbortController();
   document.addEventListener("visibilitychange", () => stream.abort(), { signal: stream.signal });
   let isLocked = false, deadline = 0;
-  function expectMore() {
+  function resetDeadline() {
     clearTimeout(deadline);
-    deadline = setTimeout(() => stream.abort(), longestSilence);
+    deadline = setTimeout(() => stream.abort(), maximumSilence);
   }
   try {
-    expectMore();
-    const answer = await ask("/watch?members&log&state", { signal: stream.signal });
-    isLocked = answer.status === 401 || answer.status === 403;
-    if (answer.ok) {
-      const source = decodeURIComponent(answer.headers.get("Unum-Cluster"));
+    resetDeadline();
+    const response = await ask("/watch?members&log&state", { signal: stream.signal });
+    isLocked = isDenied(response);
+    if (response.ok) {
+      const source = decodeURIComponent(response.headers.get("Unum-Cluster"));
       showCluster(source);
       // Each stream begins with the log of its node, which may have restarted.
       byId("tape").replaceChildren();
-      connected(true);
+      setConnected(true);
       refresh();
-      const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+      const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
       let text = "";
-      for (let part = await reader.read(); !part.done && source === cluster; part = await reader.read()) {
-        expectMore();
+      while (true) {
+        const part = await reader.read();
+        if (part.done || source !== cluster) break;
+        resetDeadline();
         const events = (text + part.value).split("\n\n");
+        // The last element is the beginning of an event that is still arriving.
         text = events.pop();
-        events.forEach(take);
+        events.forEach(eventReceived);
       }
     }
   } catch { /* The page says that it is out of date. */ }
@@ -542,11 +687,11 @@ async function watch() {
   isConnected = false;
   expireStatus();
   if (isLocked) showLink("Waiting for a token");
-  else connected(false);
+  else setConnected(false);
   setTimeout(watch, document.hidden ? 0 : 1000);
 }
 
-function take(event) {
+function eventReceived(event) {
   const [, name, data] = /^event: (.*)\ndata: (.*)$/m.exec(event) ?? [];
   if (name === "value") { showValue(JSON.parse(data)); refresh(); }
   if (name === "member" || name === "state") refresh();
@@ -555,7 +700,10 @@ function take(event) {
 
 for (const id of ["picture", "figures", "past"]) byId(id).hidden = false;
 byId("write").addEventListener("submit", write);
-byId("new").addEventListener("input", () => { basis = byId("new").value ? basis ?? shown : null; });
+byId("new").addEventListener("input", () => {
+  if (byId("new").value) expectedStamp ??= shownStamp;
+  else expectedStamp = null;
+});
 byId("read").addEventListener("click", readLinearizable);
 byId("access").addEventListener("submit", useToken);
 byId("history").addEventListener("toggle", refreshHistory);

@@ -1,0 +1,197 @@
+// The three basic routes:
+//
+//     GET  /get            reads this node's value
+//     POST /set/5          writes the value 5, in a new generation
+//     POST /notify/5/7     reports the value 5 of generation 7; this node keeps it if it is newer than its own
+//
+// Clients get and set; members notify each other. A value together with its generation is a `Stamp`. Responses carry
+// the stamp as their ETag, `<generation>.<value>`.
+//
+// `UnumRoutes.handle` checks access before it calls a handler. Handlers run on the event loop, and never suspend. Each
+// returns a `ResponseOrWait`: either `.ready` with the response, or something to wait for and the step to run then.
+
+import HTTPTypes
+import Unum
+import UnumCore
+import UnumText
+
+// MARK: /get
+
+extension UnumRoutes {
+  /// Handles `/get`. With `after=<stamp>&wait=<time>` it is a long poll, which waits for a newer stamp.
+  func get(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
+    // Most reads have no parameters. They skip the steps below, whose closures would double their allocations.
+    if request.target.parameters.isEmpty, let stamp = node.current {
+      return .ready(readResponse(to: request, with: stamp))
+    }
+
+    let clientStamp = try request.stamp("after")
+    let waitTime = try request.time("wait", in: WaitTime.withoutVoters)
+    if waitTime != nil, clientStamp == nil {
+      throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
+    }
+    return try withUpToDateStamp(for: request) { [self] stamp throws(RouteError) in
+      guard let clientStamp else { return .ready(readResponse(to: request, with: stamp)) }
+      return try startLongPoll(request, after: clientStamp, for: waitTime ?? .zero)
+    }
+  }
+
+  /// The value, or 304 if the request's If-None-Match says that the client has this stamp already.
+  private func readResponse(to request: RouteRequest, with stamp: Stamp) -> RouteResponse {
+    if request.hasCachedCopy(of: stamp) { return emptyResponse(.notModified, about: stamp) }
+    return valueResponse(stamp, request.format)
+  }
+
+  /// The value as text or JSON. The response is cached, so all readers of one stamp share it.
+  private func valueResponse(_ stamp: Stamp, _ format: ResponseFormat) -> RouteResponse {
+    func makeResponse() -> RouteResponse {
+      response(about: stamp) { timeLeft in RouteResponse(stamp, format, timeLeft: timeLeft) }
+    }
+    // A timed value (`/set/5?for=30m`) is not cached, because the time left differs for each client.
+    if stamp.timer != nil { return makeResponse() }
+    let kind = PreparedResponses.Kind.value(isJSON: format == .json)
+    return prepared.response(kind, at: stamp, in: node.servingState, otherwise: makeResponse)
+  }
+
+  private func emptyResponse(_ status: HTTPResponse.Status, about stamp: Stamp) -> RouteResponse {
+    response(about: stamp) { _ in RouteResponse(status: status) }
+  }
+}
+
+// MARK: /set
+
+extension UnumRoutes {
+  /// Handles `/set`, and also `/add`, which differs only in the `Write` that it asks for.
+  func write(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
+    let write = try request.write(hasVoters: node.hasVoters)
+    guard request["seen"] != nil else { return try submit(write, for: request) }
+
+    // `seen=` names a stamp that the client got elsewhere. The node needs it first, so that the write is newer.
+    return try catchUp(for: request) { [self] _ throws(RouteError) in
+      try submit(write, for: request)
+    }
+  }
+
+  /// Gives a write to the node, and responds when the node has the result.
+  private func submit(_ write: Write, for request: RouteRequest) throws(RouteError) -> ResponseOrWait {
+    // With `wait=`, the result comes only once other members have copies. Slots limit how many such writes wait.
+    let waitsForCopies = write.copies != nil
+    let slot = waitsForCopies ? try waitingWrites.enter(request.client) : nil
+
+    let startWrite: ResponseOrWait.Operation = { [self] completion in
+      let writer = History.Source.client(writer(of: request))
+      if let slot {
+        node.submit(write, by: writer, until: slot.cancellation, completion: completion)
+      } else {
+        node.submit(write, by: writer, completion: completion)
+      }
+    }
+    return perform(startWrite) { [self] result throws(RouteError) in
+      slot?.leave()
+      switch result {
+      case .success(let written): return .ready(writeResponse(to: request, written, waitedForCopies: waitsForCopies))
+      case .failure(let error): throw RouteError(error)
+      }
+    }
+  }
+
+  /// The new value, with the write's warning if it has one. After a wait for copies, the JSON also counts the copies.
+  private func writeResponse(to request: RouteRequest, _ result: WriteResult, waitedForCopies: Bool) -> RouteResponse {
+    // The token may have been revoked while the write waited, and an add or a bit change reveals the whole value.
+    guard allows(.read, in: request) else { return redactedWriteResponse(result, request.format) }
+
+    return response(about: result.stamp) { timeLeft in
+      let hasDetails = waitedForCopies || result.warning != nil
+      guard hasDetails else { return RouteResponse(result.stamp, request.format, timeLeft: timeLeft) }
+      return RouteResponse(request.format, text: valueAndWarning(of: result), json: JSON.WithTimeLeft(result, timeLeft))
+    }
+  }
+
+  private func valueAndWarning(of result: WriteResult) -> String {
+    let value = String(result.stamp.value)
+    guard let warning = result.warning else { return value }
+    return "\(value)\n\(warning)\n"
+  }
+
+  /// A response without the value. It lists only the shortfalls: what the write asked for and did not achieve.
+  private func redactedWriteResponse(_ result: WriteResult, _ format: ResponseFormat) -> RouteResponse {
+    if result.shortfalls.isEmpty { return RouteResponse(status: .ok) }
+    let text = Self.redactedDetail(result.shortfalls) + "\n"
+    return RouteResponse(format, text: text, json: ["shortfalls": result.shortfalls])
+  }
+}
+
+// MARK: /notify
+
+extension UnumRoutes {
+  /// Handles `/notify`: the node merges the sender's stamp with its own, and keeps the newer one.
+  func notify(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
+    let notify = try notifyContent(of: request)
+
+    let startMerge: ResponseOrWait.Operation = { [self] completion in
+      node.merge(notify.stamp, notify.lineage, from: notify.notifier, via: writer(of: request), completion: completion)
+    }
+    return perform(startMerge) { [self, generation = notify.stamp.generation] result throws(RouteError) in
+      if case .failure(let error) = result, mayReveal(error, to: request) {
+        throw mergeError(error, generation: generation)
+      }
+      // No body, so that a client that never reads one, like the original Go tutorial's, can reuse its connection.
+      return .ready(RouteResponse(status: .ok))
+    }
+  }
+
+  /// Reads a notify from its encrypted body, or else from its path and query.
+  private func notifyContent(of request: RouteRequest) throws(RouteError) -> NotifyContent {
+    guard request.isEncryptedNotify else { return try request.notify() }
+    return try request.notify(decryptedWith: node.notifyKeys, cluster: node.configuration.cluster)
+  }
+
+  /// Whether the sender of a notify may learn of this error. An error that depends on the current stamp hints at the
+  /// value, so it is hidden from eavesdroppers and from clients that may not read.
+  private func mayReveal(_ error: StoreError, to request: RouteRequest) -> Bool {
+    let hintsAtValue = error.current != nil
+    guard hintsAtValue else { return true }
+    // The response to an encrypted notify is not encrypted itself.
+    if request.isEncryptedNotify { return false }
+    return allows(.read, in: request)
+  }
+
+  private func mergeError(_ error: StoreError, generation: UInt64) -> RouteError {
+    guard let ceiling = error.ceiling else { return RouteError(error) }
+    return RouteError(
+      .badRequest, "above_ceiling",
+      "Generation \(generation) is above \(ceiling), the highest that anybody may supply now: the clock in "
+        + "microseconds since 1970, plus a day.")
+  }
+}
+
+// MARK: /get as a long poll
+
+extension UnumRoutes {
+  /// Waits until the node has a newer stamp than the client, or the time is up.
+  private func startLongPoll(
+    _ request: RouteRequest, after clientStamp: Stamp, for waitTime: Duration
+  ) throws(RouteError) -> ResponseOrWait {
+    let mayWait = waitTime > .zero && !request.isHead
+    if !mayWait || node.heldStamp.isUpdate(to: clientStamp) {
+      return .ready(longPollResponse(to: request, after: clientStamp))
+    }
+    let slot = try takeWatcherSlot(for: request)
+    return .poll(LongPoll(request, after: clientStamp, for: waitTime, in: slot))
+  }
+
+  /// Responds to a long poll whose wait has ended.
+  func resume(_ poll: LongPoll) -> ResponseOrWait {
+    resume(poll.request) { .ready(longPollResponse(to: poll.request, after: poll.clientStamp)) }
+  }
+
+  /// The value if it is new to the client, and otherwise an empty response.
+  private func longPollResponse(to request: RouteRequest, after clientStamp: Stamp) -> RouteResponse {
+    let stamp = node.heldStamp
+    if stamp.isUpdate(to: clientStamp) { return valueResponse(stamp, request.format) }
+    // Caches treat a 304 to an unconditional request as an error.
+    let isConditional = request.fields["if-none-match"] != nil
+    let status: HTTPResponse.Status = isConditional ? .notModified : .noContent
+    return emptyResponse(status, about: clientStamp)
+  }
+}

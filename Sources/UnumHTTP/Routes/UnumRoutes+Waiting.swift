@@ -1,0 +1,106 @@
+// What handlers wait for: the node's start, its first value, and a stamp that the client has seen elsewhere.
+//
+// A handler passes in the rest of its work as `next`. Usually there is nothing to wait for, and no task is needed.
+
+import Unum
+import UnumCore
+import UnumText
+
+extension UnumRoutes {
+  /// The rest of a handler's work, given the stamp to respond with.
+  typealias StampStep = @Sendable (Stamp) throws(RouteError) -> ResponseOrWait
+  /// The rest of a handler's work, given the result of a linearizable read, if there was one.
+  typealias CaughtUpStep = @Sendable (_ agreedStamp: Stamp?) throws(RouteError) -> ResponseOrWait
+
+  /// Starts an operation on the node, and continues with its result. It first waits briefly for the node to start,
+  /// because an application's services start together.
+  func perform(_ start: @escaping ResponseOrWait.Operation, then next: @escaping ResponseOrWait.Step) -> ResponseOrWait
+  {
+    let operation = ResponseOrWait.operation(start, then: next)
+    if node.hasBegun { return operation }
+    return .task { [node] () async throws(RouteError) in
+      await node.waitBrieflyForStart()
+      return operation
+    }
+  }
+
+  /// Continues with the node's stamp. A node that does not know the value yet waits briefly, and then refuses, because
+  /// clients would mistake its initial value for the cluster's.
+  func withCurrentStamp(then next: @escaping StampStep) throws(RouteError) -> ResponseOrWait {
+    if let stamp = node.current { return try next(stamp) }
+    return .task { [node] () async throws(RouteError) in
+      await node.waitBrieflyForValue()
+      if let stamp = node.current { return try next(stamp) }
+      throw .retryable(
+        "not_ready", "This node does not know the value yet: \(node.detailedReadiness.inWords). Ask another node.")
+    }
+  }
+
+  /// Continues with a stamp that is as recent as the request demands with `seen=` or `linearizable`.
+  func withUpToDateStamp(for request: RouteRequest, then next: @escaping StampStep) throws(RouteError) -> ResponseOrWait
+  {
+    try catchUp(for: request) { [self] agreedStamp throws(RouteError) in
+      if let agreedStamp { return try next(agreedStamp) }
+      return try withCurrentStamp(then: next)
+    }
+  }
+
+  /// Continues once this node is as up to date as the request demands with `seen=` or `linearizable`.
+  func catchUp(for request: RouteRequest, then next: @escaping CaughtUpStep) throws(RouteError) -> ResponseOrWait {
+    let missingStamp = try missingStamp(seenBy: request)
+    let timeout = try request.timeout(hasVoters: node.hasVoters)
+    if try request.isLinearizable() { return readFromVoters(timeout: timeout, then: next) }
+
+    guard let missingStamp else { return try next(nil) }
+    guard node.hasVoters else { return try waitForGossip(of: missingStamp, for: request, then: next) }
+    // Consensus orders a write after every stamp that was seen, so only a read has to catch up.
+    if request.isWrite { return try next(nil) }
+    return readFromVoters(timeout: timeout, then: next)
+  }
+
+  /// The stamp of `seen=`, if this node is behind it.
+  private func missingStamp(seenBy request: RouteRequest) throws(RouteError) -> Stamp? {
+    guard let seen = try request.stamp("seen") else { return nil }
+    // Generation 0 is another node's initial value, which this node will never hold.
+    guard seen.generation > 0, seen > node.heldStamp else { return nil }
+    return seen
+  }
+
+  /// Does a linearizable read, after which this node holds the result.
+  private func readFromVoters(timeout: Duration?, then next: @escaping CaughtUpStep) -> ResponseOrWait {
+    let startRead: ResponseOrWait.Operation = { [node] completion in
+      node.submitRead(timeout: timeout, completion: completion)
+    }
+    return perform(startRead) { result throws(RouteError) in
+      switch result {
+      case .success(let read): return try next(read.stamp)
+      case .failure(let error): throw RouteError(error)
+      }
+    }
+  }
+
+  /// Waits briefly until this stamp or a newer one has arrived, and otherwise refuses the request.
+  private func waitForGossip(
+    of stamp: Stamp, for request: RouteRequest, then next: @escaping CaughtUpStep
+  ) throws(RouteError) -> ResponseOrWait {
+    let registry = request.isWrite ? waitingWrites : waitingReads
+    guard let slot = try? registry.enter(request.client) else { throw .behind }
+    return .task { [node] () async throws(RouteError) in
+      let changes = node.changes(of: .value)
+      slot.cancellation.whenCancelled(changes.wakeup.finish)
+      let hasCaughtUp = await changes.wait(atMost: WaitTime.forSeen) { node.heldStamp >= stamp }
+      slot.leave()
+      guard hasCaughtUp else { throw .behind }
+      // If the process has stalled, the client may have given up, and its write must not begin now.
+      guard request.age < WaitTime.forSeen * 2 else { throw .behind }
+      return try next(nil)
+    }
+  }
+
+  /// Takes a watcher's slot, and authorizes again: a token revoked before we had the slot would go unnoticed.
+  func takeWatcherSlot(for request: RouteRequest) throws(RouteError) -> WatcherRegistry.Slot {
+    let slot = try watchers.enter(request.client, named: request["name"], failingAs: request["failing"])
+    try authorize(request)
+    return slot
+  }
+}
