@@ -1,12 +1,12 @@
 // Status, members, history and traces of a node, for operators and their tools.
 //
-// A node that is not ready answers these calls too, if no other does: they are how one finds out why.
+// If no node is ready, these calls use one that is not, because operators need them to find out what is wrong.
 
 import NIOCore
 import ServiceLifecycle
 
 extension ClusterClient {
-  /// The formats in which a node writes an answer.
+  /// The formats in which a node writes a response.
   package enum Format: Sendable {
     /// Plain text, for people.
     case text
@@ -22,31 +22,30 @@ extension ClusterClient {
   /// if another of the client's nodes says that it is cut off or not ready, because the members may not know that node.
   /// - Throws: as ``read()`` does.
   public func status() async throws(StoreError) -> ClusterStatus {
-    let (asked, answer): (String, ClusterStatus) = try await selector.bestAfterProbing(with: probe) {
-      node throws(NodeError) in
+    let source = try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
       // The selector does not probe a single node. Do it here, so that a hung node fails before the long timeout.
       if resolver.nodes.count == 1 { _ = try await probe(node) }
-      let answer = try await ask(node, ClientRequest("status"), within: timeout + ClientRequest.longestStatus)
-      return ((node.name, try answer.decoded()), answer.head.state)
-    } verdict: { failure in
-      failure.refusal?.isFinal == true ? .refused(failure) : nil
+      let response = try await ask(node, ClientRequest("status"), within: timeout + ClientRequest.maximumStatusTime)
+      let status: ClusterStatus = try response.decoded()
+      return (result: (name: node.name, status: status), state: response.head.state)
     }
-    var status = answer
-    for problem in await problems(ofNodesBesides: asked) { status.add(problem: problem) }
+    var status = source.status
+    for problem in await problems(ofNodesBesides: source.name) { status.add(problem: problem) }
     guard !Task.isCancelled else { throw .cancelled }
     return status
   }
 
-  /// A sentence for each other node that says that it is not connected to its cluster. One that does not answer
+  /// A sentence for each other node that says that it is not connected to its cluster. One that does not respond
   /// gets only a warning, because the fault may be on the way from this client.
-  private func problems(ofNodesBesides asked: String) async -> [String] {
+  private func problems(ofNodesBesides queriedNode: String) async -> [String] {
     await withTaskGroup(of: String?.self) { tasks in
-      for node in resolver.nodes where node.name != asked && node.lookup != .pending {
+      for node in resolver.nodes where node.name != queriedNode && node.lookup != .pending {
         tasks.addTask {
           do {
             let state = try await self.probe(node)
-            let words = state == .alone ? "cut off" : "not ready"
-            return state == .ready ? nil : "The node at \(node.name) is \(words); ask it alone for its status"
+            if state == .ready { return nil }
+            let fault = state == .alone ? "cut off" : "not ready"
+            return "The node at \(node.name) is \(fault); ask it alone for its status"
           } catch {
             if !Task.isCancelled { self.logger.warning("\(error)") }
             return nil
@@ -54,7 +53,9 @@ extension ClusterClient {
         }
       }
       var problems: [String] = []
-      for await problem in tasks { if let problem { problems.append(problem) } }
+      for await problem in tasks {
+        if let problem { problems.append(problem) }
+      }
       return problems.sorted()
     }
   }
@@ -66,8 +67,8 @@ extension ClusterClient {
   /// What the best node knows without asking anybody, and so without a verdict. It throws as ``members()`` does.
   package func localStatus(within time: Duration? = nil) async throws(StoreError) -> ClusterStatus {
     try await selector.best { node throws(NodeError) in
-      let answer = try await ask(node, ClientRequest("members"), within: time)
-      return (try answer.decoded(), answer.head.state)
+      let response = try await ask(node, ClientRequest("members"), within: time)
+      return (try response.decoded(), response.head.state)
     }
   }
 
@@ -76,7 +77,9 @@ extension ClusterClient {
   ///   - format: a table, or JSON.
   ///   - showsAll: whether even a long table lists the members that are gone. JSON always does.
   package func members(as format: Format, showsAll: Bool = false) async throws(StoreError) -> String {
-    try await page("members", query: showsAll ? ["all": ""] : [:], as: format)
+    var query: [String: String] = [:]
+    if showsAll { query["all"] = "" }
+    return try await page("members", query: query, as: format)
   }
 
   /// The last values that the best node has held, and who wrote them. It needs the scope `admin` where
@@ -92,8 +95,8 @@ extension ClusterClient {
     var request = ClientRequest(path, query: query)
     request.accept = format.mediaType
     return try await selector.best { node throws(NodeError) in
-      let answer = try await ask(node, request)
-      return (answer.text, answer.head.state)
+      let response = try await ask(node, request)
+      return (response.text, response.head.state)
     }
   }
 
@@ -104,7 +107,7 @@ extension ClusterClient {
   ///   - last: how far back, in whole milliseconds; ten minutes at most.
   ///   - member: the name or address of a member, to get only the lines about it.
   ///   - format: with JSON, all lines together are one object.
-  /// - Throws: as ``members()`` does. The sequence throws a ``NodeError`` if the answer is truncated.
+  /// - Throws: as ``members()`` does. The sequence throws a ``NodeError`` if the response is truncated.
   package func trace(
     last: Duration = .seconds(60), about member: String? = nil, as format: Format = .text
   ) async throws(StoreError) -> some AsyncSequence<String, any Error> & Sendable {
@@ -117,8 +120,6 @@ extension ClusterClient {
     let parts = try await selector.bestAfterProbing(with: probe) { node throws(NodeError) in
       let (head, parts) = try await open(node, request, within: tuning.traceTimeout)
       return (parts, head.state)
-    } verdict: { failure in
-      failure.refusal?.isFinal == true ? .refused(failure) : nil
     }
     return AsyncThrowingStream<String, any Error> {
       try await cancelWhenGracefulShutdown {
@@ -135,8 +136,8 @@ extension ClusterClient {
 }
 
 extension ClientRequest {
-  /// The time for a status among 10,000 members: a round that is under way for an older stamp, and then our own.
-  static let longestStatus: Duration = .seconds(120)
+  /// How long a status may take among 10,000 members: the node may have to finish polling for an older stamp first.
+  static let maximumStatusTime: Duration = .seconds(120)
   /// How often a stream from a cut-off or unready node looks for a better node. Nodes notice a fault no sooner.
   static let probeInterval: Duration = .seconds(2)
 }

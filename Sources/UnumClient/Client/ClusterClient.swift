@@ -1,9 +1,9 @@
 // A client of the HTTP interface, for applications that run no node of their own.
 //
-// The client adds three things to plain HTTP. It trusts only a complete answer from a node. It fails over to the next
+// The client adds three things to plain HTTP. It trusts only a complete response from a node. It fails over to the next
 // address when that is safe. And it asks each node for at least the greatest stamp that it has seen, so that its reads
-// are monotonic for as long as the cluster has that stamp. Rejected: repeating a write whose answer was lost. The first
-// may have arrived, and the second would then undo whatever others wrote in between, or add twice.
+// are monotonic for as long as the cluster has that stamp. Rejected: repeating a write whose response was lost. The
+// first may have arrived, and the second would then undo whatever others wrote in between, or add twice.
 
 public import AsyncHTTPClient
 public import Logging
@@ -20,7 +20,7 @@ public import ServiceLifecycle
 /// for try await stamp in client.watch() { print(stamp.value) }
 /// ```
 ///
-/// Each call uses a node that is connected to its cluster, and one that is cut off only if no other answers.
+/// Each call uses a node that is connected to its cluster, and one that is cut off only if no other responds.
 ///
 /// Run the client as a service, and ``current`` has the value in memory. Single requests also work without that; the
 /// client then holds its connections open until it is released.
@@ -35,10 +35,10 @@ public final class ClusterClient: ValueStore, Service {
     /// CA certificates in PEM format, which are trusted for `https` in place of the system's. In either case, a node's
     /// certificate must be valid for the host in its address.
     public var authorities: String?
-    /// The cluster's name, so that nodes of other clusters refuse the client. If nil, the first answer decides.
+    /// The cluster's name, so that nodes of other clusters refuse the client. If nil, the first response decides.
     public var cluster: String?
-    /// How long one node may take to answer, an hour at most, in addition to a call's own timeout. Connecting may take
-    /// two fifths of this time, or 2 s if that is more. A node that has just started holds back writes for up to 4 s.
+    /// How long one node may take to respond, an hour at most, in addition to a call's own timeout. Connecting may take
+    /// two fifths of this time, or 2 s if that is more. A node that has just started defers writes for up to 4 s.
     /// A watch gives a TLS handshake 15 s, and twice as long after each timeout, up to two minutes.
     public var timeout = Duration.seconds(5)
     /// The settings of async-http-client, such as a proxy or a client certificate. The client replaces the connect and
@@ -55,19 +55,35 @@ public final class ClusterClient: ValueStore, Service {
     }
   }
 
+  private struct Credentials {
+    var token: String?
+    /// See `ClientRequest.hasSharedToken`.
+    var isTokenShared = false
+    var authorities: [NIOSSLCertificate]?
+  }
+
+  /// What responses have said about the cluster that their nodes belong to.
+  private struct ClusterIdentity {
+    var name: String?
+    var addressInOtherCluster: String?
+  }
+
   /// The nodes' addresses, in the form that errors use. A call tries them in this order, beginning with the node that
-  /// last answered as ready. A node that has timed out goes last.
+  /// last responded as ready. A node that has timed out goes last.
   public var addresses: [String] { resolver.given.map(\.name) }
   /// Those of ``addresses`` that lead to other machines without TLS.
   package var cleartextAddresses: [String] { resolver.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
-  /// The cluster's value, from memory; nil until ``run()`` has begun and a node has told the value. It includes this
+  /// The cluster's value, from memory; nil until ``run()`` has begun and a node has sent the value. It includes this
   /// client's own writes, and keeps its last value through an outage.
-  public var current: Stamp? { hasRun.withLockedValue { $0 } ? seen.withLockedValue { $0.stamp } : nil }
+  public var current: Stamp? {
+    guard hasRun.withLockedValue({ $0 }) else { return nil }
+    return seen.withLockedValue { $0.stamp }
+  }
 
   /// The name of the client's cluster: the one that it was given, or else the first that a node has reported.
-  public var cluster: String? { names.withLockedValue { $0.ours } }
-  /// An address at which a node of another cluster has answered, if there was one.
-  package var addressInOtherCluster: String? { names.withLockedValue { $0.addressOfOther } }
+  public var cluster: String? { identity.withLockedValue { $0.name } }
+  /// An address at which a node of another cluster has responded, if there was one.
+  package var addressInOtherCluster: String? { identity.withLockedValue { $0.addressInOtherCluster } }
 
   let resolver: EndpointResolver
   let selector: NodeSelector
@@ -76,13 +92,14 @@ public final class ClusterClient: ValueStore, Service {
   /// The event loop of the connections and their timers.
   package let loop: any EventLoop
   private let connections: ConnectionPool
-  private let credentials: NIOLockedValueBox<(token: String?, isShared: Bool, authorities: [NIOSSLCertificate]?)>
-  private let names: NIOLockedValueBox<(ours: String?, addressOfOther: String?)>
+  private let credentials: NIOLockedValueBox<Credentials>
+  private let identity: NIOLockedValueBox<ClusterIdentity>
   let seen = NIOLockedValueBox(SeenStamp())
   private let hasRun = NIOLockedValueBox(false)
   let logger: Logger
 
-  /// The pause before nodes that were behind are asked again. They wait themselves, unless they have no room.
+  /// The pause before nodes that were behind are asked again. A node usually waits for the stamp before it responds,
+  /// unless too many requests are waiting already.
   private static let behindPause: Duration = .milliseconds(250)
 
   /// Makes a client, without any I/O.
@@ -97,14 +114,14 @@ public final class ClusterClient: ValueStore, Service {
     guard !configuration.addresses.isEmpty else { throw .invalid("a client needs at least one address") }
     try Write.validate(timeout: configuration.timeout)
     let given = try configuration.addresses.map(Endpoint.init)
-    names = NIOLockedValueBox((configuration.cluster, nil))
+    identity = NIOLockedValueBox(ClusterIdentity(name: configuration.cluster))
     timeout = configuration.timeout
     tuning = configuration.tuning
     loop = eventLoopGroup.any()
     connections = ConnectionPool(configuration.http, on: eventLoopGroup)
     resolver = EndpointResolver(given, connections: connections, tuning: tuning, on: loop)
     selector = NodeSelector(among: resolver, tuning: tuning, logger: logger)
-    credentials = NIOLockedValueBox((nil, false, nil))
+    credentials = NIOLockedValueBox(Credentials())
     self.logger = logger
     try replaceToken(with: configuration.token)
     try replaceAuthorities(with: configuration.authorities)
@@ -112,7 +129,7 @@ public final class ClusterClient: ValueStore, Service {
 
   /// A client of one node. It shares another's cluster, credentials and connections, but not its stamp.
   init(of node: Endpoint, like other: ClusterClient) {
-    names = other.names
+    identity = other.identity
     timeout = other.timeout
     tuning = other.tuning
     loop = other.loop
@@ -127,22 +144,22 @@ public final class ClusterClient: ValueStore, Service {
   ///
   /// Another service may have the member's port. So without TLS, the token is sent only after a node has asked for it.
   /// - Parameters:
-  ///   - address: the node's, in any form of ``addresses``.
+  ///   - address: the node's address, in any form of ``addresses``.
   ///   - ip: the IP address of the node's host, in place of a look-up.
   ///   - other: the client to share with.
   package convenience init(of address: String, at ip: String? = nil, like other: ClusterClient) throws(StoreError) {
     var node = try Endpoint(address)
     node.withholdsToken = !node.isSecure
-    let pinned = ip.flatMap { ip in
-      node.hostToResolve.map { node.pinned(to: ip, with: other.connections.pinning($0, to: ip)) }
+    if let ip, let host = node.hostToResolve {
+      node = node.pinned(to: ip, with: other.connections.pinning(host, to: ip))
     }
-    self.init(of: pinned ?? node, like: other)
+    self.init(of: node, like: other)
   }
 
   /// Keeps ``current`` fresh until a graceful shutdown or the task's cancellation, and then closes all connections.
   ///
-  /// It outlasts outages and refused tokens, also at its start, and logs a warning about them. A service group stops
-  /// its services from last to first, so list the client before those that use it.
+  /// It keeps running through outages and refused tokens, also at its start, and logs a warning about them. A service
+  /// group stops its services from last to first, so list the client before those that use it.
   public func run() async {
     hasRun.withLockedValue { $0 = true }
     await followValue()
@@ -165,10 +182,14 @@ public final class ClusterClient: ValueStore, Service {
 
   /// Replaces the token. `isShared` says that it comes from a file of several writers, and may be somebody else's.
   package func replaceToken(with token: String?, isShared: Bool) throws(StoreError) {
-    guard token?.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) ?? true else {
+    let visibleASCII = UInt8(ascii: "!")...UInt8(ascii: "~")
+    if let token, !token.utf8.allSatisfy(visibleASCII.contains) {
       throw .invalid("the token has a space or a character outside ASCII")
     }
-    credentials.withLockedValue { ($0.token, $0.isShared) = (token, isShared) }
+    credentials.withLockedValue { credentials in
+      credentials.token = token
+      credentials.isTokenShared = isShared
+    }
   }
 
   /// Replaces the trusted CA certificates for all later requests; nil trusts the system's. Open streams continue.
@@ -200,17 +221,18 @@ public final class ClusterClient: ValueStore, Service {
       let (reading, head): (Reading, NodeHeaders) = try await selector.best { node throws(NodeError) in
         var request = ClientRequest("get")
         request.query["seen"] = seen?.text
-        let answer = try await ask(node, request)
-        guard answer.head.state != .unready else { throw NodeError(node, .unready) }
-        return ((try answer.decoded(), answer.head), answer.head.state)
+        let response = try await ask(node, request)
+        guard response.head.state != .unready else { throw NodeError(node, .unready) }
+        let reading: Reading = try response.decoded()
+        return (result: (reading, response.head), state: response.head.state)
       }
-      // Keep only the chosen stamp, or connected nodes would be behind that of a cut-off one.
+      // Record only the chosen node's stamp. A cut-off node's stamp could make all connected nodes seem to be behind.
       keep(reading.stamp, of: head.cluster, after: seen)
       return reading
     }
   }
 
-  /// Reads the value through the voters, so that it includes every write that was answered before this call.
+  /// Reads the value through the voters, so that it includes every write that was confirmed before this call.
   /// - Parameter timeout: how long a node waits for the voters, two minutes at most; nil for two seconds. It is
   ///   rounded down to milliseconds, and starts again for each node that the client tries.
   /// - Throws: as ``read()`` does, and `noVoters`.
@@ -219,16 +241,17 @@ public final class ClusterClient: ValueStore, Service {
   }
 
   /// Reads as ``readLinearizable(timeout:)`` does, and adds the time that a timed write has left, according to the
-  /// node that answers.
+  /// node that responds.
   public func readLinearizableWithTimeLeft(timeout: Duration? = nil) async throws(StoreError) -> Reading {
     try Write.validate(timeout: timeout)
     var request = ClientRequest("get", query: ["linearizable": ""])
     request.query["timeout"] = timeout?.asParameter
     let seen = seen.withLockedValue { $0.condition }
+    let totalTimeout = self.timeout + (timeout ?? .zero)
     return try await selector.best { node throws(NodeError) in
-      let answer = try await ask(node, request, within: self.timeout + (timeout ?? .zero))
-      let reading: Reading = try answer.decoded()
-      keep(reading.stamp, of: answer.head.cluster, after: seen)
+      let response = try await ask(node, request, within: totalTimeout)
+      let reading: Reading = try response.decoded()
+      keep(reading.stamp, of: response.head.cluster, after: seen)
       // The stamp comes from the voters, so the state of the node that asked them does not matter.
       return (reading, .ready)
     }
@@ -240,13 +263,10 @@ public final class ClusterClient: ValueStore, Service {
   /// rounded down to milliseconds, and starts again for each node.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
     try write.validate()
-    switch write.change {
-    // These need nothing from the old value, and their generation comes from the clock.
-    case .set where write.isForced, .setTimed(_, _, .some) where write.isForced: return try await send(write, seen: nil)
-    default:
-      return try await withSeenStamp(isForced: write.isForced) { seen throws(StoreError) in
-        try await send(write, seen: seen)
-      }
+    // Such a write depends on no earlier stamp, because its generation comes from the clock.
+    if write.isForced, !write.change.needsCurrentValue { return try await send(write, seen: nil) }
+    return try await withSeenStamp(isForced: write.isForced) { seen throws(StoreError) in
+      try await send(write, seen: seen)
     }
   }
 
@@ -257,20 +277,18 @@ public final class ClusterClient: ValueStore, Service {
       request.condition = write.condition
       request.query["wait"] = write.copies?.text
       request.query["timeout"] = write.timeLimit?.asParameter
-      // A node refuses the parameter for a sum, which voters order anyway.
+      // A node refuses `force` for an addition, which the voters put in order anyway.
       if write.isForced, !write.needsVoters { request.query["force"] = "" }
-      let answer = try await ask(node, request, within: timeout + (write.timeLimit ?? .zero))
-      let receipt = write.copies == nil ? nil : try answer.decoded() as Receipt
-      let report = write.isForced ? try answer.decoded() as ShortfallReport : nil
-      let result = WriteResult(
-        stamp: try answer.decoded(), receipt: receipt, shortfalls: report?.known ?? [], warning: report?.warning)
-      keep(result.stamp, of: answer.head.cluster, after: seen)
-      return (result, answer.head.state)
-    } verdict: { failure in
+      let totalTimeout = timeout + (write.timeLimit ?? .zero)
+      let response = try await ask(node, request, within: totalTimeout)
+      let result = try response.result(of: write)
+      keep(result.stamp, of: response.head.cluster, after: seen)
+      return (result, response.head.state)
+    } finalError: { failure in
       if let head = failure.refusal?.head, let tag = head.tag { keep(tag, of: head.cluster) }
-      let verdict = StoreError(endingWrite: failure)
-      if verdict?.code.wasWritten == true, failure.state == .alone { selector.warn(ofCutOff: failure.address) }
-      return verdict
+      guard let error = StoreError(endingWrite: failure) else { return nil }
+      if error.code.wasWritten == true, failure.state == .alone { selector.warn(ofCutOff: failure.address) }
+      return error
     }
   }
 
@@ -279,14 +297,15 @@ public final class ClusterClient: ValueStore, Service {
   /// Adopts the first cluster name that a node reports, and remembers a node that reports another.
   func learnCluster(named name: String?, of node: Endpoint) {
     guard let name else { return }
-    names.withLockedValue { names in
-      names.ours = names.ours ?? name
-      if names.ours != name { names.addressOfOther = node.name }
+    identity.withLockedValue { identity in
+      identity.name = identity.name ?? name
+      if identity.name != name { identity.addressInOtherCluster = node.name }
     }
   }
 
-  /// Makes a request on the condition of the greatest stamp seen, and repeats it while connected nodes are behind.
-  /// - Parameter isForced: whether to drop the condition at once instead, also for nodes that are cut off.
+  /// Makes a request that requires the node to hold at least the greatest stamp that this client has seen. Repeats the
+  /// request while connected nodes are behind that stamp.
+  /// - Parameter isForced: whether to drop the requirement as soon as any node is behind, even one that is cut off.
   private func withSeenStamp<Value>(
     isForced: Bool = false, _ request: (Stamp?) async throws(StoreError) -> Value
   ) async throws(StoreError) -> Value {
@@ -299,16 +318,20 @@ public final class ClusterClient: ValueStore, Service {
         let isBehind = error.failures.contains(where: \.isConnectedButBehind)
         let isLost = seen.withLockedValue { $0.record(isBehind: isBehind, at: .now) }
         guard isBehind else { throw error }
-        if isLost { forget(stamp) } else { try? await Task.sleep(for: Self.behindPause) }
+        if isLost {
+          forget(stamp)
+        } else {
+          try? await Task.sleep(for: Self.behindPause)
+        }
       }
     }
     return try await request(nil)
   }
 
-  /// Records a stamp of this cluster.
-  /// - Parameter earlier: what we had seen before. If the stamp is lower, the cluster has lost that.
+  /// Records a stamp that a node has sent, unless the node belongs to another cluster.
+  /// - Parameter earlier: the stamp that we had seen before. If `stamp` is lower, the cluster has lost `earlier`.
   func keep(_ stamp: Stamp, of name: String?, after earlier: Stamp? = nil) {
-    names.withLockedValue { $0.ours = $0.ours ?? name }
+    identity.withLockedValue { $0.name = $0.name ?? name }
     guard name == cluster else { return }
     if let earlier, stamp < earlier { forget(earlier) }
     seen.withLockedValue { $0.record(stamp) }
@@ -320,52 +343,59 @@ public final class ClusterClient: ValueStore, Service {
   }
 
   private func forget(_ stamp: Stamp) {
-    guard seen.withLockedValue({ $0.forget(stamp) }) else { return }
+    let didForget = seen.withLockedValue { $0.forget(stamp) }
+    guard didForget else { return }
     logger.warning("the cluster has lost \(stamp.inWords), or has started over; going back to the value that it holds")
   }
 
   // MARK: Requests
 
-  /// Sends a request, and returns the node's whole answer.
+  /// Sends a request, and returns the node's whole response.
   func ask(_ node: Endpoint, _ request: ClientRequest, within time: Duration? = nil) async throws(NodeError)
     -> ClientResponse
   {
     let collected = NIOLockedValueBox<(head: NodeHeaders?, lines: [String])>((nil, []))
-    // The caller's task wakes only once, when the answer is complete.
-    let (end, sink) = AsyncStream.makeStream(of: NodeError?.self)
+    // The caller's task wakes only once, when the response is complete.
+    let (completions, sink) = AsyncStream.makeStream(of: NodeError?.self)
     let cancel = start(node, request, within: time ?? timeout) { part in
       switch part {
       case .head(let head): collected.withLockedValue { $0.head = head }
       case .line(let line): collected.withLockedValue { $0.lines.append(line) }
       }
-    } end: {
+    } onEnd: {
       sink.yield($0)
     }
-    var outcomes = end.makeAsyncIterator()
-    let outcome = await outcomes.next(isolation: #isolation)
-    if outcome == nil { cancel() }
+    var iterator = completions.makeAsyncIterator()
+    let completion = await iterator.next(isolation: #isolation)
+    let isCancelled = completion == nil
+    if isCancelled { cancel() }
     let (head, lines) = collected.withLockedValue { $0 }
     if let head { learnClusterAndState(from: head, of: node) }
-    if let failure = outcome ?? nil {
+    if let completion, let failure = completion {
       learnCluster(named: failure.refusal?.head.cluster, of: node)
       if case .silence = failure.cause { selector.recordTimeout(of: node) }
-      // Only a node refuses with `Unum-State`, and one of another cluster says 409.
-      guard node.withholdsToken, hasToken, failure.refusal?.status == 401 else { throw failure }
+      // A 401 with `Unum-State` shows that this is a node of our cluster, so it may have the token. A node of another
+      // cluster would send 409.
+      let isTokenDemanded = failure.refusal?.status == 401
+      guard isTokenDemanded, node.withholdsToken, hasToken else { throw failure }
       var member = node
       member.withholdsToken = false
       return try await ask(member, request, within: time)
     }
-    guard outcome != nil, let head else { throw NodeError(node, CancellationError()) }
+    guard !isCancelled, let head else { throw NodeError(node, CancellationError()) }
     return ClientResponse(node: node, head: head, text: lines.joined(separator: "\n"))
   }
 
-  /// Sends a request, and returns the answer's head and a stream of its lines. Dropping that closes the connection.
+  /// Sends a request, and returns the response's head and a stream of its lines. Releasing the stream closes the
+  /// connection.
   func open(
     _ node: Endpoint, _ request: ClientRequest, within time: Duration
   ) async throws(NodeError) -> (NodeHeaders, AsyncThrowingStream<Exchange.Part, any Error>) {
     let (parts, sink) = AsyncThrowingStream.makeStream(of: Exchange.Part.self)
-    let cancel = start(node, request, within: time, take: { sink.yield($0) }, end: { sink.finish(throwing: $0) })
-    sink.onTermination = { if case .cancelled = $0 { cancel() } }
+    let cancel = start(node, request, within: time, onPart: { sink.yield($0) }, onEnd: { sink.finish(throwing: $0) })
+    sink.onTermination = { termination in
+      if case .cancelled = termination { cancel() }
+    }
     do {
       for try await case .head(let head) in parts {
         learnClusterAndState(from: head, of: node)
@@ -397,14 +427,14 @@ public final class ClusterClient: ValueStore, Service {
     }
   }
 
-  /// Probes in the background, and calls back if a node that is connected to its cluster answers. The connection is
+  /// Probes in the background, and calls back if a node that is connected to its cluster responds. The connection is
   /// closed, so that a load balancer chooses anew each time.
   func probe(_ node: Endpoint, ifReady: @escaping @Sendable () -> Void) {
     var request = ClientRequest("get")
     request.closesConnection = true
     _ = start(node, request, within: timeout) { part in
       if case .head(let head) = part, head.state == .ready { ifReady() }
-    } end: { failure in
+    } onEnd: { failure in
       if failure?.state == .ready { ifReady() }
     }
   }
@@ -421,30 +451,42 @@ public final class ClusterClient: ValueStore, Service {
     var failure = NodeError(node, .silence(connectTime))
     failure.wasSent = false
     failure.addHint(about: node)
-    return pool(of: node).isSilent(node, for: connectTime, on: loop).map { [failure] in $0 ? failure : nil }
+    let attempt = pool(of: node).isSilent(node, for: connectTime, on: loop)
+    return attempt.map { [failure] didTimeOut in didTimeOut ? failure : nil }
   }
 
   /// Begins an exchange, and returns a function that cancels it.
   func start(
     _ node: Endpoint, _ request: ClientRequest, within time: Duration,
-    take: @escaping @Sendable (Exchange.Part) throws -> Void,
-    end: @escaping @Sendable (NodeError?) -> Void
+    onPart: @escaping @Sendable (Exchange.Part) throws -> Void,
+    onEnd: @escaping @Sendable (NodeError?) -> Void
   ) -> @Sendable () -> Void {
     if let failure = node.lookupFailure {
-      end(failure)
+      onEnd(failure)
       return {}
     }
     var request = request
     request.query["cluster"] = request.query["cluster"] ?? cluster
-    let (token, isShared, authorities) = credentials.withLockedValue { $0 }
-    request.hasSharedToken = isShared
+    let credentials = credentials.withLockedValue { $0 }
+    request.hasSharedToken = credentials.isTokenShared
     let connectTime = request.handshakeTime ?? self.connectTime
-    let exchange = Exchange(node, request, connectTime: connectTime, time: time, take: take) { [names] failure in
-      if failure?.isInOtherCluster == true { names.withLockedValue { $0.addressOfOther = node.name } }
-      end(failure)
+    let exchange = Exchange(node, request, connectTime: connectTime, time: time, take: onPart) { [identity] failure in
+      if failure?.isInOtherCluster == true { identity.withLockedValue { $0.addressInOtherCluster = node.name } }
+      onEnd(failure)
     }
-    let client = pool(of: node).client(trusting: authorities, connectTime: connectTime)
-    return exchange.start(token: node.withholdsToken ? nil : token, with: client, on: loop)
+    let client = pool(of: node).client(trusting: credentials.authorities, connectTime: connectTime)
+    let token = node.withholdsToken ? nil : credentials.token
+    return exchange.start(token: token, with: client, on: loop)
+  }
+}
+
+extension Write.Change {
+  fileprivate var needsCurrentValue: Bool {
+    switch self {
+    case .set: false
+    case .setTimed(_, _, let then): then == nil
+    case .setBit, .add: true
+    }
   }
 }
 
@@ -453,7 +495,8 @@ extension ClientRequest {
     switch change {
     case .set(let value): self.init("set/\(value)", isWrite: true)
     case .add(let amount): self.init("add/\(amount)", isWrite: true)
-    case .setBit(let bit, let isOn): self.init("set/bit-\(bit)/\(isOn ? "on" : "off")", isWrite: true)
+    case .setBit(let bit, to: true): self.init("set/bit-\(bit)/on", isWrite: true)
+    case .setBit(let bit, to: false): self.init("set/bit-\(bit)/off", isWrite: true)
     case .setTimed(let value, let duration, let then):
       self.init("set/\(value)", isWrite: true)
       // Round up, so that the timer never ends early.
@@ -463,7 +506,7 @@ extension ClientRequest {
   }
 }
 
-/// A node's complete answer with status 200.
+/// A node's complete response with status 200.
 struct ClientResponse {
   var node: Endpoint
   var head: NodeHeaders
@@ -475,9 +518,25 @@ struct ClientResponse {
     }
     return value
   }
+
+  /// Decodes the response to this write.
+  fileprivate func result(of write: Write) throws(NodeError) -> WriteResult {
+    var result = WriteResult(stamp: try decoded())
+    if write.copies != nil { result.receipt = try decoded() as Receipt }
+    if write.isForced {
+      let report: ShortfallReport = try decoded()
+      result.shortfalls = report.knownShortfalls
+      result.warning = report.warning
+    }
+    return result
+  }
 }
 
 extension Duration {
-  /// The duration as a query parameter, in whole milliseconds.
-  var asParameter: String { "\(self > .zero ? max(microseconds / 1000, 1) : microseconds / 1000)ms" }
+  /// The duration as a query parameter, in whole milliseconds. A positive duration is never rounded down to zero.
+  var asParameter: String {
+    let milliseconds = microseconds / 1000
+    if self > .zero, milliseconds < 1 { return "1ms" }
+    return "\(milliseconds)ms"
+  }
 }

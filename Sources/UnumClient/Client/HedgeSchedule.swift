@@ -1,19 +1,19 @@
 /// Decides which node a hedged request asks next.
 struct HedgeSchedule {
   private struct Attempts {
-    var latest: ContinuousClock.Instant
+    var lastStartedAt: ContinuousClock.Instant
     /// The error of the last attempt that has ended.
     var error: StoreError?
-    var open = 0
+    var openCount = 0
   }
 
   /// The longest time to ask all nodes once. With a long interval, a silent node could delay them for minutes.
-  private static let longestRound: Duration = .seconds(2)
+  private static let maximumRoundTime: Duration = .seconds(2)
   /// The pause before a node that has failed is asked again, as for a watch.
-  private static let longestPause: Duration = .seconds(1)
-  /// The limit for one node. Without a limit, a slow event loop opens ever more connections, and never gets to read a
-  /// response. With a lower one, dead connections could hold up `unum lock`: a renewal makes 10 attempts in a whole
-  /// lease, and taking a long lock makes 13 before the first one times out.
+  private static let maximumPause: Duration = .seconds(1)
+  /// The limit of open attempts for one node. Without a limit, a slow event loop opens ever more connections, and never
+  /// gets to read a response. With a lower one, dead connections could hold up `unum lock`: a renewal makes 10 attempts
+  /// in a whole lease, and taking a long lock makes 13 before the first one times out.
   static let maximumOpenAttempts = 13
 
   let interval: Duration
@@ -25,7 +25,9 @@ struct HedgeSchedule {
 
   /// The time between two attempts, unless one fails.
   func pause(among nodes: [Endpoint]) -> Duration {
-    min(min(interval, Self.longestRound) / max(nodes.count, 1), Self.longestPause)
+    let roundTime = min(interval, Self.maximumRoundTime)
+    let timePerNode = roundTime / max(nodes.count, 1)
+    return min(timePerNode, Self.maximumPause)
   }
 
   /// The first node that has not been asked, or else the most overdue one; nil if none is due.
@@ -33,38 +35,40 @@ struct HedgeSchedule {
     let usable = nodes.filter { $0.lookup != .pending }
     let unasked = usable.first { attempts[$0.name] == nil }
     guard let node = unasked ?? mostOverdue(among: usable, at: now) else { return nil }
-    attempts[node.name, default: Attempts(latest: now)].latest = now
-    attempts[node.name]?.open += 1
+    attempts[node.name, default: Attempts(lastStartedAt: now)].lastStartedAt = now
+    attempts[node.name]?.openCount += 1
     return node
   }
 
   private func mostOverdue(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
-    var due: [(node: Endpoint, time: ContinuousClock.Instant)] = []
+    var overdue: [(node: Endpoint, time: ContinuousClock.Instant)] = []
     for node in nodes {
-      if let time = dueTime(of: node), time <= now { due.append((node, time)) }
+      if let time = nextAttemptTime(of: node), time <= now { overdue.append((node, time)) }
     }
-    return due.min { $0.time < $1.time }?.node
+    return overdue.min { $0.time < $1.time }?.node
   }
 
   /// When to ask a node again; nil if one of its attempts must end first.
-  private func dueTime(of node: Endpoint) -> ContinuousClock.Instant? {
-    guard let earlier = attempts[node.name], earlier.open < Self.maximumOpenAttempts else { return nil }
-    let pause = earlier.open > 0 ? interval : min(interval, Self.longestPause)
-    return earlier.latest + pause
+  private func nextAttemptTime(of node: Endpoint) -> ContinuousClock.Instant? {
+    guard let earlier = attempts[node.name], earlier.openCount < Self.maximumOpenAttempts else { return nil }
+    let pause = earlier.openCount > 0 ? interval : min(interval, Self.maximumPause)
+    return earlier.lastStartedAt + pause
   }
 
   mutating func record(_ error: StoreError, of node: Endpoint) {
     attempts[node.name]?.error = error
-    attempts[node.name]?.open -= 1
+    attempts[node.name]?.openCount -= 1
   }
 
-  /// The last errors of these nodes as one; nil if there is none. The result is a refusal only if all of the cluster's
-  /// nodes that answered refuse for good, because nodes get new tokens at different times.
-  func failure(among nodes: [Endpoint]) -> (error: StoreError, isFromAll: Bool)? {
+  /// The last errors of these nodes, combined into one; nil if there is none. The result is a refusal only if all of
+  /// the cluster's nodes that responded refuse permanently, because nodes get new tokens at different times.
+  func failure(among nodes: [Endpoint]) -> (error: StoreError, haveAllFailed: Bool)? {
     let failures = nodes.compactMap { attempts[$0.name]?.error?.failures.last }
     guard !failures.isEmpty else { return nil }
-    let ours = failures.filter { $0.state != nil }
-    let refusal = ours.allSatisfy { $0.refusal?.isFinal == true } ? ours.first : nil
-    return (refusal.map { .refused($0) } ?? StoreError(afterAll: failures), failures.count == nodes.count)
+    let haveAllFailed = failures.count == nodes.count
+    let refusalsByCluster = failures.filter { $0.state != nil }
+    let areAllFinal = refusalsByCluster.allSatisfy { $0.refusal?.isFinal == true }
+    if areAllFinal, let refusal = refusalsByCluster.first { return (.refused(refusal), haveAllFailed) }
+    return (StoreError(afterAll: failures), haveAllFailed)
   }
 }

@@ -6,18 +6,26 @@ struct NodeEvent {
   /// The node's stamp, if this is a `value`.
   var stamp: Stamp? { name == "value" ? Stamp(json: data) : nil }
   /// The node's state, if this is a `state`.
-  var state: Readiness? { name == "state" ? [String: Readiness](json: data)?["state"] : nil }
+  var state: Readiness? {
+    guard name == "state", let fields = [String: Readiness](json: data) else { return nil }
+    return fields["state"]
+  }
 
-  /// Adds a line of the stream (WHATWG HTML, section 9.2.6). An empty one returns the event and begins the next.
+  /// Adds a line of the stream (WHATWG HTML, section 9.2.6). An empty line returns the event and begins the next.
   mutating func add(_ line: String) -> NodeEvent? {
-    guard !line.isEmpty else {
-      defer { self = NodeEvent() }
-      return data.isEmpty ? nil : self
+    if line.isEmpty {
+      let completed = self
+      self = NodeEvent()
+      return completed.data.isEmpty ? nil : completed
     }
     let field = line.prefix { $0 != ":" }
     let value = String(line.dropFirst(field.count + 1).trimmingPrefix(" "))
-    // A node's JSON is one line.
-    if field == "event" { name = value } else if field == "data" { data = value }
+    switch field {
+    case "event": name = value
+    // A node sends its JSON in one line, so there are no lines to join.
+    case "data": data = value
+    default: break
+    }
     return nil
   }
 }

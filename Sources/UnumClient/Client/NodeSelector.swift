@@ -1,9 +1,10 @@
 // Chooses the node for a call: first one that is connected to its cluster, then one that is cut off, then one not
 // ready.
 //
-// Every answer reports its node's state. So a read is sent directly, and moves on unless the node is connected. A
-// request that must not be repeated probes `/readyz` first, unless there is only one node or it has just answered. That
-// also detects a hung node, or a proxy in front of a dead one, which would leave a write's outcome unknown.
+// Every response reports its node's state. So a read is sent directly, and goes on to the next node unless the node is
+// connected. A request that must not be repeated probes `/readyz` first, unless there is only one node or it has just
+// responded. That also detects a hung node, or a proxy in front of a dead one, which would leave a write's outcome
+// unknown.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -19,11 +20,11 @@ final class NodeSelector: Sendable {
   private let tuning: ClientTuning
   /// Nil in a client of one node, whose caller has chosen that node and needs no warning about it.
   private let logger: Logger?
-  /// Whether the client has warned of a cut-off node since a connected node last answered.
+  /// Whether the client has warned of a cut-off node since a connected node last responded.
   private let hasWarned = NIOLockedValueBox(false)
   private let preferred = NIOLockedValueBox<Preferred?>(nil)
-  /// The nodes that have not answered since they timed out, the latest last.
-  private let silent = NIOLockedValueBox<[String]>([])
+  /// The nodes that have not responded since they timed out, the latest last.
+  private let timedOutNames = NIOLockedValueBox<[String]>([])
 
   init(among resolver: EndpointResolver, tuning: ClientTuning, logger: Logger?) {
     self.resolver = resolver
@@ -34,18 +35,19 @@ final class NodeSelector: Sendable {
   /// Sends a repeatable request to each node in turn, and returns the best node's result. It stops if a node says that
   /// the request is wrong.
   func best<Result>(
-    _ attempt: (Endpoint) async throws(NodeError) -> (Result, Readiness)
+    _ attempt: (Endpoint) async throws(NodeError) -> (result: Result, state: Readiness)
   ) async throws(StoreError) -> Result {
     var failures: [NodeError] = []
-    // A node that is cut off may have old tokens, so its refusal counts only if no other node answers.
+    // A node that is cut off may have old tokens, so its refusal counts only if no other node responds.
     var refused: StoreError?
     var fallback: (node: Endpoint, state: Readiness, result: Result)?
-    var asked: [String] = []
-    while let node = await nextNode(after: &asked) {
+    var triedNames: [String] = []
+    while let node = await nextNode(after: &triedNames) {
       do {
         let (result, state) = try await attempt(node)
         if state == .ready { return result }
-        if fallback.map({ state.rank < $0.state.rank }) ?? true { fallback = (node, state, result) }
+        if let fallback, fallback.state.rank <= state.rank { continue }
+        fallback = (node, state, result)
       } catch {
         if error.refusal?.isFinal == true {
           guard error.state == .alone else { throw .refused(error) }
@@ -55,31 +57,35 @@ final class NodeSelector: Sendable {
       }
     }
     guard !Task.isCancelled else { throw .cancelled }
-    // If a connected node is behind, the caller asks again. Otherwise it would keep to a stamp that only a minority has.
-    guard !failures.contains(where: \.isConnectedButBehind) else { throw StoreError(afterAll: failures) }
+    // If a connected node is behind, the caller asks again. With the fallback, it would stay on a stamp that only a
+    // minority has.
+    if failures.contains(where: \.isConnectedButBehind) { throw StoreError(afterAll: failures) }
     guard let fallback else { throw refused ?? StoreError(afterAll: failures) }
     if fallback.state == .alone { warn(ofCutOff: fallback.node.name) }
     return fallback.result
   }
 
   /// Sends an unrepeatable request to the best node, after probing for it, and returns the result.
-  /// - Parameter verdict: the error for a failure; nil if the next node may get the request.
+  /// - Parameter finalError: returns the error with which a failure ends the call; nil if the next node may be tried.
   func bestAfterProbing<Result>(
     with probe: (Endpoint) async throws(NodeError) -> Readiness,
-    _ attempt: (Endpoint) async throws(NodeError) -> (Result, Readiness), verdict: (NodeError) -> StoreError?
+    _ attempt: (Endpoint) async throws(NodeError) -> (result: Result, state: Readiness),
+    finalError: (NodeError) -> StoreError? = NodeSelector.errorIfRequestIsWrong
   ) async throws(StoreError) -> Result {
     var failures: [NodeError] = []
-    var asked: [String] = []
+    var triedNames: [String] = []
     var lastResorts: [(node: Endpoint, state: Readiness)] = []
     while !Task.isCancelled {
       let node: Endpoint
-      if let next = await nextNode(after: &asked) {
+      if let next = await nextNode(after: &triedNames) {
         node = next
         do throws(NodeError) {
-          let state = resolver.nodes.count == 1 || isFresh(node) ? .ready : try await probe(node)
+          let needsProbe = resolver.nodes.count != 1 && !wasRecentlyReady(node)
+          let state = needsProbe ? try await probe(node) : .ready
           guard state == .ready else {
-            // A node that is not ready may only have started, and still take a write.
-            lastResorts.insert((node, state), at: lastResorts.count { $0.state.rank <= state.rank })
+            // A node that is not ready may have just started, and may still accept a write. Keep the best nodes first.
+            let position = lastResorts.count { $0.state.rank <= state.rank }
+            lastResorts.insert((node, state), at: position)
             continue
           }
         } catch {
@@ -87,10 +93,10 @@ final class NodeSelector: Sendable {
           continue
         }
       } else {
-        // If a ready node refuses for now, the caller should retry. A write to a cut-off node may be lost later.
-        // But a node that stops, or whose disk has failed, will not take a retry either.
+        // If a ready node has refused temporarily, the caller should retry, because a write to a cut-off node may be
+        // lost later. The exception is `notReady`: that node is stopping or its disk has failed, so a retry would fail.
         let isWorthRetrying = failures.contains { $0.state == .ready && $0.refusal?.code != .notReady }
-        guard !lastResorts.isEmpty, !isWorthRetrying else { break }
+        if lastResorts.isEmpty || isWorthRetrying { break }
         node = lastResorts.removeFirst().node
       }
       do throws(NodeError) {
@@ -98,16 +104,22 @@ final class NodeSelector: Sendable {
         if state == .alone { warn(ofCutOff: node.name) }
         return result
       } catch {
-        if let verdict = verdict(error) { throw verdict }
+        if let storeError = finalError(error) { throw storeError }
         failures.append(error)
       }
     }
-    throw Task.isCancelled ? .cancelled : StoreError(afterAll: failures)
+    guard !Task.isCancelled else { throw .cancelled }
+    throw StoreError(afterAll: failures)
+  }
+
+  private static func errorIfRequestIsWrong(_ failure: NodeError) -> StoreError? {
+    guard let refusal = failure.refusal, refusal.isFinal else { return nil }
+    return .refused(failure)
   }
 
   /// Prefers a node that reports being connected, until it reports otherwise.
   func updatePreferredNode(from state: Readiness, of node: Endpoint) {
-    silent.withLockedValue { $0.removeAll { $0 == node.name } }
+    timedOutNames.withLockedValue { names in names.removeAll { $0 == node.name } }
     if state == .ready { hasWarned.withLockedValue { $0 = false } }
     preferred.withLockedValue { preferred in
       if state == .ready {
@@ -118,57 +130,70 @@ final class NodeSelector: Sendable {
     }
   }
 
-  /// Asks this node last from now on, until it answers.
+  /// Asks this node last from now on, until it responds.
   func recordTimeout(of node: Endpoint) {
     updatePreferredNode(from: .unready, of: node)
-    let names = resolver.nodes.map(\.name)
-    silent.withLockedValue { $0 = $0.filter(names.contains) + [node.name] }
+    let currentNames = resolver.nodes.map(\.name)
+    timedOutNames.withLockedValue { names in
+      names.removeAll { !currentNames.contains($0) }
+      names.append(node.name)
+    }
   }
 
   /// Warns that a call has used a cut-off node. It warns once for each outage, because callers may poll at any rate.
   func warn(ofCutOff address: String) {
-    let isFirst = hasWarned.withLockedValue { hasWarned in
-      defer { hasWarned = true }
-      return !hasWarned
-    }
-    guard isFirst else { return }
+    let hadWarned = hasWarned.withLockedValue { exchange(&$0, with: true) }
+    if hadWarned { return }
     let risks = "its value may be stale, and a write there may be undone"
     logger?.warning("\(address) is cut off from the majority, and no better node answers; \(risks)")
   }
 
-  private func isFresh(_ node: Endpoint) -> Bool {
+  private func wasRecentlyReady(_ node: Endpoint) -> Bool {
     guard let preferred = preferred.withLockedValue({ $0 }), preferred.name == node.name else { return false }
     return .now - preferred.since < tuning.stateLifetime
   }
 
   /// The nodes in the order in which to ask them: the last good one first, so that a dead address costs time only once.
   func inTurn(_ nodes: [Endpoint]) -> [Endpoint] {
-    let name = preferred.withLockedValue { $0?.name }
-    let first = nodes.firstIndex { $0.name == name } ?? 0
-    let silent = silent.withLockedValue { $0 }
-    let place = { (node: Endpoint) in silent.firstIndex(of: node.name) ?? -1 }
-    return (nodes[first...] + nodes[..<first]).sorted { place($0) < place($1) }
+    let preferredName = preferred.withLockedValue { $0?.name }
+    let start = nodes.firstIndex { $0.name == preferredName } ?? 0
+    let rotated = nodes[start...] + nodes[..<start]
+    // The sort is stable, and moves the nodes that have timed out to the end.
+    let timedOutNames = timedOutNames.withLockedValue { $0 }
+    func rank(of node: Endpoint) -> Int { timedOutNames.firstIndex(of: node.name) ?? -1 }
+    return rotated.sorted { rank(of: $0) < rank(of: $1) }
   }
 
   /// The next node that a call has not asked yet; nil if there is none, or if the task is cancelled. An unresolved name
   /// keeps its place in the order for a moment; after that, a call waits for it only if no other node is left.
-  private func nextNode(after asked: inout [String]) async -> Endpoint? {
-    resolver.refresh(afterTrouble: !asked.isEmpty)
-    let untried = { [asked] (nodes: [Endpoint]) in self.inTurn(nodes).filter { !asked.contains($0.name) } }
+  private func nextNode(after triedNames: inout [String]) async -> Endpoint? {
+    resolver.refresh(afterTrouble: !triedNames.isEmpty)
     await resolver.wait { nodes in
-      let untried = untried(nodes)
-      guard let first = untried.first else { return !self.resolver.expectsNews }
-      return first.lookup != .pending || !self.resolver.keepsOrder && untried.contains { $0.lookup != .pending }
+      let candidates = untried(among: nodes, after: triedNames)
+      guard let next = candidates.first else { return !resolver.expectsLookupResult }
+      if next.lookup != .pending { return true }
+      if resolver.pendingNamesHavePrecedence { return false }
+      return candidates.contains { $0.lookup != .pending }
     }
-    guard !Task.isCancelled, let node = untried(resolver.nodes).first(where: { $0.lookup != .pending }) else {
-      return nil
-    }
-    asked.append(node.name)
+    guard !Task.isCancelled else { return nil }
+    let candidates = untried(among: resolver.nodes, after: triedNames)
+    guard let node = candidates.first(where: { $0.lookup != .pending }) else { return nil }
+    triedNames.append(node.name)
     return node
+  }
+
+  private func untried(among nodes: [Endpoint], after triedNames: [String]) -> [Endpoint] {
+    inTurn(nodes).filter { !triedNames.contains($0.name) }
   }
 }
 
 extension Readiness {
   /// The order in which a client prefers nodes; the lowest comes first.
-  fileprivate var rank: Int { self == .ready ? 0 : self == .alone ? 1 : 2 }
+  fileprivate var rank: Int {
+    switch self {
+    case .ready: 0
+    case .alone: 1
+    default: 2
+    }
+  }
 }

@@ -1,7 +1,7 @@
 /// The greatest stamp that a client has seen. Requests send it as `seen=`, until the cluster proves to have lost it.
 struct SeenStamp {
-  /// How long connected nodes must be behind before a client goes back: enough for a restarted node to hear the value
-  /// from any member.
+  /// How long connected nodes must be behind before a client goes back to their older stamp: enough for a restarted
+  /// node to hear the value from any member.
   static let resetDelay: Duration = .seconds(5)
 
   private(set) var stamp: Stamp?
@@ -10,10 +10,13 @@ struct SeenStamp {
   private var behindSince: ContinuousClock.Instant?
 
   /// The stamp that a node must have reached. Generation 0 is only one node's initial value.
-  var condition: Stamp? { isLost || stamp?.generation == 0 ? nil : stamp }
+  var condition: Stamp? {
+    guard !isLost, let stamp, stamp.generation > 0 else { return nil }
+    return stamp
+  }
 
   mutating func record(_ new: Stamp) {
-    guard new >= condition ?? new else { return }
+    if let condition, new < condition { return }
     stamp = new
     isLost = false
     behindSince = nil
@@ -21,11 +24,16 @@ struct SeenStamp {
 
   /// Records whether connected nodes were behind, and returns whether they have been so for ``resetDelay``.
   mutating func record(isBehind: Bool, at now: ContinuousClock.Instant) -> Bool {
-    behindSince = isBehind ? behindSince ?? now : nil
-    return now - (behindSince ?? now) >= Self.resetDelay
+    guard isBehind else {
+      behindSince = nil
+      return false
+    }
+    let start = behindSince ?? now
+    behindSince = start
+    return now - start >= Self.resetDelay
   }
 
-  /// Gives this stamp up. Returns false if another request or a watch has done so, or has seen another since.
+  /// Marks this stamp as lost. Returns false if it is marked already, or if the client has seen another stamp since.
   mutating func forget(_ lost: Stamp) -> Bool {
     guard lost == condition else { return false }
     isLost = true

@@ -4,8 +4,8 @@
 // node that hangs or is cut off costs no time at all. Rejected: following one node and moving on when it seems stale.
 // That needs a rule for each way of being stale, and each rule takes seconds.
 //
-// A watch also follows its cluster downwards. Rejected: keeping the greatest stamp for good. After a lost write, the
-// watch would show a value that no node holds, and ignore later writes with lower generations.
+// A watch also goes back to an older stamp if its cluster does. Rejected: keeping the greatest stamp for good. After a
+// lost write, the watch would show a value that no node holds, and ignore later writes with lower generations.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -16,9 +16,11 @@ extension ClusterClient {
   /// The values of ``watchWithWarnings()``, whose warnings go to the logger. It throws the same errors.
   public func watch() -> StampSequence { values(of: watchWithWarnings()) }
 
-  /// Keeps the client's stamp at the cluster's, until the service stops.
+  /// Keeps the client's stamp up to date, until the service stops.
   func followValue() async {
-    var stamps = values(of: ValueWatch(client: self, retriesAtStart: true, checksRequests: true)).makeAsyncIterator()
+    let watch = ValueWatch(client: self, retriesAtStart: true, tracksSeenStamp: true)
+    var stamps = values(of: watch).makeAsyncIterator()
+    // The watch records each stamp in the client, so we only have to keep it going.
     while (try? await stamps.next()) != nil {}
   }
 
@@ -37,10 +39,10 @@ extension ClusterClient {
   /// The present value, each newer one, and warnings while the value may be stale. A slow reader skips to the newest.
   ///
   /// Each loop over the watch opens one connection to each address, or two for a name with several nodes, and
-  /// reconnects until the loop ends. The watch uses a cut-off node only while no connected node answers.
+  /// reconnects until the loop ends. The watch uses a cut-off node only while no connected node responds.
   ///
   /// It goes back to an older stamp once all connected nodes have been behind for five seconds, and no node that
-  /// answers holds the last one. That happens when a write is lost, or the cluster has started over.
+  /// responds holds the last one. That happens when a write is lost, or the cluster has started over.
   ///
   /// The watch throws `unavailable` or `refused` if no node accepts it at the start. After that it never gives up.
   public func watchWithWarnings() -> ValueWatch { ValueWatch(client: self) }
@@ -60,13 +62,14 @@ public struct ValueWatch: AsyncSequence, Sendable {
 
   /// Why the last value may be stale, or an address is ignored.
   @nonexhaustive public enum Warning: Equatable, Sendable, CustomStringConvertible {
-    /// No node of the cluster answers. The array has an error for each address.
+    /// No node of the cluster responds. The array has an error for each address.
     case noAnswer([NodeError])
     /// No node serves the watch, and some refuse it, perhaps for its token. The array has an error for each address.
     case refused([NodeError])
-    /// All connected nodes are behind the stamp that the watch last reported. This is the greatest stamp that they hold.
+    /// All connected nodes are behind the stamp that the watch last reported. This is the greatest stamp that they
+    /// hold.
     case behind(Stamp)
-    /// Each node that answers is cut off from the majority, or is not ready.
+    /// Each node that responds is cut off from the majority, or is not ready.
     case cutOff
     /// This address is ignored, because its node belongs to a cluster with another name.
     case otherCluster(address: String)
@@ -74,8 +77,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
     /// One line for people.
     public var description: String {
       switch self {
-      case .noAnswer(let failures): "no node answers (\(failures.inWords)); still trying"
-      case .refused(let failures): "the nodes refuse this watch (\(failures.inWords)); still trying"
+      case .noAnswer(let failures): "no node answers (\(failures.formatted)); still trying"
+      case .refused(let failures): "the nodes refuse this watch (\(failures.formatted)); still trying"
       case .behind(let stamp):
         "every connected node is behind, with \(stamp.inWords) at most; the cluster may have started over"
       case .cutOff:
@@ -85,14 +88,14 @@ public struct ValueWatch: AsyncSequence, Sendable {
     }
   }
 
-  /// ``Event/recovered`` in words.
+  /// The log message for ``Event/recovered``.
   package static let recovery = "the watch follows the cluster again"
 
   let client: ClusterClient
   /// Whether to warn and try again if no node accepts the watch at its start, and not to throw.
   package var retriesAtStart = false
-  /// Whether the watch also goes back from a stamp that only a request of the client has seen.
-  var checksRequests = false
+  /// Whether the watch also notices when the cluster loses a stamp that the client got from a read or a write.
+  var tracksSeenStamp = false
   /// The name under which nodes may expect this watch.
   package var name: String?
   /// Returns the reader's name while it cannot apply the value, and the nodes then raise an alarm. The name is a
@@ -128,12 +131,18 @@ public struct ValueWatch: AsyncSequence, Sendable {
 /// The connections of one loop over a watch. They run on the client's event loop, and need no tasks.
 private final class WatchConnections: Sendable {
   private struct State {
-    var view: WatchStateMachine
+    var machine: WatchStateMachine
     /// The function that cancels each stream, by the node's name; nil once the watch is closed.
     var cancels: [String: @Sendable () -> Void]? = [:]
-    /// The failure report that each answered stream was opened with, by the node's name.
+    /// The failure report that each established stream was opened with, by the node's name.
     var reports: [String: (node: Endpoint, report: String?)] = [:]
     var timers: [RepeatedTask] = []
+
+    func needsStream(to node: Endpoint) -> Bool {
+      guard let cancels else { return false }
+      let hasStream = cancels[node.name] != nil
+      return machine.has(node) && !hasStream
+    }
   }
 
   /// How often to check for warnings, which depend on time alone, and for a new failure report.
@@ -145,19 +154,19 @@ private final class WatchConnections: Sendable {
   private let client: ClusterClient
   private let name: String?
   private let failureReport: @Sendable () -> String?
-  private let checksRequests: Bool
+  private let tracksSeenStamp: Bool
   private let state: NIOLockedValueBox<State>
 
   init(of watch: ValueWatch) {
     client = watch.client
     name = watch.name
     failureReport = watch.failureReport
-    checksRequests = watch.checksRequests
+    tracksSeenStamp = watch.tracksSeenStamp
     (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
-    let view = WatchStateMachine(
+    let machine = WatchStateMachine(
       cluster: client.cluster, last: client.seen.withLockedValue { $0.condition }, retriesAtStart: watch.retriesAtStart,
       at: .now)
-    state = NIOLockedValueBox(State(view: view))
+    state = NIOLockedValueBox(State(machine: machine))
   }
 
   func open() {
@@ -177,11 +186,11 @@ private final class WatchConnections: Sendable {
 
   func close() {
     let (timers, cancels) = state.withLockedValue { state in
-      defer {
-        state.timers = []
-        state.cancels = nil
-      }
-      return (state.timers, state.cancels ?? [:])
+      let timers = state.timers
+      let cancels = state.cancels ?? [:]
+      state.timers = []
+      state.cancels = nil
+      return (timers, cancels)
     }
     client.resolver.removeObserver(self)
     for timer in timers { timer.cancel() }
@@ -189,14 +198,16 @@ private final class WatchConnections: Sendable {
   }
 
   func nextEvent() throws(StoreError) -> ValueWatch.Event? {
-    if checksRequests, let seen = client.seen.withLockedValue({ $0.stamp }) {
-      state.withLockedValue { $0.view.resume(from: seen) }
+    if tracksSeenStamp, let seen = client.seen.withLockedValue({ $0.stamp }) {
+      state.withLockedValue { $0.machine.resume(from: seen) }
     }
-    let (last, result, cluster) = state.withLockedValue { state in
-      (state.view.last, Result { () throws(StoreError) in try state.view.nextEvent(at: .now) }, state.view.cluster)
+    let (lastStamp, result, cluster) = state.withLockedValue { state in
+      let lastStamp = state.machine.lastStamp
+      let result = Result { () throws(StoreError) in try state.machine.nextEvent(at: .now) }
+      return (lastStamp, result, state.machine.cluster)
     }
     guard let event = try result.get() else { return nil }
-    if case .value(let stamp) = event { client.keep(stamp, of: cluster, after: last) }
+    if case .value(let stamp) = event { client.keep(stamp, of: cluster, after: lastStamp) }
     // Another event may be due already.
     wake.yield()
     return event
@@ -206,30 +217,38 @@ private final class WatchConnections: Sendable {
   private func followNewNodes() {
     client.loop.execute { [self] in
       guard isOpen else { return }
-      for node in state.withLockedValue({ $0.view.update(client.resolver.nodes, at: .now) }) { follow(node) }
+      let newNodes = state.withLockedValue { $0.machine.update(client.resolver.nodes, at: .now) }
+      for node in newNodes { follow(node) }
       wake.yield()
     }
   }
 
   /// Looks for better nodes: a name may have new addresses, and a load balancer may have other nodes behind it.
   private func seekBetterNodes() {
-    let (lacksNodes, lastResorts) = state.withLockedValue { ($0.view.lacksNodes, $0.view.lastResorts) }
+    let (lacksNodes, lastResorts) = state.withLockedValue { ($0.machine.lacksNodes, $0.machine.lastResorts) }
     if lacksNodes { client.resolver.refresh(afterTrouble: true) }
     for node in lastResorts {
-      client.probe(node) {
-        let cancel = self.state.withLockedValue { $0.view.foundBetter(at: node) ? $0.cancels?[node.name] : nil }
-        cancel?()
-      }
+      client.probe(node, ifReady: { self.switchToBetterNode(at: node) })
     }
+  }
+
+  /// Ends the stream from a cut-off or unready node, now that a connected node has responded at the same address.
+  private func switchToBetterNode(at node: Endpoint) {
+    let cancel = state.withLockedValue { state in
+      let shouldEndStream = state.machine.betterNodeFound(at: node)
+      return shouldEndStream ? state.cancels?[node.name] : nil
+    }
+    cancel?()
   }
 
   /// Reopens the streams whose failure report no longer holds. A stream begins with the present value, so none is lost.
   private func reopenOutdatedStreams() {
-    let present = failureReport()
-    for (node, report) in state.withLockedValue({ $0.reports.values }) where report != present {
+    let currentReport = failureReport()
+    let streams = state.withLockedValue { $0.reports.values }
+    for (node, report) in streams where report != currentReport {
       let cancel = state.withLockedValue { state in
         state.reports[node.name] = nil
-        state.view.willReopen(node)
+        state.machine.willReopen(node)
         return state.cancels?[node.name]
       }
       cancel?()
@@ -237,17 +256,17 @@ private final class WatchConnections: Sendable {
   }
 
   private func follow(_ node: Endpoint) {
-    let (isWanted, isSpare) = state.withLockedValue { state in
-      (state.cancels != nil && state.view.has(node) && state.cancels?[node.name] == nil, state.view.isSpare(node))
+    let (needsStream, isSpare) = state.withLockedValue { state in
+      (state.needsStream(to: node), state.machine.isSpare(node))
     }
-    guard isWanted else { return }
+    guard needsStream else { return }
     guard !isSpare else { return end(node, with: nil) }
     guard node.isSecure else { return openStream(to: node, handshakeTime: nil) }
-    let backoff = state.withLockedValue { $0.view.backoff(of: node) }
+    let backoff = state.withLockedValue { $0.machine.backoff(of: node) }
     // A probe cannot be cancelled, but this entry keeps a second attempt from starting.
     state.withLockedValue { $0.cancels?[node.name] = {} }
-    // Try TCP alone first. The HTTP client has one timeout for TCP and TLS together, and in a long one the kernel
-    // repeats its SYN too seldom to notice soon that a silent host is back.
+    // Try TCP alone first. The HTTP client has one timeout for TCP and TLS together. During a long timeout, the kernel
+    // resends its SYN ever more rarely, so we would be slow to notice that a host is back.
     client.probeTCP(of: node).whenSuccess { [self] failure in
       guard failure == nil, isOpen else { return end(node, with: failure) }
       openStream(to: node, handshakeTime: backoff.handshakeTime)
@@ -263,12 +282,12 @@ private final class WatchConnections: Sendable {
     let report = failureReport()
     request.query["failing"] = report
     let cancel = client.start(node, request, within: client.tuning.watchTimeout) { part in
-      try self.state.withLockedValue { try $0.view.take(part, from: node) }
+      try self.state.withLockedValue { try $0.machine.take(part, from: node) }
       if case .head = part { self.state.withLockedValue { $0.reports[node.name] = (node, report) } }
       // Only an empty line completes an event. Waking the reader for every line would be most of the cost.
       if case .line(let line) = part, !line.isEmpty { return }
       self.wake.yield()
-    } end: { failure in
+    } onEnd: { failure in
       // An exchange may end before `start` has returned.
       self.client.loop.execute { self.end(node, with: failure) }
     }
@@ -277,13 +296,15 @@ private final class WatchConnections: Sendable {
   }
 
   private func end(_ node: Endpoint, with failure: NodeError?) {
-    let isDue = state.withLockedValue { state in
+    let reconnectsAtOnce = state.withLockedValue { state in
       state.cancels?[node.name] = nil
       state.reports[node.name] = nil
-      return state.view.end(node, with: failure)
+      return state.machine.end(node, with: failure)
     }
     wake.yield()
-    if isOpen { client.loop.scheduleTask(in: isDue ? .zero : TimeAmount(WatchBackoff.pause())) { self.follow(node) } }
+    guard isOpen else { return }
+    let pause = reconnectsAtOnce ? .zero : WatchBackoff.pause()
+    client.loop.scheduleTask(in: TimeAmount(pause)) { self.follow(node) }
   }
 
   private var isOpen: Bool { state.withLockedValue { $0.cancels != nil } }

@@ -4,8 +4,8 @@
 // work only for clients that have gone, and would never catch up.
 
 struct WatchBackoff {
-  /// The bounds of the handshake's timeout. A node with an RSA key of 4,096 bits makes 2,000 handshakes in the first,
-  /// and more than 10,000 in the last.
+  /// The bounds of the handshake's timeout. A node with an RSA key of 4,096 bits makes 2,000 handshakes in 15 s,
+  /// and more than 10,000 in 120 s.
   private static let handshakeTimes = Duration.seconds(15)...Duration.seconds(120)
 
   private(set) var handshakeTime = Self.handshakeTimes.lowerBound
@@ -16,10 +16,11 @@ struct WatchBackoff {
 
   /// Records how an attempt or its stream has ended.
   mutating func record(_ failure: NodeError?) {
-    if case .silence(let time) = failure?.cause {
-      if time == handshakeTime { handshakeTime = min(time * 2, Self.handshakeTimes.upperBound) }
-    } else {
+    guard case .silence(let timeout) = failure?.cause else {
       handshakeTime = Self.handshakeTimes.lowerBound
+      return
     }
+    let didHandshakeTimeOut = timeout == handshakeTime
+    if didHandshakeTimeOut { handshakeTime = min(timeout * 2, Self.handshakeTimes.upperBound) }
   }
 }

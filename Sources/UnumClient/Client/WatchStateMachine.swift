@@ -1,4 +1,6 @@
 /// Merges the streams of all nodes into the events of a watch. It has no clock of its own, so tests need not wait.
+///
+/// A node is *connected* if it belongs to our cluster and reports `ready`, so it is not cut off from the majority.
 struct WatchStateMachine {
   /// The state of one node's stream.
   private struct Source {
@@ -10,12 +12,26 @@ struct WatchStateMachine {
     var failure: NodeError?
     var event = NodeEvent()
     /// Whether the next stream should open at once.
-    var isDue = false
+    var reconnectsAtOnce = false
     /// Whether we are ending the stream only to open it with other parameters.
     var isReopening = false
     var backoff = WatchBackoff()
     /// Whether the node has sent a line, if only a heartbeat, well after the last stamp began to look lost.
-    var hasConfirmed = false
+    var hasConfirmedLoss = false
+
+    var isOpen: Bool { head != nil }
+    /// Whether the first attempt to open a stream is still under way.
+    var isConnecting: Bool { head == nil && failure == nil }
+    /// Whether this stands for a name that has not been resolved.
+    var isPlaceholder: Bool { node.lookup != nil }
+  }
+
+  /// A problem that becomes a warning if it lasts.
+  private struct Problem {
+    var warning: ValueWatch.Warning
+    var since: ContinuousClock.Instant
+    /// The causes that have been reported; nil before the first warning.
+    var reportedCauses: Set<String>?
   }
 
   /// How long a problem must last before a warning. Shorter ones are a restart, or a write that is still on its way.
@@ -26,67 +42,77 @@ struct WatchStateMachine {
   private var sources: [Source] = []
   private(set) var cluster: String?
   /// The last stamp that was reported, or else the one that the client has seen.
-  private(set) var last: Stamp?
-  private var hasReported = false
-  private var wasAnswered = false
-  /// The present kind of problem, and those of its causes that have been reported.
-  private var problem: (warning: ValueWatch.Warning, since: ContinuousClock.Instant, said: Set<String>)?
+  private(set) var lastStamp: Stamp?
+  private var hasReportedStamp = false
+  private var hasHadResponse = false
+  private var problem: Problem?
   private var hasWarned = false
-  /// Since when connected nodes answer, and no node holds `last`.
+  /// When `lastStamp` began to look lost: connected nodes respond, but no node holds it.
   private var lostSince: ContinuousClock.Instant?
   private let retriesAtStart: Bool
-  private var began: ContinuousClock.Instant
+  private var startedAt: ContinuousClock.Instant
 
   /// Makes a machine that has no nodes until `update` names them.
-  init(cluster: String?, last: Stamp?, retriesAtStart: Bool, at now: ContinuousClock.Instant) {
+  init(cluster: String?, last lastStamp: Stamp?, retriesAtStart: Bool, at now: ContinuousClock.Instant) {
     self.cluster = cluster
-    self.last = last
+    self.lastStamp = lastStamp
     self.retriesAtStart = retriesAtStart
-    began = now
+    startedAt = now
   }
 
   /// Sets the current nodes, and returns the new ones. A node that is gone stays for as long as its stream is open.
   mutating func update(_ nodes: [Endpoint], at now: ContinuousClock.Instant) -> [Endpoint] {
-    if sources.allSatisfy({ $0.node.lookup != nil }) { began = now }
+    // The wait for slow nodes begins only when the first name is resolved.
+    if sources.allSatisfy(\.isPlaceholder) { startedAt = now }
     sources.removeAll { source in
-      let isGone = source.head == nil && source.failure != nil && !nodes.contains { $0.name == source.node.name }
-      return isGone || source.node.lookup != nil
+      if source.isPlaceholder { return true }
+      if source.isOpen || source.isConnecting { return false }
+      return !nodes.contains { $0.name == source.node.name }
     }
-    let new = nodes.filter { place(of: $0) == nil }
-    let all = sources + new.map { Source(node: $0, failure: $0.lookupFailure) }
+    let newNodes = nodes.filter { !has($0) }
+    sources += newNodes.map { Source(node: $0, failure: $0.lookupFailure) }
     // The order of the addresses decides the cluster, whichever name was looked up first.
-    let order = nodes.map(\.given)
-    sources = all.sorted { order.firstIndex(of: $0.node.given) ?? 0 < order.firstIndex(of: $1.node.given) ?? 0 }
-    return new.filter { $0.lookup == nil }
+    let addresses = nodes.map(\.given)
+    func position(of source: Source) -> Int { addresses.firstIndex(of: source.node.given) ?? 0 }
+    sources.sort { position(of: $0) < position(of: $1) }
+    return newNodes.filter { $0.lookup == nil }
   }
 
-  func has(_ node: Endpoint) -> Bool { place(of: node) != nil }
+  func has(_ node: Endpoint) -> Bool { index(of: node) != nil }
 
-  func backoff(of node: Endpoint) -> WatchBackoff { place(of: node).map { sources[$0].backoff } ?? WatchBackoff() }
+  func backoff(of node: Endpoint) -> WatchBackoff {
+    guard let index = index(of: node) else { return WatchBackoff() }
+    return sources[index].backoff
+  }
 
   /// Whether enough other nodes of the same name are followed.
   func isSpare(_ node: Endpoint) -> Bool {
-    sources.count { $0.node.given == node.given && $0.node.name != node.name && isGood($0) } >= Self.streamsPerName
+    let connectedSiblings = sources.count { source in
+      let isSibling = source.node.given == node.given && source.node.name != node.name
+      return isSibling && isConnected(source)
+    }
+    return connectedSiblings >= Self.streamsPerName
   }
 
-  /// Whether an address lacks a good stream, so that it is worth another look-up.
-  var lacksNodes: Bool { sources.contains { !isGood($0) && !isSpare($0.node) } }
+  /// Whether an address lacks a stream from a connected node, so that it is worth another look-up.
+  var lacksNodes: Bool { sources.contains { !isConnected($0) && !isSpare($0.node) } }
 
-  /// The nodes with open streams, if none of them is good.
+  /// The nodes with open streams, if none of them is connected.
   var lastResorts: [Endpoint] {
-    sources.contains(where: isGood) ? [] : sources.filter { $0.head != nil && $0.head?.state != .ready }.map(\.node)
+    if sources.contains(where: isConnected) { return [] }
+    return sources.filter { $0.isOpen && $0.head?.state != .ready }.map(\.node)
   }
 
-  private func isGood(_ source: Source) -> Bool { source.head?.state == .ready && source.head?.cluster == cluster }
+  private func isConnected(_ source: Source) -> Bool { source.head?.state == .ready && source.head?.cluster == cluster }
 
   /// Whether a connected node has sent its stamp, which may come later than the stream's headers.
-  private var hasConnectedStamp: Bool { sources.contains { isGood($0) && $0.stamp != nil } }
+  private var hasConnectedStamp: Bool { sources.contains { isConnected($0) && $0.stamp != nil } }
 
-  private func place(of node: Endpoint) -> Int? { sources.firstIndex { $0.node.name == node.name } }
+  private func index(of node: Endpoint) -> Int? { sources.firstIndex { $0.node.name == node.name } }
 
   /// Takes a part of a node's stream, and throws if the stream should end.
   mutating func take(_ part: Exchange.Part, from node: Endpoint) throws(NodeError) {
-    guard let place = place(of: node), !isSpare(node) else {
+    guard let index = index(of: node), !isSpare(node) else {
       // End the stream here, so that it no longer makes another node look spare.
       _ = end(node, with: nil)
       throw NodeError(node, .broken("it is not needed"))
@@ -94,163 +120,224 @@ struct WatchStateMachine {
     switch part {
     case .head(let head):
       // A reopened stream goes on with the old one's stamp until its own arrives.
-      sources[place] = Source(node: node, head: head, stamp: sources[place].head == head ? sources[place].stamp : nil)
-      wasAnswered = true
+      var source = Source(node: node, head: head)
+      if sources[index].head == head { source.stamp = sources[index].stamp }
+      sources[index] = source
+      hasHadResponse = true
     case .line(let line):
-      sources[place].hasConfirmed = true
-      guard let event = sources[place].event.add(line) else { return }
-      if let stamp = event.stamp { sources[place].stamp = stamp }
+      sources[index].hasConfirmedLoss = true
+      guard let event = sources[index].event.add(line) else { return }
+      if let stamp = event.stamp { sources[index].stamp = stamp }
       guard let state = event.state else { return }
       // Our stamp is from before the node was ready, and no newer one may follow. A new stream sends the current one.
-      if sources[place].head?.state == .unready, state != .unready {
-        sources[place].isDue = true
+      if sources[index].head?.state == .unready, state != .unready {
+        sources[index].reconnectsAtOnce = true
         throw NodeError(node, .unready)
       }
-      sources[place].head?.state = state
+      sources[index].head?.state = state
     }
   }
 
-  /// Records that a better node has answered at this address, and returns whether to end the present stream.
-  mutating func foundBetter(at node: Endpoint) -> Bool {
-    guard lastResorts.contains(where: { $0.name == node.name }), let place = place(of: node) else { return false }
-    sources[place].isDue = true
+  /// Records that a better node has responded at this address, and returns whether to end the present stream.
+  mutating func betterNodeFound(at node: Endpoint) -> Bool {
+    guard lastResorts.contains(where: { $0.name == node.name }), let index = index(of: node) else { return false }
+    sources[index].reconnectsAtOnce = true
     return true
   }
 
   /// Records that a stream is about to be ended and opened again. Its node still counts in between, or the watch might
   /// take a cut-off node's value, or another node's initial one.
   mutating func willReopen(_ node: Endpoint) {
-    if let place = place(of: node) { sources[place].isReopening = true }
+    if let index = index(of: node) { sources[index].isReopening = true }
   }
 
   /// Records that a stream has ended, and returns whether to open the next one at once.
   mutating func end(_ node: Endpoint, with failure: NodeError?) -> Bool {
-    guard let place = place(of: node) else { return false }
-    if sources[place].isReopening {
-      sources[place].isReopening = false
+    guard let index = index(of: node) else { return false }
+    if sources[index].isReopening {
+      sources[index].isReopening = false
       return true
     }
-    let isDue = sources[place].isDue
-    var next = Source(node: node, backoff: sources[place].backoff)
+    let reconnectsAtOnce = sources[index].reconnectsAtOnce
+    var next = Source(node: node, backoff: sources[index].backoff)
     next.failure = failure ?? NodeError(node, .broken("it ended the stream"))
     next.backoff.record(failure)
-    sources[place] = next
-    return isDue
+    sources[index] = next
+    return reconnectsAtOnce
   }
 
-  /// Takes a stamp as the last one. While the nodes are behind, a greater one must wait its turn: a client that keeps
-  /// writing is always ahead of its streams.
+  /// Adopts a stamp that the client has seen as `lastStamp`. While the nodes are behind, a greater stamp is ignored: a
+  /// client that keeps writing is always ahead of its streams, which would then never seem to catch up.
   mutating func resume(from stamp: Stamp) {
-    guard stamp != last else { return }
+    guard stamp != lastStamp else { return }
     if case .behind = problem?.warning {
-      guard let last, stamp < last else { return }
+      guard let lastStamp, stamp < lastStamp else { return }
     }
-    last = stamp
+    lastStamp = stamp
     lostSince = nil
   }
 
   mutating func nextEvent(at now: ContinuousClock.Instant) throws(StoreError) -> ValueWatch.Event? {
-    if hasFailedAtStart, !retriesAtStart {
-      let failures = sources.compactMap(\.failure)
-      throw failures.first { ($0.refusal?.status ?? 500) < 500 }.map { .refused($0) } ?? .unavailable(failures)
-    }
-    if cluster == nil {
-      let first = sources.first { $0.head != nil || ($0.failure == nil && now - began < EndpointResolver.precedence) }
-      cluster = first?.head?.cluster
-    }
-    let ours = sources.filter { $0.head != nil && $0.head?.cluster == cluster }
-    let seemsLost = areBehind(ours) && hasConnectedStamp
-    lostSince = seemsLost ? lostSince ?? now : nil
-    if now - (lostSince ?? now) < Self.warningDelay {
-      for place in sources.indices { sources[place].hasConfirmed = false }
-    }
-    guard let stamp = newStamp(among: stamps(of: ours, at: now), at: now) else {
-      return report(warning(ours: ours), at: now)
-    }
-    last = stamp
-    hasReported = true
+    if hasFailedAtStart, !retriesAtStart { throw startError }
+    if cluster == nil { chooseCluster(at: now) }
+    let ourSources = sources.filter { $0.isOpen && $0.head?.cluster == cluster }
+    trackLoss(among: ourSources, at: now)
+    let candidates = stamps(of: ourSources, at: now)
+    guard let stamp = newStamp(among: candidates, at: now) else { return report(warning(among: ourSources), at: now) }
+    lastStamp = stamp
+    hasReportedStamp = true
     lostSince = nil
     return .value(stamp)
   }
 
-  /// Whether all of these nodes hold less than the last stamp, which is more than an initial value.
+  /// The error of a watch that no node has accepted: the first refusal with a 4xx status, or else `unavailable`.
+  private var startError: StoreError {
+    let failures = sources.compactMap(\.failure)
+    for failure in failures {
+      if let refusal = failure.refusal, refusal.status < 500 { return .refused(failure) }
+    }
+    return .unavailable(failures)
+  }
+
+  /// Adopts the cluster of the first address with an open stream, unless an earlier address may still respond.
+  private mutating func chooseCluster(at now: ContinuousClock.Instant) {
+    for source in sources {
+      if source.isConnecting, waitsForEarlierAddresses(at: now) { return }
+      guard let head = source.head else { continue }
+      cluster = head.cluster
+      return
+    }
+  }
+
+  private func waitsForEarlierAddresses(at now: ContinuousClock.Instant) -> Bool {
+    now - startedAt < EndpointResolver.precedenceTimeout
+  }
+
+  /// Updates `lostSince`, and discards confirmations that came too early to count.
+  private mutating func trackLoss(among ourSources: [Source], at now: ContinuousClock.Instant) {
+    let seemsLost = areBehind(ourSources) && hasConnectedStamp
+    if !seemsLost {
+      lostSince = nil
+    } else if lostSince == nil {
+      lostSince = now
+    }
+    if timeSinceLoss(at: now) < Self.warningDelay {
+      for index in sources.indices { sources[index].hasConfirmedLoss = false }
+    }
+  }
+
+  private func timeSinceLoss(at now: ContinuousClock.Instant) -> Duration {
+    guard let lostSince else { return .zero }
+    return now - lostSince
+  }
+
+  /// Whether the cluster has lost `lastStamp`, so that the watch should go back to an older stamp.
+  private func isLastStampLost(at now: ContinuousClock.Instant) -> Bool {
+    guard timeSinceLoss(at: now) >= SeenStamp.resetDelay else { return false }
+    // Require a sign of life. A hung node's stream stays open for longer than we wait, and its stamp may be outdated.
+    return sources.contains { isConnected($0) && $0.hasConfirmedLoss }
+  }
+
+  /// Whether all of these nodes hold an older stamp than `lastStamp`. No node is behind an initial value.
   private func areBehind(_ sources: [Source]) -> Bool {
-    guard let last, last.generation > 0 else { return false }
-    return sources.compactMap(\.stamp).allSatisfy { $0 < last }
+    guard let lastStamp, lastStamp.generation > 0 else { return false }
+    return sources.compactMap(\.stamp).allSatisfy { $0 < lastStamp }
   }
 
   /// The stamp to report; nil if there is no news.
   private func newStamp(among stamps: [Stamp], at now: ContinuousClock.Instant) -> Stamp? {
-    guard let best = stamps.max() else { return nil }
-    // The stream of a hung node stays open for longer than we wait, and its stamp may be from before ours.
-    let isLost = now - (lostSince ?? now) >= SeenStamp.resetDelay && sources.contains { isGood($0) && $0.hasConfirmed }
-    if let last, last.generation > 0, !isLost {
-      return best > last || best == last && !hasReported ? best : nil
+    guard let greatest = stamps.max() else { return nil }
+    if let lastStamp, lastStamp.generation > 0, !isLastStampLost(at: now) {
+      if greatest > lastStamp { return greatest }
+      // A watch begins with the current stamp, even if the client has seen it before.
+      if greatest == lastStamp, !hasReportedStamp { return greatest }
+      return nil
     }
-    return best.generation > 0 ? best : initialStamp(among: stamps, at: now)
+    guard greatest.generation > 0 else { return initialStamp(among: stamps, at: now) }
+    return greatest
   }
 
   /// The stamp to report while nobody has written; nil if it is not new. Each node has its own initial value, and the
-  /// greatest may be that of one that lacks the option. So the first address decides, for as long as any node agrees.
+  /// greatest may come from a node that was started without the option. So we report the first address's value, and
+  /// keep it for as long as any node holds it.
   private func initialStamp(among stamps: [Stamp], at now: ContinuousClock.Instant) -> Stamp? {
-    if hasReported, let last, stamps.contains(last) { return nil }
-    let isChoosing = sources.first { $0.stamp != nil || $0.failure == nil }?.stamp == nil
-    return isChoosing && now - began < EndpointResolver.precedence ? nil : stamps.first
+    if hasReportedStamp, let lastStamp, stamps.contains(lastStamp) { return nil }
+    let firstWorkingSource = sources.first { $0.stamp != nil || $0.failure == nil }
+    if firstWorkingSource?.stamp == nil, waitsForEarlierAddresses(at: now) { return nil }
+    return stamps.first
   }
 
   /// The stamps of the nodes that are connected to their cluster; without any such node, of those that are cut off.
-  private func stamps(of ours: [Source], at now: ContinuousClock.Instant) -> [Stamp] {
-    let mayFindBetter = now - began < Self.warningDelay && sources.contains { $0.head == nil && $0.failure == nil }
-    let wanted: Readiness = mayFindBetter || ours.contains(where: isGood) ? .ready : .alone
-    return ours.filter { $0.head?.state == wanted }.compactMap(\.stamp)
+  private func stamps(of ourSources: [Source], at now: ContinuousClock.Instant) -> [Stamp] {
+    let hasJustStarted = now - startedAt < Self.warningDelay
+    let mayFindConnected = hasJustStarted && sources.contains(where: \.isConnecting)
+    let ignoresCutOff = mayFindConnected || ourSources.contains(where: isConnected)
+    let wantedState: Readiness = ignoresCutOff ? .ready : .alone
+    return ourSources.filter { $0.head?.state == wantedState }.compactMap(\.stamp)
   }
 
-  /// Whether all addresses have failed before any has answered, as with a mistyped one.
-  private var hasFailedAtStart: Bool { !wasAnswered && !sources.isEmpty && sources.allSatisfy { $0.failure != nil } }
+  /// Whether all addresses have failed before any has responded, as with a mistyped one.
+  private var hasFailedAtStart: Bool {
+    if hasHadResponse || sources.isEmpty { return false }
+    return sources.allSatisfy { $0.failure != nil }
+  }
+
+  private func isInOtherCluster(_ source: Source) -> Bool {
+    if let head = source.head { return head.cluster != cluster }
+    return source.failure?.isInOtherCluster == true
+  }
 
   /// The most serious current problem.
-  private func warning(ours: [Source]) -> ValueWatch.Warning? {
-    let foreign = sources.first { source in
-      source.head.map { $0.cluster != cluster } ?? (source.failure?.isInOtherCluster == true)
-    }
-    if ours.isEmpty {
-      guard wasAnswered || hasFailedAtStart else { return nil }
-      let failures = sources.compactMap {
-        $0.head == nil ? $0.failure : NodeError($0.node, .broken("it is in another cluster"))
+  private func warning(among ourSources: [Source]) -> ValueWatch.Warning? {
+    if ourSources.isEmpty {
+      guard hasHadResponse || hasFailedAtStart else { return nil }
+      let failures = sources.compactMap { source -> NodeError? in
+        guard source.isOpen else { return source.failure }
+        return NodeError(source.node, .broken("it is in another cluster"))
       }
-      return failures.contains { $0.refusal != nil } ? .refused(failures) : .noAnswer(failures)
+      let wasRefused = failures.contains { $0.refusal != nil }
+      return wasRefused ? .refused(failures) : .noAnswer(failures)
     }
-    let connected = ours.filter(isGood)
+    let connected = ourSources.filter(isConnected)
     if connected.isEmpty { return .cutOff }
-    if let best = connected.compactMap(\.stamp).max(), areBehind(connected) { return .behind(best) }
-    return foreign.map { .otherCluster(address: $0.node.name) }
+    if let greatest = connected.compactMap(\.stamp).max(), areBehind(connected) { return .behind(greatest) }
+    if let source = sources.first(where: isInOtherCluster) { return .otherCluster(address: source.node.name) }
+    return nil
   }
 
+  /// Records the current problem or its end, and returns an event if there is something new to report.
   private mutating func report(_ warning: ValueWatch.Warning?, at now: ContinuousClock.Instant) -> ValueWatch.Event? {
     guard let warning else {
       problem = nil
-      return hasConnectedStamp && exchange(&hasWarned, with: false) ? .recovered : nil
+      guard hasWarned, hasConnectedStamp else { return nil }
+      hasWarned = false
+      return .recovered
     }
-    if problem?.warning.isSameKind(with: warning) != true { problem = (warning, now, []) }
-    guard let (_, since, said) = problem, !said.isSuperset(of: warning.causes),
-      hasFailedAtStart || now - since >= Self.warningDelay
-    else { return nil }
-    problem?.said.formUnion(warning.causes)
+    var current = Problem(warning: warning, since: now)
+    if let problem, problem.warning.isSameKind(as: warning) { current = problem }
+    problem = current
+
+    if let reported = current.reportedCauses, reported.isSuperset(of: warning.causes) { return nil }
+    let hasLasted = now - current.since >= Self.warningDelay
+    guard hasLasted || hasFailedAtStart else { return nil }
+    problem?.reportedCauses = warning.causes.union(current.reportedCauses ?? [])
     hasWarned = true
     return .warning(warning)
   }
 }
 
 extension ValueWatch.Warning {
-  /// The causes in words, without the numbers in them, which may change while the cause stays.
-  fileprivate var causes: [String] {
+  /// The descriptions of the causes, without their numbers, which may change while the cause stays the same.
+  fileprivate var causes: Set<String> {
     switch self {
-    case .noAnswer(let failures), .refused(let failures): [""] + failures.map { $0.description.filter { !$0.isNumber } }
-    case .behind, .cutOff, .otherCluster: [""]
+    case .noAnswer(let failures), .refused(let failures):
+      let descriptions = failures.map { failure in failure.description.filter { !$0.isNumber } }
+      return Set(descriptions)
+    case .behind, .cutOff, .otherCluster: return []
     }
   }
 
-  fileprivate func isSameKind(with other: Self) -> Bool {
+  fileprivate func isSameKind(as other: Self) -> Bool {
     switch (self, other) {
     case (.noAnswer, .noAnswer), (.refused, .refused), (.behind, .behind): true
     default: self == other

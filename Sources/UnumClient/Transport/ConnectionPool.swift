@@ -11,24 +11,25 @@ import NIOPosix
 import NIOSSL
 
 final class ConnectionPool: Sendable {
-  /// The HTTP clients that are not shut down yet, of a pool and of the pools that were pinned from it.
+  /// The HTTP clients that are not shut down yet. A pool shares this list with the pools that its `pinning` makes.
   typealias OpenClients = NIOLockedValueBox<[ObjectIdentifier: HTTPClient]>
 
   /// An HTTP client that closes its connections when it is released, unless the pool has closed them.
   final class Client: Sendable {
     let http: HTTPClient
-    private let open: OpenClients
+    private let openClients: OpenClients
 
-    init(_ http: HTTPClient, among open: OpenClients) {
+    init(_ http: HTTPClient, among openClients: OpenClients) {
       self.http = http
-      self.open = open
-      open.withLockedValue { $0[ObjectIdentifier(http)] = http }
+      self.openClients = openClients
+      openClients.withLockedValue { $0[ObjectIdentifier(http)] = http }
     }
 
-    var isOpen: Bool { open.withLockedValue { $0[ObjectIdentifier(http)] != nil } }
+    var isOpen: Bool { openClients.withLockedValue { $0[ObjectIdentifier(http)] != nil } }
 
     deinit {
-      open.withLockedValue { $0.removeValue(forKey: ObjectIdentifier(http)) }?.shutdown(queue: .global()) { _ in }
+      let unclosedClient = openClients.withLockedValue { $0.removeValue(forKey: ObjectIdentifier(http)) }
+      unclosedClient?.shutdown(queue: .global()) { _ in }
     }
   }
 
@@ -40,7 +41,7 @@ final class ConnectionPool: Sendable {
 
   private let configuration: HTTPClient.Configuration
   private let group: any EventLoopGroup
-  private let open: OpenClients
+  private let openClients: OpenClients
   private let state = NIOLockedValueBox(State())
 
   /// All signature algorithms that a node can use. BoringSSL's default leaves out P-521 and Ed25519.
@@ -49,7 +50,7 @@ final class ConnectionPool: Sendable {
     .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
   ]
 
-  init(_ given: HTTPClient.Configuration, on group: any EventLoopGroup, open: OpenClients = OpenClients([:])) {
+  init(_ given: HTTPClient.Configuration, on group: any EventLoopGroup, openClients: OpenClients = OpenClients([:])) {
     var configuration = given
     configuration.connectionPool.retryConnectionEstablishment = false
     // Each exchange has a deadline of its own.
@@ -59,12 +60,13 @@ final class ConnectionPool: Sendable {
     configuration.tlsConfiguration = tls
     self.configuration = configuration
     self.group = group
-    self.open = open
+    self.openClients = openClients
   }
 
   /// Closes all connections, which ends their requests. A later request opens new ones.
   func close() async {
-    for http in open.withLockedValue({ exchange(&$0, with: [:]) }).values { try? await http.shutdown() }
+    let clients = openClients.withLockedValue { exchange(&$0, with: [:]) }
+    for http in clients.values { try? await http.shutdown() }
   }
 
   /// The client for a request. Clients of other authorities close once their requests have ended.
@@ -79,28 +81,31 @@ final class ConnectionPool: Sendable {
       // End a connection attempt with its request, or the next request would wait while the kernel repeats its SYN at
       // growing intervals. The margin lets the exchange's own deadline come first.
       configuration.timeout.connect = TimeAmount(connectTime) + .milliseconds(250)
-      let client = Client(HTTPClient(eventLoopGroup: group, configuration: configuration), among: open)
+      let client = Client(HTTPClient(eventLoopGroup: group, configuration: configuration), among: openClients)
       state.clients[connectTime] = client
       return client
     }
   }
 
-  /// Whether a plain TCP connection to the node times out. It is false if requests would take another way.
+  /// Whether a plain TCP connection to the node times out. It is false if requests use a proxy or a local address.
   func isSilent(_ node: Endpoint, for time: Duration, on loop: any EventLoop) -> EventLoopFuture<Bool> {
-    guard configuration.proxy == nil, configuration.localAddress == nil,
-      let address = try? SocketAddress(ipAddress: configuration.dnsOverride[node.host] ?? node.host, port: node.port),
+    let connectsDirectly = configuration.proxy == nil && configuration.localAddress == nil
+    let ip = configuration.dnsOverride[node.host] ?? node.host
+    guard connectsDirectly, let address = try? SocketAddress(ipAddress: ip, port: node.port),
       let bootstrap = ClientBootstrap(validatingGroup: loop)
     else { return loop.makeSucceededFuture(false) }
     let connection = bootstrap.connectTimeout(TimeAmount(time)).connect(to: address)
     connection.whenSuccess { $0.close(promise: nil) }
-    return connection.map { _ in false }.recover { $0 as? ChannelError == .connectTimeout(TimeAmount(time)) }
+    let timeoutError = ChannelError.connectTimeout(TimeAmount(time))
+    return connection.map { _ in false }
+      .recover { error in error as? ChannelError == timeoutError }
   }
 
   /// A pool that reaches this host at one of its addresses. Requests and certificates still have the host's name.
   func pinning(_ host: String, to ip: String) -> ConnectionPool {
     var configuration = configuration
     configuration.dnsOverride[host] = ip
-    return ConnectionPool(configuration, on: group, open: open)
+    return ConnectionPool(configuration, on: group, openClients: openClients)
   }
 
   /// Whether this machine's resolver decides where the host is, and not a proxy or the configuration.

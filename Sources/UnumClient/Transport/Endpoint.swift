@@ -34,18 +34,16 @@ struct Endpoint: Sendable {
 
   /// A node's default port. URLs keep the default of their scheme.
   private static let defaultPort = 8080
+  /// The IP addresses outside 127.0.0.0/8 that lead to this machine.
+  private static let localIPLiterals = ["::1", "[::1]", "0.0.0.0", "::", "[::]"]
 
   init(_ text: String) throws(StoreError) {
     let isURL = text.contains("://")
-    let isBareIPv6 = !text.hasPrefix("[") && text.count { $0 == ":" } > 1
     // The resolver would take a bare number for an IPv4 address.
     guard UInt32(text) == nil else { throw .invalid("'\(text)' is not an address; for that port here, write :\(text)") }
-    let url =
-      isURL
-      ? text : isBareIPv6 ? "http://[\(text)]" : text.hasPrefix(":") ? "http://127.0.0.1\(text)" : "http://\(text)"
-    guard var base = URLComponents(string: url, encodingInvalidCharacters: false),
-      base.scheme == "http" || base.scheme == "https", let host = base.host, !host.isEmpty, !host.hasPrefix("-"),
-      (1...65535).contains(base.port ?? 1), base.user == nil, base.query == nil, base.fragment == nil
+    let url = isURL ? text : Self.url(ofHostAndPort: text)
+    guard var base = URLComponents(string: url, encodingInvalidCharacters: false), let host = base.host,
+      Self.isValidBase(base)
     else { throw .invalid("'\(Self.origin(of: text))' is not the address of a node") }
     while base.path.hasSuffix("/") { base.path.removeLast() }
     if !isURL { base.port = base.port ?? Endpoint.defaultPort }
@@ -53,19 +51,53 @@ struct Endpoint: Sendable {
     baseText = base.string ?? url
     name = isURL ? text : String(baseText.dropFirst("http://".count))
     given = name
-    let isNumber = host.contains(":") || (try? SocketAddress(ipAddress: host, port: 0)) != nil
-    isLoopback =
-      ["localhost", "::1", "[::1]", "0.0.0.0", "::", "[::]"].contains(host) || isNumber && host.hasPrefix("127.")
-    hostToResolve = isNumber ? nil : host
+    if Self.isIPLiteral(host) {
+      isLoopback = host.hasPrefix("127.") || Self.localIPLiterals.contains(host)
+    } else {
+      isLoopback = host == "localhost"
+      hostToResolve = host
+    }
   }
 
-  /// The scheme, host and port of an address, with `…` for its other parts, where a token may stand.
+  /// Makes a URL from `host`, `host:port` or `:port`.
+  private static func url(ofHostAndPort text: String) -> String {
+    let colonCount = text.count { $0 == ":" }
+    let isBareIPv6 = colonCount > 1 && !text.hasPrefix("[")
+    if isBareIPv6 { return "http://[\(text)]" }
+    if text.hasPrefix(":") { return "http://127.0.0.1\(text)" }
+    return "http://\(text)"
+  }
+
+  private static func isValidBase(_ url: URLComponents) -> Bool {
+    guard url.scheme == "http" || url.scheme == "https" else { return false }
+    guard let host = url.host, !host.isEmpty, !host.hasPrefix("-") else { return false }
+    if let port = url.port, !(1...65535).contains(port) { return false }
+    return url.user == nil && url.query == nil && url.fragment == nil
+  }
+
+  private static func isIPLiteral(_ host: String) -> Bool {
+    if host.contains(":") { return true }
+    return (try? SocketAddress(ipAddress: host, port: 0)) != nil
+  }
+
+  /// The scheme, host and port of an address, with `…` for its other parts, which may contain a token.
   static func origin(of text: String) -> String {
-    let scheme = text.firstRange(of: "://").map { text[..<$0.upperBound] } ?? ""
-    let rest = text.dropFirst(scheme.count).split(separator: "@", omittingEmptySubsequences: false)
-    let host = rest[rest.count - 1].prefix { !"/?#".contains($0) }
-    let tail = rest[rest.count - 1].dropFirst(host.count)
-    return scheme + (rest.count > 1 ? "…@" : "") + host + (tail.count > 1 ? tail.prefix(1) + "…" : tail)
+    var origin = ""
+    var rest = text[...]
+    if let schemeEnd = text.firstRange(of: "://")?.upperBound {
+      origin += text[..<schemeEnd]
+      rest = text[schemeEnd...]
+    }
+    if let userEnd = rest.lastIndex(of: "@") {
+      origin += "…@"
+      rest = rest[userEnd...].dropFirst()
+    }
+    let hostAndPort = rest.prefix { !"/?#".contains($0) }
+    origin += hostAndPort
+    let pathAndQuery = rest.dropFirst(hostAndPort.count)
+    origin += pathAndQuery.prefix(1)
+    if pathAndQuery.count > 1 { origin += "…" }
+    return origin
   }
 
   /// The endpoint for one of the host's IP addresses.
@@ -89,24 +121,41 @@ struct Endpoint: Sendable {
   var isSecure: Bool { base.scheme == "https" }
   /// The host's name or IP address, without brackets.
   var host: String { (base.host ?? "").filter { !"[]".contains($0) } }
-  var port: Int { base.port ?? (isSecure ? 443 : 80) }
+  var port: Int {
+    if let port = base.port { return port }
+    return isSecure ? 443 : 80
+  }
 
   /// A hint for a failed connection to a URL without a port; nil if it has one.
   var portHint: String? {
-    base.port == nil ? "without a port that means \(port), so add the node's port" : nil
+    guard base.port == nil else { return nil }
+    return "without a port that means \(port), so add the node's port"
   }
 
   func url(of request: ClientRequest) -> String {
-    let query = request.query.sorted { $0.key < $1.key }.map { $0.key + "=" + Self.percentEncoded($0.value) }
-    return baseText + "/" + request.path + (query.isEmpty ? "" : "?") + query.joined(separator: "&")
+    var url = baseText + "/" + request.path
+    if request.query.isEmpty { return url }
+    let parameters = request.query.sorted { $0.key < $1.key }
+    let pairs = parameters.map { name, value in name + "=" + Self.percentEncoded(value) }
+    url += "?"
+    url += pairs.joined(separator: "&")
+    return url
   }
 
-  /// Encodes a query value. Nearly all skip `URLComponents`, which takes as long as a node needs to answer.
+  private static func isSafeInQuery(_ character: Character) -> Bool {
+    guard character.isASCII else { return false }
+    return character.isLetter || character.isNumber || character == "." || character == "-"
+  }
+
+  /// Encodes a query value. Most values need no encoding and skip `URLComponents`, which takes as long as a node needs
+  /// to respond.
   private static func percentEncoded(_ value: String) -> String {
-    if value.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "." || $0 == "-") }) { return value }
+    if value.allSatisfy(isSafeInQuery) { return value }
     var url = URLComponents()
     url.queryItems = [URLQueryItem(name: "", value: value)]
+    // The query is `=value`, because the item has no name.
+    let encoded = url.percentEncodedQuery?.dropFirst() ?? ""
     // Many servers read a plus as a space.
-    return String(url.percentEncodedQuery?.dropFirst() ?? "").replacing("+", with: "%2B")
+    return String(encoded).replacing("+", with: "%2B")
   }
 }

@@ -1,4 +1,5 @@
-// Resolves a client's addresses to the nodes behind them. A name, as of a headless service, may stand for many.
+// Resolves a client's addresses to the nodes behind them. One name, such as that of a headless service in Kubernetes,
+// may stand for many nodes.
 //
 // Look-ups run in the background, and requests go to known IP addresses. The HTTP client would look a name up for each
 // new connection, within the connect timeout, so a dead name server would make every node look dead.
@@ -15,14 +16,20 @@ final class EndpointResolver: Sendable {
     var isLookingUp = false
     /// When the present look-up began, or the last one ended.
     var since: ContinuousClock.Instant?
+
+    func isYounger(than age: Duration) -> Bool {
+      guard let since else { return false }
+      return .now - since < age
+    }
   }
 
-  /// How long a silent address keeps its precedence over later ones, so that speed does not decide the cluster.
-  static let precedence: Duration = .seconds(2)
+  /// How long we wait for an address before we use a later one. This way the order of the addresses decides which
+  /// cluster the client uses, and not their speed.
+  static let precedenceTimeout: Duration = .seconds(2)
   /// How long a look-up's result is used while requests succeed. Kubernetes' name server has the same TTL.
-  private static let lifetime: Duration = .seconds(5)
-  /// The least time between two look-ups of a name. A working name server answers well within it.
-  private static let spacing: Duration = .seconds(1)
+  private static let resultLifetime: Duration = .seconds(5)
+  /// The least time between two look-ups of a name. A working name server responds well within it.
+  private static let minimumLookupInterval: Duration = .seconds(1)
 
   let given: [Endpoint]
   private let connections: ConnectionPool
@@ -39,29 +46,31 @@ final class EndpointResolver: Sendable {
     entries = NIOLockedValueBox(
       given.map { address in
         var node = address
-        if node.hostToResolve.map(connections.resolves) == true { node.lookup = node.lookup ?? .pending }
+        if let host = node.hostToResolve, connections.resolves(host) { node.lookup = node.lookup ?? .pending }
         return Entry(nodes: [node])
       })
   }
 
   /// Every node that is known now, in the order of the addresses.
   var nodes: [Endpoint] { entries.withLockedValue { $0.flatMap(\.nodes) } }
-  /// Whether a look-up has just begun, and is worth waiting for if no known node answers.
-  var expectsNews: Bool { hasLookup(youngerThan: Self.spacing) }
-  /// Whether unresolved names still have their precedence.
-  var keepsOrder: Bool { hasLookup(youngerThan: Self.precedence) }
+  /// Whether a look-up has just begun, and is worth waiting for if no known node responds.
+  var expectsLookupResult: Bool { hasLookup(youngerThan: Self.minimumLookupInterval) }
+  /// Whether a call should still wait for an unresolved name before it uses a later address.
+  var pendingNamesHavePrecedence: Bool { hasLookup(youngerThan: Self.precedenceTimeout) }
 
   private func hasLookup(youngerThan age: Duration) -> Bool {
-    entries.withLockedValue { $0.contains { $0.isLookingUp && $0.since.map { .now - $0 < age } == true } }
+    entries.withLockedValue { entries in
+      entries.contains { $0.isLookingUp && $0.isYounger(than: age) }
+    }
   }
 
   /// Starts the look-ups that are due, without waiting. After a slow or failed request they are due sooner.
   func refresh(afterTrouble: Bool) {
     for (index, address) in given.enumerated() {
       guard let host = address.hostToResolve, address.lookup == nil, connections.resolves(host) else { continue }
-      let age = afterTrouble ? Self.spacing : Self.lifetime
+      let age = afterTrouble ? Self.minimumLookupInterval : Self.resultLifetime
       let isDue = entries.withLockedValue { entries in
-        guard !entries[index].isLookingUp, entries[index].since.map({ .now - $0 >= age }) ?? true else { return false }
+        if entries[index].isLookingUp || entries[index].isYounger(than: age) { return false }
         entries[index].isLookingUp = true
         entries[index].since = .now
         return true
@@ -73,40 +82,46 @@ final class EndpointResolver: Sendable {
   private func lookUp(_ host: String, at index: Int) {
     let timeout = LookupError("no answer from the name servers within \(tuning.firstLookupTimeout)")
     let timers = [
-      loop.scheduleTask(in: TimeAmount(Self.spacing)) { self.notifyObservers() },
-      loop.scheduleTask(in: TimeAmount(Self.precedence)) { self.notifyObservers() },
+      loop.scheduleTask(in: TimeAmount(Self.minimumLookupInterval)) { self.notifyObservers() },
+      loop.scheduleTask(in: TimeAmount(Self.precedenceTimeout)) { self.notifyObservers() },
       loop.scheduleTask(in: TimeAmount(tuning.firstLookupTimeout)) {
-        self.take(.failure(timeout), of: host, at: index)
+        self.record(.failure(timeout), of: host, at: index)
       },
     ]
     // A private queue gets its own thread. The global queue shares its threads with Swift's tasks.
     DispatchQueue(label: "lookup").async { [self] in
       let result = Result { () throws(LookupError) in try NameLookup.addresses(of: host) }
       for timer in timers { timer.cancel() }
-      take(result, of: host, at: index, isLast: true)
+      record(result, of: host, at: index, endsLookup: true)
     }
   }
 
   /// Records a look-up's result. A failure changes nothing if the name has addresses.
-  private func take(_ result: Result<[String], LookupError>, of host: String, at index: Int, isLast: Bool = false) {
+  private func record(_ result: Result<[String], LookupError>, of host: String, at index: Int, endsLookup: Bool = false)
+  {
     entries.withLockedValue { entries in
-      let known = entries[index].nodes
+      let previousNodes = entries[index].nodes
       switch result {
       case .success(let addresses):
-        // The random order spreads clients over the nodes. Nodes listen on IPv4 by default.
-        let inOrder = addresses.shuffled().sorted { !$0.contains(":") && $1.contains(":") }
-        entries[index].nodes = inOrder.map { ip in
-          known.first { $0.pin?.ip == ip } ?? given[index].pinned(to: ip, with: connections.pinning(host, to: ip))
+        // The random order spreads clients over the nodes. IPv4 goes first, because nodes listen on it by default.
+        let shuffled = addresses.shuffled()
+        let ipv4 = shuffled.filter { !$0.contains(":") }
+        let ipv6 = shuffled.filter { $0.contains(":") }
+        entries[index].nodes = (ipv4 + ipv6).map { ip in
+          if let node = previousNodes.first(where: { $0.pin?.ip == ip }) { return node }
+          return given[index].pinned(to: ip, with: connections.pinning(host, to: ip))
         }
       case .failure(let failure):
-        if known.first?.lookup != nil { entries[index].nodes[0].lookup = .failed(failure.reason) }
+        let isUnresolved = previousNodes.first?.lookup != nil
+        if isUnresolved { entries[index].nodes[0].lookup = .failed(failure.reason) }
       }
-      if isLast { entries[index] = Entry(nodes: entries[index].nodes, since: .now) }
+      if endsLookup { entries[index] = Entry(nodes: entries[index].nodes, since: .now) }
     }
     notifyObservers()
   }
 
-  /// Calls back, on any thread, whenever the nodes, ``expectsNews`` or ``keepsOrder`` may have changed.
+  /// Calls back, on any thread, whenever the nodes, ``expectsLookupResult`` or ``pendingNamesHavePrecedence`` may have
+  /// changed.
   func addObserver(_ owner: AnyObject, _ callback: @escaping @Sendable () -> Void) {
     observers.withLockedValue { $0[ObjectIdentifier(owner)] = callback }
   }
@@ -119,13 +134,19 @@ final class EndpointResolver: Sendable {
 
   /// Returns once a node is known, or all first look-ups have failed.
   func waitForFirstNode() async {
-    await wait { nodes in nodes.contains { $0.lookup == nil } || !nodes.contains { $0.lookup == .pending } }
+    await wait { nodes in
+      if nodes.contains(where: { $0.lookup == nil }) { return true }
+      return nodes.allSatisfy { $0.lookup != .pending }
+    }
   }
 
-  /// Waits for first look-ups, and returns the nodes. Once a node is known, other names get only ``precedence``.
+  /// Waits for first look-ups, and returns the nodes. Once a node is known, other names get only ``precedenceTimeout``.
   func settledNodes() async -> [Endpoint] {
     await waitForFirstNode()
-    await wait { nodes in !keepsOrder || !nodes.contains { $0.lookup == .pending } }
+    await wait { nodes in
+      guard pendingNamesHavePrecedence else { return true }
+      return nodes.allSatisfy { $0.lookup != .pending }
+    }
     return nodes.filter { $0.lookup != .pending }
   }
 
@@ -133,11 +154,12 @@ final class EndpointResolver: Sendable {
   func wait(until condition: ([Endpoint]) -> Bool) async {
     final class Waiter {}
     refresh(afterTrouble: false)
-    guard !condition(nodes) else { return }
+    if condition(nodes) { return }
     let (changes, changed) = AsyncStream.makeStream(of: Void.self)
     let waiter = Waiter()
     addObserver(waiter) { changed.yield() }
     defer { removeObserver(waiter) }
+    // Check once more, in case the nodes changed before the observer was added.
     changed.yield()
     for await _ in changes where condition(nodes) { return }
   }

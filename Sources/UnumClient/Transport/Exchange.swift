@@ -1,6 +1,6 @@
-// One request to one address, and its answer line by line.
+// One request to one address, and its response line by line.
 //
-// This is the only place that decides whether an answer is a node's, and whether a request was sent. It uses the
+// This is the only place that decides whether a response is a node's, and whether a request was sent. It uses the
 // delegate API of async-http-client. Rejected: the async API, which does not say whether a request was sent, follows
 // redirects as the client is configured, and needs a task for each open stream.
 
@@ -22,15 +22,15 @@ struct ClientRequest: Sendable {
   /// The stamp for `If-Match`.
   var condition: Stamp?
   var accept = "application/json"
-  /// Whether the timeout and the size limit apply to each line, and not to the whole answer.
+  /// Whether the timeout and the size limit apply to each line, and not to the whole response.
   var isStream = false
   var closesConnection = false
   /// Whether the token may be somebody else's, so that the history should not use its name.
   var hasSharedToken = false
   /// The time to connect with TLS, if the request's own timeout should begin only after that.
   var handshakeTime: Duration?
-  /// The most bytes of an answer: enough for 10,000 members with the longest names and all alarms.
-  var limit = 16 << 20
+  /// The maximum size of a response, in bytes: enough for 10,000 members with the longest names and all alarms.
+  var limit = 16 * 1024 * 1024
 
   init(_ path: String, query: [String: String] = [:], isWrite: Bool = false) {
     self.path = path
@@ -43,21 +43,27 @@ struct ClientRequest: Sendable {
 struct NodeHeaders: Equatable, Sendable {
   var state: Readiness
   var cluster: String?
-  /// The stamp in the ETag. In an error it is that of a write that the node took all the same, or the error's cause.
+  /// The stamp in the ETag. In an error response, it is the stamp that was written despite the error, or the stamp that
+  /// caused the error.
   var tag: Stamp?
 }
 
 extension NodeHeaders {
   init?(_ fields: HTTPHeaders) {
     guard let state = fields.first(name: "Unum-State").flatMap(Readiness.init(rawValue:)) else { return nil }
-    let cluster = fields.first(name: "Unum-Cluster").flatMap { name in
-      name.utf8.contains(UInt8(ascii: "%")) ? URLComponents(string: "?name=" + name)?.queryItems?.first?.value : name
-    }
-    self.init(state: state, cluster: cluster, tag: fields.first(name: "ETag").flatMap(Stamp.init(text:)))
+    self.state = state
+    cluster = fields.first(name: "Unum-Cluster").flatMap(Self.percentDecoded)
+    tag = fields.first(name: "ETag").flatMap(Stamp.init(text:))
+  }
+
+  private static func percentDecoded(_ text: String) -> String? {
+    guard text.utf8.contains(UInt8(ascii: "%")) else { return text }
+    let url = URLComponents(string: "?name=" + text)
+    return url?.queryItems?.first?.value
   }
 }
 
-/// Passes on a node's answer with status 200. Everything else ends as a `NodeError`.
+/// Passes on a node's response with status 200. Everything else ends as a `NodeError`.
 final class Exchange: HTTPClientResponseDelegate {
   enum Part: Sendable {
     case head(NodeHeaders)
@@ -66,15 +72,16 @@ final class Exchange: HTTPClientResponseDelegate {
 
   private struct State {
     var isSent = false
-    var isAnswered = false
+    var hasResponse = false
     var isOver = false
     /// When the timeout started.
-    var since = NIODeadline.now()
+    var timeoutStart = NIODeadline.now()
     var timer: Scheduled<Void>?
     /// The head of a node's error, whose body is then collected whole.
     var refusal: (status: Int, head: NodeHeaders)?
-    /// The bytes that are not passed on yet, and how many count against the limit.
-    var rest: [UInt8] = []
+    /// The bytes that are not passed on yet.
+    var pendingBytes: [UInt8] = []
+    /// How many bytes count against the request's size limit.
     var size = 0
   }
 
@@ -86,23 +93,23 @@ final class Exchange: HTTPClientResponseDelegate {
   private let node: Endpoint
   private let request: ClientRequest
   private let connectTime: Duration
-  private let time: Duration
-  private let take: @Sendable (Part) throws -> Void
-  private let end: @Sendable (NodeError?) -> Void
+  private let timeout: Duration
+  private let onPart: @Sendable (Part) throws -> Void
+  private let onEnd: @Sendable (NodeError?) -> Void
   private let state = NIOLockedValueBox(State())
 
-  /// `take` may throw to end the exchange. `end` is called once, with nil if the answer was complete.
+  /// `onPart` may throw to end the exchange. `onEnd` is called once, with nil if the response was complete.
   init(
-    _ node: Endpoint, _ request: ClientRequest, connectTime: Duration, time: Duration,
-    take: @escaping @Sendable (Part) throws -> Void,
-    end: @escaping @Sendable (NodeError?) -> Void
+    _ node: Endpoint, _ request: ClientRequest, connectTime: Duration, time timeout: Duration,
+    take onPart: @escaping @Sendable (Part) throws -> Void,
+    end onEnd: @escaping @Sendable (NodeError?) -> Void
   ) {
     self.node = node
     self.request = request
-    self.take = take
-    self.end = end
+    self.onPart = onPart
+    self.onEnd = onEnd
     self.connectTime = connectTime
-    self.time = time
+    self.timeout = timeout
   }
 
   func start(token: String?, with client: ConnectionPool.Client, on loop: any EventLoop) -> @Sendable () -> Void {
@@ -113,14 +120,14 @@ final class Exchange: HTTPClientResponseDelegate {
     if let condition = request.condition { fields.add(name: "If-Match", value: "\"\(condition.text)\"") }
     do {
       // Writes use POST, because proxies repeat GET and PUT.
-      let request = try HTTPClient.Request(
-        url: node.url(of: request), method: request.isWrite ? .POST : .GET, headers: fields, body: nil)
+      let method: HTTPMethod = request.isWrite ? .POST : .GET
+      let request = try HTTPClient.Request(url: node.url(of: request), method: method, headers: fields, body: nil)
       // The connection shares the timer's loop, so a request cannot be sent while we report it as not sent.
       let task = client.http.execute(request: request, delegate: self, eventLoop: .delegateAndChannel(on: loop))
       task.futureResult.whenFailure { self.finish($0) }
-      // A stream may outlive its `ClusterClient`, and the authorities that it began with.
+      // Keep the HTTP client alive: a stream may outlive its `ClusterClient`, or a change of the trusted certificates.
       task.futureResult.whenComplete { _ in withExtendedLifetime(client) {} }
-      loop.execute { self.checkTime(of: task) }
+      loop.execute { self.checkTimeout(of: task) }
       return { task.cancel() }
     } catch {
       finish(error)
@@ -129,17 +136,17 @@ final class Exchange: HTTPClientResponseDelegate {
   }
 
   /// How long the request may wait for its connection.
-  private var timeToSend: Duration { request.handshakeTime ?? min(time, connectTime) }
+  private var timeToSend: Duration { request.handshakeTime ?? min(timeout, connectTime) }
 
-  private func checkTime(of task: HTTPClient.Task<Void>) {
-    let (isOver, isSent, since) = state.withLockedValue { ($0.isOver, $0.isSent, $0.since) }
+  private func checkTimeout(of task: HTTPClient.Task<Void>) {
+    let (isOver, isSent, timeoutStart) = state.withLockedValue { ($0.isOver, $0.isSent, $0.timeoutStart) }
     guard !isOver else { return }
-    let allowed = isSent ? time : timeToSend
-    let deadline = since + TimeAmount(allowed)
-    guard deadline > .now() else { return abort(task, NodeError(node, .silence(allowed))) }
+    let timeLimit = isSent ? timeout : timeToSend
+    let deadline = timeoutStart + TimeAmount(timeLimit)
+    guard deadline > .now() else { return abort(task, NodeError(node, .silence(timeLimit))) }
     // The deadline comes closer if a handshake ends early.
-    let nextCheck = min(deadline, .now() + TimeAmount(time))
-    let timer = task.eventLoop.scheduleTask(deadline: nextCheck) { self.checkTime(of: task) }
+    let nextCheck = min(deadline, .now() + TimeAmount(timeout))
+    let timer = task.eventLoop.scheduleTask(deadline: nextCheck) { self.checkTimeout(of: task) }
     state.withLockedValue { $0.timer = timer }
   }
 
@@ -149,16 +156,18 @@ final class Exchange: HTTPClientResponseDelegate {
   }
 
   private func finish(_ error: (any Error)?) {
-    let (wasOver, isSent, isAnswered) = state.withLockedValue { state in
-      defer { state.isOver = true }
-      return (state.isOver, state.isSent, state.isAnswered)
+    let (wasOver, isSent, hasResponse) = state.withLockedValue { state in
+      let wasOver = state.isOver
+      state.isOver = true
+      return (wasOver, state.isSent, state.hasResponse)
     }
     guard !wasOver else { return }
-    state.withLockedValue { $0.timer.take() }?.cancel()
+    let timer = state.withLockedValue { $0.timer.take() }
+    timer?.cancel()
     var failure = error.map(nodeError)
     failure?.wasSent = isSent
-    if !isAnswered { failure?.addHint(about: node) }
-    end(failure)
+    if !hasResponse { failure?.addHint(about: node) }
+    onEnd(failure)
   }
 
   private func nodeError(for error: any Error) -> NodeError {
@@ -171,27 +180,32 @@ final class Exchange: HTTPClientResponseDelegate {
   func didSendRequestHead(task: HTTPClient.Task<Void>, _ head: HTTPRequestHead) {
     state.withLockedValue { state in
       state.isSent = true
-      if request.handshakeTime != nil { state.since = .now() }
+      if request.handshakeTime != nil { state.timeoutStart = .now() }
     }
   }
 
-  /// Checks the answer's head. Unlike `didReceiveHead`, this also sees a redirect, before the client follows it.
-  func didVisitURL(task: HTTPClient.Task<Void>, _ request: HTTPClient.Request, _ answer: HTTPResponseHead) {
+  /// Checks the response's head. Unlike `didReceiveHead`, this also sees a redirect, before the client follows it.
+  func didVisitURL(task: HTTPClient.Task<Void>, _ request: HTTPClient.Request, _ response: HTTPResponseHead) {
     state.withLockedValue {
       $0.isSent = true
-      $0.isAnswered = true
+      $0.hasResponse = true
     }
-    let status = Int(answer.status.code)
-    guard let head = NodeHeaders(answer.headers), status == 200 || status >= 400 else {
+    let status = Int(response.status.code)
+    let isExpectedStatus = status == 200 || status >= 400
+    guard let head = NodeHeaders(response.headers), isExpectedStatus else {
       return abort(task, NodeError(node, .notANode(status: status)))
     }
-    guard status == 200 else { return state.withLockedValue { $0.refusal = (status, head) } }
-    do { try take(.head(head)) } catch { abort(task, error) }
+    guard status == 200 else {
+      state.withLockedValue { $0.refusal = (status, head) }
+      return
+    }
+    do { try onPart(.head(head)) } catch { abort(task, error) }
   }
 
   func didReceiveBodyPart(task: HTTPClient.Task<Void>, _ buffer: ByteBuffer) -> EventLoopFuture<Void> {
     do {
-      for line in try state.withLockedValue({ try lines(completedBy: buffer, &$0) }) { try take(.line(line)) }
+      let completedLines = try state.withLockedValue { state in try lines(completedBy: buffer, &state) }
+      for line in completedLines { try onPart(.line(line)) }
     } catch {
       abort(task, error)
     }
@@ -204,25 +218,29 @@ final class Exchange: HTTPClientResponseDelegate {
     for byte in buffer.readableBytesView {
       state.size += 1
       guard byte == UInt8(ascii: "\n"), state.refusal == nil else {
-        state.rest.append(byte)
+        state.pendingBytes.append(byte)
         continue
       }
-      lines.append(String(decoding: state.rest, as: UTF8.self))
-      state.rest.removeAll(keepingCapacity: true)
+      lines.append(String(decoding: state.pendingBytes, as: UTF8.self))
+      state.pendingBytes.removeAll(keepingCapacity: true)
       if request.isStream { state.size = 0 }
     }
     guard state.size <= request.limit else { throw NodeError(node, .broken("the answer is too long")) }
-    if request.isStream, state.refusal == nil { state.since = .now() }
+    if request.isStream, state.refusal == nil { state.timeoutStart = .now() }
     return lines
   }
 
   func didFinishRequest(task: HTTPClient.Task<Void>) throws {
-    let (rest, refusal) = state.withLockedValue { (String(decoding: $0.rest, as: UTF8.self), $0.refusal) }
+    let (text, refusal) = state.withLockedValue { state in
+      let text = String(decoding: state.pendingBytes, as: UTF8.self)
+      return (text, state.refusal)
+    }
     if let (status, head) = refusal {
-      let body = rest.hasSuffix("\n") ? String(rest.dropLast()) : rest
+      var body = text
+      if body.hasSuffix("\n") { body.removeLast() }
       throw NodeError(node, .refused(NodeRefusal(status: status, body: body, head: head)))
     }
-    if !rest.isEmpty { try take(.line(rest)) }
+    if !text.isEmpty { try onPart(.line(text)) }
     finish(nil)
   }
 }

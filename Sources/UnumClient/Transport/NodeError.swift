@@ -15,8 +15,9 @@ extension StoreError {
   static func invalid(_ problem: String) -> StoreError { StoreError(.invalid, problem) }
 
   static func unavailable(_ failures: [NodeError]) -> StoreError {
-    let lack = failures.contains(where: \.isFromNode) ? "can do that now" : "answered"
-    return StoreError(.unavailable, "no node \(lack) (\(failures.inWords))", causes: failures)
+    let hasAnyResponded = failures.contains(where: \.isFromNode)
+    let summary = hasAnyResponded ? "no node can do that now" : "no node answered"
+    return StoreError(.unavailable, "\(summary) (\(failures.formatted))", causes: failures)
   }
 
   /// A node's own error, with its code and its message.
@@ -24,44 +25,60 @@ extension StoreError {
     guard let refusal = failure.refusal else { return .unavailable([failure]) }
     let code = refusal.code
     let receipt = Receipt(json: refusal.body)
-    let current = code.wasWritten == false ? refusal.head.tag ?? Stamp(json: refusal.body) : nil
+    var current: Stamp?
+    if code.wasWritten == false { current = refusal.head.tag ?? Stamp(json: refusal.body) }
     return StoreError(code, refusal.detail, current: current, receipt: receipt, causes: [failure])
   }
 
   /// The error that ends a write; nil if the write certainly was not taken, and the next node may get it.
   init?(endingWrite failure: NodeError) {
-    guard failure.wasSent, failure.refusal?.isRetryableElsewhere != true else { return nil }
-    self = .refused(failure)
-    let reported = failure.refusal.flatMap { ShortfallReport(json: $0.body) }?.known ?? []
-    let isFinal = failure.refusal.map { $0.isFinal && $0.reason != nil } ?? false
-    let isClear = code.wasWritten == true ? receipt != nil || !reported.isEmpty : isFinal
-    if !isClear {
-      // A node's own `unknown` message already ends with this advice.
-      let advice =
-        code == .unknown ? "" : "; sending it again is safe only if it has a condition, and keeps the same one"
-      self = StoreError(
-        .unknown, "the outcome of the write is unknown (\(failure))\(advice)", receipt: receipt, causes: [failure])
+    guard failure.wasSent else { return nil }
+    guard let refusal = failure.refusal else {
+      self = .unknownOutcome(of: failure, receipt: nil)
+      return
     }
-    if !reported.isEmpty { shortfalls = reported }
+    if refusal.isRetryableElsewhere { return nil }
+
+    self = .refused(failure)
+    let reportedShortfalls = ShortfallReport(json: refusal.body)?.knownShortfalls ?? []
+    let isOutcomeCertain =
+      if code.wasWritten == true {
+        receipt != nil || !reportedShortfalls.isEmpty
+      } else {
+        refusal.isFinal && refusal.reason != nil
+      }
+    if !isOutcomeCertain { self = .unknownOutcome(of: failure, receipt: receipt) }
+    if !reportedShortfalls.isEmpty { shortfalls = reportedShortfalls }
+  }
+
+  private static func unknownOutcome(of failure: NodeError, receipt: Receipt?) -> StoreError {
+    var message = "the outcome of the write is unknown (\(failure))"
+    // A node's own `unknown` message already ends with the advice.
+    let hasAdvice = failure.refusal?.code == .unknown
+    if !hasAdvice { message += "; sending it again is safe only if it has a condition, and keeps the same one" }
+    return StoreError(.unknown, message, receipt: receipt, causes: [failure])
   }
 
   /// The error after every address has failed: a refusal if all belong to another cluster, since no retry would help.
-  /// If all nodes that answered give the same passing reason, such as `noMajority`, the error has that code.
+  /// If all nodes that responded give the same temporary reason, such as `noMajority`, the error has that code.
   init(afterAll failures: [NodeError]) {
-    let foreign = failures.allSatisfy(\.isInOtherCluster) ? failures.first : nil
-    self = foreign.map { .refused($0) } ?? .unavailable(failures)
+    if failures.allSatisfy(\.isInOtherCluster), let failure = failures.first {
+      self = .refused(failure)
+    } else {
+      self = .unavailable(failures)
+    }
     let codes = Set(failures.compactMap(\.refusal?.code))
     if let common = codes.first, codes.count == 1, common.isRetryable { code = common }
   }
 }
 
-/// The fields in which an answer or an error says that a value was written, but not as asked.
+/// The fields in which a response or an error says that a value was written, but not as asked.
 struct ShortfallReport: Decodable {
   private let shortfalls: [String]?
   let warning: String?
 
   /// The shortfalls that this release knows.
-  var known: [Shortfall] { shortfalls?.compactMap(Shortfall.init(rawValue:)) ?? [] }
+  var knownShortfalls: [Shortfall] { shortfalls?.compactMap(Shortfall.init(rawValue:)) ?? [] }
 }
 
 /// An error response from a node, with its problem details (RFC 9457).
@@ -72,13 +89,21 @@ public struct NodeRefusal: Equatable, Sendable {
   public let reason: String?
   /// A sentence for people.
   public let detail: String
-  /// The answer as the node sent it.
+  /// The response as the node sent it.
   package let body: String
   let head: NodeHeaders
 
-  var code: StoreError.Code { reason.flatMap(StoreError.Code.init(rawValue:)) ?? .refused }
+  var code: StoreError.Code {
+    guard let reason else { return .refused }
+    return StoreError.Code(rawValue: reason) ?? .refused
+  }
   /// Whether nothing was done, for a reason that the next node may not have.
-  var isRetryableElsewhere: Bool { [408, 429, 503].contains(status) || reason == "other_cluster" }
+  var isRetryableElsewhere: Bool {
+    switch HTTPResponseStatus(statusCode: status) {
+    case .requestTimeout, .tooManyRequests, .serviceUnavailable: true
+    default: reason == "other_cluster"
+    }
+  }
   /// Whether the request itself is wrong.
   var isFinal: Bool { status < 500 && !isRetryableElsewhere }
 
@@ -106,13 +131,13 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     case nobodyListens
     /// The node sent nothing for this long.
     case silence(Duration)
-    /// The answer has no `Unum-State`, so it comes from a proxy or some other server.
+    /// The response has no `Unum-State`, so it comes from a proxy or some other server.
     case notANode(status: Int)
     /// The node is not ready, and may not have the cluster's value.
     case unready
-    /// The node answered with an error.
+    /// The node responded with an error.
     case refused(NodeRefusal)
-    /// Any other failure, in words, such as a truncated answer or an untrusted certificate.
+    /// Any other failure, with its description, such as a truncated response or an untrusted certificate.
     case broken(String)
   }
 
@@ -125,7 +150,7 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   /// What may be wrong with the address.
   private var hint: String?
 
-  private static let cut = Cause.broken("the connection ended before the answer was complete")
+  private static let truncated = Cause.broken("the connection ended before the answer was complete")
 
   init(_ node: Endpoint, _ cause: Cause) {
     address = node.name
@@ -136,28 +161,40 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     switch error {
     case let error as NodeError: self = error
     case let error as NIOConnectionError:
-      self = error.connectionErrors.first.map { Self(node, $0.error) } ?? Self(node, .unresolved("\(error)"))
+      if let attempt = error.connectionErrors.first {
+        self.init(node, attempt.error)
+      } else {
+        self.init(node, .unresolved("\(error)"))
+      }
     case let error as IOError:
       let code = Errno(rawValue: error.errnoCode)
-      self.init(node, code == .connectionRefused ? .nobodyListens : .broken(code.description))
-    case _ where error as? HTTPParserError == .invalidEOFState || error as? HTTPClientError == .remoteConnectionClosed:
-      self.init(node, Self.cut)
+      if code == .connectionRefused {
+        self.init(node, .nobodyListens)
+      } else {
+        self.init(node, .broken(code.description))
+      }
+    case HTTPParserError.invalidEOFState: self.init(node, Self.truncated)
+    case let error as HTTPClientError where error == .remoteConnectionClosed: self.init(node, Self.truncated)
     case is CancellationError: self.init(node, .broken(StoreError.cancelled.description))
     case is HTTPParserError: self.init(node, .broken("the answer is not HTTP"))
-    default: self.init(node, .broken(Self.tlsFaults.first { "\(error)".contains($0.key) }?.value ?? "\(error)"))
+    default:
+      let message = "\(error)"
+      let tlsFault = Self.tlsFaults.first { message.contains($0.key) }
+      self.init(node, .broken(tlsFault?.value ?? message))
     }
   }
 
-  /// Adds a hint to a failure that had no answer. A TLS port just hangs up on plain HTTP.
+  /// Adds a hint to a failure that had no response. A TLS port just hangs up on plain HTTP.
   mutating func addHint(about node: Endpoint) {
     switch cause {
     case .nobodyListens, .silence: hint = node.portHint
-    case .broken: if cause == Self.cut, !node.isSecure { hint = "if that port speaks TLS, use https://" }
+    case .broken: if cause == Self.truncated, !node.isSecure { hint = "if that port speaks TLS, use https://" }
     case .unresolved, .notANode, .unready, .refused: break
     }
   }
 
-  /// Short messages for TLS errors, by substring. BoringSSL's own have 250 characters, and no types.
+  /// Short messages for TLS errors, by substring. BoringSSL's messages are 250 characters long, and its errors have no
+  /// types to match on.
   private static let tlsFaults: KeyValuePairs = [
     "CERTIFICATE_VERIFY_FAILED": "its certificate is not trusted, or has expired",
     "failedToValidateHostname": "its certificate is for another name",
@@ -165,19 +202,28 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
   ]
 
   /// The node's error response, if that is the cause.
-  public var refusal: NodeRefusal? { if case .refused(let refusal) = cause { refusal } else { nil } }
+  public var refusal: NodeRefusal? {
+    guard case .refused(let refusal) = cause else { return nil }
+    return refusal
+  }
   /// The state that a node of our cluster reported with its refusal.
-  var state: Readiness? { isInOtherCluster ? nil : refusal?.head.state }
+  var state: Readiness? {
+    if isInOtherCluster { return nil }
+    return refusal?.head.state
+  }
   var isBehind: Bool { refusal?.reason == "behind" }
   var isConnectedButBehind: Bool { isBehind && state == .ready }
   var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
-  /// Whether a node answered at this address, with an error or as not ready.
+  /// Whether a node responded at this address, with an error or as not ready.
   package var isFromNode: Bool { refusal != nil || cause == .unready }
 
   /// The address and the cause, for people.
-  public var description: String { words + (hint.map { "; \($0)" } ?? "") }
+  public var description: String {
+    guard let hint else { return causeDescription }
+    return "\(causeDescription); \(hint)"
+  }
 
-  private var words: String {
+  private var causeDescription: String {
     switch cause {
     case .unresolved(let reason): "cannot look up the name of \(Endpoint.origin(of: address)): \(reason)"
     case .nobodyListens: "nobody listens at \(address)"
@@ -185,11 +231,11 @@ public struct NodeError: Error, Equatable, CustomStringConvertible {
     case .notANode(let status): "\(address): status \(status), but not from a Unum node"
     case .unready: "\(address): the node is not ready"
     case .refused(let refusal): "\(address): \(refusal.detail)"
-    case .broken(let words): "\(address): \(words)"
+    case .broken(let message): "\(address): \(message)"
     }
   }
 }
 
 extension [NodeError] {
-  var inWords: String { map(\.description).joined(separator: "; ") }
+  var formatted: String { map(\.description).joined(separator: "; ") }
 }

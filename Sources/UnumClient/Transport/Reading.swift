@@ -1,9 +1,9 @@
 /// A node's stamp, with the time that its timer has left. That time is not part of the stamp, because it differs with
-/// each answer.
+/// each response.
 public struct Reading: Equatable, Sendable {
   /// The node's stamp. Its `timer` has the whole duration, and the value that follows.
   public var stamp: Stamp
-  /// How long the timer had left when the node answered; nil without a timer. It is zero if the timer has expired,
+  /// How long the timer had left when the node responded; nil without a timer. It is zero if the timer has expired,
   /// and the voters have not yet agreed on the value that follows.
   public var timeLeft: Duration?
 
