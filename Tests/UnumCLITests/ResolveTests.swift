@@ -15,7 +15,9 @@ private func configuration(_ flags: [String: String] = [:], _ environment: [Stri
   try OptionSources(flags: flags, environment: environment).resolve()
 }
 
-private func variable(_ name: String) -> String { Setting.named(name).variable }
+private func setting(_ name: String) -> Setting { Setting.all.first { $0.name == name }! }
+
+private func variable(_ name: String) -> String { setting(name).variable }
 
 private func agent(_ flags: [String: String]) throws -> AgentConfiguration {
   try AgentConfiguration(configuration(flags).node)
@@ -63,7 +65,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     arguments: Set(Setting.all.map(\.name)).subtracting(["advertise", "name", "connections-per-client"])
       .sorted())
   func `the default that the help names is the one that applies`(name: String) throws {
-    let text = Setting.named(name).defaultText
+    let text = setting(name).defaultText
     guard text != "none" else { return }
     #expect(try words(configuration([name: text])) == words(configuration()))
   }

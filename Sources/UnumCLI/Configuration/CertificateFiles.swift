@@ -6,37 +6,52 @@ struct CertificateFiles: Sendable {
   var chain: SecretFile?
   var key: SecretFile?
 
-  /// Reads the chain's file and the key's, in that order; nil if there are none.
-  func read() throws(ConfigurationError) -> [SecretFile.Content]? {
-    guard let chain, let key else { return nil }
-    return [try chain.read(), try key.read()]
-  }
+  /// What the two files held at one moment.
+  struct Contents: Sendable {
+    let chain: SecretFile.Content
+    let key: SecretFile.Content
 
-  /// Parses the two files that `read` has returned.
-  static func parse(_ pair: [SecretFile.Content]) throws(ConfigurationError) -> ServerCertificate {
-    do {
-      return try ServerCertificate(chain: pair[0].text, key: pair[1].text)
-    } catch {
-      throw explain(error, in: pair)
+    func parse() throws(ConfigurationError) -> ServerCertificate {
+      do {
+        return try ServerCertificate(chain: chain.text, key: key.text)
+      } catch {
+        throw explain(error)
+      }
+    }
+
+    /// Names the file that an error is about.
+    func explain(_ error: ServerCertificate.LoadError) -> ConfigurationError {
+      let file = error.isOfKey ? key.file : chain.file
+      return ConfigurationError(given: file.given, problem: error.problem, remedy: error.remedy)
+    }
+
+    /// Makes a reloader that calls `apply` when either file has changed.
+    func reloader(apply: @escaping @Sendable (Contents) throws(ConfigurationError) -> Void) -> FileReloader {
+      FileReloader("certificate", inUse: [chain, key]) { files throws(ConfigurationError) in
+        try apply(Contents(chain: files[0], key: files[1]))
+      }
     }
   }
 
-  /// Names the file that an error is about.
-  static func explain(_ error: ServerCertificate.LoadError, in pair: [SecretFile.Content]) -> ConfigurationError {
-    ConfigurationError(given: pair[error.isOfKey ? 1 : 0].file.given, problem: error.problem, remedy: error.remedy)
+  /// Reads both files; nil if there are none.
+  func read() throws(ConfigurationError) -> Contents? {
+    guard let chain, let key else { return nil }
+    return Contents(chain: try chain.read(), key: try key.read())
   }
 }
 
 extension OptionSources {
   /// Requires all TLS options or none. `--secrets-dir` stands in for the two files.
   func checkTLS(among settings: [Setting]) throws(ConfigurationError) {
-    let options = settings.filter { Setting.tls.map(\.name).contains($0.name) }
-    let hasDirectory = given(Setting.named("secrets-dir")) != nil
-    let needed = options.filter { !hasDirectory || $0.value != .file }
-    let missing = needed.filter { given($0) == nil }.map { "\($0.flag) (\($0.variable))" }
-    guard !missing.isEmpty, let first = options.compactMap(given).first else { return }
-    throw first.error(
-      "TLS also needs \(missing.joined(separator: " and "))",
-      remedy: hasDirectory ? "give both, or neither" : "give all three, or none")
+    let tlsNames = Setting.tls.map(\.name)
+    let tlsSettings = settings.filter { tlsNames.contains($0.name) }
+    guard let givenOption = tlsSettings.compactMap(given).first else { return }
+    let hasDirectory = given(.secretsDirectory) != nil
+    var missing = tlsSettings.filter { given($0) == nil }
+    if hasDirectory { missing.removeAll { $0.value == .file } }
+    guard !missing.isEmpty else { return }
+    let missingNames = missing.map(\.fullName).joined(separator: " and ")
+    let remedy = hasDirectory ? "give both, or neither" : "give all three, or none"
+    throw givenOption.error("TLS also needs \(missingNames)", remedy: remedy)
   }
 }

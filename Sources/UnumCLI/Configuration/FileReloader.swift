@@ -28,8 +28,8 @@ struct FileReloader: Sendable {
 
   /// The poll interval. A change must last this long to take effect, and no writer of a small file pauses that long.
   private static let interval: Duration = .seconds(2)
-  /// The least time between two readings. After SIGHUP it is the only wait, because the sender has finished writing.
-  private static let shortInterval: Duration = .milliseconds(100)
+  /// The minimum time between two readings. After SIGHUP that is enough, because the sender has finished writing.
+  private static let minimumInterval: Duration = .milliseconds(100)
   /// The thread that reads the files. A network file system may block for minutes, which must not hold up other tasks.
   private static let thread = {
     let pool = NIOThreadPool(numberOfThreads: 1)
@@ -50,19 +50,35 @@ struct FileReloader: Sendable {
     previous = .success(inUse)
   }
 
+  /// Makes a reloader for one file.
+  init(
+    _ name: String, singleFile content: SecretFile.Content,
+    apply: @escaping @Sendable (SecretFile.Content) throws(ConfigurationError) -> Void
+  ) {
+    self.init(name, inUse: [content]) { contents throws(ConfigurationError) in try apply(contents[0]) }
+  }
+
   var paths: [String] { inUse.map(\.file.path) }
 
   /// Polls the files until the task is cancelled. Each element of `hangUps` triggers two quick readings.
-  static func follow(_ all: [FileReloader], hangUps: AsyncStream<Void>? = nil, report: Report) async {
-    guard !all.isEmpty else { return }
-    let (rounds, next) = AsyncStream.makeStream(of: [Duration].self, bufferingPolicy: .bufferingOldest(2))
+  static func follow(_ reloaders: [FileReloader], hangUps: AsyncStream<Void>? = nil, report: Report) async {
+    guard !reloaders.isEmpty else { return }
+    // Each element asks for that number of readings.
+    let (requests, continuation) = AsyncStream.makeStream(of: Int.self, bufferingPolicy: .bufferingOldest(2))
     await withTaskGroup(of: Void.self) { tasks in
-      tasks.addTask { while (try? await Task.sleep(for: interval)) != nil { next.yield([shortInterval]) } }
-      if let hangUps { tasks.addTask { for await _ in hangUps { next.yield([shortInterval, shortInterval]) } } }
-      var all = all
-      for await pauses in rounds {
-        for pause in pauses where (try? await Task.sleep(for: pause)) != nil {
-          for index in all.indices { await all[index].check(report) }
+      tasks.addTask {
+        while await Task.sleepUnlessCancelled(for: interval) { continuation.yield(1) }
+      }
+      if let hangUps {
+        tasks.addTask {
+          for await _ in hangUps { continuation.yield(2) }
+        }
+      }
+      var reloaders = reloaders
+      for await readingCount in requests {
+        for _ in 0..<readingCount {
+          guard await Task.sleepUnlessCancelled(for: minimumInterval) else { break }
+          for index in reloaders.indices { await reloaders[index].check(report) }
         }
       }
     }
@@ -70,13 +86,18 @@ struct FileReloader: Sendable {
 
   /// Reads the files, and applies a change once two reads in a row agree.
   private mutating func check(_ report: Report) async {
-    let reading = try? await Self.thread.runIfActive { [inUse, choose] in Self.read(choose(inUse.map(\.file))) }
+    let reading = try? await Self.thread.runIfActive { [inUse, choose] in
+      let files = choose(inUse.map(\.file))
+      return Self.read(files)
+    }
     guard let reading else { return }
     defer {
       previous = reading
       isRefused.withLockedValue { $0 = refused != nil }
     }
-    guard reading == previous, reading != .success(inUse) || refused != nil else { return }
+    guard reading == previous else { return }
+    let isUpToDate = reading == .success(inUse) && refused == nil
+    guard !isUpToDate else { return }
     do throws(ConfigurationError) {
       // Refused content is tried again, because a certificate may have become valid meanwhile.
       let contents = try reading.get()
@@ -91,6 +112,12 @@ struct FileReloader: Sendable {
   }
 
   private static func read(_ files: [SecretFile]) -> Reading {
-    Result { () throws(ConfigurationError) in try files.map { file throws(ConfigurationError) in try file.read() } }
+    do {
+      var contents: [SecretFile.Content] = []
+      for file in files { contents.append(try file.read()) }
+      return .success(contents)
+    } catch {
+      return .failure(error)
+    }
   }
 }

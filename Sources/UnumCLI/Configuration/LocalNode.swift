@@ -1,5 +1,5 @@
 // The node that a client command runs beside: its port, its cluster's name and its secrets. In a container, the node's
-// own variables describe it. On a host, the files of the package's units in /etc/default do.
+// own variables describe it. On a host, the systemd units' environment files in /etc/default describe it.
 
 import FoundationEssentials
 import SystemPackage
@@ -10,7 +10,7 @@ import UnumSystem
 struct LocalNode {
   static let directory = "/etc/default"
   /// The size limit of a file in bytes, which is far more than all of a node's variables take.
-  private static let longestFile = 65_536
+  private static let maximumFileSize = 65_536
 
   /// The unit's file; nil for the node that this process's variables describe.
   private let path: String?
@@ -20,7 +20,8 @@ struct LocalNode {
 
   /// The node of `unum.service`, and then those of the instances `unum@NAME`.
   static var all: [LocalNode] {
-    ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).sorted().compactMap(Self.init(file:))
+    guard let files = try? FileManager.default.contentsOfDirectory(atPath: directory) else { return [] }
+    return files.sorted().compactMap(Self.init(file:))
   }
 
   /// The node that a command without an address asks; nil if nothing describes one.
@@ -28,16 +29,21 @@ struct LocalNode {
   static func find(cluster: String?) -> LocalNode? {
     let units = all
     if let cluster, let named = units.first(where: { $0.knownCluster == cluster }) { return named }
-    if let own = LocalNode(variables: .ofProcess([:])) {
-      if cluster == nil || own.knownCluster == nil || own.knownCluster == cluster { return own }
-    }
-    guard cluster == nil, Set(units.map(\.cluster)).count == 1 else { return nil }
+    if let node = LocalNode(variables: .ofProcess([:])), node.mayBelong(to: cluster) { return node }
+    guard cluster == nil else { return nil }
+    // Without `--cluster`, a unit is chosen only if all units belong to one cluster.
+    guard Set(units.map(\.cluster)).count == 1 else { return nil }
     return units.first { $0.knownCluster != nil }
+  }
+
+  private func mayBelong(to cluster: String?) -> Bool {
+    guard let cluster, let knownCluster else { return true }
+    return knownCluster == cluster
   }
 
   /// Nil if the variables say nothing that a client needs.
   private init?(variables: OptionSources) {
-    let settings = ["cluster", "http", "secrets-dir", "token-file"].map(Setting.named)
+    let settings: [Setting] = [.clusterName, .http, .secretsDirectory, .tokenFile]
     guard settings.contains(where: { variables.given($0) != nil }) else { return nil }
     path = nil
     options = variables
@@ -46,57 +52,81 @@ struct LocalNode {
   /// Nil for a file that no unit reads, such as the backup `unum@rollout.bak`.
   private init?(file: String) {
     let instance = file.dropFirst("unum@".count)
-    let isName = !instance.isEmpty && instance.allSatisfy { $0.isLetter || $0.isNumber || "-_".contains($0) }
-    guard file == "unum" || file.hasPrefix("unum@") && isName else { return nil }
+    let isValidName = !instance.isEmpty && instance.allSatisfy { $0.isLetter || $0.isNumber || "-_".contains($0) }
+    let isInstance = file.hasPrefix("unum@") && isValidName
+    guard file == "unum" || isInstance else { return nil }
     let path = "\(Self.directory)/\(file)"
     self.path = path
-    if isName { options.environment["CLUSTER_NAME"] = String(instance) }
+    if isInstance { options.environment["CLUSTER_NAME"] = String(instance) }
     do {
-      let stored = try FileDescriptor.reading(path)
-      let text = String(decoding: try stored.closeAfter { try stored.content(limit: Self.longestFile) }, as: UTF8.self)
+      let descriptor = try FileDescriptor.reading(path)
+      let bytes = try descriptor.closeAfter { try descriptor.content(limit: Self.maximumFileSize) }
+      let text = String(decoding: bytes, as: UTF8.self)
       options.environment.merge(Self.variables(in: text)) { _, later in later }
     } catch {
       problem = FilePath(path).explanation(of: error)
     }
   }
 
-  var cluster: String { options.given(.named("cluster"))?.label ?? Setting.named("cluster").defaultText }
+  private var explicitCluster: String? { options.given(.clusterName)?.trimmedText }
 
-  /// The name that a command insists on. Nil for a file without assignments, as the package installs it, and for
-  /// variables without the name: the node that runs may have got its name from a flag.
+  var cluster: String { explicitCluster ?? Setting.clusterName.defaultText }
+
+  /// The cluster name that a command requires of the node; nil if the node may have got its name from a flag. Only a
+  /// unit's file with assignments implies the default name. The file that the package installs has none.
   var knownCluster: String? {
-    path == nil || options.environment.isEmpty ? options.given(.named("cluster"))?.label : cluster
+    let isConfiguredUnit = path != nil && !options.environment.isEmpty
+    return isConfiguredUnit ? cluster : explicitCluster
   }
 
-  /// Why the file of `unum.service` cannot be read, which leaves its cluster's name unknown; nil if it can be.
-  static var unreadableFile: String? { all.first { $0.path == "\(directory)/unum" }?.problem?.cause }
+  /// Why the file of `unum.service` is unreadable, which leaves its cluster's name unknown; nil if it is readable.
+  static var unitFileProblem: String? {
+    let mainUnit = all.first { $0.path == "\(directory)/unum" }
+    return mainUnit?.problem?.cause
+  }
 
   func address() throws -> Address {
     guard let path else { return try options.localHTTPAddress() }
     if let problem {
       throw ConfigurationError(given: path, problem: problem.cause, remedy: "give the node's address instead")
     }
-    do { return try options.localHTTPAddress() } catch var error as ConfigurationError {
+    do {
+      return try options.localHTTPAddress()
+    } catch var error as ConfigurationError {
       error.given = "\(path): \(error.given)"
       throw error
     }
   }
 
-  var tokens: SecretFile? { (try? options.given(.named("token-file"))?.file(of: .tokens)) ?? secrets?.file(.tokens) }
+  var tokens: SecretFile? {
+    if let file = try? options.given(.tokenFile)?.file(of: .tokens) { return file }
+    return secrets?.file(.tokens)
+  }
+
+  /// The file of tokens, unless this user may not read it.
+  var accessibleTokens: SecretFile? {
+    guard let tokens, !tokens.isAccessDenied else { return nil }
+    return tokens
+  }
 
   /// The certificates by which to trust the other members; nil if the node does not serve TLS.
-  var authorities: SecretFile? { options.given(.named("https")) == nil ? nil : secrets?.trustedFile() }
+  var authorities: SecretFile? {
+    guard options.given(.https) != nil else { return nil }
+    return secrets?.trustedFile()
+  }
 
-  private var secrets: SecretsDirectory? { try? options.given(.named("secrets-dir")).map(SecretsDirectory.init) }
+  private var secrets: SecretsDirectory? { try? options.given(.secretsDirectory).map(SecretsDirectory.init) }
 
   /// The assignments of systemd's `EnvironmentFile`, in order.
   private static func variables(in text: String) -> [(String, String)] {
     text.split(whereSeparator: \.isNewline).compactMap { line in
       let isComment = ["#", ";"].contains { OptionValue.trimmed(line).hasPrefix($0) }
-      guard !isComment, let sign = line.firstIndex(of: "=") else { return nil }
-      let value = OptionValue.trimmed(line[sign...].dropFirst())
+      guard !isComment, let equalsSign = line.firstIndex(of: "=") else { return nil }
+      let name = OptionValue.trimmed(line[..<equalsSign])
+      var value = OptionValue.trimmed(line[equalsSign...].dropFirst())
       let isQuoted = ["\"", "'"].contains { value.hasPrefix($0) && value.hasSuffix($0) }
-      return (OptionValue.trimmed(line[..<sign]), isQuoted ? String(value.dropFirst().dropLast()) : value)
+      if isQuoted { value = String(value.dropFirst().dropLast()) }
+      return (name, value)
     }
   }
 }
@@ -104,14 +134,15 @@ struct LocalNode {
 extension OptionSources {
   /// The address at which a node with these options is reached from its own machine.
   func localHTTPAddress() throws -> Address {
-    let http = Setting.named("http")
-    let bound = try resolve([http]).server.bindAddress()
+    let bound = try resolve([.http]).server.bindAddress()
     guard bound.port != 0 else {
       throw ConfigurationError(
-        given: given(http)?.description ?? "", problem: "with port 0 the node takes any free port",
+        given: given(.http)?.description ?? "", problem: "with port 0 the node takes any free port",
         remedy: "give the address that its first log line names")
     }
+    guard bound.isUnspecified else { return bound }
     // A socket bound to all addresses also listens on loopback, and one bound to `::` also takes IPv4.
-    return bound.isUnspecified ? Address(ipv4: 0x7F00_0001, port: bound.port) : bound
+    let loopback: UInt32 = 0x7F00_0001  // 127.0.0.1
+    return Address(ipv4: loopback, port: bound.port)
   }
 }

@@ -16,9 +16,9 @@ struct OptionValue {
   /// Whether messages leave out the text.
   let isHidden: Bool
 
-  /// The most characters of a value that a message shows, so that the line fits a screen.
-  private static let shownLength = 80
-  /// The times of a node's options. Nobody wants log lines less often than daily, or waits longer for a stop.
+  /// The maximum number of characters of a value that a message shows, so that the line fits a screen.
+  private static let maximumShownLength = 80
+  /// The range of a node's time options. Nobody wants log lines less often than daily, or waits longer for a stop.
   private static let upToADay = Duration.zero...Duration.seconds(86_400)
   /// The limit on options in megabytes, far above any real need.
   private static let maximumMegabytes = 4096
@@ -27,9 +27,14 @@ struct OptionValue {
   init(_ text: String, from source: Source, mayBeSecret: Bool) {
     self.text = text
     self.source = source
+    isHidden = mayBeSecret && Self.looksLikeSecret(text)
+  }
+
+  private static func looksLikeSecret(_ text: String) -> Bool {
+    guard text.utf8.count >= AccessTokens.minimumLength else { return false }
+    // A key in base64 may begin with a slash too.
     let looksLikePath = text.hasPrefix("/") && Base64.bytes(Array(text.utf8)) == nil
-    isHidden =
-      mayBeSecret && text.utf8.count >= AccessTokens.minimumLength && !looksLikePath && !SecretRedactor.isName(text)
+    return !looksLikePath && !SecretRedactor.isName(text)
   }
 
   /// The value of a flag that takes no secret.
@@ -37,12 +42,17 @@ struct OptionValue {
 
   /// The option as given, for messages: `--bind 10.0.0.300` or `BIND_ADDR=10.0.0.300`.
   var description: String {
-    let cut = text.count > OptionValue.shownLength ? String(text.prefix(OptionValue.shownLength)) + "…" : text
-    let shown = isHidden ? "…" : cut
     switch source {
-    case .flag(let flag): return "\(flag) \(text.isEmpty ? "''" : shown)"
-    case .variable(let variable): return "\(variable)=\(shown)"
+    case .flag(let flag) where text.isEmpty: "\(flag) ''"
+    case .flag(let flag): "\(flag) \(shownText)"
+    case .variable(let variable): "\(variable)=\(shownText)"
     }
+  }
+
+  private var shownText: String {
+    if isHidden { return "…" }
+    guard text.count > OptionValue.maximumShownLength else { return text }
+    return String(text.prefix(OptionValue.maximumShownLength)) + "…"
   }
 
   func error(_ problem: String, remedy: String) -> ConfigurationError {
@@ -55,8 +65,9 @@ struct OptionValue {
   /// environment; write a host of that name as `none:7946`. A flag that is empty or has only commas is an error:
   /// `--join "$SEEDS"` with `SEEDS` unset would start a cluster of one beside the real one.
   func hosts() throws(ConfigurationError) -> [String] {
-    guard try !isNone() else { return [] }
+    if try isNone() { return [] }
     let hosts = OptionValue.items(text)
+    // A variable of only spaces is an empty list, and not an error.
     if case .variable = source, !text.contains(",") { return hosts }
     guard !hosts.isEmpty else {
       throw error("names no host", remedy: "give host or host:port, separated by commas, or the word none")
@@ -95,14 +106,14 @@ struct OptionValue {
     return origins
   }
 
-  /// A list of names, or none for the word `none`. Empty items stay, for the caller to refuse: `"$A,$B,$C"`
+  /// A list of names, which is empty for the word `none`. Empty items stay, for the caller to refuse: `"$A,$B,$C"`
   /// with unset variables must not become a shorter list, or turn consensus off.
   var names: [String] {
-    label.lowercased() == "none"
-      ? [] : text.split(separator: ",", omittingEmptySubsequences: false).map(OptionValue.trimmed)
+    if trimmedText.lowercased() == "none" { return [] }
+    return text.split(separator: ",", omittingEmptySubsequences: false).map(OptionValue.trimmed)
   }
 
-  /// Parses the names of watches. An unset variable must not turn an alarm off.
+  /// Parses the names of watches. An empty name, as from an unset shell variable, must not turn an alarm off.
   func watchNames() throws(ConfigurationError) -> [String] {
     guard !names.contains("") else { throw error("a name is empty", remedy: "give the name of a watch") }
     guard UntrustedText.isVisible(text) else {
@@ -123,7 +134,7 @@ struct OptionValue {
   // MARK: Single values
 
   /// The text without the spaces around it.
-  var label: String { OptionValue.trimmed(text[...]) }
+  var trimmedText: String { OptionValue.trimmed(text[...]) }
 
   func file(of kind: SecretFile.Kind) throws(ConfigurationError) -> SecretFile {
     guard !text.isEmpty, UntrustedText.isVisible(text) else {
@@ -150,13 +161,14 @@ struct OptionValue {
   /// Parses the initial stamp: a value, which gets generation 0, or with voters also a stamp, which may be timed.
   func initial(hasVoters: Bool) throws(ConfigurationError) -> Stamp {
     if let value = Int64(valueText: text) { return Stamp(generation: 0, value: value) }
-    let remedy = "give a whole number from \(Int64.min) to \(Int64.max)"
+    var remedy = "give a whole number from \(Int64.min) to \(Int64.max)"
     guard let stamp = Stamp(text: text) else {
-      throw error("not an integer", remedy: hasVoters ? "\(remedy), or <generation>.<value>" : remedy)
+      if hasVoters { remedy += ", or <generation>.<value>" }
+      throw error("not an integer", remedy: remedy)
     }
     guard hasVoters else {
-      let restore = "restore a timed value as \(Alarm.runbooks) says"
-      throw error("not an integer", remedy: "\(stamp.timer == nil ? remedy : restore); a stamp needs --voters")
+      if stamp.timer != nil { remedy = "restore a timed value as \(Alarm.runbooks) says" }
+      throw error("not an integer", remedy: "\(remedy); a stamp needs --voters")
     }
     return stamp
   }
@@ -177,5 +189,8 @@ struct OptionValue {
   }
 
   /// Parses megabytes of 2^20 bytes, and returns bytes.
-  func megabytes() throws(ConfigurationError) -> Int { try count(in: 0...OptionValue.maximumMegabytes) << 20 }
+  func megabytes() throws(ConfigurationError) -> Int {
+    let megabytes = try count(in: 0...OptionValue.maximumMegabytes)
+    return megabytes * 1024 * 1024
+  }
 }

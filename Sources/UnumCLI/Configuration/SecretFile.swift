@@ -17,7 +17,7 @@ struct SecretFile: Equatable, Sendable {
   let given: String
   let path: String
   /// Advice on how to create the file, for files whose name the user cannot choose.
-  var origin: String?
+  var creationAdvice: String?
   /// Whether messages leave out the path, because it may be a secret that was given in its place.
   var isPathHidden = false
 
@@ -27,63 +27,84 @@ struct SecretFile: Equatable, Sendable {
     let text: String
 
     func tokens() throws(ConfigurationError) -> AccessTokens {
-      do { return try AccessTokens(text: text) } catch { throw blame(error) }
+      do { return try AccessTokens(text: text) } catch { throw configurationError(error) }
     }
 
     func keys() throws(ConfigurationError) -> ClusterKeys {
-      do { return try ClusterKeys(text: text) } catch { throw blame(error) }
+      do { return try ClusterKeys(text: text) } catch { throw configurationError(error) }
     }
 
-    private func blame(_ error: SecretError) -> ConfigurationError {
+    private func configurationError(_ error: SecretError) -> ConfigurationError {
       ConfigurationError(given: file.given, problem: error.problem, remedy: error.remedy)
     }
   }
 
   /// The size limit in bytes: room for far more than a hundred tokens or keys, or four times a system's CA bundle.
-  private var longest: Int { kind == .certificates ? 1 << 20 : 65_536 }
+  private var maximumSize: Int { kind == .certificates ? 1 << 20 : 65_536 }
 
-  /// Nil if this user may not read the file.
-  var unlessDenied: SecretFile? {
-    do { try FileDescriptor.reading(path).close() } catch { if error as? Errno == .permissionDenied { return nil } }
-    return self
+  /// Whether this user lacks the permission to read the file.
+  var isAccessDenied: Bool {
+    do {
+      try FileDescriptor.reading(path).close()
+      return false
+    } catch {
+      return error as? Errno == .permissionDenied
+    }
   }
 
   /// The user and the group of the file, or of the nearest directory above it that this user may see.
   var owners: String {
-    let parts = sequence(first: FilePath(path)) { $0.lastComponent == nil ? nil : $0.removingLastComponent() }
-    let found = parts.lazy.compactMap { try? FileManager.default.attributesOfItem(atPath: $0.string) }.first ?? [:]
-    let user = found[.ownerAccountName] ?? found[.ownerAccountID] ?? "?"
-    return "the user \(user) and the group \(found[.groupOwnerAccountName] ?? found[.groupOwnerAccountID] ?? "?")"
+    let attributes = nearestVisibleAttributes
+    let user = attributes[.ownerAccountName] ?? attributes[.ownerAccountID] ?? "?"
+    let group = attributes[.groupOwnerAccountName] ?? attributes[.groupOwnerAccountID] ?? "?"
+    return "the user \(user) and the group \(group)"
+  }
+
+  private var nearestVisibleAttributes: [FileAttributeKey: Any] {
+    var candidate = FilePath(path)
+    while true {
+      if let attributes = try? FileManager.default.attributesOfItem(atPath: candidate.string) { return attributes }
+      guard candidate.lastComponent != nil else { return [:] }
+      candidate.removeLastComponent()
+    }
+  }
+
+  private var defaultRemedy: String { creationAdvice ?? "name a file of \(kind.rawValue)" }
+
+  private func readError(_ error: any Error) -> ConfigurationError {
+    // An explanation quotes parts of the path, so a hidden path gets only the bare error.
+    if isPathHidden {
+      return ConfigurationError(given: given, problem: "cannot be read (\(error))", remedy: defaultRemedy)
+    }
+    let problem = FilePath(path).explanation(of: error)
+    let remedy = problem.remedy ?? defaultRemedy
+    return ConfigurationError(given: given, problem: "cannot be read (\(problem.cause))", remedy: remedy)
   }
 
   func read() throws(ConfigurationError) -> Content {
-    let file: Stat
-    let text: [UInt8]
+    let status: Stat
+    var text: [UInt8] = []
     do {
-      let stored = try FileDescriptor.reading(path)
-      defer { try? stored.close() }
-      file = try stored.stat()
-      text = file.type == .regular ? try stored.content(limit: longest) : []
+      let descriptor = try FileDescriptor.reading(path)
+      defer { try? descriptor.close() }
+      status = try descriptor.stat()
+      if status.type == .regular { text = try descriptor.content(limit: maximumSize) }
     } catch {
-      // An explanation quotes parts of the path.
-      let problem = isPathHidden ? nil : FilePath(path).explanation(of: error)
-      throw ConfigurationError(
-        given: given, problem: "cannot be read (\(problem?.cause ?? "\(error)"))",
-        remedy: problem?.remedy ?? origin ?? "name a file of \(kind.rawValue)")
+      throw readError(error)
     }
-    guard file.type == .regular else {
-      throw ConfigurationError(
-        given: given, problem: "is not a regular file", remedy: origin ?? "name a file of \(kind.rawValue)")
+    guard status.type == .regular else {
+      throw ConfigurationError(given: given, problem: "is not a regular file", remedy: defaultRemedy)
     }
+    let isPrivate = status.permissions.isDisjoint(with: .otherReadWrite)
     // A certificate is no secret.
-    guard kind == .certificates || file.permissions.isDisjoint(with: .otherReadWrite) else {
+    guard isPrivate || kind == .certificates else {
       throw ConfigurationError(
         given: given, problem: "every user of this machine may read or change it",
         remedy: "take that away with chmod o= and make new \(kind.rawValue)")
     }
-    guard text.count < longest else {
+    guard text.count < maximumSize else {
       throw ConfigurationError(
-        given: given, problem: "has \(longest) bytes or more",
+        given: given, problem: "has \(maximumSize) bytes or more",
         remedy: "leave out \(kind.rawValue) that nobody uses")
     }
     return Content(file: self, text: String(decoding: text, as: UTF8.self))

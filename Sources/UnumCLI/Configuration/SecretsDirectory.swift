@@ -24,9 +24,9 @@ struct SecretsDirectory: Equatable, Sendable {
     guard !value.text.isEmpty, UntrustedText.isVisible(value.text) else {
       throw value.error("names no directory", remedy: "give the path of one, or leave it out")
     }
-    let exists = (try? FilePath(value.text).stat()) != nil
+    let exists = FilePath(value.text).exists
     // If the value may be a secret, fail now: later errors would reveal it as part of the files' paths.
-    guard exists || !value.isHidden else {
+    if value.isHidden, !exists {
       throw value.error("there is no such directory", remedy: "give the path of one, and not a secret itself")
     }
     path = value.text
@@ -43,16 +43,19 @@ struct SecretsDirectory: Equatable, Sendable {
       case .certificate, .authority: .certificates
       case .privateKey: .privateKeys
       }
-    let origin =
+    var advice =
       "copy the cluster's file there, so that this user may read it (for the service: install -m 640 -g unum)"
-      + (kind == .keys ? "; a new key is a new cluster" : "")
-    return SecretFile(kind: kind, given: "\(given): \(path(of: entry))", path: path(of: entry), origin: origin)
+    if kind == .keys { advice += "; a new key is a new cluster" }
+    return SecretFile(kind: kind, given: "\(given): \(path(of: entry))", path: path(of: entry), creationAdvice: advice)
   }
 
   /// The file that a client trusts for https: the CA's, or else a self-signed certificate. Nil if neither exists.
   /// - Parameter inUse: counts as existing, so that a file that vanishes does not change whom the client trusts.
   func trustedFile(inUse: SecretFile? = nil) -> SecretFile? {
-    [Entry.authority, .certificate].first { has($0) || file($0) == inUse }.map(file)
+    for entry in [Entry.authority, .certificate] {
+      if has(entry) || file(entry) == inUse { return file(entry) }
+    }
+    return nil
   }
 
   /// Whether the entry exists. A dangling link counts, so that it is reported.

@@ -18,6 +18,7 @@ struct Setting: Sendable {
     case integer
     /// A list. The flag may be repeated, and its values add up.
     case list(String)
+    /// One of a fixed set of words.
     case words(String, [String])
     case file
     case directory
@@ -43,7 +44,7 @@ struct Setting: Sendable {
   let name: String
   let value: ValueKind
   let variable: String
-  /// The default, in words for the help.
+  /// The default, as the help shows it.
   let defaultText: String
   /// Whether a user may give a secret by mistake, in place of its file's name. Errors must then hide the value.
   let mayGetSecret: Bool
@@ -65,39 +66,42 @@ struct Setting: Sendable {
     self.apply = apply
   }
 
-  /// The setting with this name, which must exist.
-  static func named(_ name: String) -> Setting {
-    guard let setting = all.first(where: { $0.name == name }) else { preconditionFailure("no option --\(name)") }
-    return setting
-  }
-
   /// The setting that a word such as `seeds` or `CLUSTER_ADDR` probably means: by name, variable or common synonym.
   static func called(_ word: some StringProtocol) -> Setting? {
-    let word = word.lowercased().replacing("_", with: "-")
-    return switch word {
-    case "seed", "seeds", "peer", "peers", "retry-join": named("join")
-    case "v", "verbose", "debug", "q", "quiet": logLevel
-    default: all.first { $0.name == word || $0.variable.lowercased().replacing("_", with: "-") == word }
+    let word = flagSpelling(of: word)
+    switch word {
+    case "seed", "seeds", "peer", "peers", "retry-join": return .join
+    case "v", "verbose", "debug", "q", "quiet": return .logLevel
+    default: return all.first { $0.name == word || flagSpelling(of: $0.variable) == word }
     }
+  }
+
+  private static func flagSpelling(of word: some StringProtocol) -> String {
+    word.lowercased().replacing("_", with: "-")
   }
 
   /// The option for a setting of the library.
   static func of(_ setting: ConfigurationKey) -> Setting {
     switch setting {
-    case .seeds, .forgetsMembers: named("join")
-    case .notifyPeers: named("notify")
-    case .dataDirectory: named("data")
-    case .startsAlone: named("alone")
-    case .keys: named("key-file")
-    case .tokens: named("token-file")
-    case .opensNotify: named("open-notify")
-    case .allowedHosts: named("allowed-host")
-    case .showsTraces: named("trace-from")
-    case .traceMemory: named("trace-memory")
-    case .initialValue, .initialGeneration, .initialTimer: named("initial")
-    case .address: named("http")
-    case .secureAddress: named("https")
-    case .bind, .advertise, .name, .cluster, .size, .voters: named(setting.rawValue)
+    case .seeds, .forgetsMembers: .join
+    case .notifyPeers: .notify
+    case .dataDirectory: .data
+    case .startsAlone: .alone
+    case .keys: .keyFile
+    case .tokens: .tokenFile
+    case .opensNotify: .openNotify
+    case .allowedHosts: .allowedHost
+    case .showsTraces: .traceFrom
+    case .traceMemory: .traceMemory
+    case .initialValue, .initialGeneration, .initialTimer: .initial
+    case .address: .http
+    case .secureAddress: .https
+    case .bind: .bind
+    case .advertise: .advertise
+    case .name: .nodeName
+    case .cluster: .clusterName
+    case .size: .size
+    case .voters: .voters
     }
   }
 
@@ -106,10 +110,16 @@ struct Setting: Sendable {
   /// The flag with its variable, as messages name the option.
   var fullName: String { "\(flag) (\(variable))" }
 
-  var isList: Bool { if case .list = value { true } else { false } }
+  var isList: Bool {
+    guard case .list = value else { return false }
+    return true
+  }
 
   /// The flag with its placeholder, such as `--bind <ip:port>`.
-  var usage: String { value.placeholder.map { "\(flag) <\($0)>" } ?? flag }
+  var usage: String {
+    guard let placeholder = value.placeholder else { return flag }
+    return "\(flag) <\(placeholder)>"
+  }
 }
 
 /// The options as given: flags by their names without dashes, and the environment.
@@ -124,7 +134,7 @@ struct OptionSources {
       return OptionValue(text, from: .flag(setting.flag), mayBeSecret: setting.mayGetSecret)
     }
     // `--secrets-dir` is a flag for all the files, and so wins over their variables.
-    if setting.value == .file, flags["secrets-dir"] != nil { return nil }
+    if setting.value == .file, flags[Setting.secretsDirectory.name] != nil { return nil }
     guard let text = environment[setting.variable], !text.isEmpty else { return nil }
     return OptionValue(text, from: .variable(setting.variable), mayBeSecret: setting.mayGetSecret)
   }
@@ -143,11 +153,17 @@ struct OptionSources {
       _ = try configuration.server.bindAddress()
       _ = try configuration.server.secureBindAddress()
     } catch {
-      let setting = error.settings.first.map(Setting.of)
-      let culprit = setting.map { given($0)?.description ?? "without \($0.fullName)" }
-      throw ConfigurationError(given: culprit ?? "the options", problem: error.problem, remedy: error.remedy)
+      throw ConfigurationError(given: optionAtFault(for: error), problem: error.problem, remedy: error.remedy)
     }
     return configuration
+  }
+
+  /// The option that a library's error is about, as the message names it.
+  private func optionAtFault(for error: StartError) -> String {
+    guard let key = error.settings.first else { return "the options" }
+    let setting = Setting.of(key)
+    guard let value = given(setting) else { return "without \(setting.fullName)" }
+    return value.description
   }
 }
 

@@ -12,7 +12,8 @@ struct ClientOptions: ParsableArguments {
   @Flag(help: "Print JSON.") var json = false
   @OptionGroup var trust: TrustOptions
 
-  static let statuses = """
+  /// The part of the help that all client commands share.
+  static let commonHelp = """
     An address is host, host:port, :port, or an http or https URL. A node connected to its cluster is preferred. Default: \
     UNUM_ADDR, else the local node with its secrets, as /etc/default or the node's own variables describe it, else \
     127.0.0.1:8080. UNUM_SECRETS_DIR stands in for --secrets-dir, UNUM_TOKEN_FILE for --token-file, and \
@@ -31,32 +32,33 @@ struct ClientOptions: ParsableArguments {
     throw ConfigurationError(given: "--etag", problem: "the JSON has the stamp too", remedy: "give --etag or --json")
   }
 
-  /// The line to print: the value, or with `--json` the node's whole answer.
-  func line(_ stamp: Stamp, _ answer: some Encodable) -> String { json ? JSON.text(answer) : "\(stamp.value)" }
+  /// The line to print: the value, or with `--json` the node's whole response.
+  func line(_ stamp: Stamp, _ response: some Encodable) -> String { json ? JSON.text(response) : "\(stamp.value)" }
 }
 
 extension ClusterClient {
-  /// The addresses that the user names: these, or else those of `UNUM_ADDR`.
-  static func named(_ given: [String]) -> [String] {
-    let lists = given.isEmpty ? [CurrentProcess.variable("UNUM_ADDR") ?? ""] : given
+  /// The addresses that the user has given: those in the arguments, or else those of `UNUM_ADDR`.
+  static func explicitAddresses(_ arguments: [String]) -> [String] {
+    var lists = arguments
+    if lists.isEmpty, let variable = CurrentProcess.variable("UNUM_ADDR") { lists = [variable] }
     return lists.flatMap { $0.split(separator: ",") }.map(String.init)
   }
 
   /// Runs a command with a client for these addresses, and turns its errors into a line and an exit status.
   static func run(
-    _ given: [String], trust: TrustOptions, json: Bool = false,
+    _ addresses: [String], trust: TrustOptions, json: Bool = false,
     _ command: (ClusterClient) async throws -> Void
   ) async throws {
-    let setup = try ClientSetup(given, trust: trust)
+    let setup = try ClientSetup(addresses, trust: trust)
     if let warning = setup.warning { Terminal.printError(warning) }
     do {
       try await setup.run(command)
     } catch let error as StoreError {
       error.report(asJSON: json, trust: trust, hasToken: setup.client.hasToken)
-      throw ExitCode(error.status)
+      throw error.exitCode
     } catch let error as NodeError {
       Terminal.printError(error.description)
-      throw ExitCode(2)
+      throw ExitCode.noResponse
     }
   }
 
@@ -78,6 +80,12 @@ extension MultiThreadedEventLoopGroup {
 }
 
 extension ExitCode {
+  /// No node has responded.
+  static let noResponse = ExitCode(2)
+  /// The write may or may not have been applied.
+  static let unknownOutcome = ExitCode(3)
+  /// The current value does not allow the write.
+  static let conflict = ExitCode(4)
   /// The value was written, but it could not be forced, or has too few copies.
   static let notAsAsked = ExitCode(5)
 }
@@ -85,52 +93,61 @@ extension ExitCode {
 extension StoreError {
   /// Prints the node's own JSON, or else a one-line message.
   func report(asJSON json: Bool, trust: TrustOptions, hasToken: Bool) {
-    if json, let refusal { return Terminal.say(refusal.body) }
+    if json, let refusal { return Terminal.printLine(refusal.body) }
     Terminal.printError(advice(trust: trust, hasToken: hasToken))
   }
 
-  fileprivate var status: Int32 {
+  /// Whether any node has responded, if only to refuse or to say that it is not ready.
+  var hasNodeResponse: Bool { failures.contains(where: \.isFromNode) }
+
+  fileprivate var exitCode: ExitCode {
     switch code {
-    case .unavailable: failures.contains(where: \.isFromNode) ? 1 : 2
-    case .unknown: 3
-    case .conditionFailed, .overflow, .timerRunning: 4
-    case .tooFewCopies: ExitCode.notAsAsked.rawValue
-    default: 1
+    case .unavailable where !hasNodeResponse: .noResponse
+    case .unknown: .unknownOutcome
+    case .conditionFailed, .overflow, .timerRunning: .conflict
+    case .tooFewCopies: .notAsAsked
+    default: .failure
     }
   }
 
   private func advice(trust: TrustOptions, hasToken: Bool) -> String {
     if refusal?.status == 401 { return trust.adviceOnToken(hasToken: hasToken) }
-    return status == 2 ? "\(self); \(failures.remedy ?? "name others, or set UNUM_ADDR")" : description
+    guard exitCode == .noResponse else { return description }
+    let remedy = failures.remedy ?? "name others, or set UNUM_ADDR"
+    return "\(self); \(remedy)"
   }
 }
 
 extension TrustOptions {
-  /// What to say when a node wants a token, or another one.
+  /// The message for a 401 response, which means that the token is missing or unknown.
   func adviceOnToken(hasToken: Bool) -> String {
-    if !hasToken, let file = localNode?.tokens, file.unlessDenied == nil {
+    if hasToken { return "the node does not know this token; use one from the node's own file of tokens" }
+    if let file = localNode?.tokens, file.isAccessDenied {
       return
         "the node wants a token, and \(file.path) is only for \(file.owners); use sudo and no address, or give --token-file"
     }
-    let names = cluster == nil && !hasToken ? LocalNode.all.filter { $0.tokens != nil }.map(\.cluster) : []
-    if !names.isEmpty {
-      let choice = names.joined(separator: " or ")
-      return "the node wants a token; give --token-file, or for a local node give --cluster \(choice) and no address"
+    if cluster == nil {
+      let nodesWithTokens = LocalNode.all.filter { $0.tokens != nil }
+      if !nodesWithTokens.isEmpty {
+        let choice = nodesWithTokens.map(\.cluster).joined(separator: " or ")
+        return "the node wants a token; give --token-file, or for a local node give --cluster \(choice) and no address"
+      }
     }
-    return hasToken
-      ? "the node does not know this token; use one from the node's own file of tokens"
-      : "the node wants a token; name a file with one in --token-file or UNUM_TOKEN_FILE, or give --secrets-dir"
+    return "the node wants a token; name a file with one in --token-file or UNUM_TOKEN_FILE, or give --secrets-dir"
   }
 }
 
 extension [NodeError] {
-  /// What to do about a name or a certificate; nil for other failures.
+  /// The remedy for a failed DNS lookup or a rejected certificate; nil for other failures.
   var remedy: String? {
     let remedies: KeyValuePairs = [
       "cannot look up": "check the name, and this machine's name servers",
       "not trusted": "name its authority's certificate with --ca-file",
       "for another name": "use a host from its subjectAltName, or give the node a certificate that has this one",
     ]
-    return remedies.first { cause, _ in contains { $0.description.contains(cause) } }?.value
+    for (cause, remedy) in remedies {
+      if contains(where: { $0.description.contains(cause) }) { return remedy }
+    }
+    return nil
   }
 }

@@ -14,10 +14,14 @@ extension Member {
     guard let securePort else {
       // Behind a proxy that terminates TLS, a direct connection to a member would expose the token.
       let expectsTLS = client.hasAuthorities || client.addresses.contains { $0.hasPrefix("https://") }
-      return httpPort == 0 || expectsTLS ? [] : [try? ClusterClient(of: "\(target)", like: client)].compactMap(\.self)
+      if httpPort == 0 || expectsTLS { return [] }
+      guard let plainClient = try? ClusterClient(of: "\(target)", like: client) else { return [] }
+      return [plainClient]
     }
     let isHostName = name.lowercased().utf8.allSatisfy { "abcdefghijklmnopqrstuvwxyz0123456789.-".utf8.contains($0) }
-    let urls = (client.hasAuthorities && isHostName ? ["https://\(name):\(securePort)"] : []) + ["https://\(target)"]
+    var urls: [String] = []
+    if client.hasAuthorities, isHostName { urls.append("https://\(name):\(securePort)") }
+    urls.append("https://\(target)")
     return urls.compactMap { try? ClusterClient(of: $0, at: address.host, like: client) }
   }
 }

@@ -30,7 +30,7 @@ struct TrustOptions: ParsableArguments {
 
   /// Refuses an ambiguous write: this machine runs several clusters, and the default port reaches only one of them.
   func requireOneCluster(given addresses: [String]) throws(ConfigurationError) {
-    guard cluster == nil, ClusterClient.named(addresses).isEmpty else { return }
+    guard cluster == nil, ClusterClient.explicitAddresses(addresses).isEmpty else { return }
     let names = Set(LocalNode.all.map(\.cluster)).sorted()
     guard names.count > 1 else { return }
     throw ConfigurationError(
@@ -39,53 +39,56 @@ struct TrustOptions: ParsableArguments {
   }
 
   private var givenDirectory: OptionValue? {
-    Self.given(secretsDir, "--secrets-dir", or: "UNUM_SECRETS_DIR")
+    Self.optionValue(secretsDir, "--secrets-dir", or: "UNUM_SECRETS_DIR")
   }
 
   /// Loads the files only if a flag names one, for a request that needs no token. Variables may be for other nodes.
-  func loadIfTyped(into client: ClusterClient) throws(ConfigurationError) {
-    if (secretsDir ?? tokenFile ?? caFile) != nil { _ = try load(into: client) }
+  func loadIfNamedByFlag(into client: ClusterClient) throws(ConfigurationError) {
+    let hasFlag = secretsDir != nil || tokenFile != nil || caFile != nil
+    if hasFlag { _ = try load(into: client) }
   }
 
   /// Loads the token and the CA certificates into the client, and returns the reloaders of their files.
-  /// - Parameter node: has the tokens and the certificates, if no option or variable names any. Tokens are left out if
-  ///   this user may not read them, because the request may need none. Certificates are left out for any fault, because
-  ///   only a command that asks other members needs them.
+  /// - Parameter node: supplies the tokens and the certificates, if no option or variable names any. Its tokens are
+  ///   skipped if this user may not read them, because the request may need none. Its certificates are skipped after
+  ///   any error, because only a command that contacts other members needs them.
   func load(into client: ClusterClient, defaultsOf node: LocalNode? = nil) throws(ConfigurationError) -> [FileReloader]
   {
     let directory = try givenDirectory.map(SecretsDirectory.init)
     let trusted = directory?.trustedFile()
     let (tokens, authorities) = try namedFiles(for: client)
     if let trusted { try Self.requireTLS(of: client, given: trusted.given) }
-    var followed: [FileReloader] = []
-    if let file = tokens ?? directory?.file(.tokens) ?? node?.tokens?.unlessDenied {
-      followed.append(try Self.load(file, with: client.useToken))
+    var reloaders: [FileReloader] = []
+    let explicitTokens = tokens ?? directory?.file(.tokens)
+    if let file = explicitTokens ?? node?.accessibleTokens {
+      reloaders.append(try Self.load(file, with: client.useToken))
     }
     if let authorities {
-      followed.append(try Self.load(authorities, with: client.useAuthorities))
+      reloaders.append(try Self.load(authorities, with: client.useAuthorities))
     } else if let directory {
-      followed.append(try Self.load(trusted, of: directory, into: client))
+      reloaders.append(try Self.load(trusted, of: directory, into: client))
     }
     if !client.hasAuthorities, let content = try? node?.authorities?.read() {
       try? client.useAuthorities(in: content)
     }
-    return followed
+    return reloaders
   }
 
-  /// The single files that options or variables name. It reads none, so an error is one of the options.
+  /// The files of `--token-file` and `--ca-file`, or of their variables. It checks the options, and reads no file.
   @discardableResult
   func namedFiles(for client: ClusterClient) throws(ConfigurationError) -> (
     tokens: SecretFile?, authorities: SecretFile?
   ) {
-    let tokens = try single(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens)
-    let authorities = try single(caFile, "--ca-file", or: "UNUM_CA_FILE")?.file(of: .certificates)
+    let tokens = try fileOption(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens)
+    let authorities = try fileOption(caFile, "--ca-file", or: "UNUM_CA_FILE")?.file(of: .certificates)
     if let authorities { try Self.requireTLS(of: client, given: authorities.given) }
     return (tokens, authorities)
   }
 
-  /// The flag or variable for one file. A typed `--secrets-dir` overrides the variable, which may be a leftover.
-  private func single(_ path: String?, _ flag: String, or variable: String) -> OptionValue? {
-    path == nil && secretsDir != nil ? nil : Self.given(path, flag, or: variable)
+  /// The flag or variable for one file. The flag `--secrets-dir` overrides the variable, which may be a leftover.
+  private func fileOption(_ path: String?, _ flag: String, or variable: String) -> OptionValue? {
+    if path == nil, secretsDir != nil { return nil }
+    return Self.optionValue(path, flag, or: variable)
   }
 
   /// Refuses cleartext except on loopback: a user with a CA expects TLS, and a forgotten `https://` exposes the token.
@@ -96,11 +99,10 @@ struct TrustOptions: ParsableArguments {
       remedy: "give https://<host>:<port>, with the port of the node's --https")
   }
 
-  private static func given(_ path: String?, _ flag: String, or variable: String)
-    -> OptionValue?
-  {
+  /// The flag's path if it was given, or else the variable's.
+  private static func optionValue(_ path: String?, _ flag: String, or variable: String) -> OptionValue? {
     if let path { return OptionValue(path, from: .flag(flag), mayBeSecret: true) }
-    guard let path = CurrentProcess.variable(variable), !path.isEmpty else { return nil }
+    guard let path = CurrentProcess.nonEmptyVariable(variable) else { return nil }
     return OptionValue(path, from: .variable(variable), mayBeSecret: true)
   }
 
@@ -109,20 +111,28 @@ struct TrustOptions: ParsableArguments {
   ) throws(ConfigurationError) -> FileReloader {
     let content = try file.read()
     try use(content)
-    return FileReloader(file.kind.rawValue, inUse: [content]) { new throws(ConfigurationError) in try use(new[0]) }
+    return FileReloader(file.kind.rawValue, singleFile: content, apply: use)
   }
 
-  /// Loads the directory's trusted file, if it has one. The reloader chooses again each time, as a new process would.
+  /// Loads the directory's trusted file, if it has one. At each poll the reloader chooses between `ca.crt` and
+  /// `tls.crt` again, as a new process would.
   private static func load(_ trusted: SecretFile?, of directory: SecretsDirectory, into client: ClusterClient)
     throws(ConfigurationError) -> FileReloader
   {
-    let content = try trusted?.read()
-    if let content { try client.useAuthorities(in: content) }
-    return FileReloader(SecretFile.Kind.certificates.rawValue, inUse: [content].compactMap(\.self)) { inUse in
-      [directory.trustedFile(inUse: inUse.first)].compactMap(\.self)
-    } apply: { new throws(ConfigurationError) in
-      try requireTLS(of: client, given: new[0].file.given)
-      try client.useAuthorities(in: new[0])
+    var inUse: [SecretFile.Content] = []
+    if let content = try trusted?.read() {
+      try client.useAuthorities(in: content)
+      inUse = [content]
+    }
+    let choose: FileReloader.Choice = { filesInUse in
+      guard let file = directory.trustedFile(inUse: filesInUse.first) else { return [] }
+      return [file]
+    }
+    let name = SecretFile.Kind.certificates.rawValue
+    return FileReloader(name, inUse: inUse, choose: choose) { contents throws(ConfigurationError) in
+      let content = contents[0]
+      try requireTLS(of: client, given: content.file.given)
+      try client.useAuthorities(in: content)
     }
   }
 }

@@ -23,10 +23,12 @@ enum BitNotation: EnumerableFlag {
 
   func text(of value: Int64) -> String {
     let pattern = UInt64(bitPattern: value)
-    return switch self {
-    case .hex: "0x" + String(pattern, radix: 16)
-    case .binary: "0b" + String(pattern, radix: 2)
-    case .bits: (0..<UInt64.bitWidth).filter { (pattern >> $0) & 1 == 1 }.map { "\($0)" }.joined(separator: " ")
+    switch self {
+    case .hex: return "0x" + String(pattern, radix: 16)
+    case .binary: return "0b" + String(pattern, radix: 2)
+    case .bits:
+      let bitsThatAreOn = (0..<UInt64.bitWidth).filter { bit in (pattern >> bit) & 1 == 1 }
+      return bitsThatAreOn.map { "\($0)" }.joined(separator: " ")
     }
   }
 }

@@ -10,34 +10,43 @@ enum CurrentProcess {
     unsafe getenv(name).map { unsafe String(cString: $0) }
   }
 
+  /// A variable's value; nil if it is unset or empty.
+  static func nonEmptyVariable(_ name: String) -> String? {
+    guard let value = variable(name), !value.isEmpty else { return nil }
+    return value
+  }
+
   static func mayExecute(_ path: String) -> Bool { unsafe access(path, X_OK) == 0 }
 
   static var identifier: Int { Int(getpid()) }
 
-  /// Releases glibc's cached free memory to the system (`malloc_trim`). That holds up all allocations, here for about
-  /// a millisecond, so no library may do it. Swift's module for glibc leaves the function out, so we look it up.
+  /// Releases glibc's cached free memory to the system. That blocks all allocations for about a millisecond, so only
+  /// the program does it, and not the libraries. Swift's Glibc module lacks `malloc_trim`, so we look it up.
   static func releaseFreeMemory() {
-    guard let function = unsafe dlsym(nil, "malloc_trim") else { return }
-    _ = unsafe unsafeBitCast(function, to: (@convention(c) (Int) -> CInt).self)(0)
+    guard let symbol = unsafe dlsym(nil, "malloc_trim") else { return }
+    let mallocTrim = unsafe unsafeBitCast(symbol, to: (@convention(c) (Int) -> CInt).self)
+    _ = mallocTrim(0)
   }
 
   /// Lets all threads share one of glibc's arenas, unless the operator has chosen a number. By default there are eight
   /// for each core, and free memory spreads over them for hours. Call it before the first thread starts.
   static func limitMemoryArenas() {
-    guard variable("MALLOC_ARENA_MAX") == nil, variable("GLIBC_TUNABLES")?.contains("arena_max") != true,
-      let function = unsafe dlsym(nil, "mallopt")
-    else { return }
+    guard variable("MALLOC_ARENA_MAX") == nil else { return }
+    if let tunables = variable("GLIBC_TUNABLES"), tunables.contains("arena_max") { return }
+    guard let symbol = unsafe dlsym(nil, "mallopt") else { return }
+    let mallopt = unsafe unsafeBitCast(symbol, to: (@convention(c) (CInt, CInt) -> CInt).self)
     let arenaMax: CInt = -8  // `M_ARENA_MAX` in malloc.h
-    _ = unsafe unsafeBitCast(function, to: (@convention(c) (CInt, CInt) -> CInt).self)(arenaMax, 1)
+    _ = mallopt(arenaMax, 1)
   }
 
   /// The bytes of each argument, beginning with the program's name.
   ///
   /// Swift's runtime locates them relative to `environ`, which fails once a preloaded library has added a variable.
   static let argumentBytes: [[UInt8]] = {
-    guard CommandLine.argc == 0 else { return unsafe bytes(of: CommandLine.unsafeArgv) }
-    return bytes(in: "/proc/self/cmdline").split(separator: 0, omittingEmptySubsequences: false).dropLast().map(
-      Array.init)
+    if CommandLine.argc != 0 { return unsafe bytes(of: CommandLine.unsafeArgv) }
+    // In /proc each argument ends with a zero byte, so the last piece is empty.
+    let pieces = bytes(in: "/proc/self/cmdline").split(separator: 0, omittingEmptySubsequences: false)
+    return pieces.dropLast().map(Array.init)
   }()
 
   /// The arguments as text. Use them in place of `CommandLine.arguments`.
@@ -46,16 +55,20 @@ enum CurrentProcess {
   /// The bytes of each variable, as `NAME=value`.
   static var environment: [[UInt8]] {
     // Swift's concurrency rules reject the C library's global variable, so we look it up.
-    let variable = unsafe dlsym(nil, "environ")?.load(as: UnsafePointer<UnsafeMutablePointer<CChar>?>?.self)
-    return unsafe variable.map { unsafe bytes(of: $0) } ?? []
+    guard let symbol = unsafe dlsym(nil, "environ") else { return [] }
+    guard let strings = unsafe symbol.load(as: CStringArray?.self) else { return [] }
+    return unsafe bytes(of: strings)
   }
 
-  private static func bytes(of strings: UnsafePointer<UnsafeMutablePointer<CChar>?>) -> [[UInt8]] {
-    var all: [[UInt8]] = []
-    while let string = unsafe strings[all.count] {
-      unsafe all.append(Array(UnsafeRawBufferPointer(start: string, count: strlen(string))))
+  /// An array of C strings that ends with a null pointer, such as `argv`.
+  private typealias CStringArray = UnsafePointer<UnsafeMutablePointer<CChar>?>
+
+  private static func bytes(of strings: CStringArray) -> [[UInt8]] {
+    var copies: [[UInt8]] = []
+    while let string = unsafe strings[copies.count] {
+      unsafe copies.append(Array(UnsafeRawBufferPointer(start: string, count: strlen(string))))
     }
-    return all
+    return copies
   }
 
   /// The bytes of a file in /proc, which reports no size; empty if the file cannot be read.
@@ -63,16 +76,18 @@ enum CurrentProcess {
     guard let file = try? FileDescriptor.reading(path) else { return [] }
     defer { try? file.close() }
     var bytes: [UInt8] = []
-    let page = 4096
-    while bytes.count % page == 0, let more = try? file.content(limit: page, from: bytes.count), !more.isEmpty {
-      bytes += more
+    let pageSize = 4096
+    while let page = try? file.content(limit: pageSize, from: bytes.count) {
+      bytes += page
+      if page.count < pageSize { break }
     }
     return bytes
   }
 
   /// The open descriptors, including the one that was used to list them.
   static var openDescriptors: Set<Int32> {
-    Set(((try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []).compactMap { Int32($0) })
+    guard let names = try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd") else { return [] }
+    return Set(names.compactMap { Int32($0) })
   }
 
   /// Whether SIGHUP is ignored, as `nohup` and the like arrange before the program starts.
@@ -80,7 +95,8 @@ enum CurrentProcess {
     var action = sigaction()
     guard unsafe sigaction(SIGHUP, nil, &action) == 0 else { return false }
     // The structure begins with the handler. `SIG_IGN` is the number 1 in place of a function.
-    return unsafe withUnsafeBytes(of: &action) { unsafe $0.load(as: Int.self) } == 1
+    let handler = unsafe withUnsafeBytes(of: &action) { unsafe $0.load(as: Int.self) }
+    return handler == 1
   }
 
   /// Whether the process should end when its terminal closes: it has a terminal, and does not ignore SIGHUP.
@@ -96,7 +112,9 @@ enum CurrentProcess {
   /// Opens `/dev/null` at each standard descriptor that is closed (`unum >&-`), or the first socket or timer would get
   /// that number and receive the log. Reads find nothing, writes fail, and child processes find the descriptor closed.
   static func occupyStandardDescriptors() {
-    for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
+    for descriptor in STDIN_FILENO...STDERR_FILENO {
+      let isClosed = fcntl(descriptor, F_GETFD) < 0
+      guard isClosed else { continue }
       // `open` returns the lowest free descriptor, which is this one.
       _ = unsafe open("/dev/null", O_RDONLY | O_CLOEXEC)
     }
@@ -120,7 +138,8 @@ enum CurrentProcess {
 
   static var openFilesLimit: rlim_t {
     var limit = rlimit()
-    return unsafe getrlimit(openFiles, &limit) == 0 ? limit.rlim_cur : usualOpenFiles
+    guard unsafe getrlimit(openFilesResource, &limit) == 0 else { return defaultOpenFilesLimit }
+    return limit.rlim_cur
   }
 
   /// Runs the body under another soft limit on open files, which applies to all threads meanwhile.
@@ -133,13 +152,13 @@ enum CurrentProcess {
 
   private static func changeOpenFilesLimit(to soft: (rlimit) -> rlim_t) {
     var limit = rlimit()
-    guard unsafe getrlimit(openFiles, &limit) == 0 else { return }
+    guard unsafe getrlimit(openFilesResource, &limit) == 0 else { return }
     limit.rlim_cur = soft(limit)
-    _ = unsafe setrlimit(openFiles, &limit)
+    _ = unsafe setrlimit(openFilesResource, &limit)
   }
 
-  private static let openFiles = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+  private static let openFilesResource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
 
   /// The default soft limit on Linux.
-  private static let usualOpenFiles: rlim_t = 1024
+  private static let defaultOpenFilesLimit: rlim_t = 1024
 }

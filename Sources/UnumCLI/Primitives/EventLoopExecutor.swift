@@ -1,6 +1,7 @@
 // Runs the tasks of `unum watch` on the event loop that receives the values.
 //
-// A change takes a dozen small steps. Swift's own pool wakes another thread for each, which costs more than the step.
+// Handling a new value takes a dozen small jobs. Swift's own pool would wake another thread for each job, which costs
+// more than the job itself.
 
 import NIOCore
 

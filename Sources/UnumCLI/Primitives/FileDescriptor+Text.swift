@@ -8,7 +8,8 @@ extension FileDescriptor {
   /// Whether this descriptor has the device and inode in `name`, which has the format of `JOURNAL_STREAM`. That
   /// variable alone proves nothing: a program that inherits it may write elsewhere.
   func isStream(_ name: String) -> Bool {
-    (try? stat()).map { name == "\($0.deviceID.rawValue):\($0.inode.rawValue)" } ?? false
+    guard let status = try? stat() else { return false }
+    return name == "\(status.deviceID.rawValue):\(status.inode.rawValue)"
   }
 
   /// Whether a short write would return at once, even if with an error.
@@ -16,8 +17,8 @@ extension FileDescriptor {
 
   /// Waits until a write would not block, and returns false on timeout. -1 means no limit.
   private func waitForRoom(milliseconds: CInt) -> Bool {
-    var room = pollfd(fd: rawValue, events: Int16(POLLOUT), revents: 0)
-    return unsafe poll(&room, 1, milliseconds) != 0
+    var request = pollfd(fd: rawValue, events: Int16(POLLOUT), revents: 0)
+    return unsafe poll(&request, 1, milliseconds) != 0
   }
 
   /// Writes the whole text, in pieces if necessary.
@@ -31,10 +32,10 @@ extension FileDescriptor {
     var written = 0
     while written < bytes.count {
       do {
-        let taken = try unsafe bytes[written...].withUnsafeBytes { try unsafe write($0) }
+        let count = try unsafe bytes[written...].withUnsafeBytes { try unsafe write($0) }
         // If nothing was written, retrying would loop for ever.
-        guard taken > 0 else { return (written, .wouldBlock) }
-        written += taken
+        guard count > 0 else { return (written, .wouldBlock) }
+        written += count
       } catch Errno.wouldBlock {
         _ = waitForRoom(milliseconds: -1)
       } catch {

@@ -25,7 +25,7 @@ final class LogWriter: Sendable {
   private struct State {
     var queue: [Line] = []
     /// Bytes in the queue or being written.
-    var bytes = 0
+    var pendingBytes = 0
     var isWriting = false
     var dropped: UInt64 = 0
     /// Losses that no line has reported yet, by reason.
@@ -34,20 +34,20 @@ final class LogWriter: Sendable {
     var isTorn = false
 
     /// Accounts for a batch after its write. `written` counts bytes, including the newline that ends a torn line.
-    mutating func settle(_ batch: [Line], written: Int, because error: Errno?) {
-      var end = isTorn ? 1 : 0
-      // A write of nothing leaves the file as it was.
-      var isWhole = written == end
+    mutating func recordWrite(of batch: [Line], written: Int, error: Errno?) {
+      // The offset in the written text at which the current line ends. A torn line ends after the leading newline.
+      var lineEnd = isTorn ? 1 : 0
+      var stoppedAtLineEnd = written == lineEnd
       for line in batch {
-        end += line.text.utf8.count
-        bytes -= line.text.utf8.count
-        if end > written { lose(line, because: error) }
-        isWhole = isWhole || end == written
+        lineEnd += line.text.utf8.count
+        pendingBytes -= line.text.utf8.count
+        if lineEnd > written { recordLoss(of: line, because: error) }
+        if lineEnd == written { stoppedAtLineEnd = true }
       }
-      isTorn = !isWhole
+      isTorn = !stoppedAtLineEnd
     }
 
-    mutating func lose(_ line: Line, because error: Errno?) {
+    mutating func recordLoss(of line: Line, because error: Errno?) {
       if line.reportedLoss == nil { dropped += 1 }
       let loss = line.reportedLoss ?? Loss(lines: 1, error: error)
       if let index = unreported.firstIndex(where: { $0.error == loss.error }) {
@@ -66,7 +66,7 @@ final class LogWriter: Sendable {
   private let thread = NIOThreadPool(numberOfThreads: 1)
 
   /// The queue's default size in bytes: some 8,000 lines, or five hours of a quiet node. More would only cost memory.
-  private static let standardCapacity = 1 << 20
+  private static let defaultCapacity = 1 << 20
 
   static let standardError = LogWriter(descriptor: .standardError)
 
@@ -75,8 +75,12 @@ final class LogWriter: Sendable {
     descriptor: FileDescriptor, capacity: Int? = nil, journal: String? = CurrentProcess.variable("JOURNAL_STREAM")
   ) {
     self.descriptor = descriptor
-    isJournal = journal.map { descriptor.isStream($0) } ?? false
-    self.capacity = capacity ?? LogWriter.standardCapacity
+    if let journal {
+      isJournal = descriptor.isStream(journal)
+    } else {
+      isJournal = false
+    }
+    self.capacity = capacity ?? LogWriter.defaultCapacity
     thread.start()
   }
 
@@ -88,26 +92,27 @@ final class LogWriter: Sendable {
   /// Queues a line that may report lost lines.
   func write(_ text: String, reporting reportedLoss: Loss?) {
     let line = Line(text: text, reportedLoss: reportedLoss)
-    let mustStart = state.withLockedValue { state -> Bool in
-      guard state.bytes + text.utf8.count <= capacity else {
-        state.lose(line, because: nil)
+    let mustStartWriting = state.withLockedValue { state -> Bool in
+      guard state.pendingBytes + text.utf8.count <= capacity else {
+        state.recordLoss(of: line, because: nil)
         return false
       }
       state.queue.append(line)
-      state.bytes += text.utf8.count
-      defer { state.isWriting = true }
-      return !state.isWriting
+      state.pendingBytes += text.utf8.count
+      let wasIdle = !state.isWriting
+      state.isWriting = true
+      return wasIdle
     }
-    guard mustStart else { return }
-    thread.submit { [self] in
-      if $0 == .active { drain() }
+    guard mustStartWriting else { return }
+    thread.submit { [self] jobState in
+      if jobState == .active { drain() }
     }
   }
 
   /// Takes the losses since the last call, once there is room to report them. Report each with `write(_:reporting:)`.
   func takeUnreported() -> [Loss] {
     state.withLockedValue { state in
-      guard !state.unreported.isEmpty, state.bytes <= capacity / 2 else { return [] }
+      guard !state.unreported.isEmpty, state.pendingBytes <= capacity / 2 else { return [] }
       defer { state.unreported = [] }
       return state.unreported
     }
@@ -119,13 +124,13 @@ final class LogWriter: Sendable {
   func flush(within limit: Duration) -> Bool {
     guard state.withLockedValue({ $0.isWriting }) else { return true }
     // The thread runs its jobs in order, so this one comes after everything in the queue.
-    let isOut = ConditionLock(value: false)
+    let isFlushed = ConditionLock(value: false)
     thread.submit { _ in
-      isOut.lock()
-      isOut.unlock(withValue: true)
+      isFlushed.lock()
+      isFlushed.unlock(withValue: true)
     }
-    guard isOut.lock(whenValue: true, timeoutSeconds: limit / .seconds(1)) else { return false }
-    isOut.unlock()
+    guard isFlushed.lock(whenValue: true, timeoutSeconds: limit / .seconds(1)) else { return false }
+    isFlushed.unlock()
     return true
   }
 
@@ -134,9 +139,10 @@ final class LogWriter: Sendable {
 
   private func drain() {
     while let (batch, isTorn) = takeBatch() {
-      let text = (isTorn ? "\n" : "") + batch.map(\.text).joined()
+      var text = batch.map(\.text).joined()
+      if isTorn { text = "\n" + text }
       let (written, error) = descriptor.putAsMuchAsFits(text)
-      state.withLockedValue { $0.settle(batch, written: written, because: error) }
+      state.withLockedValue { $0.recordWrite(of: batch, written: written, error: error) }
     }
   }
 

@@ -8,10 +8,12 @@ import UnumText
 
 enum SecretRedactor {
   /// The text, with the secrets among the process's arguments and variables cut to their first characters.
-  static func removed(from text: String) -> String {
+  static func redacted(_ text: String) -> String {
     UntrustedText.withoutSecrets(text) { word in
-      let givers = given.filter { $0.contains(word) }
-      return !givers.isEmpty && !givers.contains(where: isName) && !hostName.contains(word)
+      let sources = inputs.filter { $0.contains(word) }
+      guard !sources.isEmpty else { return false }
+      let isPartOfName = sources.contains(where: isName) || hostName.contains(word)
+      return !isPartOfName
     }
   }
 
@@ -19,22 +21,32 @@ enum SecretRedactor {
   private static let hostName = String(decoding: CurrentProcess.bytes(in: "/proc/sys/kernel/hostname"), as: UTF8.self)
 
   /// The options and variables whose value is a name that messages must show whole.
-  private static let names = [
+  private static let optionsWithNames = [
     "--name", "NODE_NAME", "--cluster", "CLUSTER_NAME", "--voter", "--voters", "VOTERS", "--data", "DATA_DIR", "--",
     "--exec",
   ]
 
   /// Whether an argument or a variable names a node, a cluster, a command, or a file that exists.
   static func isName(_ text: String) -> Bool {
-    let value = text.split(separator: "=", maxSplits: 1).last.map(String.init) ?? text
-    return names.contains { text.hasPrefix($0 + "=") } || value + "\n" == hostName
-      || (try? FilePath(value).stat()) != nil
+    if optionsWithNames.contains(where: { text.hasPrefix($0 + "=") }) { return true }
+    let nameAndValue = text.split(separator: "=", maxSplits: 1)
+    let value = String(nameAndValue.last ?? text[...])
+    if value + "\n" == hostName { return true }
+    return FilePath(value).exists
   }
 
   /// Each variable and argument, joined to its name or option: `NODE_NAME=a`, `--name=a`.
-  private static let given: [String] = {
+  private static let inputs: [String] = {
     let arguments = CurrentProcess.arguments
-    return CurrentProcess.environment.map { String(decoding: $0, as: UTF8.self) }
-      + zip(arguments, arguments.dropFirst()).map { $1.hasPrefix("--") || !$0.hasPrefix("--") ? $1 : "\($0)=\($1)" }
+    var inputs = CurrentProcess.environment.map { String(decoding: $0, as: UTF8.self) }
+    for (previous, argument) in zip(arguments, arguments.dropFirst()) {
+      let isOptionValue = previous.hasPrefix("--") && !argument.hasPrefix("--")
+      if isOptionValue {
+        inputs.append("\(previous)=\(argument)")
+      } else {
+        inputs.append(argument)
+      }
+    }
+    return inputs
   }()
 }

@@ -12,6 +12,8 @@ import Unum
 import UnumText
 
 struct StandardErrorLogHandler: LogHandler {
+  private typealias Field = (key: String, value: String)
+
   var logLevel: Logger.Level = .info
   var metadata: Logger.Metadata = [:]
   var metadataProvider: Logger.MetadataProvider?
@@ -35,60 +37,64 @@ struct StandardErrorLogHandler: LogHandler {
   }
 
   func log(event: LogEvent) {
-    var all = metadata
-    if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
-    all.merge(shown(event.metadata ?? [:])) { $1 }
-    let pairs = all.map { ($0.key, SecretRedactor.removed(from: $0.value.description)) }.sorted { $0.0 < $1.0 }
+    var merged = metadata
+    if let provided = metadataProvider?.get() { merged.merge(provided) { _, new in new } }
+    merged.merge(withoutRedundantFields(event.metadata ?? [:])) { _, new in new }
+    var fields: [Field] = merged.map { key, value in (key, SecretRedactor.redacted(value.description)) }
+    fields.sort { $0.key < $1.key }
     for loss in writer.takeUnreported() {
-      write(.warning, StandardErrorLogHandler.words(for: loss), [], reporting: loss)
+      write(.warning, Self.description(of: loss), [], reporting: loss)
     }
-    write(event.level, SecretRedactor.removed(from: event.message.description), pairs)
+    write(event.level, SecretRedactor.redacted(event.message.description), fields)
   }
 
   /// In text format, drops the fields that repeat an event's message: all but the client and its token's name.
-  private func shown(_ fields: Logger.Metadata) -> Logger.Metadata {
-    format == .text && fields["event"] != nil ? fields.filter { $0.key == "client" || $0.key == "token_name" } : fields
+  private func withoutRedundantFields(_ fields: Logger.Metadata) -> Logger.Metadata {
+    guard format == .text, fields["event"] != nil else { return fields }
+    return fields.filter { $0.key == "client" || $0.key == "token_name" }
   }
 
-  private static func words(for loss: LogWriter.Loss) -> String {
+  private static func description(of loss: LogWriter.Loss) -> String {
     let lines = loss.lines == 1 ? "1 line of this log was" : "\(loss.lines) lines of this log were"
     guard let error = loss.error else { return "\(lines) dropped, because nobody read them" }
     return "\(lines) dropped, because of a failed write (\(error))"
   }
 
   private func write(
-    _ level: Logger.Level, _ message: String, _ pairs: [(String, String)], reporting loss: LogWriter.Loss? = nil
+    _ level: Logger.Level, _ message: String, _ fields: [Field], reporting loss: LogWriter.Loss? = nil
   ) {
     let time = Timestamp.text(microseconds: now())
     // A message of several lines becomes several complete lines in text, and one object in JSON.
     switch format {
     case .json:
-      writer.write(StandardErrorLogHandler.object(time: time, level: level, message: message, pairs), reporting: loss)
+      writer.write(Self.jsonLine(time: time, level: level, message: message, fields), reporting: loss)
     case .text:
       for line in message.split(separator: "\n", omittingEmptySubsequences: false) {
         // The journal adds its own timestamp.
-        let start = writer.isJournal ? writer.mark(level) : "\(time) "
-        writer.write(start + StandardErrorLogHandler.line(level: level, message: String(line), pairs), reporting: loss)
+        let start = writer.isJournal ? writer.journalPrefix(level) : "\(time) "
+        writer.write(start + Self.textLine(level: level, message: String(line), fields), reporting: loss)
       }
     }
   }
 
-  private static func line(level: Logger.Level, message: String, _ pairs: [(String, String)]) -> String {
-    let suffix = pairs.map { " \(UntrustedText.host($0.0))=\(UntrustedText.name($0.1))" }.joined()
+  private static func textLine(level: Logger.Level, message: String, _ fields: [Field]) -> String {
+    let suffix = fields.map { " \(UntrustedText.host($0.key))=\(UntrustedText.name($0.value))" }.joined()
     // Escape the message, so that no content can end the line or control a terminal.
-    return "\(level.rawValue) \(StandardErrorLogHandler.sanitized(message))\(suffix)\n"
+    return "\(level.rawValue) \(Self.sanitized(message))\(suffix)\n"
   }
 
   private static func sanitized(_ message: String) -> String {
-    UntrustedText.isVisible(message) ? message : UntrustedText.visible(message, limit: .max)
+    if UntrustedText.isVisible(message) { return message }
+    return UntrustedText.visible(message, limit: .max)
   }
 
-  private static func object(
-    time: String, level: Logger.Level, message: String, _ pairs: [(String, String)]
+  private static func jsonLine(
+    time: String, level: Logger.Level, message: String, _ fields: [Field]
   ) -> String {
     // The fields are encoded one by one, so that the time comes first for human readers.
-    let fields = [("time", time), ("level", level.rawValue), ("message", message)] + pairs
-    return "{" + fields.map { "\(json($0.0)):\(json($0.1))" }.joined(separator: ",") + "}\n"
+    let allFields: [Field] = [("time", time), ("level", level.rawValue), ("message", message)] + fields
+    let encodedFields = allFields.map { "\(json($0.key)):\(json($0.value))" }
+    return "{" + encodedFields.joined(separator: ",") + "}\n"
   }
 
   /// Encodes the text as a JSON string. Also escapes the control characters and line separators that JSON allows,
@@ -96,18 +102,24 @@ struct StandardErrorLogHandler: LogHandler {
   private static func json(_ text: String) -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = .withoutEscapingSlashes
-    let plain = String(decoding: (try? encoder.encode(text)) ?? Data(), as: UTF8.self)
-    return plain.unicodeScalars.map { scalar in
-      let isSafe = !("\u{7F}"..."\u{9F}").contains(scalar) && scalar != "\u{2028}" && scalar != "\u{2029}"
-      return isSafe ? String(scalar) : "\\u" + String(0x10000 + scalar.value, radix: 16).dropFirst()
-    }.joined()
+    guard let encoded = try? encoder.encode(text) else { return "" }
+    return String(decoding: encoded, as: UTF8.self).unicodeScalars.map(escapedIfUnsafe).joined()
+  }
+
+  private static func escapedIfUnsafe(_ scalar: Unicode.Scalar) -> String {
+    let isControl = ("\u{7F}"..."\u{9F}").contains(scalar)
+    let isLineSeparator = scalar == "\u{2028}" || scalar == "\u{2029}"
+    guard isControl || isLineSeparator else { return String(scalar) }
+    let digits = String(scalar.value, radix: 16)
+    let padding = String(repeating: "0", count: 4 - digits.count)
+    return "\\u" + padding + digits
   }
 }
 
 extension LogWriter {
   /// The prefix of a text line: its priority for the journal, which strips it (`man sd-daemon`), and nothing otherwise.
   /// Without it the journal would file every line as info, and nobody would find the warnings.
-  func mark(_ level: Logger.Level) -> String { isJournal ? "<\(level.priority)>" : "" }
+  func journalPrefix(_ level: Logger.Level) -> String { isJournal ? "<\(level.priority)>" : "" }
 }
 
 extension Logger.Level {

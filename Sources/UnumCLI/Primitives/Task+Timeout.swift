@@ -1,4 +1,14 @@
 extension Task where Success == Never, Failure == Never {
+  /// Sleeps, and returns whether the whole time has passed. It returns false as soon as the task is cancelled.
+  static func sleepUnlessCancelled(for time: Duration) async -> Bool {
+    do {
+      try await Task.sleep(for: time)
+      return true
+    } catch {
+      return false
+    }
+  }
+
   /// Runs the work and returns its result, or cancels it after this time and returns nil.
   static func withTimeout<Value: Sendable>(
     _ time: Duration?, sleep: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) },
@@ -13,7 +23,8 @@ extension Task where Success == Never, Failure == Never {
         }
       }
       defer { tasks.cancelAll() }
-      return try await tasks.next() ?? nil
+      guard let firstResult = try await tasks.next() else { return nil }
+      return firstResult
     }
   }
 }

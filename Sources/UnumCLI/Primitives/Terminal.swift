@@ -16,11 +16,11 @@ struct OutputError: Error, CustomStringConvertible {
 
 enum Terminal {
   /// Writes to standard output. Errors are ignored.
-  static func say(_ text: String) { try? FileDescriptor.standardOutput.put(text + "\n") }
+  static func printLine(_ text: String) { try? FileDescriptor.standardOutput.put(text + "\n") }
 
   /// Writes a result to standard output. Returns false if the pipe is closed. Other errors, like a full disk, throw.
   @discardableResult
-  static func answer(_ text: String) throws(OutputError) -> Bool {
+  static func printResult(_ text: String) throws(OutputError) -> Bool {
     do throws(Errno) {
       try FileDescriptor.standardOutput.put(text + "\n")
       return true
@@ -35,8 +35,8 @@ enum Terminal {
   /// log's thread writes the line, because a pipe that nobody reads would keep the process from exiting.
   static func printError(_ text: String, level: Logger.Level = .error) {
     let log = LogWriter.standardError
-    log.write(
-      log.mark(level) + "unum: " + UntrustedText.visible(SecretRedactor.removed(from: text), limit: .max) + "\n")
+    let safeText = UntrustedText.visible(SecretRedactor.redacted(text), limit: .max)
+    log.write(log.journalPrefix(level) + "unum: " + safeText + "\n")
     flushLog()
   }
 }
@@ -57,5 +57,6 @@ struct TerminalLogHandler: LogHandler {
 /// Flushes the log, without hanging on a stuck reader. If the pipe is full, 200 ms is ample for a live reader and
 /// hardly delays the exit. Otherwise only a busy machine can delay the lines, so we allow 2 s.
 func flushLog() {
-  LogWriter.standardError.flush(within: FileDescriptor.standardError.hasRoom ? .seconds(2) : .milliseconds(200))
+  let timeout: Duration = FileDescriptor.standardError.hasRoom ? .seconds(2) : .milliseconds(200)
+  LogWriter.standardError.flush(within: timeout)
 }

@@ -13,25 +13,36 @@ struct ExternalCommand: Sendable {
   /// such as `--exec=reload`, the command begins after the equals sign.
   static func after(_ isSeparator: (String) -> Bool) -> ExternalCommand? {
     guard let index = CurrentProcess.arguments.firstIndex(where: isSeparator) else { return nil }
-    let rest = CurrentProcess.argumentBytes[index...]
-    let attached = rest.prefix(1).flatMap {
-      $0.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false).dropFirst()
+    let separator = CurrentProcess.argumentBytes[index]
+    var words = Array(CurrentProcess.argumentBytes[(index + 1)...])
+    if let equalsSign = separator.firstIndex(of: UInt8(ascii: "=")) {
+      let program = Array(separator[(equalsSign + 1)...])
+      words.insert(program, at: 0)
     }
-    let command = ExternalCommand(words: attached.map(Array.init) + rest.dropFirst())
-    return command.name.isEmpty ? nil : command
+    let command = ExternalCommand(words: words)
+    guard !command.name.isEmpty else { return nil }
+    return command
   }
 
   /// Why the program did not start. The system also says "no such file" if only a script's interpreter is missing.
   func explanation(of error: Errno) -> (cause: String, remedy: String) {
-    let usual = "name a program and its arguments, or give a shell's line to sh -c"
-    guard error == .noSuchFileOrDirectory || error == .permissionDenied else { return (error.description, usual) }
-    let folders = name.contains("/") ? [""] : (CurrentProcess.variable("PATH") ?? "").split(separator: ":")
-    guard let path = folders.map({ $0.isEmpty ? name : "\($0)/\(name)" }).first(where: Self.isFile) else {
-      return Self.isFile(name) ? ("it is not in PATH", "write ./\(name)") : ("there is no such program", usual)
+    let generalRemedy = "name a program and its arguments, or give a shell's line to sh -c"
+    guard error == .noSuchFileOrDirectory || error == .permissionDenied else {
+      return (error.description, generalRemedy)
     }
-    return CurrentProcess.mayExecute(path)
-      ? ("the interpreter that it names is missing", "begin it with a line such as #!/bin/sh")
-      : ("it is not executable", "allow that with chmod +x \(path)")
+    guard let path = candidatePaths.first(where: Self.isFile) else {
+      if Self.isFile(name) { return ("it is not in PATH", "write ./\(name)") }
+      return ("there is no such program", generalRemedy)
+    }
+    guard CurrentProcess.mayExecute(path) else { return ("it is not executable", "allow that with chmod +x \(path)") }
+    return ("the interpreter that it names is missing", "begin it with a line such as #!/bin/sh")
+  }
+
+  /// The paths at which the system looks for the program.
+  private var candidatePaths: [String] {
+    if name.contains("/") { return [name] }
+    guard let searchPath = CurrentProcess.variable("PATH") else { return [] }
+    return searchPath.split(separator: ":").map { directory in "\(directory)/\(name)" }
   }
 
   private static func isFile(_ path: String) -> Bool { (try? FilePath(path).stat())?.type == .regular }

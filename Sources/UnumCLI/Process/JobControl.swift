@@ -14,27 +14,32 @@ struct JobControl {
 
   private static var ownGroup: [ProcessStatus] { ProcessStatus.members(ofGroup: getpgrp()) }
 
+  private static func signalOwnGroup(_ signal: Int32) { kill(0, signal) }
+
   /// The controlling terminal's descriptor, which stays open until the process ends.
   private let terminal = unsafe open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC)
   /// Whether we are alone in our process group. A script or pipeline in that group may need the terminal too.
-  let isAlone: Bool
+  let isAloneInGroup: Bool
 
   /// Ignores the terminal's stop signals from now on. Nil if there is no terminal.
   /// - Parameter group: gets the terminal at once if we are alone in the foreground.
   init?(lendingTo group: Int32) {
     for number in [SIGTSTP, SIGTTIN, SIGTTOU] { _ = signal(number, SIG_IGN) }
     guard terminal >= 0 else { return nil }
-    isAlone = Self.ownGroup.count == 1
-    if isAlone, tcgetpgrp(terminal) == getpgrp() { tcsetpgrp(terminal, group) }
+    isAloneInGroup = Self.ownGroup.count == 1
+    if isAloneInGroup, tcgetpgrp(terminal) == getpgrp() { tcsetpgrp(terminal, group) }
   }
 
-  /// If we have the terminal, hands it to the command once one of its processes is stopped for using it, as for a
-  /// prompt. Until then the terminal stays with the enclosing script or pipeline, which gets it back in the same way.
+  /// Gives the terminal to the command when the command needs it, as for a prompt. The sign is that the kernel has
+  /// stopped one of its processes. Until then the enclosing script or pipeline keeps the terminal, and it gets the
+  /// terminal back when one of its own processes is stopped.
   /// - Parameter pause: how long this process may be stopped to ask for the terminal; less than a second.
   func lendWhenNeeded(to run: Run, stoppingFor pause: Duration) async throws {
     var pollsInBackground = 0
-    // Asking for the terminal stops the rest of our pipeline too.
-    defer { if pollsInBackground > 0 { kill(0, SIGCONT) } }
+    // Asking for the terminal stops the rest of our pipeline too, so continue it at the end.
+    defer {
+      if pollsInBackground > 0 { Self.signalOwnGroup(SIGCONT) }
+    }
     while true {
       try await Task.sleep(for: Self.interval)
       let foreground = tcgetpgrp(terminal)
@@ -47,28 +52,37 @@ struct JobControl {
         guard pollsInBackground == Self.pollsBeforeWarning else { continue }
         Terminal.printError(
           "\(stopped) is stopped, and keeps the lock; if it needs the terminal, bring it to the foreground")
-      } else if exchange(&pollsInBackground, with: 0) > 0 {
-        kill(0, SIGCONT)
+      } else if pollsInBackground > 0 {
+        pollsInBackground = 0
+        Self.signalOwnGroup(SIGCONT)
       }
     }
   }
 
   private func lend(to run: Run) {
-    if !isAlone, Self.ownGroup.contains(where: \.isStopped) {
+    if !isAloneInGroup, Self.ownGroup.contains(where: \.isStopped) {
+      // The enclosing script or pipeline needs the terminal back.
       tcsetpgrp(terminal, getpgrp())
-      kill(0, SIGCONT)
+      Self.signalOwnGroup(SIGCONT)
       return
     }
     let job = run.job
-    let stopped = job.first(where: \.isStopped)
-    guard let member = stopped ?? (isAlone ? job.first : nil) else { return }
-    // A command that has made a session of its own cannot have the terminal, and gets Ctrl-C through us.
-    if tcsetpgrp(terminal, member.group) != 0 { tcsetpgrp(terminal, getpgrp()) }
-    if stopped != nil { run.continueJob() }
+    if let stopped = job.first(where: \.isStopped) {
+      bringToForeground(stopped.group)
+      run.continueJob()
+    } else if isAloneInGroup, let process = job.first {
+      bringToForeground(process.group)
+    }
+  }
+
+  private func bringToForeground(_ group: Int32) {
+    let hasFailed = tcsetpgrp(terminal, group) != 0
+    // A command that has made a session of its own cannot have the terminal. We keep it, and forward Ctrl-C.
+    if hasFailed { tcsetpgrp(terminal, getpgrp()) }
   }
 
   /// Stops our group as the terminal would, because that is how `sudo` learns that its child wants the terminal. A
-  /// kernel timer sends this process SIGCONT, because it must go on guarding the lease.
+  /// kernel timer sends this process SIGCONT, because the process must go on guarding the lease.
   private static func askForTerminal(stoppingFor pause: Duration) async throws {
     var event = unsafe sigevent()
     unsafe event.sigev_signo = SIGCONT
@@ -81,7 +95,7 @@ struct JobControl {
     guard unsafe timer_settime(timer, 0, &times, nil) == 0 else { return }
     _ = signal(SIGTTIN, SIG_DFL)
     defer { _ = signal(SIGTTIN, SIG_IGN) }
-    kill(0, SIGTTIN)
+    Self.signalOwnGroup(SIGTTIN)
     try await Task.sleep(for: pause)
   }
 
@@ -89,16 +103,16 @@ struct JobControl {
   func takeBack(from run: Run, isInterrupted: Bool) {
     guard run.groups.contains(tcgetpgrp(terminal)) else { return }
     tcsetpgrp(terminal, getpgrp())
-    kill(0, SIGCONT)
-    if isInterrupted { kill(0, SIGINT) }
+    Self.signalOwnGroup(SIGCONT)
+    if isInterrupted { Self.signalOwnGroup(SIGINT) }
   }
 
   /// Ends this process as Ctrl-C would. Returns only in PID 1 of a container, which ignores the signal.
   static func endByInterrupt() {
-    var all = sigset_t()
-    _ = unsafe sigfillset(&all)
+    var allSignals = sigset_t()
+    _ = unsafe sigfillset(&allSignals)
     _ = signal(SIGINT, SIG_DFL)
-    _ = unsafe pthread_sigmask(SIG_UNBLOCK, &all, nil)
+    _ = unsafe pthread_sigmask(SIG_UNBLOCK, &allSignals, nil)
     raise(SIGINT)
   }
 }

@@ -5,21 +5,21 @@ import Unum
 enum OpenFileLimit {
   /// The lowest limit for a node. Sockets, event loops, log and DNS lookups take about 20, and clients the rest. With a
   /// dozen the event loops trap, and with a few more, sockets fail in misleading ways.
-  private static let leastForNode = 64
+  private static let minimumForNode = 64
   /// The lowest limit for a client: three standard descriptors, and eight without which its event loop traps.
-  private static let leastForClient = 12
+  private static let minimumForClient = 12
 
   /// The error for a limit that is too low for a client.
   struct TooLowError: Error, CustomStringConvertible {
     let allowed: Int
-    var description: String { "this process may open \(allowed) files, and needs \(leastForClient) to ask" }
+    var description: String { "this process may open \(allowed) files, and needs \(minimumForClient) to ask" }
   }
 
   static func raiseForNode() throws(StartError) -> Int {
     let allowed = CurrentProcess.raiseOpenFiles()
-    guard allowed >= leastForNode else {
+    guard allowed >= minimumForNode else {
       throw StartError(
-        .machine, "this process may open \(allowed) files, and a node needs at least \(leastForNode)",
+        .machine, "this process may open \(allowed) files, and a node needs at least \(minimumForNode)",
         remedy: "raise the limit (ulimit -n, or LimitNOFILE= of a systemd unit)")
     }
     return allowed
@@ -27,6 +27,6 @@ enum OpenFileLimit {
 
   static func raiseForClient() throws(TooLowError) {
     let allowed = CurrentProcess.raiseOpenFiles()
-    guard allowed >= leastForClient else { throw TooLowError(allowed: allowed) }
+    guard allowed >= minimumForClient else { throw TooLowError(allowed: allowed) }
   }
 }

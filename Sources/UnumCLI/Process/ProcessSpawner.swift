@@ -16,7 +16,9 @@ final class ProcessSpawner: Sendable {
 
     /// Does what `WTERMSIG` and `WEXITSTATUS` do, which are macros that Swift cannot import.
     init(waitStatus: Int32) {
-      self = waitStatus & 0x7F == 0 ? .exited(waitStatus >> 8 & 0xFF) : .signaled(waitStatus & 0x7F)
+      let signal = waitStatus & 0x7F
+      let exitStatus = (waitStatus >> 8) & 0xFF
+      self = signal == 0 ? .exited(exitStatus) : .signaled(signal)
     }
 
     /// The exit status that a shell would report.
@@ -28,16 +30,17 @@ final class ProcessSpawner: Sendable {
     }
   }
 
+  /// A child's session, process group and standard input.
   enum Placement {
     /// In a new session, with `/dev/null` as its input.
     case ownSession
-    /// In this process group, with our input.
+    /// In the given process group, with our input.
     case group(Int32)
     /// In a new process group, with only these two descriptors and no variables.
     case isolated(input: FileDescriptor, output: FileDescriptor)
   }
 
-  /// The only launcher. Its first use records the caller's descriptors, limit and priority, so it must come before any
+  /// The only instance. Its first use records the caller's descriptors, limit and priority, so it must come before any
   /// socket is open, and on the main thread: Swift gives its own threads other priorities.
   static let shared = ProcessSpawner()
 
@@ -47,17 +50,25 @@ final class ProcessSpawner: Sendable {
   private static let spareDescriptors: Int32 = 64
 
   private let thread = NIOThreadPool(numberOfThreads: 1)
+  /// The descriptors that our caller gave us: those without close-on-exec at the start.
   private let inherited = CurrentProcess.openDescriptors.filter { fcntl($0, F_GETFD) == 0 }
-  private let openFilesLimit = CurrentProcess.openFilesLimit
-  private let isReapingDue = NIOLockedValueBox(false)
+  private let inheritedOpenFilesLimit = CurrentProcess.openFilesLimit
+  private let isReapingScheduled = NIOLockedValueBox(false)
 
   private init() {
     // If our caller ignores this signal, the kernel would discard the exit statuses of our children.
     _ = signal(SIGCHLD, SIG_DFL)
-    // `prctl` is variadic, so Swift does not import it. 36 is `PR_SET_CHILD_SUBREAPER` (see `Run`).
-    typealias Control = @convention(c) (Int32, UInt, UInt, UInt, UInt) -> Int32
-    _ = unsafe dlsym(nil, "prctl").map { unsafe unsafeBitCast($0, to: Control.self)(36, 1, 0, 0, 0) }
+    Self.becomeSubreaper()
     thread.start()
+  }
+
+  /// Makes the kernel turn orphaned descendants into our children (see `Run`).
+  private static func becomeSubreaper() {
+    // `prctl` is variadic, so Swift does not import it.
+    guard let symbol = unsafe dlsym(nil, "prctl") else { return }
+    let prctl = unsafe unsafeBitCast(symbol, to: (@convention(c) (Int32, UInt, UInt, UInt, UInt) -> Int32).self)
+    let setChildSubreaper: Int32 = 36  // `PR_SET_CHILD_SUBREAPER` in prctl.h
+    _ = prctl(setChildSubreaper, 1, 0, 0, 0)
   }
 
   /// Runs a command to its end, even if the task is cancelled. Calls `started` with the process ID.
@@ -66,17 +77,18 @@ final class ProcessSpawner: Sendable {
     _ command: ExternalCommand, in placement: Placement, adding variables: [String: String] = [:],
     telling watchdog: Watchdog? = nil, started: @escaping @Sendable (Int32) -> Void
   ) async throws(Errno) -> Termination {
-    try await onThread { [self] in
-      let child = Result { () throws(Errno) in try spawn(command.words, in: placement, adding: variables) }
-      if case .success(let child) = child { started(child) }
-      return child.map { Self.wait(for: $0, telling: watchdog) }
-    }.get()
+    try await onThread { [self] () throws(Errno) in
+      let child = try spawn(command.words, in: placement, adding: variables)
+      started(child)
+      return Self.wait(for: child, telling: watchdog)
+    }
   }
 
   /// Starts a process without waiting for it, and returns its ID.
   func start(_ command: ExternalCommand, in placement: Placement) async throws(Errno) -> Int32 {
-    try await onThread { [self] in Result { () throws(Errno) in try spawn(command.words, in: placement, adding: [:]) } }
-      .get()
+    try await onThread { [self] () throws(Errno) in
+      try spawn(command.words, in: placement, adding: [:])
+    }
   }
 
   /// Calls `end`, and waits for those of these processes that are our children. Returns how they ended.
@@ -85,21 +97,29 @@ final class ProcessSpawner: Sendable {
       end()
       return processes.compactMap { process in
         var status: Int32 = 0
-        while unsafe waitpid(process, &status, 0) < 0 { guard errno == EINTR else { return nil } }
+        while unsafe waitpid(process, &status, 0) < 0 {
+          guard errno == EINTR else { return nil }
+        }
         return Termination(waitStatus: status)
       }
     }
   }
 
-  private func onThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
-    await withCheckedContinuation { continuation in thread.submit { _ in continuation.resume(returning: work()) } }
+  private func onThread<Value: Sendable, Failure: Error>(
+    _ work: @escaping @Sendable () throws(Failure) -> Value
+  ) async throws(Failure) -> Value {
+    let result: Result<Value, Failure> = await withCheckedContinuation { continuation in
+      thread.submit { _ in continuation.resume(returning: Result(catching: work)) }
+    }
+    return try result.get()
   }
 
-  /// Reaps the orphans that we have adopted, once no command runs. They would stay zombies.
+  /// Reaps the orphans that we have adopted, once no command runs. Otherwise they would stay zombies.
   func reapOrphans(telling watchdog: Watchdog? = nil) {
-    guard !isReapingDue.exchange(true) else { return }
-    thread.submit { [isReapingDue] _ in
-      isReapingDue.withLockedValue { $0 = false }
+    let wasScheduled = isReapingScheduled.exchange(true)
+    guard !wasScheduled else { return }
+    thread.submit { [isReapingScheduled] _ in
+      isReapingScheduled.withLockedValue { $0 = false }
       while Self.reapNext(options: WNOHANG, telling: watchdog) != nil {}
     }
   }
@@ -116,7 +136,9 @@ final class ProcessSpawner: Sendable {
   private static func reapNext(options: Int32, telling watchdog: Watchdog?) -> (child: Int32, termination: Termination)?
   {
     var info = unsafe siginfo_t()
-    while unsafe waitid(P_ALL, 0, &info, WEXITED | WNOWAIT | options) < 0 { guard errno == EINTR else { return nil } }
+    while unsafe waitid(P_ALL, 0, &info, WEXITED | WNOWAIT | options) < 0 {
+      guard errno == EINTR else { return nil }
+    }
     let child = unsafe info._sifields._sigchld.si_pid
     guard child > 0 else { return nil }
     watchdog?.forget(child)
@@ -137,30 +159,37 @@ final class ProcessSpawner: Sendable {
       unsafe posix_spawnattr_destroy(&attributes)
     }
     var child: pid_t = 0
-    let (environment, limit) =
-      switch placement {
-      case .isolated: ([[UInt8]](), CurrentProcess.openFilesLimit)
-      case .ownSession, .group: (Self.environment(adding: variables), openFilesLimit)
-      }
+    let environment: [[UInt8]]
+    let limit: rlim_t
+    switch placement {
+    case .isolated:
+      environment = []
+      limit = CurrentProcess.openFilesLimit
+    case .ownSession, .group:
+      environment = Self.environment(adding: variables)
+      limit = inheritedOpenFilesLimit
+    }
+    let program = words[0]
     unsafe chooseDescriptors(for: placement, below: limit, &actions)
     Self.chooseGroupAndSignals(for: placement, &attributes)
     // `posix_spawn` has no attribute for a limit, so this process takes the child's limit for a moment.
     let error = CurrentProcess.withOpenFilesLimit(limit) {
       unsafe Self.withCStrings(words) { arguments in
         unsafe Self.withCStrings(environment) { variables in
-          unsafe posix_spawnp(
-            &child, words[0].map(CChar.init(truncatingIfNeeded:)) + [0], &actions, &attributes, arguments, variables)
+          unsafe posix_spawnp(&child, Self.cString(program), &actions, &attributes, arguments, variables)
         }
       }
     }
-    // As for `execvp` and `flock`, a file without a first line of `#!` is a shell script.
-    let shell = ["/bin/sh", "-c", #"exec "$0" "$@""#].map { Array($0.utf8) }
-    if error == ENOEXEC, words[0] != shell[0] { return try spawn(shell + words, in: placement, adding: variables) }
+    // Run a file without a `#!` line as a shell script, as `execvp` and `flock` do.
+    if error == ENOEXEC, program != Array("/bin/sh".utf8) {
+      let shell = ["/bin/sh", "-c", #"exec "$0" "$@""#].map { Array($0.utf8) }
+      return try spawn(shell + words, in: placement, adding: variables)
+    }
     guard error == 0 else { throw Errno(rawValue: error) }
     return child
   }
 
-  /// Makes the child close all descriptors that we opened ourselves. NIO's lack close-on-exec.
+  /// Makes the child close all descriptors that this process has opened. NIO's descriptors lack close-on-exec.
   private func chooseDescriptors(
     for placement: Placement, below limit: rlim_t, _ actions: inout posix_spawn_file_actions_t
   ) {
@@ -175,8 +204,9 @@ final class ProcessSpawner: Sendable {
       kept = []
     }
     let open = CurrentProcess.openDescriptors
-    for descriptor in open.union(0..<Int32(open.count) + Self.spareDescriptors).subtracting(kept)
-    where descriptor > STDERR_FILENO {
+    let spareEnd = Int32(open.count) + Self.spareDescriptors
+    let descriptorsToClose = open.union(0..<spareEnd).subtracting(kept)
+    for descriptor in descriptorsToClose where descriptor > STDERR_FILENO {
       // Closing a free descriptor above the child's limit would be an error.
       if descriptor < limit {
         unsafe posix_spawn_file_actions_addclose(&actions, descriptor)
@@ -188,26 +218,31 @@ final class ProcessSpawner: Sendable {
 
   /// Sets the child's process group and signals. No signal is blocked, and none is ignored except SIGHUP under `nohup`.
   private static func chooseGroupAndSignals(for placement: Placement, _ attributes: inout posix_spawnattr_t) {
-    var (blocked, reset) = (sigset_t(), sigset_t())
+    var blocked = sigset_t()
+    var reset = sigset_t()
     // `sigfillset` leaves out two signals of glibc's own, and `posix_spawn` would then make the child ignore them.
     unsafe memset(&reset, 0xFF, MemoryLayout<sigset_t>.size)
     unsafe sigdelset(&reset, SIGHUP)
     unsafe posix_spawnattr_setsigmask(&attributes, &blocked)
     unsafe posix_spawnattr_setsigdefault(&attributes, &reset)
     if case .group(let group) = placement { unsafe posix_spawnattr_setpgroup(&attributes, group) }
-    let flag = if case .ownSession = placement { newSessionFlag } else { POSIX_SPAWN_SETPGROUP }
-    unsafe posix_spawnattr_setflags(&attributes, Int16(flag | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
+    var groupFlag = POSIX_SPAWN_SETPGROUP
+    if case .ownSession = placement { groupFlag = newSessionFlag }
+    unsafe posix_spawnattr_setflags(&attributes, Int16(groupFlag | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
   }
 
   private static func environment(adding variables: [String: String]) -> [[UInt8]] {
     let kept = CurrentProcess.environment.filter { entry in
-      !variables.keys.contains { entry.starts(with: "\($0)=".utf8) }
+      let isOverridden = variables.keys.contains { name in entry.starts(with: "\(name)=".utf8) }
+      return !isOverridden
     }
-    return kept + variables.map { Array("\($0)=\($1)".utf8) }
+    return kept + variables.map { name, value in Array("\(name)=\(value)".utf8) }
   }
 
+  private static func cString(_ bytes: [UInt8]) -> [CChar] { bytes.map(CChar.init(truncatingIfNeeded:)) + [0] }
+
   private static func withCStrings(_ texts: [[UInt8]], _ body: ([UnsafeMutablePointer<CChar>?]) -> Int32) -> Int32 {
-    let copies = unsafe texts.map { unsafe strdup($0.map(CChar.init(truncatingIfNeeded:)) + [0]) }
+    let copies = unsafe texts.map { unsafe strdup(cString($0)) }
     defer { unsafe copies.forEach { unsafe free($0) } }
     return unsafe body(copies + [nil])
   }

@@ -11,40 +11,44 @@ import Unum
 
 /// How long an orderly stop may take, once nodes no longer serve. A node needs 4 s at worst (2 s to drain HTTP, 1 s to
 /// announce that it is leaving, 1 s for the disk), and we promise five.
-private let timeLimit: Duration = .milliseconds(4500)
+private let stopTimeout: Duration = .milliseconds(4500)
 /// The time between two releases of free memory. A release after each closed connection would cost more than the close.
-private let releaseInterval: Duration = .seconds(10)
+private let memoryReleaseInterval: Duration = .seconds(10)
 
 /// The signals that ask for a stop. They are trapped from `init` on.
 struct StopSignals: Sendable {
   /// The time within which a repeated signal counts as one. `timeout` sends twice; nobody presses Ctrl-C that fast.
-  static let sameSignal: Duration = .milliseconds(100)
+  static let duplicateWindow: Duration = .milliseconds(100)
 
-  fileprivate let all: UnixSignalsSequence
+  fileprivate let sequence: UnixSignalsSequence
   /// Whether SIGHUP stops the process, as it does in a terminal. Otherwise SIGHUP reloads the service's files.
-  fileprivate let includeHangUp: Bool
+  fileprivate let stopsOnHangUp: Bool
 
   init() async {
     // A closed terminal no longer looks like one, so we check at the start.
-    includeHangUp = CurrentProcess.endsWithItsTerminal
-    all = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
+    stopsOnHangUp = CurrentProcess.endsWithItsTerminal
+    sequence = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
   }
 }
 
 /// Runs a service until it fails or a signal has stopped it. Calls `reload` on a SIGHUP that is not a stop signal.
-/// - Parameter serving: how long the service's nodes keep serving after the first signal.
+/// - Parameter drainTime: how long the service's nodes keep serving after the first signal.
 func supervise(
-  _ service: any Service, until signals: StopSignals, serving: Duration = .zero, logger: Logger,
+  _ service: any Service, until signals: StopSignals, drainTime: Duration = .zero, logger: Logger,
   reload: @escaping @Sendable () -> Void
 ) async throws {
   // Without a name, the library would describe the whole service by reflection at each start.
   let named = ServiceGroupConfiguration.ServiceConfiguration(service: service, serviceName: "unum")
   let group = ServiceGroup(
-    configuration: ServiceGroupConfiguration(services: [named], gracefulShutdownSignals: [], logger: quiet))
+    configuration: ServiceGroupConfiguration(services: [named], gracefulShutdownSignals: [], logger: silentLogger))
   try await withThrowingTaskGroup(of: Void.self) { tasks in
     tasks.addTask { try await group.run() }
-    tasks.addTask { await handleSignals(signals, stopping: group, within: serving + timeLimit, logger: logger, reload) }
-    tasks.addTask { while (try? await Task.sleep(for: releaseInterval)) != nil { CurrentProcess.releaseFreeMemory() } }
+    tasks.addTask {
+      await handleSignals(signals, stopping: group, within: drainTime + stopTimeout, logger: logger, reload)
+    }
+    tasks.addTask {
+      while await Task.sleepUnlessCancelled(for: memoryReleaseInterval) { CurrentProcess.releaseFreeMemory() }
+    }
     // Only the services return by themselves. After that there is nothing left for signals to stop.
     defer { tasks.cancelAll() }
     try await tasks.next()
@@ -52,45 +56,50 @@ func supervise(
 }
 
 /// Discards the service group's own log. Its failures are also thrown.
-private let quiet = Logger(label: "services") { _ in SwiftLogNoOpLogHandler() }
+private let silentLogger = Logger(label: "services") { _ in SwiftLogNoOpLogHandler() }
 
 /// Stops the group at the first signal. Ends the process at the second signal, or when the time limit is over.
 private func handleSignals(
   _ signals: StopSignals, stopping group: ServiceGroup, within limit: Duration, logger: Logger,
   _ reload: @Sendable () -> Void
 ) async {
-  var iterator = signals.all.makeAsyncIterator()
+  var iterator = signals.sequence.makeAsyncIterator()
   var next = await iterator.next()
-  while next == .sighup, !signals.includeHangUp {
+  while next == .sighup, !signals.stopsOnHangUp {
     reload()
     next = await iterator.next()
   }
   guard let first = next else { return }
-  let asked = ContinuousClock.now
+  let firstSignalAt = ContinuousClock.now
   logger.notice("Stopping: \(first.name)")
   await group.triggerGracefulShutdown()
   await withTaskGroup(of: Void.self) { tasks in
     tasks.addTask {
-      guard (try? await Task.sleep(for: limit)) != nil else { return }
+      guard await Task.sleepUnlessCancelled(for: limit) else { return }
       Terminal.printError("not stopped \(limit) after \(first.name); ending now")
       CurrentProcess.endAtOnce(1)
     }
     // When a terminal closes, SIGHUP may come twice, from its shell and from the kernel. And `timeout` sends its signal
     // to the process and then to its group. Neither counts as a second signal.
-    repeat {
-      next = await iterator.next()
-    } while next == .sighup || next == first && .now - asked < StopSignals.sameSignal
-    if let second = next {
+    while let second = await iterator.next() {
+      let isDuplicate = second == first && .now - firstSignalAt < StopSignals.duplicateWindow
+      if second == .sighup || isDuplicate { continue }
       Terminal.printError("\(second.name) again: ending at once")
-      CurrentProcess.endAtOnce(128 + second.number)
+      CurrentProcess.endAtOnce(second.exitStatus)
     }
     tasks.cancelAll()
   }
 }
 
 extension UnixSignal {
-  fileprivate var name: String { self == .sigint ? "SIGINT" : self == .sighup ? "SIGHUP" : "SIGTERM" }
+  fileprivate var name: String {
+    switch self {
+    case .sigint: "SIGINT"
+    case .sighup: "SIGHUP"
+    default: "SIGTERM"
+    }
+  }
 
-  /// The signal's number. Shells report status 128 plus this number for a process that the signal ended.
-  fileprivate var number: Int32 { self == .sigint ? 2 : 15 }
+  /// The status that shells report for a process that this signal has ended.
+  fileprivate var exitStatus: Int32 { 128 + rawValue }
 }

@@ -18,16 +18,22 @@ final class Supervisor: Sendable {
     case ended
   }
 
+  private struct State {
+    var phase = Phase.notStarted
+    var stopSignal = UnixSignal.sigterm
+    var waitsInsteadOfKilling = false
+  }
+
   /// The time that processes have to end or to become daemons, before SIGTERM. A daemon needs milliseconds, except on
   /// a busy machine. With more, a command that always leaves a process behind would hold up the next run for longer.
   private static let settleTime: Duration = .seconds(2)
   /// The time between SIGTERM and SIGKILL: enough to clean up. Both times together are less than Docker's 10 s.
-  private static let grace: Duration = .seconds(5)
+  private static let gracePeriod: Duration = .seconds(5)
   /// How often to check whether a run's processes have ended. A check reads some files in /proc for each of them.
   private static let pollInterval: Duration = .milliseconds(50)
 
   private let loop: any EventLoop
-  private let state = NIOLockedValueBox((phase: Phase.notStarted, stopSignal: UnixSignal.sigterm, isPatient: false))
+  private let state = NIOLockedValueBox(State())
 
   /// Makes a supervisor. Its timers run on `loop`, because they must also fire in a cancelled task.
   init(on loop: any EventLoop) { self.loop = loop }
@@ -35,32 +41,28 @@ final class Supervisor: Sendable {
   var phase: Phase { state.withLockedValue { $0.phase } }
 
   /// Whether processes that are left after SIGTERM may take as long as they need, instead of being killed.
-  var isPatient: Bool {
-    get { state.withLockedValue { $0.isPatient } }
-    set { state.withLockedValue { $0.isPatient = newValue } }
+  var waitsInsteadOfKilling: Bool {
+    get { state.withLockedValue { $0.waitsInsteadOfKilling } }
+    set { state.withLockedValue { $0.waitsInsteadOfKilling = newValue } }
   }
 
   /// Chooses the first signal that a run gets when its task is cancelled.
-  func stop(with signal: UnixSignal) { state.withLockedValue { $0.stopSignal = signal } }
+  func setStopSignal(_ signal: UnixSignal) { state.withLockedValue { $0.stopSignal = signal } }
 
   /// Runs a command until all processes of the run are gone. Returns how it ended, and whether it outlasted `timeout`.
   /// - Throws: only if the command has not started.
   func run(
     _ command: ExternalCommand, as run: Run = Run(), adding variables: [String: String], timeout: Duration? = nil
   ) async throws(Errno)
-    -> (termination: ProcessSpawner.Termination, isLate: Bool)
+    -> (termination: ProcessSpawner.Termination, hasTimedOut: Bool)
   {
     let started = loop.makePromise(of: Bool.self)
-    let (timeouts, running) = AsyncStream.makeStream(of: Void.self)
-    let timer = timeout.map { loop.scheduleTask(in: TimeAmount($0)) { running.yield() } }
+    let (timeouts, continuation) = AsyncStream.makeStream(of: Void.self)
+    let timer = timeout.map { timeout in
+      loop.scheduleTask(in: TimeAmount(timeout)) { continuation.yield() }
+    }
     defer { timer?.cancel() }
-    async let isLate = {
-      // The stream ends when the command does, or when the task is cancelled.
-      let isLate = await timeouts.contains { _ in true }
-      guard (try? await started.futureResult.get()) == true else { return false }
-      await self.end(run, of: command.name, isLate: isLate)
-      return isLate
-    }()
+    async let hasTimedOut = cleanUp(run, of: command.name, started: started.futureResult, timeouts: timeouts)
     // This has an effect only if the command could not be started.
     defer { started.succeed(false) }
     let termination = try await ProcessSpawner.shared.run(
@@ -72,50 +74,76 @@ final class Supervisor: Sendable {
     }
     state.withLockedValue { $0.phase = .ended }
     run.commandEnded(termination)
-    running.finish()
-    return (termination, await isLate)
+    continuation.finish()
+    return (termination, await hasTimedOut)
+  }
+
+  /// Ends the run once its command has ended or timed out, or the task is cancelled. Returns whether it timed out.
+  /// - Parameter timeouts: yields at the timeout, and finishes when the command ends.
+  private func cleanUp(
+    _ run: Run, of program: String, started: EventLoopFuture<Bool>, timeouts: AsyncStream<Void>
+  ) async -> Bool {
+    var iterator = timeouts.makeAsyncIterator()
+    let hasTimedOut = await iterator.next() != nil
+    guard let hasStarted = try? await started.get(), hasStarted else { return false }
+    await end(run, of: program, hasTimedOut: hasTimedOut)
+    return hasTimedOut
   }
 
   /// Ends the processes that are left of a run, and reports those that did not end by themselves.
-  func end(_ run: Run, of program: String, isLate: Bool = false) async {
+  func end(_ run: Run, of program: String, hasTimedOut: Bool = false) async {
     defer { abandonUnstoppableDaemons(of: run) }
-    let signal = isLate ? .sigterm : Task.isCancelled ? state.withLockedValue { $0.stopSignal } : nil
+    let signal = firstSignal(hasTimedOut: hasTimedOut)
     if signal != .sigterm {
       if let signal {
         run.interrupt()
         run.forward(signal.rawValue)
       }
-      if await empties(run, within: Self.settleTime) { return }
+      if await waitForExit(of: run, within: Self.settleTime) { return }
       let advice = run.mayLeaveDaemons ? "; start it with setsid if it should stay" : ""
       Terminal.printError("sending SIGTERM to \(run), which \(program) left running\(advice)")
     }
     run.terminate()
-    if await empties(run, within: Self.grace) { return }
-    if isPatient {
+    if await waitForExit(of: run, within: Self.gracePeriod) { return }
+    if waitsInsteadOfKilling {
       Terminal.printError("waiting for \(run) to end; another SIGTERM or SIGINT kills it")
     } else {
       let killed = run.description
       run.killAll()
-      Terminal.printError("killed \(killed), still running \(Self.grace.inWords) after SIGTERM")
+      Terminal.printError("killed \(killed), still running \(Self.gracePeriod.inWords) after SIGTERM")
       // A daemon might replace its killed workers without end.
       abandonUnstoppableDaemons(of: run)
     }
     // A process may outlast SIGKILL, as in a write to a slow disk. The lock must not be released before it is gone.
-    while !(await empties(run, within: Self.grace)), run.watchdog != nil {}
+    repeat {
+      if await waitForExit(of: run, within: Self.gracePeriod) { return }
+    } while run.isUnderLock
+  }
+
+  /// The signal to send to a run at once; nil if its command has ended by itself.
+  private func firstSignal(hasTimedOut: Bool) -> UnixSignal? {
+    if hasTimedOut { return .sigterm }
+    guard Task.isCancelled else { return nil }
+    return state.withLockedValue { $0.stopSignal }
   }
 
   private func abandonUnstoppableDaemons(of run: Run) {
-    guard run.watchdog != nil, case let daemons = run.abandonUnstoppableDaemons(), !daemons.isEmpty else { return }
+    guard run.isUnderLock else { return }
+    let daemons = run.abandonUnstoppableDaemons()
+    guard !daemons.isEmpty else { return }
     Terminal.printError(
       "not permitted to signal \(daemons.names), which will run on without the lock; give --keep-daemons if it should",
       level: .warning)
   }
 
-  private func empties(_ run: Run, within time: Duration) async -> Bool {
+  /// Waits until all processes of the run have ended, and returns false on timeout.
+  private func waitForExit(of run: Run, within time: Duration) async -> Bool {
     let deadline = ContinuousClock.now + time
     while !run.poll() {
       guard .now < deadline else { return false }
-      try? await loop.scheduleTask(in: TimeAmount(Self.pollInterval)) {}.futureResult.get()
+      // `Task.sleep` would return at once in a cancelled task.
+      let timer = loop.scheduleTask(in: TimeAmount(Self.pollInterval)) {}
+      try? await timer.futureResult.get()
     }
     return true
   }

@@ -22,10 +22,17 @@ struct SystemdNotifier: Equatable, Sendable {
   init?(socket: String?, interval: String?, watched: String?, process: Int) {
     guard let socket, socket.hasPrefix("/") || socket.hasPrefix("@") else { return nil }
     self.socket = socket
-    let isOurs = watched.map { $0.isEmpty || $0 == "\(process)" } ?? true
-    // Half the interval, as systemd advises, so that one late ping does no harm.
-    let microseconds = (interval.flatMap { Int64($0) } ?? 0) / 2
-    watchdogInterval = isOurs && microseconds > 0 ? .microseconds(microseconds) : nil
+    let watchedProcess = watched ?? ""
+    let isWatched = watchedProcess.isEmpty || watchedProcess == "\(process)"
+    watchdogInterval = isWatched ? Self.pingInterval(forTimeout: interval) : nil
+  }
+
+  /// Half of `WATCHDOG_USEC`, as systemd advises, so that one late ping does no harm.
+  private static func pingInterval(forTimeout text: String?) -> Duration? {
+    guard let text, let timeout = Int64(text) else { return nil }
+    let microseconds = timeout / 2
+    guard microseconds > 0 else { return nil }
+    return .microseconds(microseconds)
   }
 
   /// The service manager that started this process; nil if none expects notifications.
@@ -36,20 +43,24 @@ struct SystemdNotifier: Equatable, Sendable {
   }
 
   /// The message to send when the node stops. If the node keeps serving for a while, it extends the manager's timeout.
-  static func stoppingMessage(serving: Duration) -> String {
+  static func stoppingMessage(drainTime: Duration) -> String {
     // Clear the status, or `systemctl status` would show a stopped node's last state as if it still held.
     let message = "STOPPING=1\nSTATUS="
-    guard serving > .zero else { return message }
+    guard drainTime > .zero else { return message }
     // The rest of a stop may take five seconds, and a busy machine gets five more.
-    return message + "\nEXTEND_TIMEOUT_USEC=\((serving + .seconds(10)).components.seconds * 1_000_000)"
+    let timeout = drainTime + .seconds(10)
+    let microseconds = timeout.components.seconds * 1_000_000
+    return message + "\nEXTEND_TIMEOUT_USEC=\(microseconds)"
   }
 }
 
 extension SystemdNotifier {
-  /// Reports on a node until it stops or the task is cancelled. `serving` is the node's drain time.
-  func report(on server: UnumServer, serving: Duration, logger: Logger) async {
+  /// Reports on a node until it stops or the task is cancelled.
+  func report(on server: UnumServer, drainTime: Duration, logger: Logger) async {
     await withTaskGroup(of: Void.self) { tasks in
-      if let watchdogInterval { tasks.addTask { await pingWatchdog(every: watchdogInterval, server, logger) } }
+      if let watchdogInterval {
+        tasks.addTask { try? await pingWatchdog(every: watchdogInterval, server, logger) }
+      }
       tasks.addTask { await reportStatus(of: server, logger) }
       var hasStarted = false
       for await readiness in server.node.readinessUpdates where readiness != .starting {
@@ -58,7 +69,7 @@ extension SystemdNotifier {
         hasStarted = true
       }
       // A graceful shutdown ends the updates, perhaps before the node says that it leaves.
-      if !Task.isCancelled { await send(SystemdNotifier.stoppingMessage(serving: serving), logger) }
+      if !Task.isCancelled { await send(SystemdNotifier.stoppingMessage(drainTime: drainTime), logger) }
     }
   }
 
@@ -66,30 +77,33 @@ extension SystemdNotifier {
   private static func status(of server: UnumServer) -> String {
     guard server.node.readiness != .leaving, let status = server.node.localStatus else { return "STATUS=" }
     let count = status.count ?? ValueCount(of: status.members, size: status.size)
-    let value = status.stamp.map { "Value \($0.value), generation \($0.generation)" } ?? "No value yet"
-    let dead = count.dead.isEmpty ? "" : "; dead: \(StatusText.folded(count.dead))"
-    let head = "\(value); \(status.members.count(where: \.isActive)) of \(count.all) members active\(dead)"
-    let sentences = [head] + status.problems + status.alarms.map(\.headline) + status.notes
-    return "STATUS=" + UntrustedText.prefix(StatusText.printable(sentences.joined(separator: ". ")), bytes: statusLimit)
+    var summary = "No value yet"
+    if let stamp = status.stamp { summary = "Value \(stamp.value), generation \(stamp.generation)" }
+    summary += "; \(status.members.count(where: \.isActive)) of \(count.all) members active"
+    if !count.dead.isEmpty { summary += "; dead: \(StatusText.folded(count.dead))" }
+    let sentences = [summary] + status.problems + status.alarms.map(\.headline) + status.notes
+    let text = StatusText.printable(sentences.joined(separator: ". "))
+    return "STATUS=" + UntrustedText.prefix(text, bytes: maximumStatusSize)
   }
 
-  /// The most bytes of a status. Systemd drops a message of more than 4,096, and with it a `READY=1`.
-  static let statusLimit = 4000
+  /// The maximum size of a status in bytes. Systemd drops a message of more than 4,096, and with it a `READY=1`.
+  static let maximumStatusSize = 4000
 
   /// Sends the status whenever it has changed. Polls twice a second, so a flood of writes costs systemd nothing.
   private func reportStatus(of server: UnumServer, _ logger: Logger) async {
     var last: String?
-    while (try? await Task.sleep(for: .milliseconds(500))) != nil {
+    while await Task.sleepUnlessCancelled(for: .milliseconds(500)) {
       let status = SystemdNotifier.status(of: server)
       if status != last { await send(status, logger) }
       last = status
     }
   }
 
-  /// Sends watchdog pings, each only after the node has shown that it still responds.
-  private func pingWatchdog(every watchdogInterval: Duration, _ server: UnumServer, _ logger: Logger) async {
-    guard (try? await server.node.waitUntilStarted()) != nil else { return }
-    while !Task.isCancelled, (try? await server.checkLiveness()) != nil {
+  /// Sends watchdog pings, each only after the node has shown that it still responds. Throws once it does not.
+  private func pingWatchdog(every watchdogInterval: Duration, _ server: UnumServer, _ logger: Logger) async throws {
+    try await server.node.waitUntilStarted()
+    while !Task.isCancelled {
+      try await server.checkLiveness()
       await send("WATCHDOG=1", logger)
       try? await Task.sleep(for: watchdogInterval)
     }

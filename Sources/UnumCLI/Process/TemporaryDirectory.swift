@@ -10,7 +10,7 @@ struct TemporaryDirectory: Sendable {
   let path: FilePath
 
   init() throws(OutputError) {
-    let parent = CurrentProcess.variable("TMPDIR").flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
+    let parent = CurrentProcess.nonEmptyVariable("TMPDIR") ?? "/tmp"
     // `mkdtemp` replaces these six letters.
     let template = "unum-" + String(repeating: "X", count: 6)
     var name = Array(FilePath(parent).appending(template).string.utf8CString)
@@ -20,7 +20,8 @@ struct TemporaryDirectory: Sendable {
         output: "temporary directory \(parent) (TMPDIR)",
         reason: FilePath(parent).appending(template).explanation(of: error).description)
     }
-    path = FilePath(String(decoding: name.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self))
+    let bytesWithoutTerminator = name.dropLast().map { UInt8(truncatingIfNeeded: $0) }
+    path = FilePath(String(decoding: bytesWithoutTerminator, as: UTF8.self))
   }
 
   /// Removes the directory and its content, or prints an error.

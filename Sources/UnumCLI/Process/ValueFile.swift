@@ -4,8 +4,8 @@
 // Foundation's atomic write would fsync each time, which is needless: after a power cut, the next watch writes the file
 // again. The file is polled, because inotify misses a moved directory and changes on a network file system.
 //
-// An error is reported once for each cause, and the next poll tries again. The command does not wait for that: a full
-// disk is a likely time to need it.
+// An error is reported once for each cause, and the next poll tries again. The command of `--exec` runs even if the
+// file cannot be written, because it may be needed most when the disk is full.
 
 import Glibc
 import Logging
@@ -21,14 +21,14 @@ final class ValueFile: Sendable {
     var original: Stat?
     /// Whether the file lacks the value, because the last attempt failed.
     var hasFailed = false
-    /// What we have said about the last attempt.
-    var complaint: String?
+    /// The error or warning that was printed for the last attempt.
+    var message: String?
   }
 
-  /// The most bytes to read: more than the longest value with its newline.
-  private static let longest = 32
+  /// The maximum number of bytes to read: more than the longest value with its newline.
+  private static let maximumSize = 32
   /// The permanent errors of an atomic replacement, which come from how the file is set up, with their explanations.
-  private static let obstacles: [Errno: String] = [
+  private static let permanentErrors: [Errno: String] = [
     .resourceBusy: "it is a mount; mount its directory instead",
     .readOnlyFileSystem: "its directory is read-only",
     .permissionDenied: "this user may not write in its directory",
@@ -44,8 +44,9 @@ final class ValueFile: Sendable {
   init(_ text: String) throws(ConfigurationError) {
     path = FilePath(text)
     // A rename would replace a link or a device, such as /dev/stdout, and not write to it.
-    let type = (try? path.stat(followTargetSymlink: false))?.type ?? .regular
-    guard let name = path.lastComponent, !text.hasSuffix("/"), type == .regular else {
+    let existing = try? path.stat(followTargetSymlink: false)
+    let isReplaceable = existing == nil || existing?.type == .regular
+    guard let name = path.lastComponent, !text.hasSuffix("/"), isReplaceable else {
       throw ConfigurationError(
         given: "--file \(text)", problem: "is not a regular file", remedy: "name one that may be replaced")
     }
@@ -53,13 +54,13 @@ final class ValueFile: Sendable {
   }
 
   /// Why the file lacks the value; nil unless the last attempt has failed.
-  var problem: String? { state.withLockedValue { $0.hasFailed ? $0.complaint : nil } }
+  var problem: String? { state.withLockedValue { $0.hasFailed ? $0.message : nil } }
 
   /// Writes the value, unless it is the one that was given last. Returns whether the file has it.
   func write(_ value: Int64) -> Bool {
     state.withLockedValue { state in
       guard value != state.value else { return !state.hasFailed }
-      if !isWrong(for: state.value) { state.original = regularFile ?? state.original }
+      if !differs(from: state.value), let status = regularFileStatus { state.original = status }
       state.value = value
       put(value, &state)
       return !state.hasFailed
@@ -67,52 +68,61 @@ final class ValueFile: Sendable {
   }
 
   /// Writes the last value again if that has failed, or if somebody has removed or changed the file.
-  /// - Returns: whether this has ended a failure.
+  /// - Returns: whether the last attempt had failed, and this one has succeeded.
   func repair() -> Bool {
     state.withLockedValue { state in
       guard let value = state.value else { return false }
       let hadFailed = state.hasFailed
-      if !hadFailed, let found = regularFile, !isWrong(for: value) {
+      if !hadFailed, let found = regularFileStatus, !differs(from: value) {
         state.original = found
         return false
       }
       put(value, &state)
-      guard !hadFailed, !state.hasFailed else { return !state.hasFailed }
+      if state.hasFailed { return false }
+      if hadFailed { return true }
       Terminal.printError("--file \(path): somebody removed or changed it; it holds \(value) again")
       return false
     }
   }
 
-  private var regularFile: Stat? {
-    (try? path.stat(followTargetSymlink: false)).flatMap { $0.type == .regular ? $0 : nil }
+  private var regularFileStatus: Stat? {
+    guard let status = try? path.stat(followTargetSymlink: false), status.type == .regular else { return nil }
+    return status
   }
 
   /// Whether the file holds anything but this value. False for an unreadable file, since rewriting would not help.
-  private func isWrong(for value: Int64?) -> Bool {
+  private func differs(from value: Int64?) -> Bool {
     guard let value, let file = try? FileDescriptor.reading(path.string) else { return false }
-    return (try? file.closeAfter { try file.content(limit: Self.longest) }) != Array("\(value)\n".utf8)
+    let content = try? file.closeAfter { try file.content(limit: Self.maximumSize) }
+    return content != Array("\(value)\n".utf8)
   }
 
   private func put(_ value: Int64, _ state: inout State) {
-    // A file that we have made ourselves is the original from now on.
-    defer { state.original = state.original ?? regularFile }
-    let complaint: String?
+    let message: String?
     do {
-      complaint = try store("\(value)\n", like: state.original).map { "--file \(path): \($0)" }
+      let warning = try store("\(value)\n", like: state.original)
+      message = warning.map { "--file \(path): \($0)" }
       if state.hasFailed {
         Terminal.printError("--file \(path): can be written again, and holds \(value)", level: .notice)
       }
       state.hasFailed = false
     } catch {
       let error = error as? Errno ?? .ioError
-      let mount = "it is a mount that this user may not write to; allow that, or mount its directory instead"
-      let failure = OutputError(
-        output: "--file \(path)", reason: error == .resourceBusy ? mount : path.explanation(of: error).description)
-      complaint = "\(failure); trying again"
+      let failure = OutputError(output: "--file \(path)", reason: explanation(of: error))
+      message = "\(failure); trying again"
       state.hasFailed = true
     }
-    if let complaint, complaint != state.complaint { Terminal.printError(complaint) }
-    state.complaint = complaint
+    if let message, message != state.message { Terminal.printError(message) }
+    state.message = message
+    // If there was no file before, keep the owner and mode of the one that we have just made.
+    if state.original == nil { state.original = regularFileStatus }
+  }
+
+  private func explanation(of error: Errno) -> String {
+    if error == .resourceBusy {
+      return "it is a mount that this user may not write to; allow that, or mount its directory instead"
+    }
+    return path.explanation(of: error).description
   }
 
   /// Replaces the file atomically if possible. Otherwise uses a fallback, and returns a warning about it.
@@ -125,9 +135,10 @@ final class ValueFile: Sendable {
       try replace(with: text, like: original, keepsOwner: true)
       return nil
     } catch let error as Errno {
-      let obstacle = Self.obstacles[error] ?? "it cannot be replaced (\(error))"
-      if (try? overwrite(with: text)) != nil { return "written in place, and not atomically, because \(obstacle)" }
-      guard Self.obstacles[error] != nil else { throw error }
+      let reason = Self.permanentErrors[error] ?? "it cannot be replaced (\(error))"
+      let isWrittenInPlace = (try? overwrite(with: text)) != nil
+      if isWrittenInPlace { return "written in place, and not atomically, because \(reason)" }
+      guard Self.permanentErrors[error] != nil else { throw error }
       try replace(with: text, like: original, keepsOwner: false)
       return "it now belongs to this user, who may neither write to the old file nor keep its owner"
     }
@@ -135,12 +146,14 @@ final class ValueFile: Sendable {
 
   private func replace(with text: String, like original: Stat?, keepsOwner: Bool) throws {
     try Directory.createParents(of: path)
+    // The first file gets its mode from the umask. A replacement stays private until it has the original's mode.
+    let permissions = original == nil ? FilePermissions(rawValue: 0o666) : .ownerReadWrite
     // Never write through a link that somebody has put there.
     try? Directory.remove(temporary.string)
     do {
       let file = try FileDescriptor.open(
         temporary, .writeOnly, options: [.create, .exclusiveCreate, .closeOnExec],
-        permissions: original == nil ? FilePermissions(rawValue: 0o666) : .ownerReadWrite)
+        permissions: permissions)
       try file.closeAfter {
         if let original { try Self.copyAccess(of: original, to: file, withOwner: keepsOwner) }
         try file.put(text)
@@ -152,21 +165,26 @@ final class ValueFile: Sendable {
     }
   }
 
+  /// Copies the mode, the group and, with `withOwner`, the owner. Without `withOwner`, failures to do so are ignored.
   private static func copyAccess(of original: Stat, to file: FileDescriptor, withOwner: Bool) throws {
-    let own = try file.stat()
+    let current = try file.stat()
     // Drop the set-user-ID, set-group-ID and sticky bits, which a data file does not need.
-    guard fchmod(file.rawValue, original.permissions.rawValue & 0o777) == 0 || !withOwner else { throw Errno.last }
-    guard own.userID != original.userID || own.groupID != original.groupID else { return }
-    let owner = withOwner ? original.userID : own.userID
-    guard fchown(file.rawValue, owner.rawValue, original.groupID.rawValue) == 0 || !withOwner else { throw Errno.last }
+    let mode = original.permissions.rawValue & 0o777
+    let isModeSet = fchmod(file.rawValue, mode) == 0
+    if withOwner, !isModeSet { throw Errno.last }
+    if current.userID == original.userID, current.groupID == original.groupID { return }
+    let owner = withOwner ? original.userID : current.userID
+    let isOwnerSet = fchown(file.rawValue, owner.rawValue, original.groupID.rawValue) == 0
+    if withOwner, !isOwnerSet { throw Errno.last }
   }
 
   private func overwrite(with text: String) throws {
     let file = try FileDescriptor.open(path, .writeOnly, options: [.noFollow, .nonBlocking, .closeOnExec])
     try file.closeAfter {
       // Pad with newlines to the old length before truncating, so that readers never see an empty or a mixed value.
-      let rest = min(Int(try file.stat().size), Self.longest) - text.utf8.count
-      try file.put(text + String(repeating: "\n", count: max(rest, 0)))
+      let oldSize = min(Int(try file.stat().size), Self.maximumSize)
+      let padding = String(repeating: "\n", count: max(oldSize - text.utf8.count, 0))
+      try file.put(text + padding)
       try file.resize(to: Int64(text.utf8.count))
     }
   }

@@ -11,8 +11,13 @@ import SystemPackage
 
 final class Watchdog: Sendable {
   /// `watchdog.sh` without its comments, which `ps` would show and `pkill -f` would match.
-  private static let script = String(decoding: PackageResources.watchdog_sh, as: UTF8.self)
-    .split(separator: "\n").map { $0.drop(while: \.isWhitespace) }.filter { $0.first != "#" }.joined(separator: "\n")
+  private static let script: String = {
+    let source = String(decoding: PackageResources.watchdog_sh, as: UTF8.self)
+    let lines = source.split(separator: "\n").map { $0.drop(while: \.isWhitespace) }
+    return lines.filter { $0.first != "#" }.joined(separator: "\n")
+  }()
+  /// The exit status of the watchdog's parent if its group has received SIGINT (see `watchdog.sh`).
+  private static let interruptedStatus: Int32 = 2
 
   /// The process group for the command to join, which is the ID of the watchdog's parent.
   let groupID: Int32
@@ -22,15 +27,18 @@ final class Watchdog: Sendable {
   private let processID: Int32
   private let pipe: FileDescriptor
   /// The processes that the watchdog was last told of; nil once it is dismissed.
-  private let known = NIOLockedValueBox<Set<Int32>?>([])
+  private let followedIDs = NIOLockedValueBox<Set<Int32>?>([])
 
   init() async throws {
-    let (input, output) = (try FileDescriptor.pipe(), try FileDescriptor.pipe())
+    let input = try FileDescriptor.pipe()
+    let output = try FileDescriptor.pipe()
+    let shell = ExternalCommand(words: ["/bin/sh", "-c", Self.script, marker].map { Array($0.utf8) })
     groupID = try await ProcessSpawner.shared.start(
-      ExternalCommand(words: ["/bin/sh", "-c", Self.script, marker].map { Array($0.utf8) }),
+      shell,
       in: .isolated(input: input.readEnd, output: output.writeEnd))
     try input.readEnd.close()
     try output.writeEnd.close()
+    // The watchdog prints its process ID.
     var digits = [UInt8](repeating: 0, count: 16)
     let count = try output.readEnd.closeAfter {
       unsafe try digits.withUnsafeMutableBytes { unsafe try output.readEnd.read(into: $0) }
@@ -44,34 +52,41 @@ final class Watchdog: Sendable {
   /// Whether the watchdog and its parent still run; somebody may have killed one.
   var isAlive: Bool { ProcessStatus(processID)?.parent == groupID }
 
-  /// Tells the watchdog of children of ours, from which it finds the run's other processes. They are listed under the
-  /// lock that `forget` takes, so that none is reaped between the listing and the telling.
+  /// Sends the watchdog the IDs of our children, from which it finds the run's other processes. `children` is called
+  /// under the lock that `forget` takes, so that no child is reaped before its ID is sent.
   func follow(_ children: () -> [Int32]) {
-    update { known in known.union(children()) }
+    update { followedIDs in followedIDs.union(children()) }
   }
 
-  /// Takes back a child that has ended. Call it before reaping the child, whose ID may then go to another process.
+  /// Removes an ended child from the watchdog's list. Call it before reaping the child, whose ID may then be reused.
   func forget(_ child: Int32) {
-    // If many children end at once, one line takes them all back.
-    update { known in known.contains(child) ? known.filter { $0 != child && ProcessStatus($0) != nil } : known }
+    update { followedIDs in
+      guard followedIDs.contains(child) else { return followedIDs }
+      // Remove the other ended children too, so that one message is enough if many end at once.
+      return followedIDs.filter { $0 != child && ProcessStatus($0) != nil }
+    }
   }
 
   private func update(_ change: (Set<Int32>) -> Set<Int32>) {
-    known.withLockedValue { known in
-      guard let old = known, case let new = change(old), new != old else { return }
-      known = new
-      try? pipe.put(new.sorted().map { "\($0)" }.joined(separator: " ") + "\n")
+    followedIDs.withLockedValue { followedIDs in
+      guard let old = followedIDs else { return }
+      let new = change(old)
+      guard new != old else { return }
+      followedIDs = new
+      let line = new.sorted().map { "\($0)" }.joined(separator: " ")
+      try? pipe.put(line + "\n")
     }
   }
 
   /// Ends the watchdog and its parent, and reaps them. Returns whether their group has got SIGINT.
   @discardableResult
   func dismiss() async -> Bool {
-    guard known.exchange(nil) != nil else { return false }
-    let ends = await ProcessSpawner.shared.reap([groupID, processID]) { [pipe, groupID] in
+    let wasDismissed = followedIDs.exchange(nil) == nil
+    guard !wasDismissed else { return false }
+    let terminations = await ProcessSpawner.shared.reap([groupID, processID]) { [pipe, groupID] in
       try? pipe.put("end\n")
       kill(-groupID, SIGCONT)
     }
-    return ends.first == .exited(2)
+    return terminations.first == .exited(Self.interruptedStatus)
   }
 }

@@ -4,11 +4,19 @@
 #
 # When the supervisor is gone, the watchdog first stops the run's processes, so that none can fork or lose its parent,
 # and then kills them. It begins at the command, because a search takes longer the more processes the host has.
+#
+# The watchdog's working directory is /proc. Its variables are:
+#   self     its own process ID
+#   known    the IDs that the supervisor has sent last
+#   found    the IDs of the stopped processes, separated by `|` for use in a regular expression
+#   victims  the stopped processes and their groups, as arguments for `kill`
 
 # Stops these processes, the groups that they lead, and their descendants. It needs no fork.
 freeze() {
   for pid; do
+    # An argument is an ID, or a path from `grep` such as `72/stat`.
     pid=${pid%/*}
+    # Skip the watchdog itself, and processes that are already stopped.
     case "|$self|$found|" in *"|$pid|"*) continue ;; esac
     kill -s STOP "$pid" "-$pid"
     found="$found|$pid" victims="$victims $pid -$pid"
@@ -31,6 +39,7 @@ freeze_group() {
 # shellcheck disable=SC2046
 freeze_strays() {
   set -- [0-9]*/stat
+  # A line reads `72 (name) S parent group session …`. The last part of the pattern rules out a match inside the name.
   freeze $(grep -lsE "\) . ([0-9]+ ){0,2}($found) [^)]{15,}\$" "$@")
   freeze $(grep -lsF "$0=" [0-9]*/environ)
 }
@@ -39,7 +48,12 @@ freeze_strays() {
 # 200 reads outlast a time slice, in case the watchdog has taken the supervisor's processor.
 await_orphaning() {
   reads=0
-  while read -r _ _ _ parent _ < $$/stat && [ "$parent" = "$PPID" ] && [ $((reads += 1)) -lt 200 ]; do :; done
+  # The fourth field is the parent's parent, which is the supervisor until the group is orphaned.
+  while read -r _ _ _ parent _ < $$/stat; do
+    [ "$parent" = "$PPID" ] || break
+    reads=$((reads + 1))
+    [ "$reads" -lt 200 ] || break
+  done
 }
 
 # Prints the watchdog's process ID, and reads the IDs of the run's processes until the word `end` or EOF.
@@ -53,7 +67,7 @@ guard() {
     [ "$line" != end ] || exit
     known=$line
   done
-  # A shell also exits when it cannot fork.
+  # EOF means that the supervisor is gone. The kill is a trap, so that it also runs if a failed fork ends the shell.
   trap 'kill -s KILL $victims 0' EXIT
   await_orphaning
   # shellcheck disable=SC2086

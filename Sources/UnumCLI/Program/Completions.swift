@@ -5,7 +5,7 @@
 
 enum Completions {
   /// For each shell, a line that only its script has, and the text to insert after that line.
-  private static var additions: [(line: String, next: String)] {
+  private static var additions: [(line: String, addition: String)] {
     [
       (
         #"    local -r cur="${2}""#,
@@ -27,9 +27,9 @@ enum Completions {
 
   /// Inserts the matching addition into a completion script. Returns any other text unchanged.
   static func completed(_ text: String) -> String {
-    for (line, next) in additions {
+    for (line, addition) in additions {
       guard let end = text.firstRange(of: line + "\n")?.upperBound else { continue }
-      return "\(text[..<end])\(next)\n\(text[end...])"
+      return "\(text[..<end])\(addition)\n\(text[end...])"
     }
     return text
   }

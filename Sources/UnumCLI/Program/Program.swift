@@ -9,11 +9,11 @@ import Unum
 @main
 enum Program {
   /// The status of a failure that is not the options' fault, such as a port in use.
-  private static let failure: Int32 = 1
+  private static let failureStatus: Int32 = 1
   /// `EX_USAGE` of sysexits: the options are wrong, and starting again will not help.
-  private static let usage: Int32 = 64
+  private static let usageStatus: Int32 = 64
   /// `EX_DATAERR`: the file with the value cannot be used.
-  private static let data: Int32 = 65
+  private static let dataStatus: Int32 = 65
 
   static func main() async {
     CurrentProcess.limitMemoryArenas()
@@ -22,7 +22,7 @@ enum Program {
     // The arguments come through /proc. Without it we would ignore all options, such as the tokens.
     guard !CurrentProcess.arguments.isEmpty else {
       Terminal.printError("cannot read the command line; mount /proc")
-      CurrentProcess.end(failure)
+      CurrentProcess.end(failureStatus)
     }
     do {
       try UsageAdvice.refuseUnknownCommand(in: CurrentProcess.arguments.dropFirst())
@@ -30,7 +30,8 @@ enum Program {
       try RepeatedOption.refuseAny(in: CurrentProcess.arguments.dropFirst())
       if command is LockCommand || command is WatchCommand { try prepareForChildren() }
       // Commands that run nodes warn in their log, which may be JSON.
-      if !(command is ServeCommand || command is LocalCommand) {
+      let runsNodes = command is ServeCommand || command is LocalCommand
+      if !runsNodes {
         for warning in UnknownVariables.clientWarnings { Terminal.printError(warning) }
       }
       if var command = command as? any AsyncParsableCommand {
@@ -46,34 +47,35 @@ enum Program {
     }
   }
 
-  /// Tries the named command alone, because the root would first build all options of `serve`, its default. Help and
-  /// errors are left to the root, whose name they show.
+  /// Parses the arguments with the named subcommand alone if possible, because `RootCommand` would first build all
+  /// options of `serve`, its default. Help and errors are left to `RootCommand`, so that they show the program's name.
   private static func parse(_ arguments: [String]) throws -> any ParsableCommand {
-    guard
-      let named = RootCommand.configuration.subcommands.first(where: { $0.configuration.commandName == arguments.first }
-      ),
-      let command = try? named.parseAsRoot(Array(arguments.dropFirst())), type(of: command) == named
-    else { return try RootCommand.parseAsRoot(arguments) }
-    return command
+    let subcommands = RootCommand.configuration.subcommands
+    if let subcommand = subcommands.first(where: { $0.configuration.commandName == arguments.first }) {
+      let command = try? subcommand.parseAsRoot(Array(arguments.dropFirst()))
+      // A request for help is parsed as a command of another type.
+      if let command, type(of: command) == subcommand { return command }
+    }
+    return try RootCommand.parseAsRoot(arguments)
   }
 
   private static func prepareForChildren() throws {
+    // The spawner must be created on the main thread, before any socket is open.
     _ = ProcessSpawner.shared
-    guard ExternalCommand.after({ LockCommand.beginsCommand($0) || WatchCommand.beginsCommand($0) }) != nil,
-      !ProcessStatus.isAvailable
-    else { return }
+    let userCommand = ExternalCommand.after { LockCommand.beginsCommand($0) || WatchCommand.beginsCommand($0) }
+    if userCommand == nil || ProcessStatus.isAvailable { return }
     Terminal.printError(
       "/proc shows another PID namespace, so the command's processes cannot be followed; mount it anew")
-    throw ExitCode(failure)
+    throw ExitCode(failureStatus)
   }
 
   /// The arguments that precede the user's command. ArgumentParser would take seconds for a few thousand file names.
   private static var ownArguments: [String] {
-    let all = CurrentProcess.arguments.dropFirst()
-    return switch all.first {
-    case "lock": Array(all.prefix { !LockCommand.beginsCommand($0) })
-    case "watch": Array(all.prefix { !WatchCommand.beginsCommand($0) })
-    default: Array(all)
+    let arguments = CurrentProcess.arguments.dropFirst()
+    return switch arguments.first {
+    case "lock": Array(arguments.prefix { !LockCommand.beginsCommand($0) })
+    case "watch": Array(arguments.prefix { !WatchCommand.beginsCommand($0) })
+    default: Array(arguments)
     }
   }
 
@@ -81,13 +83,13 @@ enum Program {
     switch error {
     case let error as ConfigurationError:
       Terminal.printError(error.description)
-      return usage
+      return usageStatus
     case let error as StartError:
       Terminal.printError(error.description { Setting.of($0).fullName })
-      return error.cause == .data ? data : failure
+      return error.cause == .data ? dataStatus : failureStatus
     case is LocalPortInUseError, is OutputError:
       Terminal.printError(String(describing: error))
-      return failure
+      return failureStatus
     case let code as ExitCode:
       // Code that throws a bare status has already printed the reason.
       return code.rawValue
@@ -101,11 +103,14 @@ enum Program {
     let code = RootCommand.exitCode(for: error)
     let message = RootCommand.message(for: error)
     if code == .success {
-      Terminal.say(Completions.completed(message))
+      Terminal.printLine(Completions.completed(message))
     } else {
-      let first = message.split(separator: "\n").first.map(String.init) ?? String(describing: error)
-      let arguments = CurrentProcess.arguments.dropFirst()
-      Terminal.printError(code == .validationFailure ? UsageAdvice.line(for: first, arguments: arguments) : first)
+      let firstLine = message.split(separator: "\n").first.map(String.init)
+      var line = firstLine ?? String(describing: error)
+      if code == .validationFailure {
+        line = UsageAdvice.line(for: line, arguments: CurrentProcess.arguments.dropFirst())
+      }
+      Terminal.printError(line)
     }
     return code.rawValue
   }

@@ -6,12 +6,14 @@
 enum RepeatedOption {
   /// Checks a command line that ArgumentParser has accepted, given without the program's name.
   static func refuseAny(in arguments: some Collection<String>) throws(ConfigurationError) {
-    // The `--voters` of `local` is a number.
-    let lists = arguments.first == "local" ? [] : Setting.all.filter(\.isList).map(\.flag)
+    // Lists may be repeated. `unum local` has none: its `--voters` is a number.
+    let repeatableFlags = arguments.first == "local" ? [] : Setting.all.filter(\.isList).map(\.flag)
+    let ownArguments = arguments.prefix { $0 != "--" && !WatchCommand.beginsCommand($0) }
     var seen: Set<Substring> = []
-    for word in arguments.prefix(while: { $0 != "--" && !WatchCommand.beginsCommand($0) }) where word.hasPrefix("--") {
+    for word in ownArguments where word.hasPrefix("--") {
       let option = word.prefix { $0 != "=" }
-      guard !seen.insert(option).inserted, !lists.contains(String(option)) else { continue }
+      let isFirstUse = seen.insert(option).inserted
+      if isFirstUse || repeatableFlags.contains(String(option)) { continue }
       // The values are left out, because one of them may be a secret.
       throw ConfigurationError(given: String(option), problem: "given more than once", remedy: "give it only once")
     }

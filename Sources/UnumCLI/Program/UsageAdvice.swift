@@ -13,40 +13,55 @@ enum UsageAdvice {
 
   /// Refuses an unknown subcommand, which ArgumentParser would take for an argument of `serve`.
   static func refuseUnknownCommand(in arguments: some Collection<String>) throws(ConfigurationError) {
-    guard let word = arguments.first(where: { $0 != "help" }), !word.hasPrefix("-"), !commands.contains(word) else {
-      return
-    }
+    guard let word = arguments.first(where: { $0 != "help" }) else { return }
+    if word.hasPrefix("-") || commands.contains(word) { return }
     throw ConfigurationError(
       given: word, problem: "no such command", remedy: "give --version, or one of \(commands.joined(separator: ", "))")
   }
 
   /// The line to print: ArgumentParser's message or our advice for a common option, and where to find help.
   static func line(for message: String, arguments: some Collection<String>) -> String {
-    let command = arguments.first.flatMap { commands.contains($0) ? $0 : nil } ?? "serve"
-    let options = arguments.map { $0.prefix { $0 != "=" } }
-    guard let unknown = options.first(where: { message.hasPrefix("Unknown option '\($0)'") }) else {
-      return "\(message) (see unum help \(command))"
-    }
-    let suggestion = message.split(separator: "'").dropFirst(3).first
-    let isTypo = suggestion.map { $0.difference(from: unknown).count <= typoEdits || $0.hasPrefix(unknown) } ?? false
-    let advice = replacement(for: String(unknown.drop { $0 == "-" }), in: command).map { "; use \($0)" }
-    let text = advice == nil && isTypo ? message : "Unknown option '\(unknown)'\(advice ?? "")"
+    let command = commands.first { $0 == arguments.first } ?? "serve"
+    let text = improved(message, arguments: arguments, command: command)
     return "\(text) (see unum help \(command))"
   }
 
+  /// Replaces ArgumentParser's message about an unknown option, unless its suggestion is the best that we have.
+  private static func improved(_ message: String, arguments: some Collection<String>, command: String) -> String {
+    let options = arguments.map { argument in argument.prefix { $0 != "=" } }
+    guard let unknown = options.first(where: { message.hasPrefix("Unknown option '\($0)'") }) else { return message }
+    let name = String(unknown.drop { $0 == "-" })
+    if let advice = replacement(for: name, in: command) { return "Unknown option '\(unknown)'; use \(advice)" }
+    if hasPlausibleSuggestion(message, for: unknown) { return message }
+    return "Unknown option '\(unknown)'"
+  }
+
+  /// Whether the unknown option is a typo or an abbreviation of the option that the message suggests.
+  private static func hasPlausibleSuggestion(_ message: String, for unknown: Substring) -> Bool {
+    // In "Unknown option '--jion'. Did you mean '--join'?", the suggestion follows the third quote.
+    guard let suggestion = message.split(separator: "'").dropFirst(3).first else { return false }
+    let isTypo = suggestion.difference(from: unknown).count <= maximumTypoEdits
+    return isTypo || suggestion.hasPrefix(unknown)
+  }
+
   /// How many characters a typo inserts and removes: enough for one wrong letter, or for two that are swapped.
-  private static let typoEdits = 2
+  private static let maximumTypoEdits = 2
 
   private static func replacement(for word: String, in command: String) -> String? {
     let isClient = !["serve", "local", "keygen"].contains(command)
-    return switch word {
-    case "token" where isClient || command == "serve", "tokens" where isClient || command == "serve":
-      "--token-file <file>"
-    case "tls" where command == "serve", "ssl" where command == "serve": Setting.named("https").usage
-    case "tls" where isClient, "ssl" where isClient, "https" where isClient: "an address that begins with https://"
-    case "port", "p", "http-port", "listen", "address", "addr", "host", "url", "http": addressAdvice(for: command)
-    default: command == "serve" ? Setting.called(word)?.usage : nil
+    let isServe = command == "serve"
+    switch word {
+    case "token", "tokens":
+      if isServe || isClient { return "--token-file <file>" }
+    case "tls", "ssl", "https":
+      if isServe { return Setting.https.usage }
+      if isClient { return "an address that begins with https://" }
+    case "port", "p", "http-port", "listen", "address", "addr", "host", "url", "http":
+      return addressAdvice(for: command)
+    default:
+      if isServe { return Setting.called(word)?.usage }
     }
+    return nil
   }
 
   private static func addressAdvice(for command: String) -> String? {

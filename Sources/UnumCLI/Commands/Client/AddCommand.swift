@@ -7,7 +7,7 @@ struct AddCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "add", abstract: "Add to the value and print the sum; needs voters.",
     discussion: """
-      \(ClientOptions.statuses)
+      \(ClientOptions.commonHelp)
 
       It is 3 if the amount may have been added; a second try could count twice, unless both have the same --if. \
       It is 4 if the condition does not hold, a timer runs, or the sum does not fit into 64 bits. \
@@ -23,6 +23,8 @@ struct AddCommand: AsyncParsableCommand {
 
   func run() async throws {
     try options.refuseOptions(among: words)
-    try await options.run(words) { .add(try WriteOptions.value($0, asIn: "unum add 5")) }
+    try await options.run(words) { amount in
+      .add(try WriteOptions.value(amount, asIn: "unum add 5"))
+    }
   }
 }

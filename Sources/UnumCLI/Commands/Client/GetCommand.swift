@@ -6,7 +6,7 @@ import UnumHTTP
 
 struct GetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "get", abstract: "Print the value of a running node.", discussion: ClientOptions.statuses)
+    commandName: "get", abstract: "Print the value of a running node.", discussion: ClientOptions.commonHelp)
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
@@ -20,8 +20,9 @@ struct GetCommand: AsyncParsableCommand {
   func run() async throws {
     try options.check(etag: etag)
     if let notation, etag || options.json {
+      let otherFlag = etag ? "--etag" : "--json"
       throw ConfigurationError(
-        given: "--\(notation)", problem: "\(etag ? "--etag" : "--json") has a format of its own",
+        given: "--\(notation)", problem: "\(otherFlag) has a format of its own",
         remedy: "give only one of them")
     }
     if let timeout, !linearizable {
@@ -31,9 +32,19 @@ struct GetCommand: AsyncParsableCommand {
     let time = try timeout.map { try OptionValue($0, of: "--timeout").time(in: WaitTime.forVoters) }
     try await options.withClient(addresses) { client in
       let reading =
-        try await linearizable ? client.readLinearizableWithTimeLeft(timeout: time) : client.readWithTimeLeft()
+        if linearizable {
+          try await client.readLinearizableWithTimeLeft(timeout: time)
+        } else {
+          try await client.readWithTimeLeft()
+        }
       let stamp = reading.stamp
-      try Terminal.answer(etag ? stamp.text : notation?.text(of: stamp.value) ?? options.line(stamp, reading))
+      if etag {
+        try Terminal.printResult(stamp.text)
+      } else if let notation {
+        try Terminal.printResult(notation.text(of: stamp.value))
+      } else {
+        try Terminal.printResult(options.line(stamp, reading))
+      }
     }
   }
 }

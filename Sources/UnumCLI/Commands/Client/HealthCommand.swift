@@ -1,4 +1,4 @@
-// `unum health`: asks the local node's `/readyz`, or runs a `VoterHealthCheck`. The exit status is the answer.
+// `unum health`: asks the local node's `/readyz`, or runs a `VoterHealthCheck`. The exit status is the result.
 //
 // It is for health checks that run a command, such as Docker's, so the image needs no other HTTP client. Asking over
 // HTTP also catches a hung server. A marker file would outlast a hang, and the image is read-only.
@@ -26,7 +26,7 @@ struct HealthCommand: AsyncParsableCommand {
   /// The node's HTTP address. The option is named like the node's own, so that one environment serves both.
   @Option(
     help: ArgumentHelp(
-      "Where the node serves HTTP [HTTP_ADDR; default: \(Setting.named("http").defaultText)]", valueName: "ip:port"))
+      "Where the node serves HTTP [HTTP_ADDR; default: \(Setting.http.defaultText)]", valueName: "ip:port"))
   var http: String?
   @Option(help: ArgumentHelp("Check that the voter with this name holds its seat.", valueName: "name"))
   var voter: String?
@@ -37,43 +37,54 @@ struct HealthCommand: AsyncParsableCommand {
   @OptionGroup var trust: TrustOptions
 
   func run() async throws {
-    var asked = addresses
+    var targets = addresses
     if let http {
       guard addresses.isEmpty else {
         throw ConfigurationError(
           given: "--http \(http)", problem: "an address is given too", remedy: "give one or the other")
       }
       let address = try OptionSources(flags: ["http": http]).localHTTPAddress()
-      asked = ["\(address)"]
+      targets = ["\(address)"]
     }
-    if let voter { try await checkSeat(of: voter, at: asked) } else { try await checkReadiness(at: asked) }
-  }
-
-  private func checkSeat(of name: String, at asked: [String]) async throws {
-    try await ClusterClient.run(asked, trust: trust) { client in
-      let problem = try await VoterHealthCheck(name: name, client: client).problem()
-      HealthCommand.say(problem.map { "not voting: \($0)" } ?? "voting: \(UntrustedText.name(name)) holds its seat")
-      if problem != nil { throw ExitCode.failure }
+    if let voter {
+      try await checkSeat(of: voter, at: targets)
+    } else {
+      try await checkReadiness(at: targets)
     }
   }
 
-  private func checkReadiness(at asked: [String]) async throws {
-    let node = asked.isEmpty ? trust.localNode : nil
-    let local = try node?.address() ?? OptionSources().localHTTPAddress()
+  private func checkSeat(of name: String, at targets: [String]) async throws {
+    try await ClusterClient.run(targets, trust: trust) { client in
+      if let problem = try await VoterHealthCheck(name: name, client: client).problem() {
+        Self.printEscaped("not voting: \(problem)")
+        throw ExitCode.failure
+      }
+      Self.printEscaped("voting: \(UntrustedText.name(name)) holds its seat")
+    }
+  }
+
+  private func checkReadiness(at targets: [String]) async throws {
+    let node = targets.isEmpty ? trust.localNode : nil
+    let localAddress = try node?.address() ?? OptionSources().localHTTPAddress()
+    let nodeAddresses = targets.isEmpty ? ["\(localAddress)"] : targets
+    let cluster = trust.cluster ?? node?.knownCluster
     do {
-      let client = try ClientSetup.client(
-        of: asked.isEmpty ? ["\(local)"] : asked, cluster: trust.cluster ?? node?.knownCluster,
-        timeout: HealthCommand.timeLimit)
-      // The local node tells its readiness without secrets, so a broken file must not fail the check.
-      if addresses.isEmpty { try trust.loadIfTyped(into: client) } else { _ = try trust.load(into: client) }
-      if try await report(on: client, node: node) { return }
+      let client = try ClientSetup.client(of: nodeAddresses, cluster: cluster, timeout: HealthCommand.timeLimit)
+      if addresses.isEmpty {
+        // The local node reports its readiness without secrets, so a broken file must not fail the check.
+        try trust.loadIfNamedByFlag(into: client)
+      } else {
+        _ = try trust.load(into: client)
+      }
+      let isReady = try await report(on: client, node: node)
+      if isReady { return }
     } catch is ExitCode {
       // The reason has been printed. Docker reserves the status 2.
       throw ExitCode.failure
     } catch let error as ConfigurationError {
       throw error
     } catch {
-      HealthCommand.say("not ready: \(error)")
+      Self.printEscaped("not ready: \(error)")
     }
     throw ExitCode.failure
   }
@@ -82,29 +93,31 @@ struct HealthCommand: AsyncParsableCommand {
   private func report(on client: ClusterClient, node: LocalNode?) async throws -> Bool {
     let deadline = ContinuousClock.now + HealthCommand.timeLimit
     do {
-      HealthCommand.say(try await client.readiness())
-      await sayAlarms(of: client, node: node, until: deadline)
+      Self.printEscaped(try await client.readiness())
+      await printAlarms(of: client, node: node, until: deadline)
       return true
     } catch {
       guard error.code.isRetryable else { throw error }
       // The node's own message already begins with "not ready".
-      for failure in error.failures { HealthCommand.say(failure.refusal?.detail ?? "not ready: \(failure)") }
-      if error.failures.contains(where: \.isFromNode) { await sayAlarms(of: client, node: node, until: deadline) }
+      for failure in error.failures { Self.printEscaped(failure.refusal?.detail ?? "not ready: \(failure)") }
+      if error.hasNodeResponse { await printAlarms(of: client, node: node, until: deadline) }
       return false
     }
   }
 
-  /// Prints the alarms, if the node tells them in time. They decide nothing, so any failure here is ignored.
-  private func sayAlarms(of client: ClusterClient, node: LocalNode?, until deadline: ContinuousClock.Instant) async {
-    // With UNUM_ADDR, the variables' token is meant for other nodes.
-    if !client.hasToken, ClusterClient.named([]).isEmpty { _ = try? trust.load(into: client, defaultsOf: node) }
-    for alarm in (try? await client.localStatus(within: deadline - .now).alarms) ?? [] {
-      Terminal.say(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))
+  /// Prints the alarms, if the node sends them in time. They do not affect the exit status, so errors are ignored.
+  private func printAlarms(of client: ClusterClient, node: LocalNode?, until deadline: ContinuousClock.Instant) async {
+    // If UNUM_ADDR is set, the token in the environment is meant for other nodes.
+    let hasAddressVariable = !ClusterClient.explicitAddresses([]).isEmpty
+    if !client.hasToken, !hasAddressVariable { _ = try? trust.load(into: client, defaultsOf: node) }
+    guard let status = try? await client.localStatus(within: deadline - .now) else { return }
+    for alarm in status.alarms {
+      Terminal.printLine(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))
     }
   }
 
-  private static func say(_ line: String) { Terminal.say(UntrustedText.visible(line, limit: .max)) }
+  private static func printEscaped(_ line: String) { Terminal.printLine(UntrustedText.visible(line, limit: .max)) }
 
-  /// The time for all requests: below the 3 s after which Docker kills its check. An answer takes a millisecond.
+  /// The time for all requests: below the 3 s after which Docker kills its check. A response takes a millisecond.
   private static let timeLimit: Duration = .seconds(2)
 }

@@ -14,7 +14,7 @@ struct HistoryCommand: AsyncParsableCommand {
       It asks all active members, and exits with 1 if one with HTTP does not answer. If the node that you name has TLS, \
       it asks the others over TLS, on the same port. If the nodes require tokens, it needs the admin scope.
 
-      \(ClientOptions.statuses)
+      \(ClientOptions.commonHelp)
       """)
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
@@ -27,61 +27,99 @@ struct HistoryCommand: AsyncParsableCommand {
 
   func run() async throws {
     try await ClusterClient.run(addresses, trust: trust, json: json) { client in
-      let listed = try await client.members()
-      let members = listed.filter(\.isActive)
-      let named = await client.clientsOfEachNode()
-      var answers = await ask(named)
-      // If all the nodes that the user named refuse, the other members would too.
-      if answers.histories.isEmpty, let error = named.compactMap({ answers.errors[$0.addresses[0]] }).first {
-        throw error
+      let members = try await client.members()
+      var responses = try await askNamedNodes(of: client)
+      let missing = await askMembers(members.filter(\.isActive), like: client, into: &responses)
+      var hasFailed = false
+      for target in missing {
+        let isFailure = reportMissing(target.member, errors: responses.errors(of: target.clients))
+        if isFailure { hasFailed = true }
       }
-      let securePort = answers.histories.values.compactMap(\.httpsPort).min()
-      var ways = members.map { (member: $0, clients: $0.clients(like: client, securePort: securePort)) }
-      for turn in 0...1 {
-        ways.removeAll { answers.histories[$0.member.address.description] != nil }
-        answers = await ask(ways.compactMap { $0.clients.dropFirst(turn).first }, adding: answers)
+      warnAboutInactive(among: members, responses)
+      let entries = HistoryEntry.merged(responses.histories.values.flatMap(\.entries))
+      if json {
+        try Terminal.printResult(JSON.text(["entries": entries]))
+      } else {
+        // The table ends with a newline of its own.
+        try Terminal.printResult(String(HistoryEntry.table(entries).dropLast()))
       }
-      ways.removeAll { answers.histories[$0.member.address.description] != nil }
-      let failed = ways.filter { reportMissing($0, errors: $1.compactMap { answers.errors[$0.addresses[0]] }) }
-      warnAboutInactive(among: listed, answers)
-      let entries = HistoryEntry.merged(answers.histories.values.flatMap(\.entries))
-      try Terminal.answer(json ? JSON.text(["entries": entries]) : String(HistoryEntry.table(entries).dropLast()))
-      if !failed.isEmpty { throw ExitCode.failure }
+      if hasFailed { throw ExitCode.failure }
     }
   }
 
+  /// Asks the nodes that the user has named. Throws if all of them refuse, because the other members would too.
+  private func askNamedNodes(of client: ClusterClient) async throws -> Responses {
+    let nodes = await client.clientsOfEachNode()
+    let responses = await ask(nodes)
+    if responses.histories.isEmpty, let error = responses.errors(of: nodes).first { throw error }
+    return responses
+  }
+
+  /// A member, and up to two clients that may reach it, the more likely first.
+  private struct Target {
+    let member: Member
+    let clients: [ClusterClient]
+  }
+
+  /// Asks the members whose history is missing, and returns those whose history is still missing afterwards.
+  private func askMembers(_ members: [Member], like client: ClusterClient, into responses: inout Responses) async
+    -> [Target]
+  {
+    let securePort = responses.histories.values.compactMap(\.httpsPort).min()
+    var missing = members.map { Target(member: $0, clients: $0.clients(like: client, securePort: securePort)) }
+    missing.removeAll { responses.hasHistory(of: $0.member) }
+    // Try each member's first client, and then its second.
+    for attempt in 0...1 {
+      let clients = missing.compactMap { $0.clients.dropFirst(attempt).first }
+      responses = await ask(clients, adding: responses)
+      missing.removeAll { responses.hasHistory(of: $0.member) }
+    }
+    return missing
+  }
+
   /// Says why an active member's history is missing. There are no errors if we knew no safe way to ask it.
-  /// - Returns: whether that is a failure. It is none for a member without HTTP, such as a node in an application.
+  /// - Returns: whether the command should fail: false for a member without HTTP, such as a node in an application.
   private func reportMissing(_ member: Member, errors: [any Error]) -> Bool {
     let name = UntrustedText.name(member.name)
     let heading = "the list lacks what \(name) knows"
-    if member.httpPort == 0, errors.allSatisfy({ ($0 as? StoreError)?.failures.first?.cause == .nobodyListens }) {
+    let nobodyListens = errors.allSatisfy { error in
+      guard let error = error as? StoreError else { return false }
+      return error.failures.first?.cause == .nobodyListens
+    }
+    if member.httpPort == 0, nobodyListens {
       Terminal.printError("warning: \(heading), because it serves no HTTP to other machines")
       return false
     }
     for error in errors { Terminal.printError("\(heading): \(error)") }
-    Terminal.printError(
-      errors.isEmpty
-        ? "\(heading): add its address to the command" : "if \(name) has another address, add that to the command")
+    if errors.isEmpty {
+      Terminal.printError("\(heading): add its address to the command")
+    } else {
+      Terminal.printError("if \(name) has another address, add that to the command")
+    }
     return true
   }
 
-  /// Names the members that we could not ask. One that runs again under its name has usually kept its history.
-  private func warnAboutInactive(among members: [Member], _ answers: Answers) {
-    let asked = members.filter { $0.isActive || answers.histories[$0.address.description] != nil }
+  /// Names the members that we could not ask. A member that has restarted under the same name is left out, because
+  /// it has usually kept its history.
+  private func warnAboutInactive(among members: [Member], _ responses: Responses) {
+    let asked = members.filter { $0.isActive || responses.hasHistory(of: $0) }
     let absent = Set(members.map(\.name)).subtracting(asked.map(\.name)).sorted()
     guard !absent.isEmpty else { return }
     Terminal.printError("warning: the list lacks who wrote on dead or stopped members: \(UntrustedText.list(absent))")
   }
 
   /// Histories by their node's gossip address, and errors by the address that was asked.
-  private struct Answers {
+  private struct Responses {
     var histories: [String: NodeHistory] = [:]
     var errors: [String: any Error] = [:]
+
+    func hasHistory(of member: Member) -> Bool { histories[member.address.description] != nil }
+
+    func errors(of nodes: [ClusterClient]) -> [any Error] { nodes.compactMap { errors[$0.addresses[0]] } }
   }
 
-  private func ask(_ nodes: [ClusterClient], adding earlier: Answers = Answers()) async -> Answers {
-    var answers = earlier
+  private func ask(_ nodes: [ClusterClient], adding earlier: Responses = Responses()) async -> Responses {
+    var responses = earlier
     for start in stride(from: 0, to: nodes.count, by: Self.batchSize) {
       await withTaskGroup(of: (String, Result<NodeHistory, any Error>).self) { tasks in
         for node in nodes[start...].prefix(Self.batchSize) {
@@ -89,13 +127,13 @@ struct HistoryCommand: AsyncParsableCommand {
         }
         for await (address, result) in tasks {
           switch result {
-          case .success(let history): answers.histories[history.address] = history
-          case .failure(let error): answers.errors[address] = error
+          case .success(let history): responses.histories[history.address] = history
+          case .failure(let error): responses.errors[address] = error
           }
         }
       }
     }
-    return answers
+    return responses
   }
 
   private struct UnreadableHistoryError: Error, CustomStringConvertible {
@@ -105,8 +143,10 @@ struct HistoryCommand: AsyncParsableCommand {
   private func history(at node: ClusterClient) async -> Result<NodeHistory, any Error> {
     do {
       let text = try await node.history(as: .json)
-      return JSON.value(NodeHistory.self, from: text).map { .success($0) }
-        ?? .failure(UnreadableHistoryError(description: "the answer of \(node.addresses[0]) is not a history"))
+      guard let history = JSON.value(NodeHistory.self, from: text) else {
+        return .failure(UnreadableHistoryError(description: "the answer of \(node.addresses[0]) is not a history"))
+      }
+      return .success(history)
     } catch {
       return .failure(error)
     }

@@ -26,30 +26,34 @@ struct KeygenCommand: ParsableCommand {
     if let directory {
       let secrets = try SecretsDirectory(OptionValue(directory, of: "keygen"))
       try Self.fill(secrets)
-      try Terminal.answer(Self.nextSteps(with: secrets))
+      try Terminal.printResult(Self.nextSteps(with: secrets))
     } else {
-      try Terminal.answer(ClusterKeys.generate())
+      try Terminal.printResult(ClusterKeys.generate())
     }
   }
 
   /// Writes the files of keys and tokens: both, or neither.
   private static func fill(_ secrets: SecretsDirectory) throws(OutputError) {
-    let tokens = [("read", "reader"), ("write", "writer"), ("admin", "admin")].map { "\($0) \(token()) \($1)\n" }
+    let clients = [(scope: "read", name: "reader"), (scope: "write", name: "writer"), (scope: "admin", name: "admin")]
+    let tokenLines = clients.map { "\($0.scope) \(token()) \($0.name)\n" }
     let files = [
-      (secrets.path(of: .keys), ClusterKeys.generate() + "\n"), (secrets.path(of: .tokens), tokens.joined()),
+      (path: secrets.path(of: .keys), text: ClusterKeys.generate() + "\n"),
+      (path: secrets.path(of: .tokens), text: tokenLines.joined()),
     ]
     var created: [String] = []
-    var current = secrets.path
+    var currentPath = secrets.path
     do {
       try Directory.createParents(of: FilePath(secrets.path))
       _ = try Directory.create(secrets.path)
       // In a set-group-ID directory, such as the package's /etc/unum, the service's group may read the files.
       let isForGroup = try FilePath(secrets.path).stat().permissions.contains(.setGroupID)
+      var permissions = FilePermissions.ownerReadWrite
+      if isForGroup { permissions.insert(.groupRead) }
       for (path, text) in files {
-        current = path
+        currentPath = path
         let file = try FileDescriptor.open(
           FilePath(path), .writeOnly, options: [.create, .exclusiveCreate, .closeOnExec],
-          permissions: isForGroup ? [.ownerReadWrite, .groupRead] : .ownerReadWrite)
+          permissions: permissions)
         created.append(path)
         try file.closeAfter {
           try file.put(text)
@@ -58,16 +62,19 @@ struct KeygenCommand: ParsableCommand {
       }
     } catch {
       for path in created { try? Directory.remove(path) }
-      let exists = "it exists, and a cluster may be using it; name another directory"
-      let problem = FilePath(current).explanation(of: error)
-      throw OutputError(output: current, reason: error as? Errno == .fileExists ? exists : problem.description)
+      if case Errno.fileExists = error {
+        throw OutputError(
+          output: currentPath, reason: "it exists, and a cluster may be using it; name another directory")
+      }
+      throw OutputError(output: currentPath, reason: FilePath(currentPath).explanation(of: error).description)
     }
   }
 
   /// A token of 190 bits from the system's random generator. It needs no escaping in a URL or a shell.
   private static func token() -> String {
     let alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
-    return UntrustedText.tokenPrefix + String((0..<32).compactMap { _ in alphabet.randomElement() })
+    let characters = (0..<32).compactMap { _ in alphabet.randomElement() }
+    return UntrustedText.tokenPrefix + String(characters)
   }
 
   private static func nextSteps(with secrets: SecretsDirectory) -> String {

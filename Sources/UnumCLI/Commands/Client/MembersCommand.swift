@@ -6,7 +6,7 @@ import UnumClient
 struct MembersCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "members", abstract: "Print what a running node knows about the members.",
-    discussion: ClientOptions.statuses)
+    discussion: ClientOptions.commonHelp)
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
@@ -15,7 +15,8 @@ struct MembersCommand: AsyncParsableCommand {
 
   func run() async throws {
     try await options.withClient(addresses) { client in
-      try Terminal.answer(try await client.members(as: options.json ? .json : .text, showsAll: all))
+      let list = try await client.members(as: options.json ? .json : .text, showsAll: all)
+      try Terminal.printResult(list)
     }
   }
 }

@@ -9,7 +9,7 @@ struct SetCommand: AsyncParsableCommand {
     discussion: """
       A value is a 64-bit integer, such as 42, -1, 0x2a or 0b101010.
 
-      \(ClientOptions.statuses)
+      \(ClientOptions.commonHelp)
 
       It is 3 if nobody can tell whether the value was written, or still will be: only a write with --if is safe to \
       repeat, with the same stamp. It is 4 if the condition does not hold, or --bit has met a timer. \
@@ -67,10 +67,10 @@ struct SetOptions: ParsableArguments {
         given: "--for \(duration)", problem: "only a whole value can be timed", remedy: "give --for or --bit")
     }
     let number = try BitNotation.number(ofBit: bit)
-    guard let isOn = ["on": true, "off": false][word] else {
+    guard word == "on" || word == "off" else {
       throw ConfigurationError(
         given: word, problem: "not the state of a bit", remedy: "give on or off first, as in unum set --bit 3 on")
     }
-    return .setBit(number, to: isOn)
+    return .setBit(number, to: word == "on")
   }
 }

@@ -12,7 +12,7 @@ struct StatusCommand: AsyncParsableCommand {
       name is cut off or not ready. Without a size, no member may be dead either. Otherwise the exit status is 1. \
       Long lists of members are folded, except in JSON.
 
-      \(ClientOptions.statuses)
+      \(ClientOptions.commonHelp)
       """)
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
@@ -23,7 +23,8 @@ struct StatusCommand: AsyncParsableCommand {
   func run() async throws {
     try await ClusterClient.run(addresses, trust: trust, json: json) { client in
       let status = try await client.status()
-      try Terminal.answer(json ? StatusText.json(status) : StatusText.text(status))
+      let text = json ? StatusText.json(status) : StatusText.text(status)
+      try Terminal.printResult(text)
       if !status.isHealthy { throw ExitCode.failure }
     }
   }

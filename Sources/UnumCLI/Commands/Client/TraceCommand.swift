@@ -11,22 +11,24 @@ struct TraceCommand: AsyncParsableCommand {
     discussion: """
       A node answers only its own machine, unless it runs with --trace-from any.
 
-      \(ClientOptions.statuses)
+      \(ClientOptions.commonHelp)
       """)
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
   @Option(help: ArgumentHelp("How far back, such as 60s; 10m at most.", valueName: "time")) var last = "60s"
-  @Option(help: ArgumentHelp("Only events about this member, by name or address.", valueName: "member")) var about:
-    String?
+  @Option(help: ArgumentHelp("Only events about this member, by name or address.", valueName: "member"))
+  var about: String?
   @Flag(help: "Print JSON, as the node sends it.") var json = false
   @OptionGroup var trust: TrustOptions
 
   func run() async throws {
     let time = try OptionValue(last, of: "--last").time(in: WaitTime.ofTrace)
     try await ClusterClient.run(addresses, trust: trust) { client in
-      for try await line in try await client.trace(last: time, about: about, as: json ? .json : .text) {
-        guard try Terminal.answer(line) else { return }
+      let lines = try await client.trace(last: time, about: about, as: json ? .json : .text)
+      for try await line in lines {
+        let isOutputOpen = try Terminal.printResult(line)
+        guard isOutputOpen else { return }
       }
     }
   }

@@ -24,7 +24,7 @@ struct VoterHealthCheck {
   /// - Throws: a `StoreError` if a node refuses the request itself, for example without a token.
   func problem() async throws -> String? {
     do {
-      try await check(at: find())
+      try await check(at: findVoter())
       return nil
     } catch let failure as NotVotingError {
       return failure.reason
@@ -34,21 +34,25 @@ struct VoterHealthCheck {
   }
 
   /// Returns a client of the voter itself: one of the given nodes, or else the active member with the voter's name.
-  private func find() async throws -> ClusterClient {
-    for one in await client.clientsOfEachNode() {
-      if let status = try? await one.localStatus(), isOwn(status) { return one }
+  private func findVoter() async throws -> ClusterClient {
+    for node in await client.clientsOfEachNode() {
+      if let status = try? await node.localStatus(), isFromVoter(status) { return node }
     }
     let status = try await client.localStatus()
+    // This throws if the name is not that of exactly one voter.
     _ = try state(in: status)
     guard let member = status.members.first(where: { $0.isActive && $0.name == name }) else {
       throw NotVotingError(reason: "\(shownName) is away")
     }
     // A token that was meant for loopback must not travel without TLS.
-    let ways =
-      client.hasToken && status.node.httpsPort == nil
-      ? [] : member.clients(like: client, securePort: status.node.httpsPort)
-    for way in ways.dropLast() where (try? await way.localStatus()) != nil { return way }
-    guard let last = ways.last else {
+    let wouldExposeToken = client.hasToken && status.node.httpsPort == nil
+    let candidates = wouldExposeToken ? [] : member.clients(like: client, securePort: status.node.httpsPort)
+    // The last candidate needs no test, because the check itself reports its error.
+    for candidate in candidates.dropLast() {
+      let response = try? await candidate.localStatus()
+      if response != nil { return candidate }
+    }
+    guard let last = candidates.last else {
       throw NotVotingError(reason: "unknown, because \(shownName) itself must be asked; add its address to the command")
     }
     return last
@@ -64,7 +68,7 @@ struct VoterHealthCheck {
 
   private func requireVoting(at voter: ClusterClient) async throws {
     let status = try await voter.localStatus()
-    guard isOwn(status) else {
+    guard isFromVoter(status) else {
       throw NotVotingError(reason: "another node than \(shownName) answers at \(voter.addresses.joined())")
     }
     let state = try state(in: status)
@@ -73,7 +77,7 @@ struct VoterHealthCheck {
     }
   }
 
-  private func isOwn(_ status: ClusterStatus) -> Bool { status.members.contains { $0.isSelf && $0.name == name } }
+  private func isFromVoter(_ status: ClusterStatus) -> Bool { status.members.contains { $0.isSelf && $0.name == name } }
 
   private func state(in status: ClusterStatus) throws -> VoterState {
     guard !status.voters.isEmpty else { throw NotVotingError(reason: "the cluster has no voters (VOTERS)") }
@@ -81,7 +85,8 @@ struct VoterHealthCheck {
       throw NotVotingError(
         reason: "\(shownName) is not among the voters, which are \(UntrustedText.list(status.voters.map(\.name)))")
     }
-    guard status.members.count(where: { $0.isActive && $0.name == name }) < 2 else {
+    let membersWithName = status.members.count { $0.isActive && $0.name == name }
+    guard membersWithName <= 1 else {
       throw NotVotingError(reason: "several live members are named \(shownName); stop all but one")
     }
     return voter.state

@@ -41,7 +41,8 @@ struct WriteOptions: ParsableArguments {
     try await options.withClient(addresses) { client in
       let result = try await client.write(write)
       warn(about: result, of: write)
-      try finish(write, printing: etag ? result.stamp.text : options.line(result.stamp, result))
+      let line = etag ? result.stamp.text : options.line(result.stamp, result)
+      try finish(write, printing: line)
       if !result.shortfalls.isEmpty { throw ExitCode.notAsAsked }
     }
   }
@@ -66,7 +67,8 @@ struct WriteOptions: ParsableArguments {
   /// Parses `--timeout`. The node checks it again, because only the node knows whether there are voters.
   private func time() throws(ConfigurationError) -> Duration? {
     guard let timeout else { return nil }
-    return try OptionValue(timeout, of: "--timeout").time(in: wait == nil ? WaitTime.forVoters : WaitTime.withoutVoters)
+    let allowedTimes = wait == nil ? WaitTime.forVoters : WaitTime.withoutVoters
+    return try OptionValue(timeout, of: "--timeout").time(in: allowedTimes)
   }
 
   private func warn(about result: WriteResult, of write: Write) {
@@ -78,12 +80,12 @@ struct WriteOptions: ParsableArguments {
 
   private func finish(_ write: Write, printing line: String) throws {
     do {
-      try Terminal.answer(line)
+      try Terminal.printResult(line)
     } catch {
       guard write.needsVoters else { throw error }
       // Scripts retry an add or a conditional write after status 1, so one that was applied must never exit with 1.
       Terminal.printError("\(error)")
-      throw ExitCode(3)
+      throw ExitCode.unknownOutcome
     }
   }
 }
@@ -91,11 +93,15 @@ struct WriteOptions: ParsableArguments {
 extension ParsableArguments {
   /// Refuses an option among the words that ArgumentParser has passed on unchecked, as it must for negative numbers.
   func refuseOptions(among words: [String]) throws {
-    let isOption = { (word: String) in word.hasPrefix("-") && word.drop { $0 == "-" }.first?.isLetter == true }
+    func isOption(_ word: String) -> Bool {
+      guard word.hasPrefix("-"), let firstAfterDashes = word.first(where: { $0 != "-" }) else { return false }
+      return firstAfterDashes.isLetter
+    }
     guard let index = words.firstIndex(where: isOption) else { return }
     let option = String(words[index].prefix { $0 != "=" })
+    let followsSeparator = words[..<index].contains("--")
     // Parsing an unknown option alone throws ArgumentParser's own error, with its spelling advice.
-    if !words[..<index].contains("--") { _ = try Self.parse([option]) }
+    if !followsSeparator { _ = try Self.parse([option]) }
     throw ValidationError("\(option) stands where only the value and addresses belong")
   }
 }

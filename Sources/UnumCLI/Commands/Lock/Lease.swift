@@ -1,8 +1,8 @@
 // The lock of `unum lock`, as a lease: a timed write that its holder renews. The lease knows nothing of processes.
 //
-// Every write is conditional, and copies of it go to one node after another until the voters answer. So at most one
+// Every write is conditional, and copies of it go to one node after another until the voters respond. So at most one
 // copy is ever applied, however late it arrives, and the stamp in a refusal shows whether one was. A read after a lost
-// answer would not show that, because the write could still arrive after the read.
+// response would not show that, because the write could still arrive after the read.
 
 import NIOConcurrencyHelpers
 import UnumClient
@@ -11,7 +11,7 @@ import UnumClient
 protocol LeaseStore: Sendable {
   func hedge<Value: Sendable>(
     every interval: Duration, _ attempt: @escaping @Sendable (any ValueStore) async throws(StoreError) -> Value,
-    onFailure: (_ error: StoreError, _ isFromAll: Bool) throws -> Void
+    onFailure: (_ error: StoreError, _ haveAllNodesFailed: Bool) throws -> Void
   ) async throws -> Value
 }
 
@@ -28,42 +28,53 @@ final class Lease: Sendable {
     /// The stamps that a release may replace: the one we hold, or the condition and the result of a pending write.
     var stamps: [Stamp] = []
     /// When we learnt that the lock was ours.
-    var taken: Instant?
-    /// When our last applied write was sent, or earlier. The voters started its timer after this time.
-    var sent: Instant?
+    var acquiredAt: Instant?
+    /// When our last applied write was sent, or earlier. The voters started the write's timer after this time.
+    var sentAt: Instant?
     /// Somebody else's stamp, if our last write found one.
-    var other: Stamp?
+    var conflictingStamp: Stamp?
     /// When to kill the command. Set once the lease is lost, which is final.
     var killTime: Instant?
     var lastFailure: String?
-    /// When the standing was last asked for, which the holder does many times in each renewal interval.
-    var checked: Instant?
+    /// When `permission()` was last called. The holder calls it many times in each renewal interval.
+    var checkedAt: Instant?
     /// How long this process did not run, if the lease ran out meanwhile.
     var pause: Duration?
   }
 
-  /// The voters' answer to a conditional write.
-  private struct Verdict {
+  /// The voters' response to a conditional write.
+  private struct Response {
     var stamp: Stamp
-    /// When the answered copy was sent; nil unless that copy was applied.
-    var sent: Instant?
+    /// When the copy that got this response was sent; nil if that copy was refused.
+    var appliedCopySentAt: Instant?
     /// Whether there were other copies, one of which may have been applied.
     var hasOtherCopies = false
   }
 
-  /// The lease's deadlines, as fractions of the duration after `State.sent`. We promise that the command is gone at
-  /// 0.9. Killing at 0.8 leaves a margin for a busy machine, and the last tenth is a margin for clock drift.
-  private static let renewal = 0.2
-  private static let latestStart = 0.4
-  private static let notice = 0.6
-  private static let kill = 0.8
-  /// The fraction of the duration within which every node gets a copy of a write. If one node answers within 0.2, a
-  /// write takes 0.3 at most, so two writes in a row end before `notice`.
-  private static let round = 0.1
+  /// The lease's deadlines, as fractions of its duration after `State.sentAt`.
+  private enum Fraction {
+    /// When the lease is renewed.
+    static let renewal = 0.2
+    /// From this time on, the lease must be renewed before a command may start.
+    static let latestStart = 0.4
+    /// When the command is asked to stop, unless the lease has been renewed.
+    static let stop = 0.6
+    /// When the command is killed. We promise that it is gone at 0.9, so this leaves a margin for a busy machine. The
+    /// last tenth is a margin for clock drift.
+    static let kill = 0.8
+  }
+
+  /// The fraction of the duration for one round, in which every node gets a copy of a write. If one node responds
+  /// within 0.2, a write takes 0.3 at most, so two writes in a row end before `Fraction.stop`.
+  private static let roundFraction = 0.1
   /// The longest timeout that a node accepts for waiting for the voters.
-  private static let longestTimeout: Duration = .seconds(120)
+  private static let maximumTimeout: Duration = .seconds(120)
   /// The cap on one round of taking the lock, and on releasing it. Both keep a user or a standby waiting.
-  private static let longestWait: Duration = .seconds(10)
+  private static let maximumWait: Duration = .seconds(10)
+  /// The attempt of `take` at which we warn that writes are too slow for this duration.
+  private static let attemptWithWarning = 3
+  /// How many rounds fit into the timeout of a release.
+  private static let roundsPerRelease = 4
 
   let duration: Duration
   private let store: any LeaseStore
@@ -89,145 +100,188 @@ final class Lease: Sendable {
   /// - Returns: the current stamp. If ours, there is time to start a command, and its generation is the fencing token.
   func take(on free: Stamp) async throws -> (stamp: Stamp, isOurs: Bool) {
     let value = Int64.random(in: 1...Int64.max)
-    let (round, timeout) = (min(duration * Self.round, Self.longestWait), duration * Self.latestStart)
-    var (stamp, count) = (free, 0)
+    let round = min(duration * Self.roundFraction, Self.maximumWait)
+    let timeout = duration * Fraction.latestStart
+    var stamp = free
+    var attempt = 0
     repeat {
-      count += 1
-      if count == 3 {
+      attempt += 1
+      if attempt == Self.attemptWithWarning {
         report("writes take too long for a lock of \(duration.inWords); raise --for; still trying")
       }
-      stamp = try await claim(value, on: stamp, every: round, outlastsRefusals: false) { timeout }
+      stamp = try await claim(value, on: stamp, every: round, retriesAllErrors: false, timeout: { timeout })
     } while isTooLateToStart
-    return state.withLockedValue { [time = now()] state in
-      state.taken = state.other == nil ? time : nil
-      return (stamp, state.other == nil)
+    let time = now()
+    return state.withLockedValue { state in
+      let isOurs = state.conflictingStamp == nil
+      state.acquiredAt = isOurs ? time : nil
+      return (stamp, isOurs)
     }
   }
 
   /// Keeps renewing the lease until the lock is lost or the task is cancelled.
   func keep() async throws {
-    while standing() == .mayRun, let sent = state.withLockedValue({ $0.sent }) {
-      try await sleep(max(sent + duration * Self.renewal - now(), .zero))
+    while standing() == .mayRun {
+      guard let sentAt = state.withLockedValue({ $0.sentAt }) else { return }
+      let renewalTime = sentAt + duration * Fraction.renewal
+      try await sleep(max(renewalTime - now(), .zero))
       try await renew()
     }
   }
 
   /// Renews the lease once, and returns when the voters have said whether the lock is still ours.
   func renew() async throws {
-    guard let (held, sent) = state.withLockedValue({ state in state.stamps.first.map { ($0, state.sent) } }), let sent
-    else { return }
-    let deadline = sent + duration * Self.notice
-    _ = try await claim(held.value, on: held, every: duration * Self.round, outlastsRefusals: true) { [now] in
-      deadline - now()
-    }
+    let snapshot = state.withLockedValue { $0 }
+    guard let stamp = snapshot.stamps.first, let sentAt = snapshot.sentAt else { return }
+    let deadline = sentAt + duration * Fraction.stop
+    let timeLeft = { @Sendable [now] in deadline - now() }
+    let round = duration * Self.roundFraction
+    _ = try await claim(stamp.value, on: stamp, every: round, retriesAllErrors: true, timeout: timeLeft)
   }
 
-  /// What the command may do now. This depends only on the clock and on past answers, and never waits.
+  /// What the command may do now. This depends only on the clock and on past responses, and never waits.
   func standing() -> Standing {
     let time = now()
     return state.withLockedValue { state in
-      guard let sent = state.sent else { return .mustBeKilled }
-      let gap = time - (exchange(&state.checked, with: time) ?? time)
-      if state.killTime == nil, state.other != nil || time >= sent + duration * Self.notice {
-        if gap >= duration * Self.renewal, time >= sent + duration * Self.notice { state.pause = gap }
-        state.killTime = min(time + duration * (Self.kill - Self.notice), sent + duration * Self.kill)
-      }
-      return state.killTime.map { time < $0 ? .mustStop : .mustBeKilled } ?? .mayRun
+      guard let sentAt = state.sentAt else { return .mustBeKilled }
+      if state.killTime == nil { checkForLoss(&state, sentAt: sentAt, at: time) }
+      state.checkedAt = time
+      guard let killTime = state.killTime else { return .mayRun }
+      return time < killTime ? .mustStop : .mustBeKilled
     }
+  }
+
+  /// Sets the kill time if the lease was not renewed in time, or if somebody else has written the value.
+  private func checkForLoss(_ state: inout State, sentAt: Instant, at time: Instant) {
+    let isOverdue = time >= sentAt + duration * Fraction.stop
+    guard isOverdue || state.conflictingStamp != nil else { return }
+    if isOverdue, let checkedAt = state.checkedAt {
+      let timeSinceCheck = time - checkedAt
+      if timeSinceCheck >= duration * Fraction.renewal { state.pause = timeSinceCheck }
+    }
+    let gracePeriod = duration * (Fraction.kill - Fraction.stop)
+    let latestKillTime = sentAt + duration * Fraction.kill
+    state.killTime = min(time + gracePeriod, latestKillTime)
   }
 
   /// Why the lock was lost, for messages.
   var causeOfLoss: String {
     state.withLockedValue { state in
       if let pause = state.pause {
-        let seconds = Duration.milliseconds(Int(pause / .milliseconds(1))).inWords
-        return "this machine slept, or this process was stopped, for \(seconds)"
+        let roundedPause = Duration.milliseconds(Int(pause / .milliseconds(1)))
+        return "this machine slept, or this process was stopped, for \(roundedPause.inWords)"
       }
-      return state.other.map { "the value has become \($0.value)" }
-        ?? "it was not renewed in time (\(state.lastFailure ?? "no answer"))"
+      if let stamp = state.conflictingStamp { return "the value has become \(stamp.value)" }
+      let failure = state.lastFailure ?? "no answer"
+      return "it was not renewed in time (\(failure))"
     }
   }
 
   /// Frees the lock if it is ours. A pending renewal then either fails its condition, or is released too.
-  /// - Parameter least: the lock stays taken until this time has passed since `take`.
+  /// - Parameter minimumHoldTime: the lock stays taken until this time has passed since `take`.
   /// - Returns: somebody else's stamp, if that has certainly replaced ours since the last renewal.
   @discardableResult
-  func release(after least: Duration = .zero) async -> Stamp? {
-    let (stamps, taken) = state.withLockedValue { ($0.stamps, $0.taken) }
-    guard let first = stamps.first, let last = stamps.last else { return nil }
-    let rest = taken.map { $0 + least - now() } ?? .zero
-    let change: Write.Change = rest > .zero ? .setTimed(last.value, for: max(rest, .seconds(1)), then: 0) : .set(0)
-    let limit = min(max(duration * Self.latestStart, .seconds(1)), Self.longestWait)
-    let verdict = try? await Task.withTimeout(limit, sleep: sleep) { [self] in
-      let release = { (condition: Stamp) in
-        try await self.send(change, on: condition, every: limit / 4, outlastsRefusals: false) { limit }
-      }
-      let verdict = try await release(first)
-      return verdict.stamp == last && first != last ? try await release(last) : verdict
+  func release(after minimumHoldTime: Duration = .zero) async -> Stamp? {
+    let snapshot = state.withLockedValue { $0 }
+    // The two stamps are the same unless a write is pending.
+    guard let confirmedStamp = snapshot.stamps.first, let latestStamp = snapshot.stamps.last else { return nil }
+    var timeToHold = Duration.zero
+    if let acquiredAt = snapshot.acquiredAt { timeToHold = acquiredAt + minimumHoldTime - now() }
+    var change = Write.Change.set(0)
+    if timeToHold > .zero { change = .setTimed(latestStamp.value, for: max(timeToHold, .seconds(1)), then: 0) }
+
+    guard let response = await sendRelease(change, on: confirmedStamp, orOn: latestStamp) else {
+      let failure = timeToHold > .zero ? "could not keep the lock for --at-least" : "could not release the lock"
+      if snapshot.acquiredAt != nil { report("\(failure); its timer of \(duration.inWords) will free it") }
+      return nil
     }
-    if let verdict { return verdict.sent == nil && !verdict.hasOtherCopies ? verdict.stamp : nil }
-    let failure = rest > .zero ? "could not keep the lock for --at-least" : "could not release the lock"
-    if taken != nil { report("\(failure); its timer of \(duration.inWords) will free it") }
-    return nil
+    let mayHaveReleased = response.appliedCopySentAt != nil || response.hasOtherCopies
+    if mayHaveReleased { return nil }
+    return response.stamp
   }
 
   // MARK: Writing
 
+  /// Sends a release, and sends it again if our pending write was applied first. Nil after a timeout or an error.
+  private func sendRelease(_ change: Write.Change, on confirmedStamp: Stamp, orOn latestStamp: Stamp) async -> Response?
+  {
+    let timeout = min(max(duration * Fraction.latestStart, .seconds(1)), Self.maximumWait)
+    let round = timeout / Self.roundsPerRelease
+    @Sendable func attempt(on condition: Stamp) async throws -> Response {
+      try await send(change, on: condition, every: round, retriesAllErrors: false, timeout: { timeout })
+    }
+    return try? await Task.withTimeout(timeout, sleep: sleep) {
+      let response = try await attempt(on: confirmedStamp)
+      let hadPendingWrite = latestStamp != confirmedStamp
+      if hadPendingWrite, response.stamp == latestStamp { return try await attempt(on: latestStamp) }
+      return response
+    }
+  }
+
   /// Whether the lock is ours, but its confirmation took so long that it must be renewed first.
   private var isTooLateToStart: Bool {
-    guard let sent = state.withLockedValue({ $0.other == nil ? $0.sent : nil }) else { return false }
-    return now() >= sent + duration * Self.latestStart
+    let snapshot = state.withLockedValue { $0 }
+    guard snapshot.conflictingStamp == nil, let sentAt = snapshot.sentAt else { return false }
+    return now() >= sentAt + duration * Fraction.latestStart
   }
 
   /// Writes the value with a new timer, records whether the write was applied, and returns the current stamp.
   private func claim(
-    _ value: Int64, on condition: Stamp, every round: Duration, outlastsRefusals: Bool,
+    _ value: Int64, on condition: Stamp, every round: Duration, retriesAllErrors: Bool,
     timeout: @escaping @Sendable () -> Duration
   ) async throws -> Stamp {
     let result = Stamp(generation: condition.generation + 1, value: value, timer: .init(duration: duration, then: 0))
-    let firstSent = now()
+    let firstSentAt = now()
     state.withLockedValue { $0.stamps = [condition, result] }
-    let verdict = try await send(
-      .setTimed(value, for: duration, then: 0), on: condition, every: round, outlastsRefusals: outlastsRefusals,
+    let response = try await send(
+      .setTimed(value, for: duration, then: 0), on: condition, every: round, retriesAllErrors: retriesAllErrors,
       timeout: timeout)
-    // If a refusal shows our own stamp, any of the other copies may have made it.
-    let sent = verdict.sent ?? (verdict.stamp == result ? firstSent : nil)
+    var sentAt = response.appliedCopySentAt
+    // A refusal that shows our own stamp means that another copy was applied. Assume that it was the earliest.
+    if sentAt == nil, response.stamp == result { sentAt = firstSentAt }
     state.withLockedValue { state in
-      state.stamps = sent == nil ? [] : [verdict.stamp]
-      state.other = sent == nil ? verdict.stamp : nil
-      state.sent = sent ?? state.sent
+      if let sentAt {
+        state.stamps = [response.stamp]
+        state.conflictingStamp = nil
+        state.sentAt = sentAt
+      } else {
+        state.stamps = []
+        state.conflictingStamp = response.stamp
+      }
       if state.killTime == nil { state.lastFailure = nil }
     }
-    return verdict.stamp
+    return response.stamp
   }
 
   /// Sends copies of a conditional write until the voters apply or refuse one. Each copy waits for `timeout()`.
-  /// - Parameter outlastsRefusals: whether to retry after errors such as a wrong token, whose file may be replaced.
+  /// - Parameter retriesAllErrors: whether to retry after errors such as a wrong token, whose file may be replaced.
   private func send(
-    _ change: Write.Change, on condition: Stamp, every round: Duration, outlastsRefusals: Bool,
+    _ change: Write.Change, on condition: Stamp, every round: Duration, retriesAllErrors: Bool,
     timeout: @escaping @Sendable () -> Duration
-  ) async throws -> Verdict {
+  ) async throws -> Response {
     let copies = NIOLockedValueBox(0)
     var causes = ReportedCauses()
-    var verdict = try await store.hedge(every: round) { [now] node throws(StoreError) in
+    var response = try await store.hedge(every: round) { [now] node throws(StoreError) in
       copies.withLockedValue { $0 += 1 }
-      let (sent, timeout) = (now(), min(max(timeout(), round), Self.longestTimeout))
+      let sentAt = now()
+      let copyTimeout = min(max(timeout(), round), Self.maximumTimeout)
       do throws(StoreError) {
-        return Verdict(
-          stamp: try await node.write(Write(change, ifCurrent: condition, timeout: timeout)).stamp, sent: sent)
+        let result = try await node.write(Write(change, ifCurrent: condition, timeout: copyTimeout))
+        return Response(stamp: result.stamp, appliedCopySentAt: sentAt)
       } catch {
         guard error.code == .conditionFailed, let current = error.current else { throw error }
-        return Verdict(stamp: current)
+        return Response(stamp: current)
       }
-    } onFailure: { error, isFromAll in
+    } onFailure: { error, haveAllNodesFailed in
       state.withLockedValue { $0.lastFailure = error.description }
       // Failures of single nodes are routine.
-      guard isFromAll else { return }
-      guard outlastsRefusals || error.code.isRetryable else { throw error }
-      if causes.insert(error) { report("\(error); still trying") }
+      guard haveAllNodesFailed else { return }
+      guard retriesAllErrors || error.code.isRetryable else { throw error }
+      let isNewCause = causes.insert(error)
+      if isNewCause { report("\(error); still trying") }
     }
-    verdict.hasOtherCopies = copies.withLockedValue { $0 > 1 }
-    return verdict
+    response.hasOtherCopies = copies.withLockedValue { $0 > 1 }
+    return response
   }
 }
 
@@ -236,5 +290,8 @@ struct ReportedCauses {
   private var texts: Set<String> = []
 
   /// Returns whether the error has a new cause. Digits are ignored, because they may change from try to try.
-  mutating func insert(_ error: StoreError) -> Bool { texts.insert(error.description.filter { !$0.isNumber }).inserted }
+  mutating func insert(_ error: StoreError) -> Bool {
+    let cause = error.description.filter { !$0.isNumber }
+    return texts.insert(cause).inserted
+  }
 }

@@ -50,9 +50,9 @@ struct LockCommand: AsyncParsableCommand {
   @OptionGroup var trust: TrustOptions
 
   /// The longest lease or wait. A holder that dies blocks all others for the whole lease, so more is a mistake.
-  private static let longest: Duration = .seconds(3600)
-  /// How long `--no-wait` tries to get an answer: enough to get past a silent node.
-  private static let answerLimit: Duration = .seconds(15)
+  private static let maximumDuration: Duration = .seconds(3600)
+  /// How long `--no-wait` tries to get a response: enough to try another node if one hangs.
+  private static let noWaitTimeout: Duration = .seconds(15)
 
   /// Whether the words after this one belong to the user's command.
   static func beginsCommand(_ word: String) -> Bool { word == "--" }
@@ -61,25 +61,32 @@ struct LockCommand: AsyncParsableCommand {
     guard let command = ExternalCommand.after(Self.beginsCommand) else {
       throw ConfigurationError(given: "lock", problem: "names no command", remedy: "give one after --")
     }
-    let duration = try OptionValue(self.duration, of: "--for").time(in: Stamp.Timer.durations.lowerBound...Self.longest)
+    let allowedDurations = Stamp.Timer.durations.lowerBound...Self.maximumDuration
+    let duration = try OptionValue(self.duration, of: "--for").time(in: allowedDurations)
     let limit = try waitLimit()
-    let least = try atLeast.map { try OptionValue($0, of: "--at-least").time(in: Stamp.Timer.durations) } ?? .zero
+    let holdTime = try minimumHoldTime()
     try trust.requireOneCluster(given: addresses)
     try await ClusterClient.run(addresses, trust: trust) { client in
       let lease = Lease(for: duration, in: client) { Terminal.printError($0) }
-      let outcome = await takeTurn(running: command, under: lease, with: client, within: limit, atLeast: least)
+      let outcome = await runUnderLock(command, lease: lease, with: client, within: limit, atLeast: holdTime)
       // After Ctrl-C a shell continues its script, unless the program that it waits for dies of the signal.
       if outcome.isInterrupted { JobControl.endByInterrupt() }
       switch outcome {
-      case .ended(let termination): if termination.status != 0 { throw ExitCode(termination.status) }
+      case .ended(let termination):
+        if termination.status != 0 { throw ExitCode(termination.status) }
       case .failed(let status): throw ExitCode(status)
       }
     }
   }
 
+  private func minimumHoldTime() throws(ConfigurationError) -> Duration {
+    guard let atLeast else { return .zero }
+    return try OptionValue(atLeast, of: "--at-least").time(in: Stamp.Timer.durations)
+  }
+
   private func waitLimit() throws(ConfigurationError) -> Duration? {
-    guard let timeout else { return noWait ? Self.answerLimit : nil }
-    let time = try OptionValue(timeout, of: "--timeout").time(in: Duration.zero...Self.longest)
+    guard let timeout else { return noWait ? Self.noWaitTimeout : nil }
+    let time = try OptionValue(timeout, of: "--timeout").time(in: Duration.zero...Self.maximumDuration)
     guard time > .zero, !noWait else {
       throw ConfigurationError(
         given: "--timeout \(timeout)", problem: "there is no wait to limit", remedy: "give a time above 0, or --no-wait"
@@ -88,40 +95,41 @@ struct LockCommand: AsyncParsableCommand {
     return time
   }
 
-  private func takeTurn(
-    running command: ExternalCommand, under lease: Lease, with client: ClusterClient, within limit: Duration?,
-    atLeast least: Duration
+  private func runUnderLock(
+    _ command: ExternalCommand, lease: Lease, with client: ClusterClient, within limit: Duration?,
+    atLeast holdTime: Duration
   ) async -> LockHolder.Outcome {
-    await withSignals { forWait, forCommand in
-      var watchdog: Watchdog?
+    await withSignals { signalsForWait, signalsForCommand in
+      var watchdogToDismiss: Watchdog?
       let outcome: LockHolder.Outcome
       do {
         // The watchdog starts before the wait, and ends after the release, which keeps the hand-over short.
-        var current = try await startWatchdog(replacing: &watchdog)
+        var watchdog = try await startWatchdog(replacing: &watchdogToDismiss)
         let waiter = LockWaiter(for: lease, with: client, waits: !noWait, isQuiet: quiet)
-        let token = try await acquire(with: waiter, within: limit, until: forWait)
-        if !current.isAlive { current = try await startWatchdog(replacing: &watchdog) }
-        let holder = LockHolder(command, lease: lease, watchdog: current, keepsDaemons: keepDaemons, on: client.loop)
-        outcome = await release(lease, after: holder.hold(token: token, forwarding: forCommand), atLeast: least)
+        let token = try await acquire(with: waiter, within: limit, until: signalsForWait)
+        if !watchdog.isAlive { watchdog = try await startWatchdog(replacing: &watchdogToDismiss) }
+        let holder = LockHolder(command, lease: lease, watchdog: watchdog, keepsDaemons: keepDaemons, on: client.loop)
+        let runOutcome = await holder.hold(token: token, forwarding: signalsForCommand)
+        outcome = await release(lease, after: runOutcome, atLeast: holdTime)
       } catch {
-        outcome = self.outcome(afterWait: error, of: client)
+        outcome = self.outcome(ofFailedWait: error, of: client)
         await lease.release()
       }
-      await watchdog?.dismiss()
+      await watchdogToDismiss?.dismiss()
       return outcome
     }
   }
 
   /// Releases the lock after a run, and returns the run's outcome, unless the release shows that the lock was lost.
-  private func release(_ lease: Lease, after outcome: LockHolder.Outcome, atLeast least: Duration) async
+  private func release(_ lease: Lease, after outcome: LockHolder.Outcome, atLeast holdTime: Duration) async
     -> LockHolder.Outcome
   {
     guard case .ended = outcome else {
       await lease.release()
       return outcome
     }
-    guard let other = await lease.release(after: least) else { return outcome }
-    Terminal.printError("lost the lock before the command ended: the value has become \(other.value)")
+    guard let conflictingStamp = await lease.release(after: holdTime) else { return outcome }
+    Terminal.printError("lost the lock before the command ended: the value has become \(conflictingStamp.value)")
     return .failed(status: Status.lost)
   }
 
@@ -129,18 +137,20 @@ struct LockCommand: AsyncParsableCommand {
   private func withSignals(_ body: (AsyncStream<UnixSignal>, AsyncStream<UnixSignal>) async -> LockHolder.Outcome) async
     -> LockHolder.Outcome
   {
-    let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
-    let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit, .sigusr1, .sigusr2] + hangUp)
-    let (first, second) = (AsyncStream.makeStream(of: UnixSignal.self), AsyncStream.makeStream(of: UnixSignal.self))
+    var trapped: [UnixSignal] = [.sigterm, .sigint, .sigquit, .sigusr1, .sigusr2]
+    if !CurrentProcess.ignoresHangUps { trapped.append(.sighup) }
+    let signals = await UnixSignalsSequence(trapping: trapped)
+    let forWait = AsyncStream.makeStream(of: UnixSignal.self)
+    let forCommand = AsyncStream.makeStream(of: UnixSignal.self)
     return await withDiscardingTaskGroup { tasks in
       tasks.addTask {
         for await signal in signals {
-          first.continuation.yield(signal)
-          second.continuation.yield(signal)
+          forWait.continuation.yield(signal)
+          forCommand.continuation.yield(signal)
         }
       }
       defer { tasks.cancelAll() }
-      return await body(first.stream, second.stream)
+      return await body(forWait.stream, forCommand.stream)
     }
   }
 
@@ -167,12 +177,14 @@ struct LockCommand: AsyncParsableCommand {
         return nil
       }
       defer { tasks.cancelAll() }
-      guard let token = try await tasks.next() ?? nil else { throw ExitCode(Status.notAcquired) }
+      guard let firstResult = try await tasks.next(), let token = firstResult else {
+        throw ExitCode(Status.notAcquired)
+      }
       return token
     }
   }
 
-  private func outcome(afterWait error: any Error, of client: ClusterClient) -> LockHolder.Outcome {
+  private func outcome(ofFailedWait error: any Error, of client: ClusterClient) -> LockHolder.Outcome {
     switch error {
     case let interruption as InterruptionError: return .ended(.signaled(interruption.signal.rawValue))
     case let code as ExitCode: return .failed(status: code.rawValue)

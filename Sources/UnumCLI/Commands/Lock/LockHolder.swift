@@ -53,19 +53,21 @@ final class LockHolder: Sendable {
       tasks.addTask { try? await terminal?.lendWhenNeeded(to: self.run, stoppingFor: self.checkInterval) }
       defer { tasks.cancelAll() }
       let outcome = await runCommand(token: token)
+      guard let terminal else { return outcome }
       // If the command caught a Ctrl-C, only the watchdog has seen it, because it shares the command's group.
-      guard terminal != nil, await watchdog.dismiss() else { return outcome }
-      isInterrupted = true
+      isInterrupted = await watchdog.dismiss()
+      guard isInterrupted else { return outcome }
       run.reclaimDaemons()
       await supervisor.end(run, of: command.name)
-      // Bash aborts a script only if its child dies of the signal, so we do that, as `flock` does.
-      return terminal?.isAlone == true ? outcome : .ended(.signaled(UnixSignal.sigint.rawValue))
+      if terminal.isAloneInGroup { return outcome }
+      // Bash aborts a script only if its child dies of the signal, so this process must die of it, as `flock` does.
+      return .ended(.signaled(UnixSignal.sigint.rawValue))
     }
     // Check once more: this process may have been paused since the last check, while the command ran without the lock.
     enforceLease()
-    let stopped = loop.makePromise(of: Void.self)
-    timer.cancel(promise: stopped)
-    try? await stopped.futureResult.get()
+    let timerStopped = loop.makePromise(of: Void.self)
+    timer.cancel(promise: timerStopped)
+    try? await timerStopped.futureResult.get()
     terminal?.takeBack(from: run, isInterrupted: isInterrupted || outcome.isInterrupted)
     reportEndedDaemons()
     guard case .ended = outcome, isLost.withLockedValue({ $0 }) else { return outcome }
@@ -83,9 +85,10 @@ final class LockHolder: Sendable {
 
   private func runCommand(token: UInt64) async -> Outcome {
     do {
-      // Clients warn of unknown variables, but not of empty ones.
+      // The marker is empty, so that a client which the command runs does not warn of an unknown variable.
       let variables = ["UNUM_FENCING_TOKEN": "\(token)", watchdog.marker: ""]
-      return .ended(try await supervisor.run(command, as: run, adding: variables).termination)
+      let result = try await supervisor.run(command, as: run, adding: variables)
+      return .ended(result.termination)
     } catch {
       let (cause, remedy) = command.explanation(of: error)
       Terminal.printError("\(command.name) cannot be started (\(cause)); \(remedy)")
@@ -101,26 +104,30 @@ final class LockHolder: Sendable {
   }
 
   private func enforceLease() {
-    let standing = lease.standing()
-    guard standing != .mayRun else { return }
-    if !isLost.exchange(true) { run.terminate() }
-    if standing == .mustBeKilled { run.killAll() }
+    let permission = lease.standing()
+    guard permission != .mayRun else { return }
+    let wasAlreadyLost = isLost.exchange(true)
+    if !wasAlreadyLost { run.terminate() }
+    if permission == .mustBeKilled { run.killAll() }
   }
 
   /// Forwards each signal to where it would go without the lock: SIGINT and SIGQUIT to the whole group, as a terminal
   /// does, and the others to the command, which decides what they mean for its workers.
   private func forward(_ signals: AsyncStream<UnixSignal>) async throws {
-    var askedToStop: ContinuousClock.Instant?
+    var firstSIGTERMAt: ContinuousClock.Instant?
     for await signal in signals {
       while supervisor.phase == .notStarted { try await Task.sleep(for: .milliseconds(1)) }
-      let wasAskedToStop = askedToStop.map { .now - $0 >= StopSignals.sameSignal } ?? false
+      var isSecondStopRequest = false
+      if let firstSIGTERMAt, [.sigterm, .sigint].contains(signal) {
+        isSecondStopRequest = .now - firstSIGTERMAt >= StopSignals.duplicateWindow
+      }
       if [.sigterm, .sigint, .sigquit].contains(signal) { run.interrupt() }
       if signal == .sigterm {
-        askedToStop = askedToStop ?? .now
-        supervisor.isPatient = true
+        if firstSIGTERMAt == nil { firstSIGTERMAt = .now }
+        supervisor.waitsInsteadOfKilling = true
       }
       switch (signal, supervisor.phase) {
-      case (.sigterm, .ended) where wasAskedToStop, (.sigint, .ended) where wasAskedToStop: run.killAll()
+      case (_, .ended) where isSecondStopRequest: run.killAll()
       case (.sigint, _), (.sigquit, _): run.forward(signal.rawValue)
       case (_, .running(let process)): run.forward(signal.rawValue, onlyTo: process)
       default: break
@@ -131,5 +138,8 @@ final class LockHolder: Sendable {
 
 extension LockHolder.Outcome {
   /// Whether SIGINT ended the command or the wait for the lock.
-  var isInterrupted: Bool { if case .ended(.signaled(UnixSignal.sigint.rawValue)) = self { true } else { false } }
+  var isInterrupted: Bool {
+    guard case .ended(let termination) = self else { return false }
+    return termination == .signaled(UnixSignal.sigint.rawValue)
+  }
 }

@@ -1,6 +1,6 @@
 // `unum local`: a whole cluster in one process, to try things out and to develop against. No Docker, no configuration.
 //
-// The nodes are real: each has its own sockets, gossips and answers over HTTP. Only a crash cannot be tried, since it
+// The nodes are real: each has its own sockets, gossips and serves HTTP. Only a crash cannot be tried, since it
 // would end them all. Child processes would need supervising, and would outlive a parent that is killed.
 
 import ArgumentParser
@@ -17,7 +17,7 @@ struct LocalCommand: AsyncParsableCommand {
     discussion: "Ctrl-C ends it.")
 
   /// The allowed number of nodes. More would still run well, but nobody could read the output.
-  private static let limits = 1...100
+  private static let allowedNodeCounts = 1...100
 
   @Option(help: ArgumentHelp("Number of nodes, 1 to 100.", valueName: "count")) var nodes = "5"
   @Option(help: ArgumentHelp("How many of them vote: 1, 3 or 5. Their disks are temporary.", valueName: "count"))
@@ -31,7 +31,7 @@ struct LocalCommand: AsyncParsableCommand {
   @Option(help: Setting.logFormat.argumentHelp(), completion: Setting.logFormat.completion) var logFormat: String?
 
   func run() async throws {
-    let nodes = try OptionValue(self.nodes, of: "--nodes").count(in: LocalCommand.limits)
+    let nodes = try OptionValue(self.nodes, of: "--nodes").count(in: LocalCommand.allowedNodeCounts)
     try checkPorts(for: nodes)
     let voters = try voterCount(among: nodes)
     var defaults = ServeConfiguration()
@@ -52,10 +52,11 @@ struct LocalCommand: AsyncParsableCommand {
   }
 
   private func checkPorts(for nodes: Int) throws(ConfigurationError) {
-    guard httpPort == 0 || (1...65_536 - nodes).contains(httpPort) else {
+    let maximumFirstPort = Int(UInt16.max) - (nodes - 1)
+    guard httpPort == 0 || (1...maximumFirstPort).contains(httpPort) else {
       throw ConfigurationError(
         given: "--http-port \(httpPort)", problem: "there is no room for \(nodes - 1) more ports after it",
-        remedy: "give 0 or 1 to \(65_536 - nodes)")
+        remedy: "give 0 or 1 to \(maximumFirstPort)")
     }
   }
 
@@ -94,7 +95,7 @@ private struct LocalCluster: Service {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       var started: [UnumServer] = []
       for index in 0..<nodes {
-        let server = make(index, seed: started.first?.node.address, on: threads)
+        let server = makeServer(index, seed: started.first?.node.address, on: threads)
         tasks.addTask { try await server.run() }
         do {
           try await server.node.waitUntilStarted()
@@ -112,16 +113,17 @@ private struct LocalCluster: Service {
   }
 
   /// Makes one node. All nodes join the first one and learn of each other by gossip.
-  private func make(_ index: Int, seed: Address?, on threads: NodeThreads) -> UnumServer {
+  private func makeServer(_ index: Int, seed: Address?, on threads: NodeThreads) -> UnumServer {
     let name = LocalCluster.name(index)
-    var node = UnumNode.Configuration(
-      seeds: seed.map { ["\($0)"] } ?? [], size: nodes, cluster: "local", name: name, bind: "127.0.0.1:0")
+    var node = UnumNode.Configuration(seeds: [], size: nodes, cluster: "local", name: name, bind: "127.0.0.1:0")
+    if let seed { node.seeds = ["\(seed)"] }
     node.advertise = "127.0.0.1"
     node.voters = (0..<voters).map(LocalCluster.name)
     if let disks, index < voters { node.dataDirectory = disks.path.appending(name).string }
     // All nodes share 8 MB, so that a hundred of them stay small.
     node.traceMemory = (8 << 20) / nodes
-    var server = UnumServer.Configuration(address: "127.0.0.1:\(httpPort == 0 ? 0 : httpPort + index)")
+    let port = httpPort == 0 ? 0 : httpPort + index
+    var server = UnumServer.Configuration(address: "127.0.0.1:\(port)")
     server.openFiles = openFiles / nodes
     var logger = logger
     logger[metadataKey: "node"] = "\(name)"
@@ -130,30 +132,41 @@ private struct LocalCluster: Service {
 
   private static func name(_ index: Int) -> String { "node\(index + 1)" }
 
+  private static func welcomeLine(for node: UnumNode, at url: String) -> String {
+    let name = node.configuration.name ?? ""
+    let gossipAddress = node.address?.description ?? ""
+    var line = "  \(name)  \(url)  gossip on \(gossipAddress)"
+    if node.configuration.voters.contains(name) { line += "  votes" }
+    return line
+  }
+
   /// The welcome text: each node's addresses, and what to type next.
   private func welcome(_ servers: [UnumServer]) -> String {
-    let urls = servers.map { "http://\($0.address?.description ?? "")" }
-    let list = zip(servers.map(\.node), urls).map { node, url in
-      let name = node.configuration.name ?? ""
-      let role = node.configuration.voters.contains(name) ? "  votes" : ""
-      return "  \(name)  \(url)  gossip on \(node.address?.description ?? "")\(role)"
-    }
-    let first = urls.first ?? ""
-    let last = urls.last ?? ""
-    let address = httpPort == DefaultPort.http ? "" : " \(servers.first?.address?.description ?? "")"
+    let addresses = servers.map { $0.address?.description ?? "" }
+    let urls = addresses.map { "http://\($0)" }
+    let list = zip(servers, urls).map { server, url in Self.welcomeLine(for: server.node, at: url) }
+    let firstURL = urls.first ?? ""
+    let lastURL = urls.last ?? ""
+    let heading = nodes == 1 ? "One node" : "\(nodes) nodes, one value"
+    let writeRequest = voters > 0 ? "-X POST \(firstURL)/add/1" : "\(firstURL)/set/5"
+    let readRequest = voters > 0 ? "'\(lastURL)/get?linearizable'" : "\(lastURL)/get"
+    var addressArgument = ""
+    if httpPort != DefaultPort.http, let address = addresses.first { addressArgument = " " + address }
+    var cleanupNote = ""
+    if let disks { cleanupNote = ", and removes \(disks.path)" }
     return """
-      \(nodes == 1 ? "One node" : "\(nodes) nodes, one value"): open \(first) in a browser, or use curl.
+      \(heading): open \(firstURL) in a browser, or use curl.
       \(list.joined(separator: "\n"))
 
       Write on one, read on another:
-        curl \(voters > 0 ? "-X POST \(first)/add/1" : "\(first)/set/5")
-        curl \(voters > 0 ? "'\(last)/get?linearizable'" : "\(last)/get")
+        curl \(writeRequest)
+        curl \(readRequest)
 
       Or use the commands:
-        unum get\(address)
-        unum members\(address)
+        unum get\(addressArgument)
+        unum members\(addressArgument)
 
-      Ctrl-C ends it\(disks.map { ", and removes \($0.path)" } ?? "").
+      Ctrl-C ends it\(cleanupNote).
       """
   }
 }

@@ -9,7 +9,7 @@ import UnumHTTP
 struct NodeSecrets {
   private let tokens: SecretFile.Content?
   private let keys: SecretFile.Content?
-  private let certificate: [SecretFile.Content]?
+  private let certificate: CertificateFiles.Contents?
 
   /// Reads the files that the configuration names, and puts their secrets into it.
   init(loadingInto configuration: inout ServeConfiguration) throws(ConfigurationError) {
@@ -18,42 +18,42 @@ struct NodeSecrets {
     certificate = try configuration.certificate.read()
     configuration.server.routes.tokens = try tokens?.tokens()
     configuration.node.keys = try keys?.keys()
-    configuration.server.certificate = try certificate.map(CertificateFiles.parse)
+    configuration.server.certificate = try certificate?.parse()
   }
 
   /// The source of the alarm that names the secrets whose files are refused. The log says why.
   static func alarmSource(for files: [FileReloader]) -> AlarmSource {
-    // The reloaders keep the node, so the source must not keep them.
+    // The reloaders retain the node, which retains the source. Capturing them would make a reference cycle.
     let states = files.map { (name: $0.name, isRefused: $0.isRefused) }
     return {
-      let names = states.filter { $0.isRefused.withLockedValue { $0 } }.map(\.name).joined(separator: " and ")
-      return names.isEmpty ? nil : Alarm(.secretsRefused, "the node cannot use the new \(names), and keeps the old")
+      let refused = states.filter { state in state.isRefused.withLockedValue { $0 } }
+      guard !refused.isEmpty else { return nil }
+      let names = refused.map(\.name).joined(separator: " and ")
+      return Alarm(.secretsRefused, "the node cannot use the new \(names), and keeps the old")
     }
   }
 
   /// Makes an independent reloader for each secret: an expired certificate must not keep a stolen token valid.
-  func followed(by server: UnumServer, logger: Logger) -> [FileReloader] {
-    let tokens = tokens.map {
-      FileReloader("tokens", inUse: [$0]) { new throws(ConfigurationError) in
-        server.routes.replaceTokens(with: try new[0].tokens())
+  func reloaders(for server: UnumServer, logger: Logger) -> [FileReloader] {
+    let tokenReloader = tokens.map { tokens in
+      FileReloader("tokens", singleFile: tokens) { content throws(ConfigurationError) in
+        server.routes.replaceTokens(with: try content.tokens())
       }
     }
-    let keys = keys.map {
-      FileReloader("keys", inUse: [$0]) { new throws(ConfigurationError) in
-        _ = server.node.replaceKeys(with: try new[0].keys())
+    let keyReloader = keys.map { keys in
+      FileReloader("keys", singleFile: keys) { content throws(ConfigurationError) in
+        _ = server.node.replaceKeys(with: try content.keys())
       }
     }
-    let certificate = certificate.map {
-      FileReloader("certificate", inUse: $0) { pair throws(ConfigurationError) in
-        let new = try CertificateFiles.parse(pair)
-        do throws(ServerCertificate.LoadError) {
-          try server.replaceCertificate(with: new)
-        } catch {
-          throw CertificateFiles.explain(error, in: pair)
-        }
-        logger.info("The new certificate \(new.validity)")
+    let certificateReloader = certificate?.reloader { files throws(ConfigurationError) in
+      let newCertificate = try files.parse()
+      do throws(ServerCertificate.LoadError) {
+        try server.replaceCertificate(with: newCertificate)
+      } catch {
+        throw files.explain(error)
       }
+      logger.info("The new certificate \(newCertificate.validity)")
     }
-    return [tokens, keys, certificate].compactMap(\.self)
+    return [tokenReloader, keyReloader, certificateReloader].compactMap(\.self)
   }
 }

@@ -11,25 +11,26 @@ import UnumHTTP
 
 struct NodeThreads: Sendable {
   /// The protocol's event loop. It is separate, because a busy HTTP loop must not delay an ack.
-  private let protocols = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-  private let http = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+  private let protocolLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+  private let httpLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
   /// The threads for DNS lookups. A lookup may hang for half a minute, and several names usually hang together.
-  private let lookUps = NIOThreadPool(numberOfThreads: 8)
+  private let lookupPool = NIOThreadPool(numberOfThreads: 8)
 
-  init() { lookUps.start() }
+  init() { lookupPool.start() }
 
   func server(_ node: UnumNode.Configuration, _ server: UnumServer.Configuration, logger: Logger) -> UnumServer {
     var server = server
     // The log belongs to the process, and so does this metric: every node of `unum local` shows it.
-    server.routes.extraMetrics = { [others = server.routes.extraMetrics] in
+    server.routes.extraMetrics = { [otherMetrics = server.routes.extraMetrics] in
       let help = "Log lines that nobody read in time or that could not be written."
-      return others() + [
+      return otherMetrics() + [
         Metric(name: "unum_log_lines_dropped_total", help: help, value: Double(LogWriter.standardError.dropped))
       ]
     }
     var configuration = node
     configuration.nameOfSetting = { Setting.of($0).fullName }
-    let node = UnumNode(configuration: configuration, eventLoopGroup: protocols, threadPool: lookUps, logger: logger)
-    return UnumServer(node: node, configuration: server, eventLoopGroup: http)
+    let node = UnumNode(
+      configuration: configuration, eventLoopGroup: protocolLoop, threadPool: lookupPool, logger: logger)
+    return UnumServer(node: node, configuration: server, eventLoopGroup: httpLoop)
   }
 }

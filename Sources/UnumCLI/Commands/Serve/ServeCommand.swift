@@ -33,9 +33,12 @@ struct ServeCommand: AsyncParsableCommand {
 
   /// The flags that were given, by name.
   private var flags: [String: String] {
-    [network.flags, cluster.flags, security.flags, tls.flags, clients.flags, diagnostics.flags].reduce([:]) {
-      $0.merging($1) { first, _ in first }
+    let groups = [network.flags, cluster.flags, security.flags, tls.flags, clients.flags, diagnostics.flags]
+    var flags: [String: String] = [:]
+    for group in groups {
+      flags.merge(group) { first, _ in first }
     }
+    return flags
   }
 
   private enum Network: SettingGroup { static let settings = Setting.network }
@@ -51,9 +54,8 @@ struct ServeCommand: AsyncParsableCommand {
     let logger = makeLogger(configuration.log)
     UnknownVariables.warn(logger, options: .ofProcess(flags))
     let secrets = try NodeSecrets(loadingInto: &configuration)
-    if let directory = configuration.secrets.directory, directory.has(.certificate),
-      configuration.server.secureAddress == nil
-    {
+    let servesTLS = configuration.server.secureAddress != nil
+    if !servesTLS, let directory = configuration.secrets.directory, directory.has(.certificate) {
       logger.warning(
         "\(directory.path(of: .certificate)) is not used, so tokens travel in cleartext: add --https and a port")
     }
@@ -62,12 +64,12 @@ struct ServeCommand: AsyncParsableCommand {
     let (hangUps, hangUp) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     let server = NodeThreads().server(configuration.node, configuration.server, logger: logger)
     let service = ServedNode(
-      server: server, drainTime: configuration.server.drainTime, files: secrets.followed(by: server, logger: logger),
+      server: server, drainTime: configuration.server.drainTime, files: secrets.reloaders(for: server, logger: logger),
       hangUps: hangUps, logger: logger)
     server.node.addAlarmSource(NodeSecrets.alarmSource(for: service.files))
-    try await supervise(service, until: signals, serving: service.drainTime, logger: logger) {
-      logger.info(
-        "SIGHUP: \(service.files.isEmpty ? "ignored, because there is nothing to reload" : "checking the files")")
+    try await supervise(service, until: signals, drainTime: service.drainTime, logger: logger) {
+      let action = service.files.isEmpty ? "ignored, because there is nothing to reload" : "checking the files"
+      logger.info("SIGHUP: \(action)")
       hangUp.yield()
     }
   }
@@ -84,11 +86,12 @@ private struct ServedNode: Service {
   func run() async throws {
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
-        guard (try? await server.node.waitUntilStarted()) != nil else { return }
-        await FileReloader.follow(files, hangUps: hangUps) { logger.log(level: $0, "\($1)") }
+        let hasStarted = (try? await server.node.waitUntilStarted()) != nil
+        guard hasStarted else { return }
+        await FileReloader.follow(files, hangUps: hangUps) { level, message in logger.log(level: level, "\(message)") }
       }
       if let manager = SystemdNotifier.current {
-        tasks.addTask { await manager.report(on: server, serving: drainTime, logger: logger) }
+        tasks.addTask { await manager.report(on: server, drainTime: drainTime, logger: logger) }
       }
       try await server.run()
       tasks.cancelAll()

@@ -23,8 +23,12 @@ struct SettingOptionGroup<Group: SettingGroup>: ParsableArguments, CustomReflect
     for setting in Group.settings {
       let key = Key(stringValue: setting.name)
       switch setting.value {
-      case .flag: flags[setting.name] = try values.decode(Flag<Bool>.self, forKey: key).wrappedValue ? "yes" : nil
-      case .list: flags[setting.name] = Self.joined(try values.decode(Option<[String]>.self, forKey: key).wrappedValue)
+      case .flag:
+        let isGiven = try values.decode(Flag<Bool>.self, forKey: key).wrappedValue
+        if isGiven { flags[setting.name] = "yes" }
+      case .list:
+        let lists = try values.decode(Option<[String]>.self, forKey: key).wrappedValue
+        flags[setting.name] = Self.joined(lists)
       case .text, .integer, .words, .file, .directory:
         flags[setting.name] = try values.decode(Option<String?>.self, forKey: key).wrappedValue
       }
@@ -33,7 +37,9 @@ struct SettingOptionGroup<Group: SettingGroup>: ParsableArguments, CustomReflect
 
   /// Joins the values of a repeated option. If one is empty, returns only that one, so that validation refuses it.
   private static func joined(_ values: [String]) -> String? {
-    values.isEmpty ? nil : values.first { OptionValue.items($0).isEmpty } ?? values.joined(separator: ",")
+    guard !values.isEmpty else { return nil }
+    if let emptyValue = values.first(where: { OptionValue.items($0).isEmpty }) { return emptyValue }
+    return values.joined(separator: ",")
   }
 
   private struct Key: CodingKey {

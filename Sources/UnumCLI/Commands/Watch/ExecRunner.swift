@@ -13,7 +13,7 @@ final class ExecRunner: Sendable {
   private struct Failure {
     var value: Int64
     var pause: Duration
-    var retry: ContinuousClock.Instant
+    var retryAt: ContinuousClock.Instant
   }
 
   /// The bounds of the backoff between retries: a transient failure costs 1 s, a lasting one logs two lines a minute.
@@ -23,10 +23,10 @@ final class ExecRunner: Sendable {
   private let timeout: Duration
   private let supervisor: Supervisor
   private let newest = NIOLockedValueBox<Stamp?>(nil)
-  /// Whether a run is due even if the value is the same.
-  private let isRepeatDue = NIOLockedValueBox(false)
+  /// Whether the command must run again even if the value is the same.
+  private let isRepeatRequested = NIOLockedValueBox(false)
   private let lastProblem = NIOLockedValueBox<String?>(nil)
-  /// Signals that a run may be due.
+  /// Signals that a run may be needed.
   private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
   init(_ command: ExternalCommand, timeout: Duration, supervisor: Supervisor) {
@@ -40,14 +40,14 @@ final class ExecRunner: Sendable {
   /// How the last finished run has failed; nil if it has succeeded. It stays while the next run is under way.
   var problem: String? { lastProblem.withLockedValue { $0 } }
 
-  func take(_ stamp: Stamp) {
+  func stampReceived(_ stamp: Stamp) {
     newest.withLockedValue { $0 = stamp }
     wakeups.continuation.yield()
   }
 
   /// Runs the command once more, because its last run may have read an old value from the file.
   func repeatRun() {
-    isRepeatDue.withLockedValue { $0 = true }
+    isRepeatRequested.withLockedValue { $0 = true }
     wakeups.continuation.yield()
   }
 
@@ -58,41 +58,56 @@ final class ExecRunner: Sendable {
       var failure: Failure?
       for await _ in wakeups.stream where !Task.isCancelled {
         guard let stamp = newest.withLockedValue({ $0 }) else { continue }
-        // A failed run may have done half of its work, so after it even the previous value needs a run.
-        let isDue = failure.map { stamp.value != $0.value || .now >= $0.retry } ?? (stamp.value != previous)
-        guard isRepeatDue.exchange(false) || isDue else { continue }
-        guard let problem = await attempt(stamp, after: previous) else {
+        let mustRepeat = isRepeatRequested.exchange(false)
+        guard mustRepeat || Self.needsRun(for: stamp.value, previous: previous, failure: failure) else { continue }
+        if let problem = await attempt(stamp, after: previous) {
+          guard !Task.isCancelled else { break }
+          let pause = Self.retryPause(for: stamp.value, after: failure)
+          failure = Failure(value: stamp.value, pause: pause, retryAt: .now + pause)
+          let text = "\(command.name) \(problem), for the value \(stamp.value)"
+          lastProblem.withLockedValue { $0 = text }
+          Terminal.printError("\(text); trying again within \(pause.inWords)")
+          timers.addTask {
+            guard await Task.sleepUnlessCancelled(for: pause) else { return }
+            self.wakeups.continuation.yield()
+          }
+        } else {
           Terminal.printError("\(command.name) succeeded, for the value \(stamp.value)", level: .info)
           lastProblem.withLockedValue { $0 = nil }
           await afterSuccess()
           previous = stamp.value
           failure = nil
-          continue
         }
-        guard !Task.isCancelled else { break }
-        let doubled = failure.flatMap { $0.value == stamp.value ? $0.pause * 2 : nil }
-        let pause = min(doubled ?? Self.pauses.lowerBound, Self.pauses.upperBound)
-        failure = Failure(value: stamp.value, pause: pause, retry: .now + pause)
-        let text = "\(command.name) \(problem), for the value \(stamp.value)"
-        lastProblem.withLockedValue { $0 = text }
-        Terminal.printError("\(text); trying again within \(pause.inWords)")
-        timers.addTask { if (try? await Task.sleep(for: pause)) != nil { self.wakeups.continuation.yield() } }
       }
     }
+  }
+
+  /// Whether the command must run for this value now. `previous` is the value of the last run that succeeded.
+  private static func needsRun(for value: Int64, previous: Int64?, failure: Failure?) -> Bool {
+    guard let failure else { return value != previous }
+    // A failed run may have done half of its work, so after it even the previous value needs a run.
+    return value != failure.value || .now >= failure.retryAt
+  }
+
+  /// The time until the next try. It doubles while the same value keeps failing.
+  private static func retryPause(for value: Int64, after lastFailure: Failure?) -> Duration {
+    guard let lastFailure, lastFailure.value == value else { return pauses.lowerBound }
+    return min(lastFailure.pause * 2, pauses.upperBound)
   }
 
   /// Runs the command once, and returns what went wrong, if anything.
   private func attempt(_ stamp: Stamp, after previous: Int64?) async -> String? {
     let variables = [
       "UNUM_VALUE": "\(stamp.value)", "UNUM_GENERATION": "\(stamp.generation)",
-      "UNUM_PREVIOUS": previous.map { "\($0)" } ?? "",
+      "UNUM_PREVIOUS": previous?.description ?? "",
     ]
     do {
-      return switch try await supervisor.run(command, adding: variables, timeout: timeout) {
-      case (_, isLate: true): "took longer than \(timeout.inWords) (--timeout)"
-      case (.exited(0), _): nil
-      case (.exited(let status), _): "failed with status \(status)"
-      case (.signaled(let number), _): "was ended by signal \(number)"
+      let result = try await supervisor.run(command, adding: variables, timeout: timeout)
+      if result.hasTimedOut { return "took longer than \(timeout.inWords) (--timeout)" }
+      return switch result.termination {
+      case .exited(0): nil
+      case .exited(let status): "failed with status \(status)"
+      case .signaled(let number): "was ended by signal \(number)"
       }
     } catch {
       let (cause, remedy) = command.explanation(of: error)

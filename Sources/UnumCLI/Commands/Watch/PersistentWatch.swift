@@ -1,21 +1,22 @@
 // The source of values for `unum watch --file` and `--exec`, which never gives up.
 //
-// If the process ended, its alarm would end with it, and Kubernetes would take its pod out of service. So while no node
-// serves the watch, it looks for its node and its secrets as a new process would. It replaces its client only if they
-// have moved, because a client knows the addresses of names, and may be in the middle of a slow handshake.
+// If the process exited, the nodes' alarm about the failing watch would clear, and Kubernetes would take the pod out of
+// service. So while no node serves the watch, the watch searches for its node and its secrets as a new process would.
+// The client is replaced only if the search finds other addresses or files, because the old client has resolved its
+// host names, and may be in the middle of a slow handshake.
 
 import Logging
 import NIOConcurrencyHelpers
 import UnumClient
 
 final class PersistentWatch: Sendable {
-  /// The time between two searches for the node and the secrets, as between two checks of a file of secrets.
+  /// The time between two searches for the node and the secrets. It equals the poll interval of `FileReloader`.
   private static let searchInterval: Duration = .seconds(2)
 
   let name: String?
   private let addresses: [String]
   private let trust: TrustOptions
-  /// The cluster whose values the watch has passed on. It keeps to that one, whatever the units' files say later.
+  /// The cluster whose values the watch has passed on. The watch stays with it, even if /etc/default changes.
   private let followedCluster = NIOLockedValueBox<String?>(nil)
   private let outage = NIOLockedValueBox<String?>(nil)
   private let setupProblem = NIOLockedValueBox<String?>(nil)
@@ -30,13 +31,15 @@ final class PersistentWatch: Sendable {
   var problem: String? { setupProblem.withLockedValue { $0 } ?? outage.withLockedValue { $0 } }
 
   /// Passes on each stamp, until the task is cancelled.
-  func run(failureReport: @escaping @Sendable () -> String?, _ take: @escaping @Sendable (Stamp) async -> Void)
+  func run(failureReport: @escaping @Sendable () -> String?, _ onStamp: @escaping @Sendable (Stamp) async -> Void)
     async throws
   {
-    var setup = if let found = search() { found } else { try await replacement(for: nil) }
+    var setup = try await initialSetup()
     while true {
       let next = try await withThrowingTaskGroup(of: Void.self) { [setup] tasks in
-        tasks.addTask { try await setup.run { try await self.follow($0, failureReport, take) } }
+        tasks.addTask {
+          try await setup.run { client in try await self.follow(client, failureReport, onStamp) }
+        }
         defer { tasks.cancelAll() }
         return try await replacement(for: setup)
       }
@@ -46,14 +49,20 @@ final class PersistentWatch: Sendable {
     }
   }
 
-  /// Waits until the watch fails, and a new process would use other addresses or files, or at first another name.
+  private func initialSetup() async throws -> ClientSetup {
+    if let setup = search() { return setup }
+    return try await replacement(for: nil)
+  }
+
+  /// Waits until the watch is failing and a search finds other addresses or files. Before the first value has arrived,
+  /// another cluster name counts too.
   private func replacement(for setup: ClientSetup?) async throws -> ClientSetup {
     while true {
       try await Task.sleep(for: Self.searchInterval)
       guard problem != nil, let found = search() else { continue }
-      let hasFollowed = followedCluster.withLockedValue { $0 != nil }
+      let hasReceivedValue = followedCluster.withLockedValue { $0 != nil }
       if found.sources != setup?.sources { return found }
-      if !hasFollowed, found.cluster != setup?.cluster { return found }
+      if !hasReceivedValue, found.cluster != setup?.cluster { return found }
     }
   }
 
@@ -71,11 +80,12 @@ final class PersistentWatch: Sendable {
   }
 
   private func report(_ problem: String?) {
-    if setupProblem.exchange(problem) != problem, let problem { Terminal.printError(problem) }
+    let previousProblem = setupProblem.exchange(problem)
+    if let problem, problem != previousProblem { Terminal.printError(problem) }
   }
 
   private func follow(
-    _ client: ClusterClient, _ failureReport: @escaping @Sendable () -> String?, _ take: (Stamp) async -> Void
+    _ client: ClusterClient, _ failureReport: @escaping @Sendable () -> String?, _ onStamp: (Stamp) async -> Void
   ) async throws {
     var watch = client.watchWithWarnings()
     watch.name = name
@@ -91,13 +101,13 @@ final class PersistentWatch: Sendable {
       }
       guard case .value(let stamp) = event else { continue }
       followedCluster.withLockedValue { $0 = client.cluster }
-      await take(stamp)
+      await onStamp(stamp)
     }
   }
 }
 
 extension ValueWatch.Event {
-  /// Prints a warning with its remedy, or that it has ended. Returns the warning's line.
+  /// Prints a warning with its remedy, or a notice of recovery. Returns the warning's line.
   @discardableResult
   func print(trust: TrustOptions, hasToken: Bool) -> String? {
     if self == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
@@ -107,7 +117,8 @@ extension ValueWatch.Event {
     if case .refused(let failures) = warning, failures.contains(where: { $0.refusal?.status == 401 }) {
       remedy = trust.adviceOnToken(hasToken: hasToken)
     }
-    let line = "\(warning)" + (remedy.map { "; \($0)" } ?? "")
+    var line = "\(warning)"
+    if let remedy { line += "; \(remedy)" }
     Terminal.printError(line)
     return line
   }

@@ -16,7 +16,7 @@ struct WatchCommand: AsyncParsableCommand {
       --file, the value is not printed, and only a wrong option or a signal ends the watch: without a node, a valid \
       token, its program or its file, it says so, keeps the last value and tries again.
 
-      \(ClientOptions.statuses)
+      \(ClientOptions.commonHelp)
       """)
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
@@ -40,34 +40,43 @@ struct WatchCommand: AsyncParsableCommand {
 
   /// How often the file is checked and zombies are reaped. That takes only a few system calls.
   private static let upkeepInterval: Duration = .seconds(1)
+  /// The range of `--timeout`: from a millisecond to a day.
+  private static let allowedTimeouts = Duration.milliseconds(1)...Duration.seconds(86_400)
 
   /// Whether the words after this one belong to the user's command.
   static func beginsCommand(_ word: String) -> Bool { word == "--exec" || word.hasPrefix("--exec=") }
 
   func run() async throws {
     let bit = try bit.map(BitNotation.number)
-    if let name, try OptionValue(name, of: "--name").watchNames() != [name] {
-      throw OptionValue(name, of: "--name").error(
-        "no node can expect this name", remedy: "give one name other than none, without commas or spaces around it")
-    }
-    // This client only checks the options. What depends on files or nodes may be right a moment later.
+    try checkName()
+    // This client only checks the options. Files and nodes are not checked, because they may appear a moment later.
     let client = try ClientSetup.client(of: addresses, cluster: nil)
     try options.trust.namedFiles(for: client)
     let supervisor = Supervisor(on: client.loop)
-    let command = try command(under: supervisor)
+    let command = try makeRunner(under: supervisor)
     let file = try file.map(ValueFile.init)
-    guard command != nil || file != nil else {
+    if command == nil, file == nil {
       return try await options.withClient(addresses) { try await printValues(of: $0, bit: bit) }
     }
     guard !options.json else {
       throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
     }
     try await withTaskExecutorPreference(EventLoopExecutor(client.loop)) {
-      try await act(bit: bit, keeping: file, running: command, under: supervisor)
+      try await applyValues(bit: bit, keeping: file, running: command, under: supervisor)
     }
   }
 
-  private func command(under supervisor: Supervisor) throws(ConfigurationError) -> ExecRunner? {
+  /// Requires a name that `--expect-watch` would parse as exactly that name.
+  private func checkName() throws(ConfigurationError) {
+    guard let name else { return }
+    let option = OptionValue(name, of: "--name")
+    guard try option.watchNames() == [name] else {
+      throw option.error(
+        "no node can expect this name", remedy: "give one name other than none, without commas or spaces around it")
+    }
+  }
+
+  private func makeRunner(under supervisor: Supervisor) throws(ConfigurationError) -> ExecRunner? {
     guard let command = ExternalCommand.after(Self.beginsCommand) else {
       if CurrentProcess.arguments.contains(where: Self.beginsCommand) {
         throw ConfigurationError(given: "--exec", problem: "names no command", remedy: "give one after it")
@@ -76,7 +85,7 @@ struct WatchCommand: AsyncParsableCommand {
       throw ConfigurationError(given: "--timeout \(timeout)", problem: "there is no command", remedy: "add --exec")
     }
     // There is always a limit, because a run that hangs would hold up all later values.
-    let limit = try OptionValue(timeout ?? "60s", of: "--timeout").time(in: .milliseconds(1)...Duration.seconds(86_400))
+    let limit = try OptionValue(timeout ?? "60s", of: "--timeout").time(in: Self.allowedTimeouts)
     return ExecRunner(command, timeout: limit, supervisor: supervisor)
   }
 
@@ -85,7 +94,10 @@ struct WatchCommand: AsyncParsableCommand {
       // PID 1 of a container ignores the signals that it does not trap.
       if CurrentProcess.identifier == 1 {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
-        tasks.addTask { for await _ in signals { return } }
+        tasks.addTask {
+          // The first signal ends this task, and with it the group.
+          for await _ in signals { return }
+        }
       }
       tasks.addTask {
         var previous: Int64?
@@ -93,11 +105,13 @@ struct WatchCommand: AsyncParsableCommand {
         watch.name = name
         for try await event in watch {
           event.print(trust: options.trust, hasToken: client.hasToken)
-          guard case .value(let whole) = event else { continue }
-          let stamp = whole.narrowed(to: bit)
-          guard bit == nil || exchange(&previous, with: stamp.value) != stamp.value else { continue }
+          guard case .value(let wholeStamp) = event else { continue }
+          let stamp = wholeStamp.narrowed(to: bit)
+          if bit != nil, stamp.value == previous { continue }
+          previous = stamp.value
           // Stop when the reader closes the pipe, as `head` does.
-          guard try Terminal.answer(options.line(stamp, stamp)) else { return }
+          let isOutputOpen = try Terminal.printResult(options.line(stamp, stamp))
+          guard isOutputOpen else { return }
           await WatchHealth.reportSuccess()
         }
       }
@@ -107,37 +121,59 @@ struct WatchCommand: AsyncParsableCommand {
   }
 
   /// Updates the file and runs the command until a signal arrives. Always traps signals: PID 1 ignores untrapped ones.
-  private func act(
+  private func applyValues(
     bit: Int?, keeping file: ValueFile?, running command: ExecRunner?, under supervisor: Supervisor
   ) async throws {
     let watch = PersistentWatch(addresses, name: name, trust: options.trust)
     let health = WatchHealth(watch: watch, file: file, command: command)
-    let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
-    let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit] + hangUp)
+    var trapped: [UnixSignal] = [.sigterm, .sigint, .sigquit]
+    if !CurrentProcess.ignoresHangUps { trapped.append(.sighup) }
+    let signals = await UnixSignalsSequence(trapping: trapped)
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
-        for await signal in signals { return supervisor.stop(with: signal) }
+        // The first signal ends this task, and with it the group.
+        for await signal in signals {
+          supervisor.setStopSignal(signal)
+          return
+        }
       }
       tasks.addTask {
-        try await watch.run(failureReport: health.failureReport) { whole in
-          let stamp = whole.narrowed(to: bit)
+        try await watch.run(failureReport: health.failureReport) { wholeStamp in
+          let stamp = wholeStamp.narrowed(to: bit)
           // The file comes first, so that the command may read it.
           let isWritten = file?.write(stamp.value) == true
-          if let command { command.take(stamp) } else if isWritten { await WatchHealth.reportSuccess() }
+          if let command {
+            command.stampReceived(stamp)
+          } else if isWritten {
+            await WatchHealth.reportSuccess()
+          }
         }
       }
-      tasks.addTask {
-        while true {
-          try await Task.sleep(for: Self.upkeepInterval)
-          ProcessSpawner.shared.reapOrphans()
-          guard file?.repair() == true else { continue }
-          if let command { command.repeatRun() } else { await WatchHealth.reportSuccess() }
-        }
+      tasks.addTask { try await Self.runUpkeep(file: file, command: command) }
+      if let manager = SystemdNotifier.current {
+        tasks.addTask { try await health.reportStatus(to: manager) }
       }
-      if let manager = SystemdNotifier.current { tasks.addTask { try await health.reportStatus(to: manager) } }
-      if let command { tasks.addTask { await command.run(afterSuccess: WatchHealth.reportSuccess) } }
+      if let command {
+        tasks.addTask { await command.run(afterSuccess: WatchHealth.reportSuccess) }
+      }
       defer { tasks.cancelAll() }
       try await tasks.next()
+    }
+  }
+
+  /// Reaps zombies and repairs the file regularly, until the task is cancelled.
+  private static func runUpkeep(file: ValueFile?, command: ExecRunner?) async throws {
+    while true {
+      try await Task.sleep(for: upkeepInterval)
+      ProcessSpawner.shared.reapOrphans()
+      guard let file else { continue }
+      let hasRecovered = file.repair()
+      guard hasRecovered else { continue }
+      if let command {
+        command.repeatRun()
+      } else {
+        await WatchHealth.reportSuccess()
+      }
     }
   }
 }
@@ -145,6 +181,8 @@ struct WatchCommand: AsyncParsableCommand {
 extension Stamp {
   /// The stamp with only this bit as its value, 0 or 1; without a bit, the whole stamp.
   fileprivate func narrowed(to bit: Int?) -> Stamp {
-    bit.map { Stamp(generation: generation, value: isOn(bit: $0) ? 1 : 0) } ?? self
+    guard let bit else { return self }
+    let value: Int64 = isOn(bit: bit) ? 1 : 0
+    return Stamp(generation: generation, value: value)
   }
 }

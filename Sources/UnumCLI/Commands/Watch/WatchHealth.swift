@@ -15,7 +15,8 @@ struct WatchHealth: Sendable {
 
   /// How often to look for a new status for systemd: as often as a failed file or run is tried again.
   private static let statusInterval: Duration = .seconds(1)
-  /// When systemd hears that a watch has started without a success. A node's start takes 3 s, and systemd gives up at 90.
+  /// After this time the watch tells systemd that it has started, even without a success. A node's start takes 3 s, and
+  /// systemd gives up after 90 s.
   private static let startTimeout: Duration = .seconds(10)
   private static let hasSucceeded = NIOLockedValueBox(false)
 
@@ -23,34 +24,45 @@ struct WatchHealth: Sendable {
     self.watch = watch
     self.file = file
     self.command = command
-    let output = watch.name ?? FilePath(command?.name ?? file?.path.string ?? "").lastComponent?.string ?? ""
-    name = "\(SecretRedactor.removed(from: output)) on \(Machine.hostName), process \(CurrentProcess.identifier)"
+    let outputPath = command?.name ?? file?.path.string
+    let outputName = FilePath(outputPath ?? "").lastComponent?.string
+    let label = watch.name ?? outputName ?? ""
+    name = "\(SecretRedactor.redacted(label)) on \(Machine.hostName), process \(CurrentProcess.identifier)"
   }
 
-  private var problems: [String] { [command?.problem, file?.problem].compactMap(\.self) }
+  private var isFailing: Bool { command?.problem != nil || file?.problem != nil }
 
-  /// The watch's name while it fails. It omits the cause, because each new report reopens the streams.
-  func failureReport() -> String? { problems.isEmpty ? nil : name }
+  /// The watch's name while it fails. It omits the cause, because each new report reopens the watch's streams.
+  func failureReport() -> String? { isFailing ? name : nil }
 
   /// Tells systemd, once, that the watch has acted on the value. Units that are ordered after it start then.
   static func reportSuccess() async {
-    guard !hasSucceeded.exchange(true) else { return }
+    let isAlreadyReported = hasSucceeded.exchange(true)
+    guard !isAlreadyReported else { return }
     await SystemdNotifier.current?.send("READY=1", makeLogger(LogSettings()))
   }
 
   /// Keeps the text of `systemctl status` current until the task is cancelled. It is empty while all is well.
   func reportStatus(to manager: SystemdNotifier) async throws {
     let deadline = ContinuousClock.now + Self.startTimeout
-    var last = "STATUS="
+    var lastMessage = "STATUS="
     while true {
       try await Task.sleep(for: Self.statusInterval)
-      let isLate = .now >= deadline && !Self.hasSucceeded.withLockedValue { $0 }
-      var status = ([watch.problem].compactMap(\.self) + problems).joined(separator: ". ")
-      if isLate, status.isEmpty { status = "still waiting for the value, or for the end of the first run" }
-      let text = UntrustedText.visible(SecretRedactor.removed(from: status), limit: .max)
-      let message =
-        (isLate ? "READY=1\n" : "") + "STATUS=" + UntrustedText.prefix(text, bytes: SystemdNotifier.statusLimit)
-      if exchange(&last, with: message) != message { await manager.send(message, makeLogger(LogSettings())) }
+      let hasSucceeded = Self.hasSucceeded.withLockedValue { $0 }
+      let isStartOverdue = !hasSucceeded && .now >= deadline
+      let message = statusMessage(isStartOverdue: isStartOverdue)
+      if message != lastMessage { await manager.send(message, makeLogger(LogSettings())) }
+      lastMessage = message
     }
+  }
+
+  private func statusMessage(isStartOverdue: Bool) -> String {
+    let allProblems = [watch.problem, command?.problem, file?.problem].compactMap(\.self)
+    var status = allProblems.joined(separator: ". ")
+    if isStartOverdue, status.isEmpty { status = "still waiting for the value, or for the end of the first run" }
+    let text = UntrustedText.visible(SecretRedactor.redacted(status), limit: .max)
+    let message = "STATUS=" + UntrustedText.prefix(text, bytes: SystemdNotifier.maximumStatusSize)
+    if isStartOverdue { return "READY=1\n" + message }
+    return message
   }
 }
