@@ -22,11 +22,11 @@ extension Cluster {
     for host in hosts.indices { perform(.start(host)) }
   }
 
-  /// Makes room for thousands of hosts, by leaving out all that grows with the square of their number: the log of each
-  /// change in a list, and the rules that follow each node's view of each member. The rules about stamps, answers and
+  /// Allows thousands of hosts, by switching off everything whose cost is quadratic in their number: the log of
+  /// membership changes, and the rules that track each node's view of each member. The rules about stamps, results and
   /// load remain. Call it before the first host is added.
   package mutating func checkOnlyStampsAndLoad() {
-    invariants.followsPairs = false
+    invariants.checksPairwiseRules = false
     membershipLog.keepsChanges = false
   }
 
@@ -34,7 +34,8 @@ extension Cluster {
   @discardableResult
   package mutating func addHost(seeds: [[Int]] = [], settings: Settings = Settings()) -> Int {
     let number = hosts.count
-    let origin = Int64(seedGenerator.below(1_000_000_000_000))
+    let maximumUptimeMicroseconds = 1_000_000_000_000
+    let origin = Int64(seedGenerator.below(maximumUptimeMicroseconds))
     var settings = settings
     settings.seeds = seeds.indices.map { "seed\($0)" }
     let host = Host(slot: owners.count, clock: HostClock(origin: origin), seeds: seeds, settings: settings)
@@ -66,16 +67,18 @@ extension Cluster {
     for number in 0..<count { perform(.start(number)) }
     for number in 0..<count {
       let address = hosts[number].address
-      let cookies = hosts.indices.map { nodes.read($0) { $0.cookie(for: address) } }
+      let cookies = hosts.indices.map { peer in
+        nodes.read(peer) { node in node.cookie(for: address) }
+      }
       nodes[number].preload(members, cookies: cookies)
-      invariants.acquaint(number, at: address, with: records)
+      invariants.recordPreloaded(number, at: address, with: records)
     }
   }
 
   private func identity(of host: Int) -> Identity {
-    Identity(
-      address: hosts[host].advertised ?? hosts[host].address, name: name(of: host), httpPort: DefaultPort.http,
-      version: hosts[host].speaksLaterVersion ? FutureWireFormat.release : FutureWireFormat.earlierRelease)
+    let address = hosts[host].advertised ?? hosts[host].address
+    let version = hosts[host].speaksLaterVersion ? FutureWireFormat.release : FutureWireFormat.earlierRelease
+    return Identity(address: address, name: name(of: host), httpPort: DefaultPort.http, version: version)
   }
 
   private mutating func makeNode(on host: Int, restored: StampWithLineage) -> Node {
@@ -100,14 +103,14 @@ extension Cluster {
     handle(.copiesWanted(stamp, .all, within: .milliseconds(500), nextRequest(), isForced: true), on: host)
   }
 
-  /// The generation this far below the highest that a host accepts from outside.
-  private func generation(_ below: Int64, belowTheCeilingOf host: Int) -> UInt64 {
+  /// The generation that is `distance` below the highest one that a host accepts from outside.
+  private func generation(_ distance: Int64, belowTheCeilingOf host: Int) -> UInt64 {
     let ceiling = GenerationCeiling(wall: readClock(of: host).wall, released: hosts[host].settings.released)
       .forUnverifiedPeers
-    return UInt64(clamping: Int64(clamping: ceiling) - below)
+    return UInt64(clamping: Int64(clamping: ceiling) - distance)
   }
 
-  private mutating func end(_ id: FaultID) {
+  private mutating func endFault(_ id: FaultID) {
     network.end(id)
     nameServer.end(id)
     floods.end(id)
@@ -120,18 +123,22 @@ extension Cluster {
 
   /// Performs an action now.
   package mutating func perform(_ action: Action) {
-    let isDone = isApplicable(action)
-    trace.append(action, at: time, isDone: isDone)
-    guard isDone else { return }
-    defer { if changesPaths(action) { updatePaths() } }
+    let isSkipped = !isApplicable(action)
+    trace.append(action, at: time, isSkipped: isSkipped)
+    if isSkipped { return }
+    apply(action)
+    if changesPaths(action) { updatePaths() }
+  }
+
+  private mutating func apply(_ action: Action) {
     switch action {
     case .start(let host): start(host)
-    case .crash(let host): end(host)
+    case .crash(let host): endProcess(on: host)
     case .vanish(let host): vanish(host)
     case .reset, .forget, .setIdleTimeout, .proxy: disturbConnections(action)
     case .move(let host): move(host)
     case .renumber(let host): renumber(host)
-    case .detect(let host): bring(.moved(to: identity(of: host)), to: host, process: hosts[host].process)
+    case .detect(let host): deliver(.moved(to: identity(of: host)), to: host, process: hosts[host].process)
     case .pause(let host): pause(host)
     case .resume(let host): resume(host)
     case .leave(let host): leave(host)
@@ -146,19 +153,19 @@ extension Cluster {
     case .share(let id, let processor, let sharers): share(id, processor, among: sharers)
     case .refuseHTTP(let host, let isRefusing): hosts[host].refusesHTTP = isRefusing
     case .breakDisk, .fillDisk, .slowDisk, .wipe, .mount, .backUp, .restore: disturbDisk(action)
-    case .rekey(let host, let keys): hosts[host].take(keys)
+    case .rekey(let host, let keys): hosts[host].replaceKeys(with: keys)
     case .map(let id, let host, let mapping): mappings.begin(id, host, mapping)
     case .advertise(let host, let other): hosts[host].advertised = other.map { hosts[$0].address }
     case .upgrade(let host, let isUpgraded): hosts[host].speaksLaterVersion = isUpgraded
     case .impair(let id, let impairments): network.impair(id, impairments)
     case .worsen(let id, let conditions): network.worsen(id, conditions)
     case .name, .loseNames, .slowNames, .misname: disturbNames(action)
-    case .end(let id): end(id)
+    case .end(let id): endFault(id)
     case .flood(let id, let host, let flood):
       floods.begin(id, of: host, flood)
       queue.add(.flood(id), at: time)
     case .noise(let host): transmit(adversary.noise(), to: host)
-    case .lie(let host): transmit(adversary.lie(to: host, holding: stamp(of: host), targets), to: host)
+    case .lie(let host): transmit(adversary.lie(to: host, holding: stamp(of: host), adversaryView), to: host)
     case .forge(let host, let liar): forge(to: host, as: liar)
     case .operate(let host, let change, let expectation, let timeout):
       operate(change, if: expectation, within: timeout, on: host)
@@ -195,7 +202,7 @@ extension Cluster {
 
   private mutating func vanish(_ host: Int) {
     hosts[host].isGone = true
-    end(host)
+    endProcess(on: host)
   }
 
   private mutating func notify(_ host: Int, of value: Int64, in generation: UInt64) {
@@ -209,8 +216,8 @@ extension Cluster {
       hosts[host].activity == .down
     case .crash(let host), .vanish(let host), .reset(let host), .forget(let host): hosts[host].activity != .down
     case .breakDisk(let host): hosts[host].activity != .down && hosts[host].disk != nil
-    case .fillDisk(let host, let isFull): hosts[host].disk?.isFull == !isFull
-    case .slowDisk(let host, let delay): hosts[host].syncDelay != delay && (hosts[host].disk != nil || delay == .zero)
+    case .fillDisk(let host, let isFull): hosts[host].disk != nil && hosts[host].disk?.isFull != isFull
+    case .slowDisk(let host, let delay): canSetSyncDelay(of: host, to: delay)
     case .pause(let host), .set(let host, _), .awaitCopies(let host, _), .notify(let host, _, _),
       .askStatus(let host), .setAlarms(let host, _), .writeTogether(let host, _),
       .notifyNearCeiling(let host, _, _), .write(let host, _, _), .operate(let host, _, _, _), .forgeVote(let host, _):
@@ -223,21 +230,39 @@ extension Cluster {
     case .slow(let host, let lateness): hosts[host].lateness != lateness
     case .refuseHTTP(let host, let isRefusing):
       hosts[host].activity != .down && hosts[host].refusesHTTP != isRefusing
-    case .proxy(let host, let isThere): hosts[host].isBehindProxy != isThere
-    case .rekey(let host, let keys): hosts[host].keys.map { $0 != keys } ?? false
+    case .proxy(let host, let isBehindProxy): hosts[host].isBehindProxy != isBehindProxy
+    case .rekey(let host, let keys): hosts[host].keys != nil && hosts[host].keys != keys
     case .wipe(let host): hosts[host].activity == .down && mayUnseat(host)
-    case .mount(let host, let isMounted):
-      hosts[host].activity == .down && (hosts[host].unmounted != nil) == isMounted && (isMounted || mayUnseat(host))
+    case .mount(let host, let isMounted): canMount(host, isMounted)
     case .restore(let host): hosts[host].activity == .down && hosts[host].backup != nil
-    case .rename(let host, let namesake):
-      hosts[host].activity == .down
-        && (namesake == host ? hosts[host].namesake != nil : roles == nil || mayUnseat(namesake))
+    case .rename(let host, let namesake): canRename(host, as: namesake)
     case .turnClock, .map, .impair, .worsen, .name, .loseNames, .misname, .end, .flood, .noise, .lie, .forge,
       .setIdleTimeout, .slowNames, .share, .powerCut, .backUp:
       true
     }
   }
 
+  private func canSetSyncDelay(of host: Int, to delay: Duration) -> Bool {
+    guard hosts[host].syncDelay != delay else { return false }
+    let endsFault = delay == .zero
+    return endsFault || hosts[host].disk != nil
+  }
+
+  private func canMount(_ host: Int, _ shouldBeMounted: Bool) -> Bool {
+    guard hosts[host].activity == .down else { return false }
+    let isMounted = hosts[host].unmounted == nil
+    if shouldBeMounted { return !isMounted }
+    return isMounted && mayUnseat(host)
+  }
+
+  private func canRename(_ host: Int, as namesake: Int) -> Bool {
+    guard hosts[host].activity == .down else { return false }
+    let restoresOwnName = namesake == host
+    if restoresOwnName { return hosts[host].namesake != nil }
+    return roles == nil || mayUnseat(namesake)
+  }
+
+  /// Whether an action may change which hosts reach each other, or how quickly.
   private func changesPaths(_ action: Action) -> Bool {
     switch action {
     case .start, .crash, .vanish, .move, .pause, .resume, .leave, .slow, .map, .advertise, .impair, .worsen, .name,
@@ -253,7 +278,7 @@ extension Cluster {
 
   /// Tells the invariants which hosts can reach each other now.
   private mutating func updatePaths() {
-    invariants.updatePaths(surroundings, network, isFlooded: !floods.isEmpty, namesAreTrue: nameServer.isHonest)
+    invariants.updatePaths(hostsSnapshot, network, isFlooded: !floods.isEmpty, namesAreCorrect: nameServer.isHealthy)
   }
 
   // MARK: Processes
@@ -276,21 +301,22 @@ extension Cluster {
       return Encryption(keys, cluster: Hash.of(hosts[host].settings.clusterIdentity), boot: boot)
     }
     replays?.processStarted(on: host)
-    let broken = invariants.checkStart(of: host, with: nodes[host].stamp, at: time)
-    violation = violation ?? broken
-    invariants.started(host, nodes[host], on: hosts[host], at: time)
-    rearm(host)
+    let newViolation = invariants.checkStart(of: host, with: nodes[host].stamp, at: time)
+    violation = violation ?? newViolation
+    invariants.processStarted(host, nodes[host], on: hosts[host], at: time)
+    scheduleWakeUp(host)
   }
 
   /// Ends a host's process.
-  mutating func end(_ host: Int) {
+  mutating func endProcess(on host: Int) {
     guard hosts[host].activity != .down else { return }
     hosts[host].activity = .down
     // A proxy keeps its connections, whatever happens to the process behind it.
     let ended = connections.endAll(of: host, isBehindProxy: hosts[host].isBehindProxy, at: time)
-    if !hosts[host].isGone { end(ended) }
-    // Sometimes only the process is killed, and not the machine.
-    if diskGenerator.chance(0.7) { hosts[host].disk?.cut(using: &diskGenerator) }
+    if !hosts[host].isGone { reportEnded(ended) }
+    // Usually the machine loses power too; sometimes only the process is killed.
+    let losesPower = diskGenerator.chance(0.7)
+    if losesPower { hosts[host].disk?.cutPower(using: &diskGenerator) }
     hosts[host].socket = []
     wakeUps.set(host, to: .distantFuture)
     updatePaths()
@@ -319,21 +345,21 @@ extension Cluster {
 
   private mutating func leave(_ host: Int) {
     hosts[host].isLeaving = true
-    if mutation?.closesBeforeLeaving(host) ?? false {
+    if mutation?.closesBeforeLeaving(host) == true {
       hosts[host].refusesHTTP = true
-      end(connections.reset(to: host, at: time))
+      reportEnded(connections.reset(to: host, at: time))
     }
     handle(.leaveRequested, on: host)
   }
 
   // MARK: The adversary
 
-  var targets: AdversaryView { AdversaryView(hosts: hosts, incarnations: invariants.incarnations, time: time) }
+  var adversaryView: AdversaryView { AdversaryView(hosts: hosts, incarnations: invariants.incarnations, time: time) }
 
   private mutating func forge(to host: Int, as liar: Int) {
     let cookie = nodes[liar].cookie(for: hosts[host].address)
     invariants.allowForgery(as: hosts[liar].address)
-    var forgery = adversary.forgery(to: host, as: liar, cookie: cookie, targets)
+    var forgery = adversary.forgery(to: host, as: liar, cookie: cookie, adversaryView)
     // A lying member has the encryption key.
     forgery.bytes = encrypted(forgery.bytes, by: liar)
     transmit(forgery, to: host)
@@ -348,6 +374,6 @@ extension Cluster {
   mutating func continueFlood(_ id: FaultID) {
     guard let (host, flood, sent) = floods.next(id) else { return }
     queue.add(.flood(id), at: time + adversary.gap(in: flood))
-    transmit(adversary.floodDatagram(of: flood, to: host, sent: sent, targets), to: host)
+    transmit(adversary.floodDatagram(of: flood, to: host, sent: sent, adversaryView), to: host)
   }
 }

@@ -6,23 +6,20 @@ internal import UnumCore
 extension Cluster {
   mutating func perform(_ effect: Effect, of host: Int) {
     switch effect {
-    case .send(let ours, let to):
-      let bytes = encrypted(hosts[host].speaksLaterVersion ? FutureWireFormat.rewritten(ours) : ours, by: host)
-      hosts[host].sent.add(bytes: bytes.count)
-      transmit(bytes, from: mappings.source(of: host, at: hosts[host].address, to: to), host, to: to)
+    case .send(let bytes, let destination): send(bytes, from: host, to: destination)
     case .notify(.member(let member, let http), let stamp, let lineage):
       post(stamp, lineage, from: host, to: http, of: member)
     case .notify(.peer, _, _): break
     case .keepConnections(let members): connections.monitor(members, by: host)
     case .dial(let member, let http): dial(http, from: host, of: member)
     case .resolve(let seed): lookUp(seed, for: host)
-    case .store(let stamp, let lineage, let left): store(stamp, lineage, timeLeft: left, on: host)
-    case .storeVotes(let votes, let stamp, let left):
-      store(stamp, .unknown, timeLeft: left, votes: votes, on: host)
+    case .store(let stamp, let lineage, let timeLeft): store(stamp, lineage, timeLeft: timeLeft, on: host)
+    case .storeVotes(let votes, let stamp, let timeLeft):
+      store(stamp, .unknown, timeLeft: timeLeft, votes: votes, on: host)
       triggerPowerCut(on: host)
-    case .left: end(host)
+    case .left: endProcess(on: host)
     case .report(.memberChanged(_, let address, let from, let to, let reason)):
-      let wasRunning = owner(of: address).map { hosts[$0].activity == .running } ?? false
+      let wasRunning = isProcessRunning(at: address)
       membershipLog.append(
         MembershipLog.Change(
           time: time, observer: host, address: address, from: from, to: to, reason: reason, wasRunning: wasRunning))
@@ -34,8 +31,23 @@ extension Cluster {
     }
   }
 
+  private mutating func send(_ datagram: [UInt8], from host: Int, to destination: Address) {
+    let plain = hosts[host].speaksLaterVersion ? FutureWireFormat.rewritten(datagram) : datagram
+    let bytes = encrypted(plain, by: host)
+    hosts[host].sent.add(bytes: bytes.count)
+    let source = mappings.source(of: host, at: hosts[host].address, to: destination)
+    transmit(bytes, from: source, host, to: destination)
+  }
+
+  /// The host that has this address now.
   func owner(of address: Address) -> Int? {
-    Host.slot(of: address).flatMap { $0 < owners.count ? owners[$0] : nil }
+    guard let slot = Host.slot(of: address), slot < owners.count else { return nil }
+    return owners[slot]
+  }
+
+  private func isProcessRunning(at address: Address) -> Bool {
+    guard let host = owner(of: address) else { return false }
+    return hosts[host].activity == .running
   }
 
   /// The host that a datagram to this address reaches.
@@ -43,23 +55,25 @@ extension Cluster {
     owner(of: address) ?? mappings.host(at: address) { owner(of: $0) }
   }
 
+  /// Puts a datagram on the network. `sender` is the sending host, or nil for the adversary.
   mutating func transmit(_ bytes: [UInt8], from: Address, _ sender: Int?, to: Address) {
-    network.carry(bytes, from: from, sender, to: to, receiver(at: to), at: time, into: &arrivals)
+    network.carry(bytes, from: from, sender: sender, to: to, receiver: receiver(at: to), at: time, into: &arrivals)
     for arrival in arrivals {
-      lastArrival = max(lastArrival, time + arrival.after)
-      queue.add(.datagram(arrival.bytes, from: arrival.from, to: arrival.to), at: time + arrival.after)
+      lastArrival = max(lastArrival, time + arrival.delay)
+      queue.add(.datagram(arrival.bytes, from: arrival.from, to: arrival.to), at: time + arrival.delay)
     }
     arrivals.removeAll(keepingCapacity: true)
   }
 
   /// Delivers a datagram to the machine at this address. A busy host reads it late.
-  mutating func arrived(_ bytes: [UInt8], from: Address, to: Address) {
+  mutating func datagramArrived(_ bytes: [UInt8], from: Address, to: Address) {
     guard let host = receiver(at: to) else { return }
     hosts[host].arrivals += 1
     guard hosts[host].activity != .down else { return }
     let lateness = hosts[host].lateness
-    guard lateness > .zero, hosts[host].activity == .running else { return read(bytes, from: from, on: host) }
-    let wait = Duration.microseconds(latenessGenerator.below(Int(lateness.microseconds)))
+    let isBusy = lateness > .zero && hosts[host].activity == .running
+    guard isBusy else { return read(bytes, from: from, on: host) }
+    let wait = latenessGenerator.duration(below: lateness)
     queue.add(.read(bytes, from: from, host: host, process: hosts[host].process), at: time + wait)
   }
 
@@ -112,36 +126,45 @@ extension Cluster {
   /// Sends a notify over TCP, which retransmits lost packets. So only a cut stops it; other faults delay it.
   private mutating func post(_ stamp: Stamp, _ lineage: Lineage, from host: Int, to http: Address, of member: Address) {
     let process = hosts[host].process
-    let trip = network.delay() + network.delay()
-    let resends = httpGenerator.chance(network.conditions.loss) ? Cluster.resend : .zero
+    let roundTrip = network.delay() + network.delay()
+    let retransmissionDelay = drawRetransmissionDelay()
     guard let peer = httpPeer(at: http, of: host) else { return }
-    switch hosts[peer].activity {
-    case _ where hosts[peer].refusesHTTP, .down, .paused: break
-    case .running:
-      if let forgotten = connections.takeForgotten(from: host, of: member, at: time) { return end([forgotten]) }
-      connections.open(from: (host, process), to: (peer, hosts[peer].process), of: member, at: time)
-      lastArrival = max(lastArrival, time + trip + resends)
-      queue.add(.post(stamp, lineage, by: host, to: http.with(port: DefaultPort.gossip)), at: time + trip + resends)
-      queue.add(.event(.notifyDelivered(member), host: host, process: process), at: time + trip + trip + resends)
+    guard hosts[peer].activity == .running, !hosts[peer].refusesHTTP else { return }
+    if let forgotten = connections.takeForgotten(from: host, of: member, at: time) {
+      reportEnded([forgotten])
+      return
     }
+    connections.open(from: (host, process), to: (peer, hosts[peer].process), of: member, at: time)
+    let arrivalTime = time + roundTrip + retransmissionDelay
+    lastArrival = max(lastArrival, arrivalTime)
+    queue.add(.post(stamp, lineage, by: host, to: http.with(port: DefaultPort.gossip)), at: arrivalTime)
+    queue.add(.event(.notifyDelivered(member), host: host, process: process), at: arrivalTime + roundTrip)
   }
 
-  /// The host whose kernel answers at this address, if this host's packets get there and back.
+  /// Draws whether a TCP packet is lost, and returns the delay that this causes.
+  private mutating func drawRetransmissionDelay() -> Duration {
+    let isLost = httpGenerator.chance(network.conditions.loss)
+    return isLost ? Cluster.retransmissionTimeout : .zero
+  }
+
+  /// The host whose kernel responds at this address, if this host's packets get there and back.
   private func httpPeer(at http: Address, of host: Int) -> Int? {
-    guard let peer = owner(of: http.with(port: DefaultPort.gossip)), !hosts[peer].isGone || hosts[peer].isBehindProxy,
-      !network.isCut(from: host, to: peer), !network.isCut(from: peer, to: host)
-    else { return nil }
+    guard let peer = owner(of: http.with(port: DefaultPort.gossip)) else { return nil }
+    if hosts[peer].isGone, !hosts[peer].isBehindProxy { return nil }
+    if network.isCut(from: host, to: peer) || network.isCut(from: peer, to: host) { return nil }
     return peer
   }
 
   /// Checks whether a port accepts connections. The attempt is soon repeated if a packet gets lost (see `PortProbe`).
   private mutating func dial(_ http: Address, from host: Int, of member: Address) {
     guard let peer = httpPeer(at: http, of: host) else { return }
-    var wait = network.delay() + network.delay()
-    var tries = 1
-    while tries < 6, httpGenerator.chance(2 * network.conditions.loss) { tries += 1 }
-    wait += .milliseconds(30) * (tries - 1)
-    let isOpen = hosts[peer].isBehindProxy || hosts[peer].activity != .down && !hosts[peer].refusesHTTP
+    let roundTrip = network.delay() + network.delay()
+    let roundTripLoss = 2 * network.conditions.loss
+    var retries = 0
+    while retries < Cluster.maximumDialRetries, httpGenerator.chance(roundTripLoss) { retries += 1 }
+    let wait = roundTrip + Cluster.dialRetryInterval * retries
+    let isListening = hosts[peer].activity != .down && !hosts[peer].refusesHTTP
+    let isOpen = isListening || hosts[peer].isBehindProxy
     queue.add(
       .event(.portAnswered(member, isOpen: isOpen), host: host, process: hosts[host].process), at: time + wait)
   }
@@ -149,44 +172,46 @@ extension Cluster {
   /// Performs an action on the connections to a host: a reset, a firewall or a proxy.
   mutating func disturbConnections(_ action: Action) {
     switch action {
-    case .reset(let host): end(connections.reset(to: host, at: time))
+    case .reset(let host): reportEnded(connections.reset(to: host, at: time))
     case .forget(let host): _ = connections.reset(to: host, at: time)
     case .setIdleTimeout(let host, let limit): connections.setIdleTimeout(to: host, limit, at: time)
-    case .proxy(let host, let isThere):
+    case .proxy(let host, let isBehindProxy):
       // Open connections end, because the port now leads elsewhere.
-      end(connections.reset(to: host, at: time))
-      hosts[host].isBehindProxy = isThere
+      reportEnded(connections.reset(to: host, at: time))
+      hosts[host].isBehindProxy = isBehindProxy
     default: break
     }
   }
 
   /// Tells the processes that opened these connections that they have ended. A lost packet is sent again.
-  mutating func end(_ ended: [Connections.Connection]) {
+  mutating func reportEnded(_ ended: [Connections.Connection]) {
     for connection in ended {
       let host = connection.from.host
       let peer = connection.to.host
       guard !network.isCut(from: peer, to: host) else { continue }
-      let resends = httpGenerator.chance(network.conditions.loss) ? Cluster.resend : .zero
+      let retransmissionDelay = drawRetransmissionDelay()
       queue.add(
         .event(.connectionEnded(connection.member), host: host, process: connection.from.process),
-        at: time + network.delay() + resends)
+        at: time + network.delay() + retransmissionDelay)
     }
   }
 
-  mutating func posted(_ stamp: Stamp, _ lineage: Lineage, by notifier: Int, to address: Address) {
+  mutating func notifyArrived(_ stamp: Stamp, _ lineage: Lineage, by notifier: Int, to address: Address) {
     guard let host = owner(of: address), hosts[host].activity == .running else { return }
     handle(.notified(stamp, lineage, by: "n\(notifier)", nextRequest()), on: host)
   }
 
   /// The delay of TCP's first retransmission.
-  private static let resend: Duration = .milliseconds(200)
+  private static let retransmissionTimeout: Duration = .milliseconds(200)
+  private static let maximumDialRetries = 5
+  private static let dialRetryInterval: Duration = .milliseconds(30)
 
   // MARK: Names
 
   mutating func disturbNames(_ action: Action) {
     switch action {
-    case .name(let naming): nameServer.naming = naming
-    case .loseNames(let id): nameServer.fallSilent(id)
+    case .name(let behaviour): nameServer.behaviour = behaviour
+    case .loseNames(let id): nameServer.beginOutage(id)
     case .slowNames(let id, let delay): nameServer.slowDown(id, to: delay)
     case .misname(let id, let lie): nameServer.lie(id, lie)
     default: break
@@ -195,9 +220,9 @@ extension Cluster {
 
   private mutating func lookUp(_ seed: Int, for host: Int) {
     let peers = hosts[host].seeds.indices.contains(seed) ? hosts[host].seeds[seed] : []
-    let listed = nameServer.resolve(peers.map { hosts[$0].address })
-    let failure = listed == nil ? "no answer from the name server" : nil
-    let event = Event.resolved(seed: seed, listed ?? [], failure: failure)
+    let addresses = nameServer.resolve(peers.map { hosts[$0].address })
+    let failure = addresses == nil ? "no answer from the name server" : nil
+    let event = Event.resolved(seed: seed, addresses ?? [], failure: failure)
     queue.add(.event(event, host: host, process: hosts[host].process), at: time + nameServer.delay)
   }
 
@@ -207,7 +232,8 @@ extension Cluster {
   package mutating func addDisk(to host: Int) {
     hosts[host].settings.hasDisk = true
     let cluster = Hash.of(hosts[host].settings.clusterIdentity)
-    hosts[host].disk = roles?.usesImage == true ? .image(cluster: cluster) : SimulatedDisk()
+    let usesImage = roles?.usesImage == true
+    hosts[host].disk = usesImage ? .image(cluster: cluster) : SimulatedDisk()
     hosts[host].store = nil
     invariants.markSynced(.initial, on: host)
   }
@@ -223,28 +249,31 @@ extension Cluster {
     var store = DiskFormat(cluster: cluster, identityLow: identity, identityHigh: 0)
     var writes = [DiskCall.write(store.image, at: 0)]
     if let content = disk.content {
-      guard let (found, _) = try? DiskFormat.reading(mutation?.file(host, content) ?? content, cluster: cluster) else {
+      let file = mutation?.file(host, content) ?? content
+      guard let (existingStore, _) = try? DiskFormat.reading(file, cluster: cluster) else {
         breaks(.writesAreStored, host, "the disk's file cannot be read")
         return nil
       }
-      store = found
+      store = existingStore
       writes = DiskCall.writes(store.again(identityLow: identity, identityHigh: 0))
     }
     for call in writes + [.sync, .syncDirectory] {
-      guard ask(call, on: host) == nil else { return nil }
+      let failure = callDisk(call, on: host)
+      guard failure == nil else { return nil }
     }
     hosts[host].store = store
     reportSynced(store.last.stamp, on: host)
-    return roles != nil && store.last.stamp.generation == 0
-      ? initial : StampWithLineage(store.last.stamp, store.last.lineage)
+    let isBlank = store.last.stamp.generation == 0
+    if roles != nil, isBlank { return initial }
+    return StampWithLineage(store.last.stamp, store.last.lineage)
   }
 
   /// Tells the rules that the disk has the last record of the host's process.
   private mutating func reportSynced(_ stamp: Stamp, on host: Int) {
     invariants.markSynced(stamp, on: host)
     guard let votes = votes(on: host) else { return }
-    let broken = invariants.check(synced: votes, on: host, at: time)
-    violation = violation ?? broken
+    let newViolation = invariants.check(synced: votes, on: host, at: time)
+    violation = violation ?? newViolation
   }
 
   /// Writes a record and schedules its sync, which takes longer on a busy machine.
@@ -252,28 +281,42 @@ extension Cluster {
     _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord? = nil, on host: Int
   ) {
     guard let record = hosts[host].store?.next(stamp, lineage, timeLeft: timeLeft, votes: votes) else { return }
-    let failure = DiskCall.writes(record).compactMap { ask($0, on: host) }.first
-    let most = hosts[host].lateness.microseconds + (diskGenerator.chance(0.01) ? 300_000 : 1000)
-    let end = time + hosts[host].syncDelay + .microseconds(50 + diskGenerator.below(Int(most)))
-    lastSync = max(lastSync, end)
+    var firstFailure: String?
+    for write in DiskCall.writes(record) {
+      let failure = callDisk(write, on: host)
+      if firstFailure == nil { firstFailure = failure }
+    }
+    let syncEnd = time + hosts[host].syncDelay + drawSyncDuration(on: host)
+    lastSync = max(lastSync, syncEnd)
     let process = hosts[host].process
-    queue.add(
-      failure.map { .event(.storeFailed($0), host: host, process: process) }
-        ?? .synced(stamp, host: host, process: process), at: end)
+    if let firstFailure {
+      queue.add(.event(.storeFailed(firstFailure), host: host, process: process), at: syncEnd)
+    } else {
+      queue.add(.synced(stamp, host: host, process: process), at: syncEnd)
+    }
+  }
+
+  /// Draws how long a sync takes on a healthy disk.
+  private mutating func drawSyncDuration(on host: Int) -> Duration {
+    let minimum = Duration.microseconds(50)
+    let isOutlier = diskGenerator.chance(0.01)
+    let jitter: Duration = isOutlier ? .milliseconds(300) : .milliseconds(1)
+    return minimum + diskGenerator.duration(below: jitter + hosts[host].lateness)
   }
 
   /// Completes a sync. A paused process gets the result when it resumes.
-  mutating func synced(_ stamp: Stamp, on host: Int, process: Int) {
+  mutating func syncFinished(_ stamp: Stamp, on host: Int, process: Int) {
     guard hosts[host].process == process, hosts[host].activity != .down else { return }
-    if let failure = ask(.sync, on: host) { return bring(.storeFailed(failure), to: host, process: process) }
+    if let failure = callDisk(.sync, on: host) { return deliver(.storeFailed(failure), to: host, process: process) }
     reportSynced(stamp, on: host)
-    bring(.stored, to: host, process: process)
+    deliver(.stored, to: host, process: process)
   }
 
   /// Makes a call to the host's disk, and returns the error, if any.
-  private mutating func ask(_ call: DiskCall, on host: Int) -> String? {
+  private mutating func callDisk(_ call: DiskCall, on host: Int) -> String? {
     var failure: String?
-    for call in mutation?.disk(host, call) ?? [call] { failure = hosts[host].disk?.perform(call) }
+    let actualCalls = mutation?.disk(host, call) ?? [call]
+    for actualCall in actualCalls { failure = hosts[host].disk?.perform(actualCall) }
     return failure
   }
 }

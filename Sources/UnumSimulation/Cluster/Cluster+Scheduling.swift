@@ -22,17 +22,19 @@ extension Cluster {
   /// Lets a process read the datagrams that waited in its socket, before any timer runs.
   mutating func catchUp(_ host: Int) {
     guard hosts[host].processor == nil else { return waitForCore(host) }
-    while hosts[host].activity == .running, !hosts[host].socket.isEmpty { _ = readSocket(of: host) }
+    while canReadSocket(host) { _ = readSocket(of: host) }
     hosts[host].deadline = .distantFuture
-    rearm(host)
+    scheduleWakeUp(host)
   }
 
   /// Puts a process that has work into its processor's run queue.
   mutating func waitForCore(_ host: Int) {
-    guard hosts[host].activity == .running, !hosts[host].isInRunQueue, let id = hosts[host].processor else { return }
+    guard let id = hosts[host].processor else { return }
+    guard hosts[host].activity == .running, !hosts[host].isInRunQueue else { return }
     hosts[host].isInRunQueue = true
-    guard runQueues[id]?.add(host) == true, let wake = runQueues[id]?.processor.perTurn else { return }
-    queue.add(.coreIsFree(id), at: time + wake)
+    guard let processor = runQueues[id]?.processor else { return }
+    let wakesIdleCore = runQueues[id]?.add(host) == true
+    if wakesIdleCore { queue.add(.coreIsFree(id), at: time + processor.perTurn) }
   }
 
   /// Gives the next process its turn. Its datagrams leave at the start of the turn.
@@ -40,22 +42,26 @@ extension Cluster {
     guard let processor = runQueues[id]?.processor, let host = runQueues[id]?.next() else { return }
     hosts[host].isInRunQueue = false
     let sentBefore = hosts[host].sent.datagrams
-    var handled = 0
-    var used = Duration.zero
+    var readCount = 0
+    var timeUsed = Duration.zero
     if hosts[host].activity == .running, hosts[host].socket.isEmpty { handle(.timePassed, on: host) }
     repeat {
-      if hosts[host].activity == .running { handled += readSocket(of: host) }
-      used = processor.perDatagram * (handled + hosts[host].sent.datagrams - sentBefore)
-    } while hosts[host].activity == .running && !hosts[host].socket.isEmpty && used < CPUModel.timeSlice
+      if hosts[host].activity == .running { readCount += readSocket(of: host) }
+      let sentCount = hosts[host].sent.datagrams - sentBefore
+      timeUsed = processor.perDatagram * (readCount + sentCount)
+    } while canReadSocket(host) && timeUsed < CPUModel.timeSlice
     if !hosts[host].socket.isEmpty { waitForCore(host) }
-    queue.add(.coreIsFree(id), at: time + used + processor.perTurn)
+    queue.add(.coreIsFree(id), at: time + timeUsed + processor.perTurn)
   }
+
+  private func canReadSocket(_ host: Int) -> Bool { hosts[host].activity == .running && !hosts[host].socket.isEmpty }
 
   /// Reads one batch from a socket, as `DatagramHandler` does. Returns its cost, in datagrams.
   private mutating func readSocket(of host: Int) -> Int {
     let batch = Array(hosts[host].socket.prefix(LoadShedder.batchSize))
     hosts[host].socket.removeFirst(batch.count)
-    let age = time - (batch.last?.arrived ?? time)
+    let newestArrival = batch.last?.arrived ?? time
+    let age = time - newestArrival
     let now = time
     let isStale = hosts[host].backlog.isStale(count: batch.count, age: age, at: now)
     for (number, datagram) in batch.enumerated() where hosts[host].activity == .running {

@@ -46,18 +46,27 @@ extension Cluster {
     guard let roles, roles.voters.dropFirst().contains(voter) else { return false }
     guard roles.sparesMajority else { return true }
     guard let state = invariants.voting?.ledger.last else { return false }
-    let safe = roles.voters.filter { other in
-      other != voter && hosts[other].unmounted == nil && !hosts.contains { $0.namesake == other }
-    }
+    let remainingVoters = roles.voters.filter { $0 != voter && hasOwnDiskAndUniqueName($0) }
     // A disk that has not voted yet loses its identity, and so its seat, at its next start.
-    let disks = safe.compactMap(votes(on:)).filter { $0 != VoterRecord(identity: $0.identity) }
+    func hasVoted(_ record: VoterRecord) -> Bool { record != VoterRecord(identity: record.identity) }
+    let disks = remainingVoters.compactMap(votes(on:)).filter(hasVoted)
     return CommitLedger.isQuorum(disks.map(\.identity), of: state)
   }
 
-  mutating func mount(_ host: Int, _ isMounted: Bool) {
-    let own = isMounted ? hosts[host].unmounted : hosts[host].disk
-    replaceDisk(of: host, with: isMounted ? own : SimulatedDisk())
-    hosts[host].unmounted = isMounted ? nil : own
+  private func hasOwnDiskAndUniqueName(_ voter: Int) -> Bool {
+    let isNameDuplicated = hosts.contains { $0.namesake == voter }
+    return hosts[voter].unmounted == nil && !isNameDuplicated
+  }
+
+  /// Gives a host its own disk back, or sets that disk aside and gives the host an empty one.
+  mutating func mount(_ host: Int, _ shouldBeMounted: Bool) {
+    if shouldBeMounted {
+      replaceDisk(of: host, with: hosts[host].unmounted)
+      hosts[host].unmounted = nil
+    } else {
+      hosts[host].unmounted = hosts[host].disk
+      replaceDisk(of: host, with: SimulatedDisk())
+    }
   }
 
   /// Restores a disk from its backup. Paxos promises nothing once a disk has forgotten a vote, so this checks the
@@ -68,7 +77,7 @@ extension Cluster {
     replaceDisk(of: host, with: hosts[host].backup)
   }
 
-  /// Swaps a host's disk. The new one inherits `isFull`, because the episode of a full disk ends only once.
+  /// Swaps a host's disk. The new one inherits `isFull`, because the end of that fault only repairs the current disk.
   private mutating func replaceDisk(of host: Int, with disk: SimulatedDisk?) {
     let isFull = hosts[host].disk?.isFull == true
     hosts[host].disk = disk
@@ -86,7 +95,9 @@ extension Cluster {
     powerCut?.votes -= 1
     guard let cut = powerCut, cut.votes < 0 else { return }
     powerCut = nil
-    for victim in cut.hitsAll ? roles?.voters ?? [] : [host] where hosts[victim].activity != .down {
+    let voters = roles?.voters ?? []
+    let victims = cut.hitsAll ? voters : [host]
+    for victim in victims where hosts[victim].activity != .down {
       schedule(.crash(victim), at: time + cut.delay)
       if cut.wipes, victim == host { schedule(.wipe(victim), at: time + cut.delay) }
       schedule(.start(victim), at: time + cut.delay + cut.outage)
@@ -99,9 +110,10 @@ extension Cluster {
     handle(.timePassed, on: host)
     guard hosts[host].activity == .running else { return }
     let before = (nodes[host].votes, nodes[host].consensusStatus)
-    let forgery = adversary.forgedVote(to: host, as: voter, knowing: record, targets)
+    let forgery = adversary.forgedVote(to: host, as: voter, knowing: record, adversaryView)
     let effects = handle(.received(forgery.bytes, from: forgery.source), on: host, moreFollow: true)
-    if effects.contains(where: \.takesPartInConsensus) || before != (nodes[host].votes, nodes[host].consensusStatus) {
+    let after = (nodes[host].votes, nodes[host].consensusStatus)
+    if after != before || effects.contains(where: \.takesPartInConsensus) {
       breaks(
         .unverifiedPeersHaveNoVote, host, "acts on a consensus message from \(forgery.source), without a cookie")
     }

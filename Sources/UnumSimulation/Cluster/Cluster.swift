@@ -19,11 +19,11 @@ package struct Cluster {
   package var mutation: Mutation?
   /// When each stamp reached each host; nil unless it is being measured.
   var publications: [StampAdoption]?
-  /// The answer to the last client that waited for copies.
+  /// The result of the last wait for copies.
   package internal(set) var lastReceipt: Receipt?
   /// How many waits for copies have succeeded.
   package internal(set) var confirmedWaits = 0
-  /// The last round of asking for the status that each host has finished.
+  /// The number of the last status poll that each host has finished.
   var statusRounds: [Int: UInt64] = [:]
   var invariants = Invariants()
   /// The recorded events of the hosts' processes; nil if they will not be replayed.
@@ -43,8 +43,9 @@ package struct Cluster {
   var queue = EventQueue()
   var wakeUps = WakeUpQueue()
   var runQueues: [FaultID: RunQueue] = [:]
-  /// The host that has each address; nil when it moved away.
+  /// The host in each address slot (see `Host.slot`); nil if the host has moved to another address.
   var owners: [Int?] = []
+  /// A buffer that `transmit` reuses, to avoid an allocation for each datagram.
   var arrivals: [Network.Arrival] = []
   /// When the last of the datagrams and notifies sent so far will arrive.
   package internal(set) var lastArrival = Instant(microseconds: 0)
@@ -54,7 +55,7 @@ package struct Cluster {
   var latenessGenerator: Generator
   var httpGenerator: Generator
   var diskGenerator: Generator
-  private var requests: UInt64 = 0
+  private var requestCount: UInt64 = 0
 
   package init(seed: UInt64, conditions: NetworkConditions = .lan, tracing: Trace.Options? = nil) {
     trace = Trace(tracing: tracing)
@@ -80,7 +81,7 @@ package struct Cluster {
       // At any one instant, arrivals come first: an event loop reads its sockets before it looks at timers.
       if queue.next <= wakeTime {
         time = max(time, queue.next)
-        if let event = queue.take() { take(event) }
+        if let event = queue.take() { dispatch(event) }
       } else if let wake {
         time = max(time, wakeTime)
         wakeUp(wake.host)
@@ -93,21 +94,24 @@ package struct Cluster {
   package mutating func run(for duration: Duration) { run(until: time + duration) }
 
   private mutating func wakeUp(_ host: Int) {
-    guard hosts[host].processor != nil else { return _ = handle(.timePassed, on: host) }
+    guard hosts[host].processor != nil else {
+      handle(.timePassed, on: host)
+      return
+    }
     wakeUps.set(host, to: .distantFuture)
     hosts[host].deadline = .distantFuture
     waitForCore(host)
   }
 
-  private mutating func take(_ event: QueuedEvent) {
+  private mutating func dispatch(_ event: QueuedEvent) {
     switch event {
-    case .datagram(let bytes, let from, let to): arrived(bytes, from: from, to: to)
+    case .datagram(let bytes, let from, let to): datagramArrived(bytes, from: from, to: to)
     case .read(let bytes, let from, let host, let process):
       guard hosts[host].process == process else { return }
       read(bytes, from: from, on: host)
-    case .post(let stamp, let lineage, let notifier, let to): posted(stamp, lineage, by: notifier, to: to)
-    case .event(let event, let host, let process): bring(event, to: host, process: process)
-    case .synced(let stamp, let host, let process): synced(stamp, on: host, process: process)
+    case .post(let stamp, let lineage, let notifier, let to): notifyArrived(stamp, lineage, by: notifier, to: to)
+    case .event(let event, let host, let process): deliver(event, to: host, process: process)
+    case .synced(let stamp, let host, let process): syncFinished(stamp, on: host, process: process)
     case .coreIsFree(let id): useCore(of: id)
     case .action(let action): perform(action)
     case .flood(let id): continueFlood(id)
@@ -115,7 +119,7 @@ package struct Cluster {
   }
 
   /// Delivers an event to a process that may have ended or paused meanwhile.
-  mutating func bring(_ event: Event, to host: Int, process: Int) {
+  mutating func deliver(_ event: Event, to host: Int, process: Int) {
     guard hosts[host].process == process else { return }
     switch hosts[host].activity {
     case .running: handle(event, on: host)
@@ -136,48 +140,56 @@ package struct Cluster {
     guard violation == nil else { return [] }
     if case .moved = event { hosts[host].isRenumbered = false }
     let now = readClock(of: host)
-    let heldBefore = invariants.followsPairs ? nodes.read(host) { IncarnationRules.claimInQuestion(event, $0) } : nil
-    let before: NodeSnapshot? = if case .dropped = event { nodes.read(host, NodeSnapshot.init) } else { nil }
+    var previousSenderRecord: RecordSnapshot?
+    if invariants.checksPairwiseRules {
+      previousSenderRecord = nodes.read(host) { node in IncarnationRules.claimInQuestion(event, node) }
+    }
+    var stateBeforeDrop: NodeSnapshot?
+    if case .dropped = event { stateBeforeDrop = nodes.read(host, NodeSnapshot.init) }
     var effects: [Effect] = []
-    if let delivered = changed(event, for: host) {
+    if let delivered = mutated(event, for: host) {
       record(delivered, on: host, at: now, moreFollow: moreFollow)
       effects = nodes[host].handle(delivered, at: now, moreFollow: moreFollow)
     }
     if let mutation { effects = mutation.effects(host, event, effects) }
-    let published = invariants.published(host)
+    let publishedBefore = invariants.published(host)
     let isOverdue = !moreFollow && deadline(of: host) <= now.monotonic
     let step = Step(
       host: host, event: event, effects: effects, stamp: nodes[host].replica.register.stamp,
       latest: nodes[host].replica.register.latest.stamp, isOverdue: isOverdue,
-      time: time, wall: now.wall,
-      heldBefore: heldBefore, hasVoters: hosts[host].settings.voters != nil)
-    violation = nodes.read(host) { [surroundings] in invariants.check(step, $0, slots: owners.count, surroundings) }
-    if let before, case .dropped(let reason, _) = event { check(before, of: host, after: reason) }
+      time: time, wall: now.wall, previousSenderRecord: previousSenderRecord,
+      hasVoters: hosts[host].settings.voters != nil)
+    violation = nodes.read(host) { [hostsSnapshot] node in
+      invariants.check(step, node, slots: owners.count, hostsSnapshot)
+    }
+    if let stateBeforeDrop, case .dropped(let reason, _) = event { check(stateBeforeDrop, of: host, after: reason) }
     trace.append(step, seeds: hosts[host].settings.seeds)
-    if invariants.published(host) != published {
+    if invariants.published(host) != publishedBefore {
       hosts[host].stampSince = time
       publications?.append(StampAdoption(time: time, host: host, stamp: invariants.published(host)))
     }
     for effect in effects { perform(effect, of: host) }
-    rearm(host)
+    scheduleWakeUp(host)
     return effects
   }
 
   /// The event that the node gets: this one, unless a planted bug changes or drops it.
-  private func changed(_ event: Event, for host: Int) -> Event? {
+  private func mutated(_ event: Event, for host: Int) -> Event? {
     guard let mutation else { return event }
     return mutation.event(host, event)
   }
 
   /// Records an event for `TraceReplayCheck`, if recording is on.
   private mutating func record(_ event: Event, on host: Int, at now: Now, moreFollow: Bool) {
-    guard let isDue = replays?.isDue(host, at: now.monotonic) else { return }
-    if isDue { replays?.begin(host, with: nodes[host], at: now.monotonic) }
-    guard let event = mutation.map({ $0.record(host, event) }) ?? event else { return }
-    replays?.append(event, on: host, at: now, moreFollow: moreFollow)
+    guard let needsCheckpoint = replays?.needsCheckpoint(host, at: now.monotonic) else { return }
+    if needsCheckpoint { replays?.saveCheckpoint(host, with: nodes[host], at: now.monotonic) }
+    var recordedEvent: Event? = event
+    if let mutation { recordedEvent = mutation.record(host, event) }
+    guard let recordedEvent else { return }
+    replays?.append(recordedEvent, on: host, at: now, moreFollow: moreFollow)
   }
 
-  var surroundings: HostsSnapshot { HostsSnapshot(hosts: hosts, mappings: mappings, time: time) }
+  var hostsSnapshot: HostsSnapshot { HostsSnapshot(hosts: hosts, mappings: mappings, time: time) }
 
   /// The clocks as the host's node reads them now.
   func readClock(of host: Int) -> Now {
@@ -193,24 +205,26 @@ package struct Cluster {
     return mutation.deadline(host, deadline)
   }
 
-  /// Sets the host's wake-up to its node's deadline, a little late as timers are.
-  mutating func rearm(_ host: Int) {
+  /// Sets the host's wake-up to its node's deadline, plus a random delay, because real timers fire late.
+  mutating func scheduleWakeUp(_ host: Int) {
     guard hosts[host].activity == .running else { return }
     let deadline = deadline(of: host)
-    guard deadline != hosts[host].deadline || wakeUps.time(of: host) <= time else { return }
+    let isAlreadyScheduled = deadline == hosts[host].deadline && wakeUps.time(of: host) > time
+    if isAlreadyScheduled { return }
     hosts[host].deadline = deadline
-    let most = Int(hosts[host].lateness.microseconds) + Cluster.timerLateness
-    let due = max(hosts[host].clock.trueTime(of: deadline), time)
-    wakeUps.set(host, to: due + .microseconds(latenessGenerator.below(most)))
-    hosts[host].lateWakeUp = hosts[host].lateness > .zero ? wakeUps.time(of: host) : nil
+    let maximumLateness = Int(hosts[host].lateness.microseconds) + Cluster.timerLateness
+    let trueDeadline = max(hosts[host].clock.trueTime(of: deadline), time)
+    wakeUps.set(host, to: trueDeadline + .microseconds(latenessGenerator.below(maximumLateness)))
+    let isBusy = hosts[host].lateness > .zero
+    hosts[host].lateWakeUp = isBusy ? wakeUps.time(of: host) : nil
   }
 
   /// How late a timer may fire, in microseconds, as in real event loops.
   private static let timerLateness = 100
 
   mutating func nextRequest() -> RequestID {
-    requests += 1
-    return RequestID(requests)
+    requestCount += 1
+    return RequestID(requestCount)
   }
 
   // MARK: Convergence
@@ -220,7 +234,7 @@ package struct Cluster {
     let views = running.map { host in
       NodeView(
         host: host, address: hosts[host].address, isLeaving: hosts[host].isLeaving,
-        owesAnswer: invariants.owesAnswer(host), status: status(of: host))
+        hasPendingRequest: invariants.owesAnswer(host), status: status(of: host))
     }
     return ConvergenceRules.difference(of: views, ignoring: invariants.ignored)
   }
@@ -234,7 +248,8 @@ package struct Cluster {
     let running = running
     guard let first = running.first else { return 1 }
     let digest = nodes[first].activeMembers.digest
-    return Double(running.count { nodes[$0].activeMembers == (running.count, digest) }) / Double(running.count)
+    let acquaintedCount = running.count { nodes[$0].activeMembers == (running.count, digest) }
+    return Double(acquaintedCount) / Double(running.count)
   }
 
   /// Runs until the cluster has converged, or the bound has passed.
@@ -276,12 +291,17 @@ package struct Cluster {
   /// The total traffic of all hosts.
   package var sent: Traffic { hosts.reduce(Traffic()) { $0 + $1.sent } }
 
-  /// Until when an accusation may be a late effect of the faults: a probe whose pings all went out during the faults
-  /// fails after them, up to half a minute later with the worst local health and slow round trips. We ask each node,
-  /// because one bound for all would excuse half a minute of every trial. The accused gets a second more to refute.
+  /// The time until which an accusation may be a late effect of the faults. A probe whose pings all went out during the
+  /// faults fails after them, up to half a minute later with the worst local health and slow round trips. We ask each
+  /// node, because one bound for all would excuse half a minute of every trial. The accused gets a second more to
+  /// refute.
   var faultEffectsEnd: Instant {
-    let ends = running.compactMap { host in nodes[host].probeEnd.map { hosts[host].clock.trueTime(of: $0) } }
-    return max(ends.max() ?? time, time) + .seconds(1)
+    var lastProbeEnd = time
+    for host in running {
+      guard let probeEnd = nodes[host].probeEnd else { continue }
+      lastProbeEnd = max(lastProbeEnd, hosts[host].clock.trueTime(of: probeEnd))
+    }
+    return lastProbeEnd + .seconds(1)
   }
 
   // MARK: Lost writes
@@ -293,7 +313,9 @@ package struct Cluster {
   /// How many of their writes the running nodes count as overwritten, and how many as unknown.
   package var reportedLosses: (overwritten: Int, unknown: Int) {
     let accounts = running.map { nodes[$0].replica.register.ownWrites }
-    return (accounts.reduce(0) { $0 + Int($1.overwritten) }, accounts.reduce(0) { $0 + Int($1.unknown) })
+    let overwritten = accounts.reduce(0) { $0 + Int($1.overwritten) }
+    let unknown = accounts.reduce(0) { $0 + Int($1.unknown) }
+    return (overwritten, unknown)
   }
 
   // MARK: Rules

@@ -30,5 +30,11 @@ package struct ClusterConfiguration: Sendable {
   }
 
   /// The seeds of this many hosts that know the first one by name.
-  static func joiningFirst(_ hosts: Int) -> [[[Int]]] { (0..<hosts).map { $0 == 0 ? [] : [[0]] } }
+  static func joiningFirst(_ hosts: Int) -> [[[Int]]] {
+    let seedForFirstHost = [0]
+    return (0..<hosts).map { host in
+      if host == 0 { return [] }
+      return [seedForFirstHost]
+    }
+  }
 }

@@ -17,24 +17,27 @@ struct EventQueue {
   /// A binary heap of small entries, which point into `slots` so that events need not move.
   private var heap: [Entry] = []
   private var slots: [QueuedEvent?] = []
-  private var free: [Int] = []
-  private var added: UInt64 = 0
+  private var freeSlots: [Int] = []
+  private var addedCount: UInt64 = 0
 
   /// When the next event is due.
-  var next: Instant { heap.first.map { Instant(microseconds: $0.time) } ?? .distantFuture }
+  var next: Instant {
+    guard let earliest = heap.first else { return .distantFuture }
+    return Instant(microseconds: earliest.time)
+  }
 
   mutating func add(_ event: QueuedEvent, at time: Instant) {
     let slot: Int
-    if let last = free.popLast() {
-      slot = last
+    if let freeSlot = freeSlots.popLast() {
+      slot = freeSlot
       slots[slot] = event
     } else {
       slot = slots.count
       slots.append(event)
     }
-    added += 1
-    heap.append(Entry(time: time.microseconds, order: added, slot: slot))
-    rise(from: heap.count - 1)
+    addedCount += 1
+    heap.append(Entry(time: time.microseconds, order: addedCount, slot: slot))
+    siftUp(from: heap.count - 1)
   }
 
   mutating func take() -> QueuedEvent? {
@@ -42,29 +45,33 @@ struct EventQueue {
     let last = heap.removeLast()
     if !heap.isEmpty {
       heap[0] = last
-      sink(from: 0)
+      siftDown(from: 0)
     }
-    free.append(first.slot)
+    freeSlots.append(first.slot)
     return slots[first.slot].take()
   }
 
-  private mutating func rise(from start: Int) {
+  private mutating func siftUp(from start: Int) {
     var index = start
-    while index > 0, heap[index] < heap[(index - 1) / 2] {
-      heap.swapAt(index, (index - 1) / 2)
-      index = (index - 1) / 2
+    while index > 0 {
+      let parent = (index - 1) / 2
+      guard heap[index] < heap[parent] else { return }
+      heap.swapAt(index, parent)
+      index = parent
     }
   }
 
-  private mutating func sink(from start: Int) {
+  private mutating func siftDown(from start: Int) {
     var index = start
     while true {
-      var least = index
-      if 2 * index + 1 < heap.count, heap[2 * index + 1] < heap[least] { least = 2 * index + 1 }
-      if 2 * index + 2 < heap.count, heap[2 * index + 2] < heap[least] { least = 2 * index + 2 }
-      guard least != index else { return }
-      heap.swapAt(index, least)
-      index = least
+      let leftChild = 2 * index + 1
+      let rightChild = leftChild + 1
+      var earliest = index
+      if leftChild < heap.count, heap[leftChild] < heap[earliest] { earliest = leftChild }
+      if rightChild < heap.count, heap[rightChild] < heap[earliest] { earliest = rightChild }
+      guard earliest != index else { return }
+      heap.swapAt(index, earliest)
+      index = earliest
     }
   }
 }

@@ -4,8 +4,8 @@ internal import UnumCore
 
 /// Counts of what clients and voters did in some trials. They show whether the trials tested anything.
 package struct VotingTally: Equatable, Sendable {
-  /// Operations, by their outcome. A failed condition, an overflow and a running timer are refusals; no answer counts
-  /// as unknown.
+  /// Operations, by their outcome. A failed condition, an overflow and a running timer are refusals; a missing result
+  /// counts as unknown.
   package private(set) var done = 0
   package private(set) var refused = 0
   package private(set) var notApplied = 0
@@ -47,14 +47,17 @@ package struct VotingTally: Equatable, Sendable {
 
 /// Checks that the voters of a cluster that has converged serve again.
 enum ConvergedVotersCheck {
-  /// Whether these hosts, or all running ones, are a quorum of the newest state that they have. After a disk was
-  /// restored, that state may be below what nodes show, and then they must not decide.
+  /// Whether these hosts (by default, all running ones) form a quorum, according to the newest state on their disks.
   static func canDecide(_ cluster: borrowing Cluster, among hosts: [Int]? = nil) -> Bool {
     guard let roles = cluster.roles, let ledger = cluster.invariants.voting?.ledger else { return false }
     let disks = (hosts ?? cluster.running).compactMap { cluster.votingDisk(of: $0) }
     let state = ledger.newest(on: disks)
-    guard cluster.running.allSatisfy({ cluster.stamp(of: $0) <= max(state.stamp, roles.initial) }) else { return false }
-    return state.round == 0 ? disks.count == roles.voters.count : CommitLedger.isQuorum(disks, of: state)
+    // After a disk was restored, a node may show a later stamp than the disks have. Then the voters must not decide.
+    let storedStamp = max(state.stamp, roles.initial)
+    if cluster.running.contains(where: { cluster.stamp(of: $0) > storedStamp }) { return false }
+    let needsBootstrap = state.round == 0
+    if needsBootstrap { return disks.count == roles.voters.count }
+    return CommitLedger.isQuorum(disks, of: state)
   }
 
   /// Adds on every node, checks that all show the result, and reads on every node.
@@ -74,22 +77,24 @@ enum ConvergedVotersCheck {
     checkReads(&cluster)
   }
 
-  /// Checks that an add succeeds on each host while they can decide. A given `timeout` must suffice for the first try.
+  /// Checks that an add succeeds on each host while the hosts form a quorum. A given `timeout` must suffice for the
+  /// first try.
   static func checkAdds(on hosts: [Int], timeout: Duration? = nil, _ cluster: inout Cluster) {
-    var end = cluster.time + recovery
+    var deadline = cluster.time + recoveryTime
     for host in hosts {
       for tries in 1... {
-        let outcome = ask(.add(1), on: host, within: timeout, &cluster)
+        let outcome = request(.add(1), on: host, within: timeout, &cluster)
         guard cluster.violation == nil, canDecide(cluster, among: hosts) else { return }
         if case .done = outcome { break }
         // The add has completed a round that the faults had interrupted, with a timed write in it.
-        if case .timerRunning = outcome, tries <= leastTries {
-          checkEnd(on: hosts, &cluster)
-          end = cluster.time + recovery
+        if case .timerRunning = outcome, tries <= minimumTries {
+          checkTimersEnd(on: hosts, &cluster)
+          deadline = cluster.time + recoveryTime
         }
-        if cluster.time >= end, tries >= leastTries || timeout != nil {
-          let why = outcome?.inWords ?? "no answer"
-          return cluster.breaks(.consensusResumes, host, "an add on a quiet network fails: \(why)")
+        let hasTriedEnough = tries >= minimumTries || timeout != nil
+        if cluster.time >= deadline, hasTriedEnough {
+          let reason = outcome?.inWords ?? "no answer"
+          return cluster.breaks(.consensusResumes, host, "an add on a quiet network fails: \(reason)")
         }
         cluster.run(for: .milliseconds(100))
       }
@@ -97,14 +102,14 @@ enum ConvergedVotersCheck {
   }
 
   /// Checks that the voters end these hosts' timed writes without a client's help, as long as they can decide.
-  static func checkEnd(on hosts: [Int], _ cluster: inout Cluster) {
+  static func checkTimersEnd(on hosts: [Int], _ cluster: inout Cluster) {
     for host in hosts where cluster.stamp(of: host).timer != nil {
       let stamp = cluster.stamp(of: host)
-      let left = hosts.compactMap { cluster.status(of: $0).timeLeft }.max() ?? .zero
+      let timeLeft = hosts.compactMap { cluster.status(of: $0).timeLeft }.max() ?? .zero
       // An attempt from the time of the faults may have to time out first.
-      let end = cluster.time + left + cluster.hosts[host].settings.consensusTimeout + recovery
+      let deadline = cluster.time + timeLeft + cluster.hosts[host].settings.consensusTimeout + recoveryTime
       while cluster.violation == nil, cluster.stamp(of: host) == stamp, canDecide(cluster, among: hosts) {
-        guard cluster.time < end else {
+        guard cluster.time < deadline else {
           return cluster.breaks(.timersEndWithQuorum, host, "shows \(stamp.inWords) long after its time")
         }
         cluster.run(for: .milliseconds(100))
@@ -119,31 +124,35 @@ enum ConvergedVotersCheck {
     }
     let lastSync = cluster.lastSync
     for host in cluster.running {
-      let outcome = ask(.read, on: host, &cluster)
+      let outcome = request(.read, on: host, &cluster)
       if outcome != .done(cluster.stamp(of: host)) {
-        cluster.breaks(.consensusResumes, host, "a read on a quiet network fails: \(outcome?.inWords ?? "no answer")")
+        let reason = outcome?.inWords ?? "no answer"
+        cluster.breaks(.consensusResumes, host, "a read on a quiet network fails: \(reason)")
       }
       if cluster.lastSync != lastSync { cluster.breaks(.readsNeedNoSync, host, "a read makes a disk sync") }
     }
   }
 
   /// How long voters may take to recover: to notice that a duplicate name is gone, to take over and to fill a seat.
-  private static let recovery: Duration = .seconds(5)
-  /// The fewest tries of an add, because a slow sync may outlast a short timeout even after `recovery`.
-  private static let leastTries = 4
+  private static let recoveryTime: Duration = .seconds(5)
+  /// The fewest tries of an add, because a slow sync may outlast a short timeout even after `recoveryTime`.
+  private static let minimumTries = 4
 
-  /// Requests an operation, and waits until its answer comes or is overdue.
-  private static func ask(
+  /// Requests an operation, and waits until its result comes or is overdue.
+  private static func request(
     _ change: ConsensusOperation.Change, on host: Int, within timeout: Duration? = nil, _ cluster: inout Cluster
   ) -> Answer? {
-    guard cluster.violation == nil, let entry = cluster.invariants.voting?.history.entries.count else { return nil }
+    guard cluster.violation == nil, let entryIndex = cluster.invariants.voting?.history.entries.count else {
+      return nil
+    }
     cluster.perform(.operate(host, change, if: nil, within: timeout))
     guard canDecide(cluster) else { return nil }
-    let end = cluster.time + (timeout ?? cluster.hosts[host].settings.consensusTimeout) * 2 + .seconds(2)
-    // `run` moves the time to its end, so we take short steps.
-    while cluster.violation == nil, cluster.time < end, cluster.invariants.owesAnswer(host) {
+    let operationTimeout = timeout ?? cluster.hosts[host].settings.consensusTimeout
+    let deadline = cluster.time + operationTimeout * 2 + .seconds(2)
+    // `run(for:)` does not stop early when the result comes, so we take short steps.
+    while cluster.violation == nil, cluster.time < deadline, cluster.invariants.owesAnswer(host) {
       cluster.run(for: .milliseconds(5))
     }
-    return cluster.invariants.voting?.history.entries.dropFirst(entry).first?.outcome
+    return cluster.invariants.voting?.history.entries.dropFirst(entryIndex).first?.outcome
   }
 }

@@ -5,25 +5,28 @@ internal import UnumCore
 extension Experiment {
   /// The time from a write on one node until all nodes hold it, measured this many times.
   package func writes(_ times: Int) throws(ViolationError) -> Distribution {
-    try repeated(times, every: 1000..<2000) { cluster, host, number in
+    try repeated(times, gapInMilliseconds: 1000..<2000) { cluster, host, number in
       let start = cluster.time
       cluster.perform(.set(host, Int64(number)))
       let stamp = cluster.stamp(of: host)
       let isDone = cluster.run(until: start + .seconds(60)) { cluster in
         cluster.hosts.indices.allSatisfy { cluster.stamp(of: $0) >= stamp }
       }
-      return isDone ? cluster.time - start : nil
+      guard isDone else { return nil }
+      return cluster.time - start
     }
   }
 
   /// Writes this many times, at this rate per second.
   package func stream(_ writes: Int, perSecond rate: Double) throws(ViolationError) -> WriteStreamResult {
     var generator = self.generator
-    return try measure { WriteStreamResult.run(on: &$0, writes: writes, perSecond: rate, using: &generator) }
+    return try measure { cluster in
+      WriteStreamResult.run(on: &cluster, writes: writes, perSecond: rate, using: &generator)
+    }
   }
 
-  /// Writes on one node after the other, each on top of the one before, with this gap, and counts how many were
-  /// reported as lost. None really is.
+  /// Counts the writes that nodes wrongly report as lost. The nodes take turns to write, `gap` apart. Each write is
+  /// made on top of the one before, so none is really lost.
   package func falseLosses(of writes: Int, apart gap: Duration) throws(ViolationError) -> Int {
     try measure { cluster in
       let time = cluster.time
@@ -48,9 +51,9 @@ extension Experiment {
   /// How long a cluster takes to converge after it was split in halves for this time.
   package func heal(after duration: Duration) throws(ViolationError) -> Duration {
     try measure { cluster in
-      let half = Array(0..<hosts / 2)
-      let other = Array(hosts / 2..<hosts)
-      cluster.perform(.impair(FaultID(1), Impairment.partition([half, other])))
+      let firstHalf = Array(0..<hosts / 2)
+      let secondHalf = Array(hosts / 2..<hosts)
+      cluster.perform(.impair(FaultID(1), Impairment.partition([firstHalf, secondHalf])))
       cluster.run(for: duration / 2)
       cluster.perform(.set(0, 1))
       cluster.perform(.set(hosts - 1, 2))

@@ -13,13 +13,13 @@ extension Experiment {
 
   /// The time from the end of a process or a machine until all nodes list it as dead, measured this many times.
   package func ends(of end: End, _ times: Int) throws(ViolationError) -> Distribution {
-    try repeated(times, every: 5000..<7000) { cluster, host, _ in
-      let found = detection(of: host, end, in: &cluster, within: Experiment.timeLimit)
+    try repeated(times, gapInMilliseconds: 5000..<7000) { cluster, host, _ in
+      let duration = detectionTime(of: host, end, in: &cluster, within: Experiment.timeLimit)
       cluster.run(for: .seconds(1))
       cluster.perform(.start(host))
       cluster.run(for: .seconds(3))
       cluster.settle(within: Experiment.timeLimit)
-      return found
+      return duration
     }
   }
 
@@ -31,19 +31,23 @@ extension Experiment {
       cluster.perform(.resume(1))
       cluster.settle(within: .seconds(600))
       cluster.run(for: quiet)
-      return detection(of: 1, .machine, in: &cluster, within: .seconds(300))
+      return detectionTime(of: 1, .machine, in: &cluster, within: .seconds(300))
     }
   }
 
   /// Ends a process or a machine. Returns how long all others take to mark it dead; nil if the bound passes first.
-  private func detection(
+  private func detectionTime(
     of host: Int, _ end: End, in cluster: inout Cluster, within bound: Duration
   ) -> Duration? {
     let start = cluster.time
-    let wanted = cluster.membershipLog.trueDeaths + hosts - 1
-    cluster.perform(end == .process ? .crash(host) : .vanish(host))
-    let isFound = cluster.run(until: start + bound) { $0.membershipLog.trueDeaths >= wanted }
-    return isFound ? cluster.time - start : nil
+    let expectedDeaths = cluster.membershipLog.trueDeaths + hosts - 1
+    switch end {
+    case .process: cluster.perform(.crash(host))
+    case .machine: cluster.perform(.vanish(host))
+    }
+    let isDetected = cluster.run(until: start + bound) { $0.membershipLog.trueDeaths >= expectedDeaths }
+    guard isDetected else { return nil }
+    return cluster.time - start
   }
 
   /// Counts how often running members are marked suspect and dead while the cluster idles for this long.
@@ -61,7 +65,8 @@ extension Experiment {
       cluster.perform(.impair(FaultID(1), Impairment.partition([[0], Array(1..<hosts)])))
       let start = cluster.time
       let isAlone = cluster.run(until: start + .seconds(300)) { $0.activeMembers(of: 0) == 1 }
-      return isAlone ? cluster.time - start : nil
+      guard isAlone else { return nil }
+      return cluster.time - start
     }
   }
 
@@ -82,18 +87,19 @@ extension Experiment {
   package func stop(for duration: Duration) throws(ViolationError) -> StopOutcome {
     try measure { cluster in
       let address = cluster.hosts[1].address
-      let first = cluster.membershipLog.changes.count
+      let changesBefore = cluster.membershipLog.changes.count
       cluster.perform(.pause(1))
       cluster.run(for: duration)
       cluster.perform(.resume(1))
       var outcome = StopOutcome()
       outcome.back = cluster.settle(within: .seconds(600)) ?? .zero
       cluster.run(for: .seconds(15))
-      for change in cluster.membershipLog.changes[first...] {
-        switch (change.to, change.address == address) {
-        case (.dead, true): outcome.calledDead += 1
-        case (.dead, false): outcome.othersCalledDead += 1
-        case (.suspect, false): outcome.othersSuspected += 1
+      for change in cluster.membershipLog.changes[changesBefore...] {
+        let isAboutPausedHost = change.address == address
+        switch change.to {
+        case .dead where isAboutPausedHost: outcome.calledDead += 1
+        case .dead: outcome.othersCalledDead += 1
+        case .suspect where !isAboutPausedHost: outcome.othersSuspected += 1
         default: break
         }
       }

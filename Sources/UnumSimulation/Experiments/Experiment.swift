@@ -49,16 +49,18 @@ package struct Experiment: Sendable {
   /// Measures one settled cluster this many times, each time on a random host after a random `gap` in milliseconds.
   /// `body` returns nil if the measured event did not happen.
   func repeated(
-    _ times: Int, every gap: Range<Int>, _ body: (inout Cluster, _ host: Int, _ number: Int) -> Duration?
+    _ times: Int, gapInMilliseconds gap: Range<Int>, _ body: (inout Cluster, _ host: Int, _ number: Int) -> Duration?
   ) throws(ViolationError) -> Distribution {
     var generator = self.generator
     return try measure { cluster in
-      var found = Distribution()
+      var durations = Distribution()
       for number in 0..<times where cluster.violation == nil {
         cluster.run(for: .milliseconds(gap.lowerBound + generator.below(gap.count)))
-        if let duration = body(&cluster, generator.below(hosts), number) { found.add(duration.inSeconds) }
+        let host = generator.below(hosts)
+        let duration = body(&cluster, host, number)
+        if let duration { durations.add(duration.inSeconds) }
       }
-      return found
+      return durations
     }
   }
 

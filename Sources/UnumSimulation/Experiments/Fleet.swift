@@ -51,7 +51,8 @@ package struct Fleet: Sendable {
   private var conditions = NetworkConditions.lan
   private var settings = Settings()
 
-  /// The most nodes of the partition. Its work grows with the square of the nodes, and takes minutes at this size.
+  /// The maximum number of nodes in `heal`. Its work grows with the square of the nodes, and takes minutes at this
+  /// size.
   package static let mostPartitioned = 1000
   /// The longest that a situation may last: several times what a death takes to reach ten thousand members.
   private static let timeLimit: Duration = .seconds(120)
@@ -67,7 +68,7 @@ package struct Fleet: Sendable {
     self.seed = seed
     conditions.loss = loss
     settings.reportInterval = .zero
-    settings.maximumMembers = max(settings.maximumMembers, nodes + MajorityWaits.mostJoins)
+    settings.maximumMembers = max(settings.maximumMembers, nodes + MajorityWaits.maximumJoins)
   }
 
   /// Plays a situation on a cluster of its own.
@@ -78,48 +79,65 @@ package struct Fleet: Sendable {
     cluster.checkOnlyStampsAndLoad()
     if !limitsLoad { cluster.invariants.ignored = [.loadIsBounded] }
     prepare(&cluster, for: situation)
-    let quiet = situation == .churn ? MajorityWaits.longest(in: &cluster) : nil
+    var quietWait: Duration?
+    if situation == .churn { quietWait = MajorityWaits.maximumWait(in: &cluster) }
     var meter = Meter(cluster)
     begin(situation, in: &cluster)
-    let waits = quiet.map { (quiet: $0, busy: MajorityWaits.longestDuringJoins(in: &cluster, usual: $0)) }
-    let isWrite = situation == .write
-    while cluster.violation == nil {
-      meter.sample(cluster)
-      let agreed = isWrite ? Fleet.share(holdingStampOf: 0, in: cluster) : cluster.shareAcquainted
-      progress(agreed)
-      guard agreed < 1 else { break }
-      if cluster.time - meter.start > Fleet.timeLimit {
-        cluster.breaks(.stormsEnd, 0, "the nodes still differ \(Fleet.timeLimit) after the \(situation)")
-      }
-      cluster.run(for: isWrite ? .microseconds(100) : .milliseconds(10))
+    var waits: (quiet: Duration, busy: Duration)?
+    if let quietWait {
+      let busyWait = MajorityWaits.maximumWaitDuringJoins(in: &cluster, usual: quietWait)
+      waits = (quietWait, busyWait)
     }
+    runUntilAgreed(&cluster, after: situation, meter: &meter, progress: progress)
     var result = meter.result(of: situation, cluster)
     result.waits = waits
     if situation == .join {
-      // Members list a newcomer before they verify it, which takes up to three windows.
+      // Members list a newcomer before they verify it, which takes up to three times `Context.spreadWindow`.
       cluster.run(for: settings.turnSpacing * nodes * 3 + .seconds(3))
       let later = meter.result(of: situation, cluster)
-      (result.mostRequests, result.falseSuspicions) = (later.mostRequests, later.falseSuspicions)
+      result.mostRequests = later.mostRequests
+      result.falseSuspicions = later.falseSuspicions
     }
     try cluster.check()
     return result
   }
 
+  /// Runs until all nodes agree: on the stamp after a write, and otherwise on the members.
+  private func runUntilAgreed(
+    _ cluster: inout Cluster, after situation: Situation, meter: inout Meter, progress: (Double) -> Void
+  ) {
+    let isWrite = situation == .write
+    let sampleInterval: Duration = isWrite ? .microseconds(100) : .milliseconds(10)
+    while cluster.violation == nil {
+      meter.sample(cluster)
+      let agreedShare = isWrite ? Fleet.share(holdingStampOf: 0, in: cluster) : cluster.shareAcquainted
+      progress(agreedShare)
+      guard agreedShare < 1 else { return }
+      if cluster.time - meter.start > Fleet.timeLimit {
+        cluster.breaks(.stormsEnd, 0, "the nodes still differ \(Fleet.timeLimit) after the \(situation)")
+      }
+      cluster.run(for: sampleInterval)
+    }
+  }
+
   /// Brings a cluster into the state in which the situation begins.
   private func prepare(_ cluster: inout Cluster, for situation: Situation) {
-    guard situation != .start else {
+    if situation == .start {
       for seeds in ClusterConfiguration.joiningFirst(nodes) { cluster.addHost(seeds: seeds, settings: settings) }
       cluster.perform(.start(0))
       return cluster.run(for: .seconds(2))
     }
     let count = situation == .heal ? min(nodes, Fleet.mostPartitioned) : nodes
-    var sized = settings
-    if situation == .churn { sized.size = nodes }
-    cluster.startAcquainted(count, settings: sized)
+    var nodeSettings = settings
+    if situation == .churn { nodeSettings.size = nodes }
+    cluster.startAcquainted(count, settings: nodeSettings)
     cluster.run(for: Fleet.warmUp)
     guard situation == .heal else { return }
-    cluster.perform(.impair(FaultID(1), Impairment.partition([Array(0..<count / 2), Array(count / 2..<count)])))
-    let deaths = cluster.membershipLog.falseAlarms.deaths + 2 * (count / 2) * (count - count / 2)
+    let firstHalf = Array(0..<count / 2)
+    let secondHalf = Array(count / 2..<count)
+    cluster.perform(.impair(FaultID(1), Impairment.partition([firstHalf, secondHalf])))
+    // Each node declares every node of the other half dead.
+    let deaths = cluster.membershipLog.falseAlarms.deaths + 2 * firstHalf.count * secondHalf.count
     let isSplit = cluster.run(until: cluster.time + Fleet.timeLimit) { $0.membershipLog.falseAlarms.deaths >= deaths }
     if !isSplit { cluster.breaks(.deadIsDead, 0, "the halves still list each other \(Fleet.timeLimit) after the cut") }
   }
@@ -138,8 +156,10 @@ package struct Fleet: Sendable {
     case .write: cluster.perform(.set(0, 1))
     case .status: StatusCheck.run(on: &cluster, allowsUnheard: conditions.loss > 0)
     case .kill: cluster.perform(.crash(1))
-    case .join: cluster.perform(.start(cluster.addHost(seeds: [[0]], settings: settings)))
-    // That rule takes the stated size for the true one, which the newcomers exceed.
+    case .join:
+      let newcomer = cluster.addHost(seeds: [[0]], settings: settings)
+      cluster.perform(.start(newcomer))
+    // `majorityIsTrue` assumes that the stated size is correct, but the newcomers make the cluster larger.
     case .churn: cluster.invariants.ignored.insert(.majorityIsTrue)
     case .tenth: for host in stride(from: 1, to: nodes, by: 10) { cluster.perform(.crash(host)) }
     case .heal: cluster.perform(.end(FaultID(1)))
@@ -148,47 +168,56 @@ package struct Fleet: Sendable {
 
   private static func share(holdingStampOf writer: Int, in cluster: borrowing Cluster) -> Double {
     let stamp = cluster.stamp(of: writer)
-    return Double(cluster.hosts.indices.count { cluster.stamp(of: $0) >= stamp }) / Double(cluster.hosts.count)
+    let holders = cluster.hosts.indices.count { cluster.stamp(of: $0) >= stamp }
+    return Double(holders) / Double(cluster.hosts.count)
   }
 }
 
 /// Measures a cluster's traffic from the start of a situation.
 private struct Meter {
   let start: Instant
-  private let sent: Int
-  private let suspicions: Int
+  private let sentAtStart: Int
+  private let suspicionsAtStart: Int
   /// The datagrams to and from each host at the start.
-  private let loads: [Int]
+  private let loadsAtStart: [Int]
   /// The arrivals at each host without a process, at each sample of the last second.
   private var recent: [(time: Instant, arrivals: [Int])] = []
-  private var toDead = 0
+  private var peakToDeadHost = 0
 
   init(_ cluster: borrowing Cluster) {
     start = cluster.time
-    sent = cluster.sent.datagrams
-    suspicions = cluster.membershipLog.falseAlarms.suspicions
-    loads = cluster.hosts.map { $0.sent.datagrams + $0.arrivals }
+    sentAtStart = cluster.sent.datagrams
+    suspicionsAtStart = cluster.membershipLog.falseAlarms.suspicions
+    loadsAtStart = cluster.hosts.map { $0.sent.datagrams + $0.arrivals }
   }
 
   mutating func sample(_ cluster: borrowing Cluster) {
-    let arrivals = cluster.hosts.indices.filter { cluster.hosts[$0].activity == .down }.map {
-      cluster.hosts[$0].arrivals
-    }
+    let deadHosts = cluster.hosts.indices.filter { cluster.hosts[$0].activity == .down }
+    let arrivals = deadHosts.map { cluster.hosts[$0].arrivals }
     let now = cluster.time
-    recent = recent.filter { now - $0.time <= .seconds(1) } + [(now, arrivals)]
-    toDead = max(toDead, zip(arrivals, recent[0].arrivals).map(-).max() ?? 0)
+    recent.removeAll { now - $0.time > .seconds(1) }
+    recent.append((now, arrivals))
+    for (current, oneSecondAgo) in zip(arrivals, recent[0].arrivals) {
+      peakToDeadHost = max(peakToDeadHost, current - oneSecondAgo)
+    }
   }
 
   func result(of situation: Fleet.Situation, _ cluster: borrowing Cluster) -> Fleet.Result {
     let count = Double(cluster.hosts.count)
-    let loads = cluster.hosts.enumerated().map { index, host in
-      host.sent.datagrams + host.arrivals - (index < self.loads.count ? self.loads[index] : 0)
-    }
+    var loads = cluster.hosts.map { $0.sent.datagrams + $0.arrivals }
+    for host in loadsAtStart.indices { loads[host] -= loadsAtStart[host] }
+    let peakLoad = Double(loads.max() ?? 0)
+    let totalLoad = Double(max(loads.reduce(0, +), 1))
+    let sent = cluster.sent.datagrams - sentAtStart
+    let suspicions = cluster.membershipLog.falseAlarms.suspicions - suspicionsAtStart
     return Fleet.Result(
-      situation: situation, nodes: self.loads.count, duration: cluster.time - start,
-      datagrams: Double(cluster.sent.datagrams - sent) / count,
-      busiest: Double(loads.max() ?? 0) * count / Double(max(loads.reduce(0, +), 1)), toDead: toDead,
+      situation: situation,
+      nodes: loadsAtStart.count,
+      duration: cluster.time - start,
+      datagrams: Double(sent) / count,
+      busiest: peakLoad * count / totalLoad,
+      toDead: peakToDeadHost,
       mostRequests: cluster.invariants.load.peak,
-      falseSuspicions: Double(cluster.membershipLog.falseAlarms.suspicions - suspicions) / count)
+      falseSuspicions: Double(suspicions) / count)
   }
 }

@@ -9,16 +9,16 @@ package enum QuiescenceCheck {
   package static func run(on cluster: inout Cluster) {
     guard cluster.violation == nil else { return }
     checkLosses(&cluster)
-    // Voters that have lost their majority keep trying.
+    // Voters that have lost their majority keep retrying, so their traffic never becomes idle.
     if cluster.roles == nil || ConvergedVotersCheck.canDecide(cluster) { checkTraffic(&cluster) }
-    let accusations = cluster.membershipLog.falseAlarms.suspicions
+    let suspicionsBefore = cluster.membershipLog.falseAlarms.suspicions
     if cluster.roles == nil {
       for host in cluster.running where cluster.violation == nil { checkWrite(on: host, &cluster) }
     } else {
       ConvergedVotersCheck.run(on: &cluster)
       if let host = cluster.running.last { checkMajority(on: host, &cluster) }
     }
-    if cluster.violation == nil, cluster.membershipLog.falseAlarms.suspicions > accusations {
+    if cluster.violation == nil, cluster.membershipLog.falseAlarms.suspicions > suspicionsBefore {
       cluster.breaks(.quiescent, 0, "somebody was accused on a quiet network")
     }
     if cluster.violation == nil { checkAwareness(&cluster) }
@@ -31,45 +31,53 @@ package enum QuiescenceCheck {
     for host in cluster.running {
       let status = cluster.status(of: host)
       // A node whose clock was wrong by years gave up a stamp, and nobody knows what led to the next one.
-      guard status.retractions == 0, let real = cluster.losses(of: host) else { continue }
+      guard status.retractions == 0, let actualLosses = cluster.losses(of: host) else { continue }
       let counted = Int(status.overwrittenWrites)
       let reported = cluster.invariants.overwritten(host)
       if counted > reported {
         cluster.breaks(.lossesAreReal, host, "counts \(counted) overwritten writes, and reported \(reported)")
       }
-      if counted < reported || counted + Int(status.unknownWrites) < real {
-        let known = "\(counted) overwritten writes and \(status.unknownWrites) unknown ones"
-        cluster.breaks(.lossesAreCounted, host, "counts \(known), reported \(reported), and lost \(real)")
+      let possibleLosses = counted + Int(status.unknownWrites)
+      if counted < reported || possibleLosses < actualLosses {
+        let counts = "\(counted) overwritten writes and \(status.unknownWrites) unknown ones"
+        cluster.breaks(.lossesAreCounted, host, "counts \(counts), reported \(reported), and lost \(actualLosses)")
       }
     }
   }
 
   /// Runs until a second passes in which nodes send little more than their probes.
   package static func checkTraffic(_ cluster: inout Cluster) {
-    let end = cluster.time + trafficTimeout
+    let deadline = cluster.time + trafficTimeout
     let period = cluster.hosts.map(\.settings.period).min() ?? .seconds(1)
-    // A ping and an ack in each period, a third datagram if the two have not met, and room for an answer to a contact.
-    let idle = cluster.running.count * (Int(3 / period.inSeconds) + 1) + polls(cluster)
+    // Each period has a ping and an ack, and a third datagram if the two nodes are new to each other. One more datagram
+    // a second allows for the response to a `join`.
+    let idlePerNode = Int(3 / period.inSeconds) + 1
+    let idleLimit = cluster.running.count * idlePerNode + pollDatagrams(cluster)
     while cluster.violation == nil {
-      let before = sentWithoutContacts(cluster)
+      let before = sentWithoutJoins(cluster)
       cluster.run(for: .seconds(1))
-      let sent = sentWithoutContacts(cluster) - before
-      guard sent > idle else { return }
-      if cluster.time >= end {
-        return cluster.breaks(.stormsEnd, 0, "\(sent) datagrams in a second, and \(idle) are idle")
+      let sent = sentWithoutJoins(cluster) - before
+      guard sent > idleLimit else { return }
+      if cluster.time >= deadline {
+        return cluster.breaks(.stormsEnd, 0, "\(sent) datagrams in a second, and \(idleLimit) are idle")
       }
     }
   }
 
   /// The datagrams of polls per second. Voters poll each other every second, and other nodes poll them every two.
-  private static func polls(_ cluster: borrowing Cluster) -> Int {
+  private static func pollDatagrams(_ cluster: borrowing Cluster) -> Int {
     let voters = cluster.running.count { cluster.votingDisk(of: $0) != nil }
-    return 2 * voters * (voters - 1) + (cluster.running.count - voters) * voters
+    let followers = cluster.running.count - voters
+    // A poll takes two datagrams.
+    let amongVoters = 2 * voters * (voters - 1)
+    return amongVoters + followers * voters
   }
 
   /// The datagrams sent so far, without joins: nodes contact lost members and their seeds' unused addresses for ever.
-  private static func sentWithoutContacts(_ cluster: borrowing Cluster) -> Int {
-    cluster.sent.datagrams - cluster.running.reduce(0) { $0 + Int(cluster.nodes[$1].counters.datagrams(.join, .sent)) }
+  private static func sentWithoutJoins(_ cluster: borrowing Cluster) -> Int {
+    var joins = 0
+    for host in cluster.running { joins += Int(cluster.nodes[host].counters.datagrams(.join, .sent)) }
+    return cluster.sent.datagrams - joins
   }
 
   /// How long traffic may stay up after all nodes agree: until the last pulls have found nothing.
@@ -88,41 +96,42 @@ package enum QuiescenceCheck {
     }
   }
 
-  /// Asks for a majority of copies of the host's stamp, and waits for the answer.
+  /// Asks for a majority of copies of the host's stamp, and waits for the result.
   private static func checkMajority(on host: Int, _ cluster: inout Cluster) {
     cluster.lastReceipt = nil
     cluster.perform(.awaitCopies(host, .majority))
     cluster.run(for: .milliseconds(600))
-    guard let size = cluster.hosts[host].settings.size, 2 * cluster.running.count > size,
-      let receipt = cluster.lastReceipt, receipt.outcome != .copied
-    else { return }
+    guard let size = cluster.hosts[host].settings.size, let receipt = cluster.lastReceipt else { return }
+    let isMajorityRunning = 2 * cluster.running.count > size
+    guard isMajorityRunning, receipt.outcome != .copied else { return }
     cluster.breaks(
       .majorityIsReached, host,
       "has \(receipt.copies) of \(receipt.needed) copies, and \(cluster.running.count) nodes run")
   }
 
-  /// Checks that every node comes to see all others as current. A node that got the push by chance shows it at once.
-  /// The others do at their next probe, as prober or target, which comes to each pair within two rounds of the list.
+  /// Checks that every node comes to see all others as current. Two nodes that exchanged the push know it at once. Any
+  /// other pair learns it when one probes the other, which happens within two rounds of probes.
   private static func checkAwareness(_ cluster: inout Cluster) {
     let running = cluster.running
     let interval = running.map { cluster.nodes[$0].probeInterval }.max() ?? .zero
     // Voters finish their writes sooner, when local health may still be poor and a round of probes far from its end.
-    let end = cluster.time + interval * (cluster.roles == nil ? 2 : 4) * running.count
+    let probeRounds = cluster.roles == nil ? 2 : 4
+    let deadline = cluster.time + interval * probeRounds * running.count
     while cluster.violation == nil {
       var unaware: (host: Int, member: Member)?
       for host in running {
         let view = cluster.status(of: host)
         cluster.check(view, of: host)
         guard cluster.violation == nil else { return }
-        let other = view.members.first { member in
-          let isRunning = cluster.owner(of: member.address).map { running.contains($0) } ?? false
-          return isRunning && member.convergence != nil && member.convergence != .current
+        let laggingMember = view.members.first { member in
+          guard let owner = cluster.owner(of: member.address), running.contains(owner) else { return false }
+          return member.convergence != nil && member.convergence != .current
         }
-        if let other { unaware = unaware ?? (host, other) }
+        if unaware == nil, let laggingMember { unaware = (host, laggingMember) }
       }
       guard let (host, member) = unaware else { return }
-      let shown = member.convergence.map(\.rawValue) ?? ""
-      if cluster.time >= end {
+      let shown = member.convergence?.rawValue ?? ""
+      if cluster.time >= deadline {
         return cluster.breaks(.allAreCurrent, host, "shows \(member.address) as \(shown), long after a write")
       }
       cluster.run(for: checkInterval)
@@ -135,7 +144,7 @@ package enum QuiescenceCheck {
   private static func checkLeave(_ cluster: inout Cluster) {
     guard let leaver = cluster.running.last, cluster.running.count > 1 else { return }
     let address = cluster.hosts[leaver].address
-    let known = cluster.membershipLog.changes.count
+    let changesBefore = cluster.membershipLog.changes.count
     cluster.perform(.leave(leaver))
     // A leave takes its timeout at most, and a round trip or two to be passed on.
     cluster.run(for: cluster.hosts[leaver].settings.leaveTimeout + .milliseconds(200))
@@ -143,15 +152,18 @@ package enum QuiescenceCheck {
     if cluster.hosts[leaver].activity == .running {
       return cluster.breaks(.leaveEnds, leaver, "was asked to leave and has not")
     }
-    let news = cluster.membershipLog.changes[known...].filter { $0.address == address }
-    let missed = cluster.running.filter { host in
-      cluster.status(of: host).members.first { $0.address == address }?.status != .left
-        || news.contains { $0.observer == host && $0.to == .dead }
+    let statusChanges = cluster.membershipLog.changes[changesBefore...].filter { $0.address == address }
+    let uninformedHosts = cluster.running.filter { host in
+      let listed = cluster.status(of: host).members.first { $0.address == address }
+      let wasDeclaredDead = statusChanges.contains { $0.observer == host && $0.to == .dead }
+      return listed?.status != .left || wasDeclaredDead
     }
     // Rumours end after a bounded number of packets, so one leave in some thousand misses somebody, who finds it dead
     // instead. It is a bug only if most nodes miss it.
-    guard let first = missed.first, 2 * missed.count > cluster.running.count else { return }
+    let didMostMiss = 2 * uninformedHosts.count > cluster.running.count
+    guard didMostMiss, let firstHost = uninformedHosts.first else { return }
     cluster.breaks(
-      .goodbyeIsHeard, first, "and \(missed.count - 1) more did not hear that n\(leaver) left, or found it dead before")
+      .goodbyeIsHeard, firstHost,
+      "and \(uninformedHosts.count - 1) more did not hear that n\(leaver) left, or found it dead before")
   }
 }

@@ -8,7 +8,7 @@ struct QuorumCheck {
   /// The running voters, in groups that cannot reach each other. Other nodes reach them all.
   private var groups: [[Int]]
   /// The voters whose disks do not work.
-  private var disks: [Int: VoterState] = [:]
+  private var faultyDisks: [Int: VoterState] = [:]
 
   /// Begins a fault that the seed chooses, and checks the cluster under it.
   static func run(on cluster: inout Cluster, seed: UInt64) {
@@ -21,19 +21,21 @@ struct QuorumCheck {
     let followers = roles.followers.filter(cluster.running.contains)
     var check = QuorumCheck(groups: [voters])
     switch generator.below(8) {
-    case 0: check.disks = [voters[0]: .diskFailed]
-    case 1: check.disks = [voters[0]: .diskHung]
+    case 0: check.faultyDisks = [voters[0]: .diskFailed]
+    case 1: check.faultyDisks = [voters[0]: .diskHung]
+    // Each voter is cut off from all other voters.
     case 2, 3: check.groups = voters.map { [$0] }
     case 4 where voters.count > quorum.count:
       // Two voters cannot reach each other, and each has a quorum with the rest.
       QuorumCheck(groups: [[voters[0]], [voters[1]]]).begin(&cluster)
       cluster.run(for: .seconds(generator.below(6)))
       return ConvergedVotersCheck.checkAdds(on: voters + followers, &cluster)
+    // A bare quorum is cut off from the remaining voters.
     default: check.groups = [quorum, Array(voters.dropFirst(quorum.count))]
     }
     check.begin(&cluster)
-    demand(&cluster, check.isTrue)
-    let working = check.groups[0].filter { check.disks[$0] == nil }
+    awaitStatus(&cluster, check.isExpected)
+    let working = check.groups[0].filter { check.faultyDisks[$0] == nil }
     guard cluster.violation == nil, ConvergedVotersCheck.canDecide(cluster, among: working) else { return }
     if generator.chance(0.5), working == quorum { startOnceWithoutDisk(working[0], &cluster) }
     ConvergedVotersCheck.checkAdds(on: working + followers, &cluster)
@@ -41,19 +43,25 @@ struct QuorumCheck {
   }
 
   private func begin(_ cluster: inout Cluster) {
-    cluster.perform(.impair(FaultID(kind: FaultKind.allCases.count, episode: 0), Impairment.partition(groups)))
-    for (host, state) in disks {
-      cluster.perform(state == .diskHung ? .slowDisk(host, .seconds(3600)) : .breakDisk(host))
+    // No scheduled fault has this ID.
+    let faultID = FaultID(kind: FaultKind.allCases.count, episode: 0)
+    cluster.perform(.impair(faultID, Impairment.partition(groups)))
+    for (host, state) in faultyDisks {
+      let fault: Action = state == .diskHung ? .slowDisk(host, .seconds(3600)) : .breakDisk(host)
+      cluster.perform(fault)
       cluster.perform(.operate(host, .add(1), if: nil))
       // A sync counts as hung after eight seconds.
-      cluster.run(for: .seconds(state == .diskHung ? 8 : 1))
+      let secondsToNotice = state == .diskHung ? 8 : 1
+      cluster.run(for: .seconds(secondsToNotice))
     }
   }
 
   /// Restarts a voter once on an empty disk. The quorum needs this voter's seat, so the voter must keep it.
   private static func startOnceWithoutDisk(_ voter: Int, _ cluster: inout Cluster) {
     for isMounted in [false, true] {
-      for action in [.crash(voter), .mount(voter, isMounted), .start(voter)] as [Action] { cluster.perform(action) }
+      cluster.perform(.crash(voter))
+      cluster.perform(.mount(voter, isMounted))
+      cluster.perform(.start(voter))
       cluster.run(for: .seconds(1))
     }
   }
@@ -69,46 +77,68 @@ struct QuorumCheck {
   }
 
   private static func checkProblemIsShown(_ cluster: inout Cluster) {
-    demand(&cluster) { _, status, _ in status.problem != nil }
+    awaitStatus(&cluster) { _, status, _ in status.problem != nil }
   }
 
   /// Waits until each node reports the expected status.
-  private static func demand(_ cluster: inout Cluster, _ isTrue: (_ host: Int, ConsensusStatus, [Member]) -> Bool) {
-    let end = cluster.time + .seconds(10)
+  private static func awaitStatus(
+    _ cluster: inout Cluster, _ isExpected: (_ host: Int, ConsensusStatus, [Member]) -> Bool
+  ) {
+    let deadline = cluster.time + .seconds(10)
     for host in cluster.running {
       while cluster.violation == nil {
         let view = cluster.status(of: host)
-        guard let status = view.consensus, !isTrue(host, status, view.members) else { break }
-        if cluster.time >= end { return cluster.breaks(.votersAreShownTruly, host, "shows \(status.inWords)") }
+        guard let status = view.consensus else { break }
+        if isExpected(host, status, view.members) { break }
+        if cluster.time >= deadline { return cluster.breaks(.votersAreShownTruly, host, "shows \(status.description)") }
         cluster.run(for: .milliseconds(250))
       }
     }
   }
 
-  /// Whether a node's status matches the fault. A follower sees what the first group sees, which is the best.
-  private func isTrue(at host: Int, _ status: ConsensusStatus, _ members: [Member]) -> Bool {
+  /// Whether a node's status matches the fault. A follower sees what the first group sees, which is the largest group.
+  private func isExpected(at host: Int, _ status: ConsensusStatus, _ members: [Member]) -> Bool {
     let group = groups.first { $0.contains(host) } ?? groups[0]
-    let hasQuorum = 2 * group.count { disks[$0] == nil } > status.voters.count
-    guard status.problem == (hasQuorum ? nil : .noMajority) else { return false }
-    if let proposer = status.proposer, !hasQuorum || !group.map(Host.name).contains(proposer) { return false }
+    let workingCount = group.count { faultyDisks[$0] == nil }
+    let hasQuorum = 2 * workingCount > status.voters.count
+    let expectedProblem: ConsensusProblem? = hasQuorum ? nil : .noMajority
+    guard status.problem == expectedProblem else { return false }
+    if let proposer = status.proposer {
+      guard hasQuorum, group.map(Host.name).contains(proposer) else { return false }
+    }
+    let isFollower = !groups.joined().contains(host)
     let isSplit = groups.count { !$0.isEmpty } > 1
-    let listed = status.voters.filter { voter in members.contains { $0.name == voter.name && $0.status.isActive } }
+    let activeNames = members.filter(\.status.isActive).map(\.name)
+    let activeVoters = status.voters.filter { activeNames.contains($0.name) }
+    let areMostVotersAway = 2 * activeVoters.count < status.voters.count
     return status.voters.allSatisfy { shown in
       guard let voter = groups.joined().first(where: { Host.name($0) == shown.name }) else {
         return shown.state == .away
       }
-      if !isSplit || hasQuorum && group.contains(voter) { return shown.state == disks[voter] ?? .voting }
-      // Voters that cannot reach each other may find each other dead, and then it is the others who are missing.
-      guard groups.joined().contains(host) else { return shown.state != .voting || !hasQuorum }
-      guard listed.contains(shown) else { return shown.state == .away }
-      return shown.state == (group.contains(voter) && 2 * listed.count < status.voters.count ? .voting : .cutOff)
+      let isInQuorum = hasQuorum && group.contains(voter)
+      if !isSplit || isInQuorum {
+        let expectedState = faultyDisks[voter] ?? .voting
+        return shown.state == expectedState
+      }
+      if isFollower {
+        // Without a quorum, a follower may show any state.
+        guard hasQuorum else { return true }
+        return shown.state != .voting
+      }
+      // Voters that cannot reach each other may declare each other dead. A voter then shows the others as away, and
+      // its own group as voting.
+      guard activeVoters.contains(shown) else { return shown.state == .away }
+      if group.contains(voter), areMostVotersAway { return shown.state == .voting }
+      return shown.state == .cutOff
     }
   }
 }
 
 extension ConsensusStatus {
-  fileprivate var inWords: String {
+  fileprivate var description: String {
     let states = voters.map { "\($0.name) \($0.state)" }.joined(separator: ", ")
-    return "\(states); proposer \(proposer ?? "none"); problem \(problem.map { "\($0)" } ?? "none")"
+    let proposerName = proposer ?? "none"
+    let problemName = if let problem { "\(problem)" } else { "none" }
+    return "\(states); proposer \(proposerName); problem \(problemName)"
   }
 }

@@ -6,18 +6,19 @@ enum StatusCheck {
   /// Gives every second host an alarm, and asks the first host.
   /// - Parameter allowsUnheard: whether the network loses datagrams, so that a member may miss all its pings.
   static func run(on cluster: inout Cluster, allowsUnheard: Bool = false) {
-    guard let asker = cluster.running.first else { return }
+    guard let queriedHost = cluster.running.first else { return }
     for host in cluster.running { cluster.perform(.setAlarms(host, alarms(of: host))) }
-    guard let status = status(of: asker, &cluster) else {
-      return cluster.breaks(.allAreCurrent, asker, "has no status after \(timeLimit)")
+    guard let status = status(of: queriedHost, &cluster) else {
+      return cluster.breaks(.allAreCurrent, queriedHost, "has no status after \(timeLimit)")
     }
     for member in status.members where member.isActive && !member.isSelf {
       guard let host = cluster.owner(of: member.address), cluster.hosts[host].activity == .running else { continue }
-      let isTrue = member.convergence == .current && member.alarms == alarms(of: host).names
-      guard !isTrue, !allowsUnheard || member.convergence != .unheard else { continue }
+      let isCorrect = member.convergence == .current && member.alarms == alarms(of: host).names
+      if isCorrect { continue }
+      if allowsUnheard, member.convergence == .unheard { continue }
       let shown = member.convergence?.rawValue ?? ""
       cluster.breaks(
-        .allAreCurrent, asker, "has a status with n\(host) as \(shown), and its alarms as \(member.alarms)")
+        .allAreCurrent, queriedHost, "has a status with n\(host) as \(shown), and its alarms as \(member.alarms)")
     }
   }
 
@@ -26,11 +27,15 @@ enum StatusCheck {
     cluster.statusRounds[host] = nil
     cluster.perform(.askStatus(host))
     let round = cluster.nodes[host].wantedStatusRound
-    guard cluster.run(until: cluster.time + timeLimit, or: { $0.statusRounds[host] == round }) else { return nil }
+    let isFinished = cluster.run(until: cluster.time + timeLimit, or: { $0.statusRounds[host] == round })
+    guard isFinished else { return nil }
     return cluster.nodes[host].polledStatus(of: stamp, at: cluster.readClock(of: host))
   }
 
-  private static func alarms(of host: Int) -> AlarmSet { AlarmSet(rawValue: host % 2 == 0 ? 0 : UInt32(host)) }
+  private static func alarms(of host: Int) -> AlarmSet {
+    if host.isMultiple(of: 2) { return AlarmSet(rawValue: 0) }
+    return AlarmSet(rawValue: UInt32(host))
+  }
 
   /// More than a round may take among ten thousand members.
   private static let timeLimit: Duration = .seconds(60)

@@ -13,25 +13,25 @@ enum TombstoneCheck {
     guard cluster.violation == nil else { return }
     let lifetime = cluster.hosts.map(\.settings.tombstoneLifetime).max() ?? .zero
     // Each node looks for members to forget now and then, and declaring a death takes time too.
-    let enough = lifetime + Node.forgetInterval * 2 + detectionTime
-    cluster.run(for: enough)
-    let keeper = cluster.running.first { host in
+    let timeToForget = lifetime + Node.forgetInterval * 2 + detectionTime
+    cluster.run(for: timeToForget)
+    let hostWithTombstone = cluster.running.first { host in
       cluster.status(of: host).members.contains { !$0.status.isActive }
     }
-    if let keeper {
+    if let hostWithTombstone {
       let detail = "still lists a member that has been gone for over \(lifetime.inSeconds) s"
-      return cluster.breaks(.deadAreForgotten, keeper, detail)
+      return cluster.breaks(.deadAreForgotten, hostWithTombstone, detail)
     }
     // Nobody knows the hosts that return now, and they know nobody.
     for host in returning { cluster.perform(.start(host)) }
     cluster.settle(within: bound)
     guard cluster.violation == nil else { return }
-    checkSleep(of: enough, within: bound, seed: seed, &cluster)
+    checkSleep(of: timeToForget, within: bound, seed: seed, &cluster)
   }
 
   /// Pauses some or all nodes for this long, and crashes one of the others meanwhile.
   private static func checkSleep(
-    of enough: Duration, within bound: Duration, seed: UInt64, _ cluster: inout Cluster
+    of timeToForget: Duration, within bound: Duration, seed: UInt64, _ cluster: inout Cluster
   ) {
     var generator = Generator(seed: seed, for: "sleep")
     let allSleep = generator.chance(0.25)
@@ -39,19 +39,21 @@ enum TombstoneCheck {
     for host in asleep { cluster.perform(.pause(host)) }
     let victim = cluster.running.last
     if let victim { cluster.perform(.crash(victim)) }
-    cluster.run(for: enough)
-    // A lone awake node gets no answers, so its local health worsens and detection may outlast `detectionTime`.
-    if let victim, isListed(victim, on: cluster) { cluster.run(for: enough) }
+    cluster.run(for: timeToForget)
+    // A lone awake node gets no acks, so its local health worsens and detection may outlast `detectionTime`.
+    if let victim, isListed(victim, on: cluster) { cluster.run(for: timeToForget) }
     let resumedAt = cluster.time
     for host in asleep { cluster.perform(.resume(host)) }
     // Within a few seconds, nodes compare their lists and pull where they differ.
     cluster.run(for: .seconds(5))
-    let returned = cluster.membershipLog.changes.first {
-      $0.time >= resumedAt && $0.from == nil && $0.to == .alive && !$0.wasRunning
+    let resurrection = cluster.membershipLog.changes.first { change in
+      guard change.time >= resumedAt else { return false }
+      let isNewlyListed = change.from == nil && change.to == .alive
+      return isNewlyListed && !change.wasRunning
     }
-    if cluster.violation == nil, let returned {
-      let detail = "lists \(returned.address) again, because a paused node remembered it"
-      return cluster.breaks(.deadAreForgotten, returned.observer, detail)
+    if cluster.violation == nil, let resurrection {
+      let detail = "lists \(resurrection.address) again, because a paused node remembered it"
+      return cluster.breaks(.deadAreForgotten, resurrection.observer, detail)
     }
     cluster.settle(within: bound)
     if let victim { cluster.perform(.start(victim)) }

@@ -7,8 +7,8 @@ enum TraceReplayCheck {
   static func run(on cluster: inout Cluster) {
     for host in cluster.running where cluster.violation == nil {
       let now = cluster.readClock(of: host).monotonic
-      guard cluster.replays?.endsIn(cluster.nodes[host], on: host, at: now) == false else { continue }
-      cluster.breaks(.replaysAreExact, host, "the same events made another node")
+      guard let isExact = cluster.replays?.endsIn(cluster.nodes[host], on: host, at: now) else { continue }
+      if !isExact { cluster.breaks(.replaysAreExact, host, "the same events made another node") }
     }
   }
 }

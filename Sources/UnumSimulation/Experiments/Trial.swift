@@ -25,7 +25,8 @@ package struct Trial: Sendable {
   /// Whether every host's only seed is one name that resolves to all hosts, as in Kubernetes.
   package var sharesName = false
   /// Whether each clock is wrong by up to 300 days. Even with the day or two that faults add, that is less than the
-  /// year that nodes tolerate. `released` is 0, or it would correct clocks that are behind.
+  /// year that nodes tolerate. This sets `released` to 0, because nodes would otherwise correct a clock that is before
+  /// the release.
   package var hasWrongClocks = false {
     didSet { if hasWrongClocks { settings.released = 0 } }
   }
@@ -59,7 +60,7 @@ package struct Trial: Sendable {
     package var membershipLog: MembershipLog
     /// The simulated time.
     package var time: Instant
-    /// How often each kind of fault set in.
+    /// How often each kind of fault occurred.
     package var faults: [(kind: FaultKind, episodes: Int)]
     package var tally: VotingTally
   }
@@ -77,14 +78,15 @@ package struct Trial: Sendable {
     // A sync that hangs is a fault until it ends.
     cluster.run(until: cluster.lastSync)
     let settling = settle(&cluster, lastStart: schedule.lastStart)
-    // The checks let a node leave, which may be the only voter.
+    // Ask this before the checks: they make a node leave, and that node may be the only voter.
     let hasMajority = ConvergedVotersCheck.canDecide(cluster)
-    ConvergedVotersCheck.checkEnd(on: cluster.running, &cluster)
+    ConvergedVotersCheck.checkTimersEnd(on: cluster.running, &cluster)
     QuiescenceCheck.run(on: &cluster)
     QuorumCheck.run(on: &cluster, seed: seed)
     TraceReplayCheck.run(on: &cluster)
+    let violation = cluster.violation ?? cluster.invariants.checkHistory(at: cluster.time)
     return Summary(
-      violation: cluster.violation ?? cluster.invariants.checkHistory(at: cluster.time), settling: settling,
+      violation: violation, settling: settling,
       trace: cluster.trace, membershipLog: cluster.membershipLog,
       time: cluster.time, faults: schedule.counts, tally: VotingTally(of: cluster, hasMajority: hasMajority))
   }
@@ -92,7 +94,7 @@ package struct Trial: Sendable {
   /// The trial's faults, and the repairs after them.
   func schedule(from start: Instant) -> Schedule {
     Schedule(
-      seed: seed, hosts: staying, kinds: kinds, start: start, duration: faults, drawsRates: drawsRates,
+      seed: seed, hosts: permanentHosts, kinds: kinds, start: start, duration: faults, drawsRates: drawsRates,
       roles: roles, isWantedInTheEnd: isWantedInTheEnd)
   }
 
@@ -100,15 +102,15 @@ package struct Trial: Sendable {
   func settle(_ cluster: inout Cluster, lastStart: Instant) -> Duration? {
     // A datagram that the network held up is a fault until it arrives: it may bring the greatest stamp, even if every
     // holder of that stamp has gone.
-    let stragglers = cluster.lastArrival + .seconds(1)
+    let arrivalsEnd = cluster.lastArrival + .seconds(1)
     let bound = settings.settlingTime(hosts: hosts)
     let settling = cluster.settle(within: bound)
-    cluster.run(until: max(cluster.faultEffectsEnd, stragglers, lastStart))
+    cluster.run(until: max(cluster.faultEffectsEnd, arrivalsEnd, lastStart))
     // All may have agreed for a moment while the last news of the faults was still on its way to them, or before a
     // process that had just left started again.
     cluster.settle(within: bound)
     if settings.tombstoneLifetime < Trial.shortTombstoneLifetime {
-      TombstoneCheck.run(on: &cluster, returning: 0..<staying, within: bound, seed: seed)
+      TombstoneCheck.run(on: &cluster, returning: 0..<permanentHosts, within: bound, seed: seed)
     }
     return settling
   }
@@ -130,29 +132,49 @@ extension Trial {
   private var clockOffsets: [Duration] {
     guard hasWrongClocks else { return [] }
     var generator = Generator(seed: seed, for: "clocks")
-    return (0..<hosts).map { _ in .seconds((generator.below(601) - 300) * 86_400) }
+    let possibleDays = -300...300
+    return (0..<hosts).map { _ in
+      let days = possibleDays.lowerBound + generator.below(possibleDays.count)
+      return .seconds(days * 86_400)
+    }
   }
 
   /// The tombstone lifetime below which a trial runs `TombstoneCheck`.
   private static let shortTombstoneLifetime: Duration = .seconds(60)
 
+  /// How many of the first hosts serve as seeds.
+  private static let seedCount = 3
+
   /// A host's seeds, as operators usually write them: the first three hosts name each other, and the others name one of
-  /// those. Some operators start the first nodes without any.
+  /// those. Some operators start the first nodes without any. Each seed is the list of the hosts that its name resolves
+  /// to.
   private func seeds(of host: Int) -> [[Int]] {
-    if isIntroduced { return host < staying ? [] : (0..<staying).map { [$0] } }
+    if isIntroduced {
+      let isIntroducer = host >= permanentHosts
+      guard isIntroducer else { return [] }
+      return (0..<permanentHosts).map { [$0] }
+    }
     if host < seedless { return [] }
     if sharesName { return [Array(0..<hosts)] }
-    return host < 3 ? (0..<min(3, hosts)).map { [$0] } : [[host % 3]]
+    guard host < Trial.seedCount else { return [[host % Trial.seedCount]] }
+    let seedHosts = 0..<min(Trial.seedCount, hosts)
+    return seedHosts.map { [$0] }
   }
 
   /// The number of hosts that faults happen to.
-  private var staying: Int { isIntroduced ? hosts - 1 : hosts }
+  private var permanentHosts: Int { isIntroduced ? hosts - 1 : hosts }
 
-  /// Whether a host must run after the faults: the only seed of another host, or, if several hosts have no seeds, the
-  /// one that names them all. Without it there might be two clusters that nobody's seeds join, and whose nodes all
-  /// started after they last met. And in a cluster with a size, nodes that all restarted wait for a majority.
+  /// Whether a host must run after the faults, so that the cluster can converge.
   private func isWantedInTheEnd(_ host: Int) -> Bool {
-    host == 0 || (host < 3 && host + 3 < hosts) || (host == 2 && seedless > 1) || 2 * host <= settings.size ?? 0
+    if host == 0 { return true }
+    // Without these hosts, restarted nodes could form two clusters that no seed connects.
+    let isOnlySeedOfAnother = host < Trial.seedCount && host + Trial.seedCount < hosts
+    let connectsSeedlessHosts = host == Trial.seedCount - 1 && seedless > 1
+    if isOnlySeedOfAnother || connectsSeedlessHosts { return true }
+    // In a cluster with a size, nodes that have all restarted wait for a majority.
+    guard let size = settings.size else { return false }
+    let majority = size / 2 + 1
+    return host < majority
   }
 }
 
@@ -161,7 +183,9 @@ extension Settings {
   /// pulls or refutations, twenty entries of the address book in the wrong order, and two rounds of probes at the worst
   /// local health. The median is below a second, but a smaller bound would report rare bad luck as a bug.
   fileprivate func settlingTime(hosts: Int) -> Duration {
-    pullBackoff + contactInterval * (longGoneAfter < .seconds(60) ? 200 : 20) + period * (1 + maximumLocalHealth) * 2
-      * hosts
+    // Members that count as long gone are contacted only a tenth as often.
+    let contactIntervals = longGoneAfter < .seconds(60) ? 200 : 20
+    let slowestProbeRound = period * (1 + maximumLocalHealth) * hosts
+    return pullBackoff + contactInterval * contactIntervals + slowestProbeRound * 2
   }
 }

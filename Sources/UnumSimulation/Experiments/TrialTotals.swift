@@ -16,7 +16,7 @@ package struct TrialTotals: Sendable {
   package private(set) var trials = 0
   /// The trials that broke a rule, in the order of their seeds.
   package private(set) var broken: [Broken] = []
-  /// How often each kind of fault set in, in the order of `FaultKind.allCases`.
+  /// How often each kind of fault occurred, in the order of `FaultKind.allCases`.
   package private(set) var faults = [Int](repeating: 0, count: FaultKind.allCases.count)
   /// Simulated time, of clusters and of all their nodes.
   package private(set) var time = Duration.zero
@@ -66,44 +66,66 @@ package struct TrialTotals: Sendable {
   /// rarely a chance to go wrong. So two trials in three leave out most of the faults that need no voters.
   package static func trialWithVoters(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
     var shape = Generator(seed: seed, for: "voters")
-    let wanted = shape.chance(0.05) ? 1 : shape.chance(0.65) ? 3 : 5
-    let drawn = wanted + (wanted == 1 ? 2 : 1) + shape.below(2)
-    let hosts = hosts ?? (seed.isMultiple(of: 64) ? TrialTotals.hosts(of: seed / 4) : drawn)
+    let wantedVoters = drawVoterCount(using: &shape)
+    let minimumFollowers = wantedVoters == 1 ? 2 : 1
+    var drawnHosts = wantedVoters + minimumFollowers + shape.below(2)
+    // Every 64th trial is large: a quarter of its seed is a multiple of 16 (see `hosts(of:)`).
+    if seed.isMultiple(of: 64) { drawnHosts = TrialTotals.hosts(of: seed / 4) }
+    let hosts = hosts ?? drawnHosts
     var trial = TrialTotals.trial(seed, hosts: hosts, faults: faults)
     trial.isIntroduced = false
-    let share = [0.1, 0.3, 1][shape.below(3)]
     let hasTimers = trial.kinds.contains(.timedWrites)
-    // Where new disks are clones, none is empty, and distant sites make rounds rare. So most trials go without.
-    var image = Generator(seed: seed, for: "image")
-    var sites = Generator(seed: seed, for: "distant sites")
-    // Full batches are most of the steps of a trial that has them.
-    var batches = Generator(seed: seed, for: "full batches")
-    trial.kinds = FaultKind.allCases.filter { kind in
-      switch kind {
-      case .timedWrites: hasTimers
-      case .forcedWrites: false
-      case .clonedDisk: image.chance(0.3)
-      case .sites: sites.chance(0.3)
-      case .fullBatches: batches.chance(0.25)
-      default: shape.chance(share) || !FaultKind.plain.contains(kind)
-      }
-    }
+    trial.kinds = drawFaultsWithVoters(seed: seed, hasTimers: hasTimers, using: &shape)
     // A restored disk voids the guarantees of Paxos, and so disables most of the checks.
     if !shape.chance(0.2) { trial.kinds.removeAll { $0 == .restoredDisk } }
-    var order = Array(0..<hosts)
-    shape.shuffle(&order)
-    let voters = VoterSet.sizes.last { $0 <= min(wanted, hosts) } ?? 1
-    var roles = ConsensusRoles(voters: Array(order.prefix(voters)), hosts: hosts)
-    if shape.chance(0.3) { roles.initial = Stamp(generation: 1 << UInt64(shape.below(50)), value: 7) }
+    var shuffledHosts = Array(0..<hosts)
+    shape.shuffle(&shuffledHosts)
+    let voters = VoterSet.sizes.last { $0 <= min(wantedVoters, hosts) } ?? 1
+    var roles = ConsensusRoles(voters: Array(shuffledHosts.prefix(voters)), hosts: hosts)
+    if shape.chance(0.3) {
+      let exponent = UInt64(shape.below(50))
+      roles.initial = Stamp(generation: 1 << exponent, value: 7)
+    }
     roles.sparesMajority = shape.chance(0.8)
     trial.roles = roles
     if shape.chance(0.2) { trial.grace = .zero }
     // Short deadlines pass in the middle of a round, and long ones outlast a voter's seat.
-    trial.settings.consensusTimeout = .milliseconds([100, 2000, 2000, 10_000][shape.below(4)])
+    let timeouts: [Duration] = [.milliseconds(100), .seconds(2), .seconds(2), .seconds(10)]
+    trial.settings.consensusTimeout = timeouts[shape.below(timeouts.count)]
     return trial
   }
 
-  /// The share of trials with timed writes. Only without them is the check of a history exact (see `ClientHistory`).
+  private static func drawVoterCount(using shape: inout Generator) -> Int {
+    if shape.chance(0.05) { return 1 }
+    if shape.chance(0.65) { return 3 }
+    return 5
+  }
+
+  private static func drawFaultsWithVoters(seed: UInt64, hasTimers: Bool, using shape: inout Generator) -> [FaultKind] {
+    let shares = [0.1, 0.3, 1]
+    let shareOfPlainFaults = shares[shape.below(shares.count)]
+    var image = Generator(seed: seed, for: "image")
+    var sites = Generator(seed: seed, for: "distant sites")
+    var batches = Generator(seed: seed, for: "full batches")
+    return FaultKind.allCases.filter { kind in
+      switch kind {
+      case .timedWrites: return hasTimers
+      case .forcedWrites: return false
+      // Most trials leave out the next three kinds. With cloned disks, no new disk is ever empty. Distant sites make
+      // rounds rare. Full batches take up most of a trial's steps.
+      case .clonedDisk: return image.chance(0.3)
+      case .sites: return sites.chance(0.3)
+      case .fullBatches: return batches.chance(0.25)
+      default:
+        let isDrawn = shape.chance(shareOfPlainFaults)
+        let isVoterFault = !FaultKind.plain.contains(kind)
+        return isDrawn || isVoterFault
+      }
+    }
+  }
+
+  /// The share of trials with timed writes. The check of a history is exact only in the other trials (see
+  /// `ClientHistory`).
   private static let shareWithTimers = 0.4
 
   /// The range of cluster sizes.
@@ -115,30 +137,42 @@ package struct TrialTotals: Sendable {
   /// buckets), but a few large trials find them. Twenty nodes take thirteen times as long as five, so a large cluster
   /// in every sixteenth trial makes a sweep a third longer.
   package static func hosts(of seed: UInt64) -> Int {
-    seed.isMultiple(of: 16) ? 8 + Int(seed / 16 % 13) : 3 + Int(seed % 5)
+    func pick(from sizes: ClosedRange<Int>, by number: UInt64) -> Int {
+      sizes.lowerBound + Int(number % UInt64(sizes.count))
+    }
+    if seed.isMultiple(of: 16) { return pick(from: 8...20, by: seed / 16) }
+    return pick(from: 3...7, by: seed)
   }
 
   /// Describes how these trials settled too slowly; nil if they did not, or if they are too few to tell. The limits
   /// depend on how long the `faults` lasted, because longer faults leave more to repair.
   package func slowness(after faults: Duration) -> String? {
-    guard settling.count >= TrialTotals.enough else { return nil }
-    let ofLong = settling.count < TrialTotals.many ? TrialTotals.pace : TrialTotals.paceOfMany
-    let pace = faults <= .seconds(10) ? TrialTotals.paceAfterShortFaults : ofLong
-    let ninetyNine = settling.percentile(99)
-    if settling.median > pace.median { return "median \(Distribution.short(settling.median)) s, above \(pace.median)" }
-    return ninetyNine > pace.most ? "99 % \(Distribution.short(ninetyNine)) s, above \(pace.most)" : nil
+    guard settling.count >= TrialTotals.minimumTrialsToJudge else { return nil }
+    let limits = settlingLimits(after: faults)
+    let median = settling.median
+    if median > limits.median { return "median \(Distribution.short(median)) s, above \(limits.median)" }
+    let p99 = settling.percentile(99)
+    if p99 > limits.p99 { return "99 % \(Distribution.short(p99)) s, above \(limits.p99)" }
+    return nil
+  }
+
+  private func settlingLimits(after faults: Duration) -> (median: Double, p99: Double) {
+    if faults <= .seconds(10) { return TrialTotals.limitsAfterShortFaults }
+    if settling.count < TrialTotals.largeSweepSize { return TrialTotals.limitsAfterLongFaults }
+    return TrialTotals.limitsOfLargeSweep
   }
 
   /// The fewest trials whose settling is judged. With fewer, the 99th percentile is mostly noise.
-  private static let enough = 200
+  private static let minimumTrialsToJudge = 200
   /// The limits of the median and the 99th percentile of settling in seconds, after faults of 10 s and of a minute. In
   /// 200 trials, the usual figures are 0.25 and 7.9 s after short faults, and 0.85 and 18 s after long ones. Settling
   /// that is twice as slow exceeds the limits, and another draw of the same faults does not.
-  private static let paceAfterShortFaults = (median: 0.4, most: 12.0)
-  private static let pace = (median: 1.3, most: 30.0)
-  /// The limits for `many` trials with a minute of faults. The usual figures of 3,000 trials are 0.7 and 9.3 s.
-  private static let paceOfMany = (median: 1.3, most: 16.0)
-  private static let many = 1_000
+  private static let limitsAfterShortFaults = (median: 0.4, p99: 12.0)
+  private static let limitsAfterLongFaults = (median: 1.3, p99: 30.0)
+  /// The limits for at least `largeSweepSize` trials with a minute of faults. The usual figures of 3,000 trials are 0.7
+  /// and 9.3 s.
+  private static let limitsOfLargeSweep = (median: 1.3, p99: 16.0)
+  private static let largeSweepSize = 1_000
 
   /// Runs one more trial and counts it.
   package mutating func run(_ trial: Trial) { count(trial, trial.run()) }

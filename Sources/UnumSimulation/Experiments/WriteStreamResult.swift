@@ -34,56 +34,62 @@ package struct WriteStreamResult: Sendable {
   ) -> WriteStreamResult {
     var stream = WriteStreamResult()
     let running = cluster.running
-    guard let first = running.first, writes > 0, rate > 0 else { return stream }
+    guard let firstHost = running.first, writes > 0, rate > 0 else { return stream }
     let start = cluster.time
-    let generation = cluster.stamp(of: first).generation
-    let sent = cluster.sent
-    let told = cluster.reportedLosses
+    let generationBefore = cluster.stamp(of: firstHost).generation
+    let sentBefore = cluster.sent
+    let lossesBefore = cluster.reportedLosses
     cluster.publications = []
-    var made: [(stamp: Stamp, time: Instant)] = []
+    var acceptedWrites: [(stamp: Stamp, time: Instant)] = []
     for number in 0..<writes {
-      cluster.run(until: start + .microseconds(Int64(Double(number) * 1_000_000 / rate)))
+      let offset = Duration.microseconds(Int64(Double(number) * 1_000_000 / rate))
+      cluster.run(until: start + offset)
       let host = generator.pick(running)
       // Values are distinct, or two writes of one generation would make the same stamp.
       cluster.perform(.set(host, Int64(1_000_000 + number)))
-      made.append((cluster.stamp(of: host), cluster.time))
+      acceptedWrites.append((cluster.stamp(of: host), cluster.time))
     }
     let seconds = (cluster.time - start).inSeconds
-    if seconds > 0 { stream.sent = (cluster.sent - sent).divided(by: Double(running.count) * seconds) }
+    if seconds > 0 {
+      let nodeSeconds = Double(running.count) * seconds
+      stream.sent = (cluster.sent - sentBefore).divided(by: nodeSeconds)
+    }
     cluster.run(until: cluster.time + timeLimit) { cluster in
       running.allSatisfy { cluster.stamp(of: $0) == cluster.stamp(of: running[0]) }
     }
     // If a run broke a rule, its generation says nothing, and nobody will use the run.
     guard cluster.violation == nil else { return stream }
     stream.accepted = writes
-    stream.lost = writes - Int(cluster.stamp(of: first).generation - generation)
-    stream.overwritten = cluster.reportedLosses.overwritten - told.overwritten
-    stream.unknown = cluster.reportedLosses.unknown - told.unknown
-    stream.measure(made, cluster.publications ?? [], running)
+    let survivingWrites = Int(cluster.stamp(of: firstHost).generation - generationBefore)
+    stream.lost = writes - survivingWrites
+    stream.overwritten = cluster.reportedLosses.overwritten - lossesBefore.overwritten
+    stream.unknown = cluster.reportedLosses.unknown - lossesBefore.unknown
+    stream.measureConvergence(acceptedWrites, cluster.publications ?? [], running)
     cluster.publications = nil
     return stream
   }
 
   /// Finds for each write when the last node had it. Both lists are in order of time, and on each node stamps grow.
-  private mutating func measure(
-    _ made: [(stamp: Stamp, time: Instant)], _ publications: [StampAdoption], _ running: [Int]
+  private mutating func measureConvergence(
+    _ acceptedWrites: [(stamp: Stamp, time: Instant)], _ publications: [StampAdoption], _ running: [Int]
   ) {
-    var last = [Instant?](repeating: made[0].time, count: made.count)
+    // An entry becomes nil if some host never got that write.
+    var completionTimes = [Instant?](repeating: acceptedWrites[0].time, count: acceptedWrites.count)
     for host in running {
-      let own = publications.filter { $0.host == host }
-      // When the host adopted each write's stamp or a greater one, in the order of stamps.
-      let order = made.indices.sorted { made[$0].stamp < made[$1].stamp }
+      let adoptions = publications.filter { $0.host == host }
+      // Find when the host adopted each write's stamp or a greater one, in the order of stamps.
+      let writesByStamp = acceptedWrites.indices.sorted { acceptedWrites[$0].stamp < acceptedWrites[$1].stamp }
       var next = 0
-      for write in order {
-        while next < own.count, own[next].stamp < made[write].stamp { next += 1 }
-        guard next < own.count, let before = last[write] else {
-          last[write] = nil
+      for write in writesByStamp {
+        while next < adoptions.count, adoptions[next].stamp < acceptedWrites[write].stamp { next += 1 }
+        guard next < adoptions.count, let latestSoFar = completionTimes[write] else {
+          completionTimes[write] = nil
           continue
         }
-        last[write] = max(before, own[next].time)
+        completionTimes[write] = max(latestSoFar, adoptions[next].time)
       }
     }
-    for (write, time) in zip(made, last) {
+    for (write, time) in zip(acceptedWrites, completionTimes) {
       guard let time else {
         unfinished += 1
         continue

@@ -3,7 +3,8 @@
 package import UnumCore
 
 /// Something done to a cluster from outside. If an action makes no sense when its time comes (a crash of a host that is
-/// down), it is skipped, so that any part of a schedule is still a valid schedule.
+/// down), it is skipped, so that any part of a schedule is still a valid schedule. The first `Int` of a case is the
+/// number of the host.
 package enum Action: Equatable, Sendable {
   /// A process starts on a host that is down.
   case start(Int)
@@ -47,7 +48,7 @@ package enum Action: Equatable, Sendable {
   case proxy(Int, Bool)
   /// The wall clock is set forward or back.
   case turnClock(Int, by: Duration)
-  /// The clocks run this many millionths too fast; for a host that is down.
+  /// The clocks run too fast by this many parts per million. The host must be down.
   case drift(Int, Int64)
   /// The host is busy: everything on it happens late, by up to this much. Zero ends that.
   case slow(Int, Duration)
@@ -65,15 +66,16 @@ package enum Action: Equatable, Sendable {
   case rekey(Int, KeyRing<SimulatedKey>)
   /// From now on the host's datagrams come from an address other than the one where it is reached.
   case map(FaultID, Int, PortMapping)
-  /// The host's next process advertises this host's address, or its own again; for a host that is down.
+  /// The host's next process advertises the address of the host `as`, or its own again if that is nil. The host must be
+  /// down.
   case advertise(Int, as: Int?)
-  /// The host's next process speaks the made-up later version, or ours again; for a host that is down.
+  /// The host's next process speaks the made-up later version, or ours again. The host must be down.
   case upgrade(Int, Bool)
   /// These impairments begin.
   case impair(FaultID, [Impairment])
-  /// These conditions are added to those that hold.
+  /// These conditions are added to the current ones.
   case worsen(FaultID, NetworkConditions)
-  /// Changes how the name server answers.
+  /// Changes how the name server responds.
   case name(NameServerBehaviour)
   /// Names do not resolve.
   case loseNames(FaultID)
@@ -85,8 +87,9 @@ package enum Action: Equatable, Sendable {
   case flood(FaultID, Int, Flood)
   /// Ends an impairment, conditions, a fault of the name server, a flood, a mapping or the sharing of a processor.
   case end(FaultID)
-  /// The adversary sends the host bytes: random ones, or a well-formed lie.
+  /// The adversary sends the host random bytes.
   case noise(Int)
+  /// The adversary sends the host a well-formed datagram with false claims.
   case lie(Int)
   /// The adversary sends the host a lie with another host's address and cookie.
   case forge(Int, as: Int)
@@ -97,15 +100,15 @@ package enum Action: Equatable, Sendable {
   case operate(Int, ConsensusOperation.Change, if: OperationCondition?, within: Duration? = nil)
   /// Many clients' writes start in one turn of the host's loop.
   case writeTogether(Int, [Write.Change])
-  /// The host gets a new disk, which is empty or a clone of the machine image; for a voter that is down.
+  /// The host gets a new disk, which is empty or a clone of the machine image. The host must be a voter that is down.
   case wipe(Int)
-  /// The host gets an empty directory in place of its disk, or its disk again; for a voter that is down.
+  /// The host gets an empty directory in place of its disk, or its disk again. The host must be a voter that is down.
   case mount(Int, Bool)
   /// Somebody copies a voter's disk.
   case backUp(Int)
-  /// The last copy replaces the disk; for a voter that is down.
+  /// The last backup replaces the disk. The host must be a voter that is down.
   case restore(Int)
-  /// The next process of a host that is down gets an empty disk and this host's name, which may be its own again.
+  /// The next process of a host that is down gets an empty disk and the name of the host `as`, which may be itself.
   case rename(Int, as: Int)
   /// Arms a power cut that a later vote triggers; nil disarms it.
   case powerCut(PowerCut?)

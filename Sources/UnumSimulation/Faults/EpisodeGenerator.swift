@@ -1,6 +1,7 @@
 internal import UnumCore
 
-/// Draws the episodes of one kind of fault, with a generator of its own: when each begins and ends, and its actions.
+/// Draws the episodes of one kind of fault, with a random generator of its own. An episode is one occurrence of the
+/// fault: when it begins and ends, and its actions.
 struct EpisodeGenerator {
   let hosts: Int
   /// When all faults have ended.
@@ -14,7 +15,7 @@ struct EpisodeGenerator {
   private let start: Instant
   /// The mean gap between two episodes, in percent of the usual one.
   private let gapPercent: Int64
-  private var named = 0
+  private var lastFaultNumber = 0
 
   init(of kind: FaultKind, seed: UInt64, hosts: Int, from start: Instant, to end: Instant, drawsRate: Bool) {
     self.hosts = hosts
@@ -22,20 +23,23 @@ struct EpisodeGenerator {
     self.end = end
     self.kind = FaultKind.allCases.firstIndex(of: kind) ?? 0
     generator = Generator(seed: seed, for: kind.rawValue)
-    var rate = Generator(seed: seed, for: kind.rawValue + " rate")
-    gapPercent = drawsRate ? 25 + Int64(rate.below(176)) : 100
+    var rateGenerator = Generator(seed: seed, for: kind.rawValue + " rate")
+    gapPercent = drawsRate ? Int64(rateGenerator.number(in: 25...200)) : 100
   }
 
   /// Draws episodes one after another. Each has a gap and a length between zero and twice the given mean, in seconds;
-  /// the rate scales the gap.
+  /// `gapPercent` scales the gap.
   mutating func plan(
     every gap: Int64, lasting length: Int64, _ plan: (inout EpisodeGenerator, Instant, Instant) -> Void
   ) {
+    let microsecondsPerSecond: Int64 = 1_000_000
+    let maximumGap = 2 * gap * microsecondsPerSecond * gapPercent / 100
+    let maximumLength = 2 * length * microsecondsPerSecond
     var time = start
     while true {
-      let begin = time + .microseconds(generator.below(Int(20_000 * gapPercent * gap)))
+      let begin = time + .microseconds(generator.below(Int(maximumGap)))
       guard begin < end else { return }
-      time = begin + .microseconds(1 + generator.below(Int(2_000_000 * length)))
+      time = begin + .microseconds(1 + generator.below(Int(maximumLength)))
       count += 1
       plan(&self, begin, min(time, end))
     }
@@ -56,8 +60,8 @@ struct EpisodeGenerator {
 
   /// A new ID for the fault that an episode switches on.
   mutating func nextID() -> FaultID {
-    named += 1
-    return FaultID(kind: kind, episode: named)
+    lastFaultNumber += 1
+    return FaultID(kind: kind, episode: lastFaultNumber)
   }
 
   mutating func add(_ action: Action, at time: Instant) { planned.append((time, action)) }

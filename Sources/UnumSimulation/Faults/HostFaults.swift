@@ -2,6 +2,8 @@ internal import UnumCore
 
 /// Plans the faults of processes and machines: restarts, pauses, overload, clocks, disks and keys.
 enum HostFaults {
+  private static let secondsPerDay = 86_400
+
   static func plan(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     switch kind {
     case .pause, .longPause, .busyHost, .clockJump: planStops(kind, &episodes)
@@ -9,13 +11,14 @@ enum HostFaults {
     case .resets, .halfOpen:
       episodes.plan(every: 5, lasting: 1) { episodes, begin, _ in
         let host = episodes.randomHost()
-        episodes.add(kind == .resets ? .reset(host) : .forget(host), at: begin)
+        let action: Action = kind == .resets ? .reset(host) : .forget(host)
+        episodes.add(action, at: begin)
       }
     case .idleTimeout:
       // A node uses each of its connections every six seconds.
       episodes.plan(every: 20, lasting: 30) { episodes, begin, end in
         let host = episodes.randomHost()
-        episodes.add(.setIdleTimeout(host, .seconds(1 + episodes.generator.below(10))), at: begin)
+        episodes.add(.setIdleTimeout(host, .seconds(episodes.generator.number(in: 1...10))), at: begin)
         episodes.add(.setIdleTimeout(host, nil), at: end)
       }
     case .proxy:
@@ -33,7 +36,8 @@ enum HostFaults {
     case .overload: planOverload(&episodes)
     case .duplicateAddress: planDuplicates(&episodes)
     case .brokenDisk, .fullDisk: planDisks(kind, &episodes)
-    case .slowDisk, .hangingDisk: planSlowDisks(kind, &episodes)
+    case .slowDisk: planSlowDisks(&episodes)
+    case .hangingDisk: planHangingDisks(&episodes)
     case .rotation: planRotations(&episodes)
     default: planRestarts(kind, &episodes)
     }
@@ -46,14 +50,18 @@ enum HostFaults {
       if kind == .restartOfAll { targets = Array(0..<episodes.hosts) }
       if kind == .crashOfMany { targets = (0..<episodes.hosts).filter { _ in episodes.generator.chance(0.7) } }
       for host in targets {
-        episodes.add(kind == .leave ? .leave(host) : kind == .vanish ? .vanish(host) : .crash(host), at: begin)
+        switch kind {
+        case .leave: episodes.add(.leave(host), at: begin)
+        case .vanish: episodes.add(.vanish(host), at: begin)
+        default: episodes.add(.crash(host), at: begin)
+        }
         switch kind {
         case .move: episodes.add(.move(host), at: end)
         case .restartInThePast:
-          episodes.add(.turnClock(host, by: .seconds(-episodes.generator.below(86_400))), at: end)
+          episodes.add(.turnClock(host, by: .seconds(-episodes.generator.below(secondsPerDay))), at: end)
         // Most stay upgraded, so that in the end the cluster is mixed.
         case .upgrade: episodes.add(.upgrade(host, episodes.generator.chance(0.7)), at: end)
-        case .clockDrift: episodes.add(.drift(host, Int64(episodes.generator.below(2001) - 1000)), at: end)
+        case .clockDrift: episodes.add(.drift(host, Int64(episodes.generator.number(in: -1000...1000))), at: end)
         default: break
         }
         episodes.add(.start(host), at: end)
@@ -62,14 +70,17 @@ enum HostFaults {
   }
 
   private static func planStops(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
-    episodes.plan(every: 15, lasting: kind == .longPause ? 30 : 3) { episodes, begin, end in
+    let meanLength: Int64 = kind == .longPause ? 30 : 3
+    episodes.plan(every: 15, lasting: meanLength) { episodes, begin, end in
       let host = episodes.randomHost()
       switch kind {
       case .busyHost:
-        episodes.add(.slow(host, .milliseconds(1 + episodes.generator.below(400))), at: begin)
+        episodes.add(.slow(host, .milliseconds(episodes.generator.number(in: 1...400))), at: begin)
         episodes.add(.slow(host, .zero), at: end)
       case .clockJump:
-        episodes.add(.turnClock(host, by: .seconds(episodes.generator.below(864_001) - 432_000)), at: begin)
+        let maximumJump = 5 * secondsPerDay
+        let jump = episodes.generator.number(in: -maximumJump...maximumJump)
+        episodes.add(.turnClock(host, by: .seconds(jump)), at: begin)
       default:
         episodes.add(.pause(host), at: begin)
         episodes.add(.resume(host), at: end)
@@ -80,9 +91,9 @@ enum HostFaults {
   /// Plans hosts that share one core, which handles from 50 to 2,000 datagrams a second.
   private static func planOverload(_ episodes: inout EpisodeGenerator) {
     episodes.planSwitch(every: 20, lasting: 5) { episodes, id in
-      let first = episodes.randomHost()
-      let sharers = (0..<episodes.hosts).filter { $0 == first || episodes.generator.chance(0.3) }
-      let processor = CPUModel(cores: 1, perDatagram: .microseconds(500 + episodes.generator.below(19_500)))
+      let certainSharer = episodes.randomHost()
+      let sharers = (0..<episodes.hosts).filter { $0 == certainSharer || episodes.generator.chance(0.3) }
+      let processor = CPUModel(cores: 1, perDatagram: .microseconds(episodes.generator.number(in: 500..<20_000)))
       return .share(id, processor, among: sharers)
     }
   }
@@ -102,7 +113,7 @@ enum HostFaults {
       let host = episodes.randomHost()
       if kind == .fullDisk {
         episodes.add(.fillDisk(host, true), at: begin)
-        // In half of the cases somebody restarts it too early.
+        // In half of the cases somebody restarts the process while the disk is still full.
         if episodes.generator.chance(0.5) {
           episodes.add(.crash(host), at: begin)
           episodes.add(.start(host), at: begin)
@@ -116,15 +127,25 @@ enum HostFaults {
     }
   }
 
-  /// Plans syncs of 0.1 to 3 s, on one disk or on all; or a sync that succeeds after its node has given up on it.
-  private static func planSlowDisks(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
-    episodes.plan(every: kind == .slowDisk ? 20 : 60, lasting: 5) { episodes, begin, end in
-      let milliseconds = kind == .slowDisk ? 100 + episodes.generator.below(2900) : 31_000
-      let isShared = kind == .slowDisk && episodes.generator.chance(0.5)
-      for host in isShared ? Array(0..<episodes.hosts) : [episodes.randomHost()] {
-        episodes.add(.slowDisk(host, .milliseconds(milliseconds)), at: begin)
+  /// Plans syncs of 0.1 to 3 s, on one disk or on all.
+  private static func planSlowDisks(_ episodes: inout EpisodeGenerator) {
+    episodes.plan(every: 20, lasting: 5) { episodes, begin, end in
+      let delay = Duration.milliseconds(episodes.generator.number(in: 100..<3000))
+      let affectsAll = episodes.generator.chance(0.5)
+      let hosts = affectsAll ? Array(0..<episodes.hosts) : [episodes.randomHost()]
+      for host in hosts {
+        episodes.add(.slowDisk(host, delay), at: begin)
         episodes.add(.slowDisk(host, .zero), at: end)
       }
+    }
+  }
+
+  /// Plans syncs that succeed only after their node has given up on them.
+  private static func planHangingDisks(_ episodes: inout EpisodeGenerator) {
+    episodes.plan(every: 60, lasting: 5) { episodes, begin, end in
+      let host = episodes.randomHost()
+      episodes.add(.slowDisk(host, .seconds(31)), at: begin)
+      episodes.add(.slowDisk(host, .zero), at: end)
     }
   }
 
@@ -135,13 +156,15 @@ enum HostFaults {
     var isFirst = true
     episodes.plan(every: 15, lasting: 10) { episodes, begin, end in
       let next = SimulatedKey(key.number + 1)
-      let first = [KeyRing([key], mode: .prefer), KeyRing([key])]
-      let steps = isFirst ? first : [[key, next], [next, key], [next]].map { KeyRing($0) }
-      let time = (end - begin).microseconds / Int64(steps.count)
+      let enablingSteps = [KeyRing([key], mode: .prefer), KeyRing([key])]
+      let rotationSteps = [KeyRing([key, next]), KeyRing([next, key]), KeyRing([next])]
+      let steps = isFirst ? enablingSteps : rotationSteps
+      let stepLength = Duration.microseconds((end - begin).microseconds / Int64(steps.count))
       for (number, ring) in steps.enumerated() {
+        let stepStart = begin + stepLength * number
         for host in 0..<episodes.hosts {
-          let wait = Int64(number) * time + Int64(episodes.generator.below(Int(max(time, 1))))
-          if let ring { episodes.add(.rekey(host, ring), at: begin + .microseconds(wait)) }
+          let wait = episodes.generator.duration(below: stepLength)
+          if let ring { episodes.add(.rekey(host, ring), at: stepStart + wait) }
         }
       }
       if !isFirst { key = next }
@@ -155,11 +178,8 @@ enum HostFaults {
       let host = episodes.randomHost()
       let other = episodes.randomHost()
       guard other != host else { return }
-      for (advertised, time) in [(other, begin), (nil, end)] as [(Int?, Instant)] {
-        episodes.add(.crash(host), at: time)
-        episodes.add(.advertise(host, as: advertised), at: time)
-        episodes.add(.start(host), at: time)
-      }
+      episodes.addRestart(of: host, after: .advertise(host, as: other), at: begin)
+      episodes.addRestart(of: host, after: .advertise(host, as: nil), at: end)
     }
   }
 }

@@ -9,31 +9,31 @@ enum NetworkFaults {
   /// Spreads the hosts over three sites, up to 160 ms of round trip apart, for long enough to move the proposer.
   static func planSites(_ episodes: inout EpisodeGenerator) {
     episodes.planSwitch(every: 6, lasting: 10) { episodes, id in
-      let places = [0, episodes.generator.below(20), 20 + episodes.generator.below(60)]
+      let sitePositions = [0, episodes.generator.below(20), episodes.generator.number(in: 20..<80)]
       var conditions = NetworkConditions.none
-      conditions.sites = (0..<episodes.hosts).map { _ in .milliseconds(episodes.generator.pick(places)) }
+      conditions.sites = (0..<episodes.hosts).map { _ in .milliseconds(episodes.generator.pick(sitePositions)) }
       return .worsen(id, conditions)
     }
   }
 
   private static func conditions(of kind: FaultKind, _ episodes: inout EpisodeGenerator) -> NetworkConditions {
     var conditions = NetworkConditions.none
-    let strength = Double(1 + episodes.generator.below(100)) / 100
+    let strength = Double(episodes.generator.number(in: 1...100)) / 100
     switch kind {
     case .loss: conditions.loss = 0.5 * strength
     case .burstLoss:
       conditions.burst = 0.01 * strength
-      conditions.burstLength = .milliseconds(5 + episodes.generator.below(300))
+      conditions.burstLength = .milliseconds(episodes.generator.number(in: 5..<305))
     case .slowNetwork:
       conditions.delay = .milliseconds(episodes.generator.below(200))
       conditions.jitter = .milliseconds(episodes.generator.below(100))
     case .heavyTail:
       conditions.tail = 0.1 * strength
-      conditions.tailDelay = .milliseconds(1 + episodes.generator.below(20))
+      conditions.tailDelay = .milliseconds(episodes.generator.number(in: 1...20))
     case .duplication: conditions.duplication = strength
     case .reordering:
       conditions.reordering = strength
-      conditions.reorderDelay = .milliseconds(1 + episodes.generator.below(100))
+      conditions.reorderDelay = .milliseconds(episodes.generator.number(in: 1...100))
     case .corruption: conditions.corruption = 0.3 * strength
     case .truncation: conditions.truncation = 0.3 * strength
     case .replay: conditions.replay = 0.5 * strength

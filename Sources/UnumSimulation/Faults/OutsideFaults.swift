@@ -16,10 +16,10 @@ enum OutsideFaults {
       let id = episodes.nextID()
       let host = episodes.randomHost()
       let other = episodes.randomHost()
+      let nextHost = (host + 1) % episodes.hosts
+      let impersonated = other == host ? nextHost : other
       let sources: [Flood.Source] = [
-        .one, .some(100), .many, .neighbour(of: other),
-        .impostor(of: other == host ? (host + 1) % episodes.hosts : other),
-        .anyHost,
+        .one, .some(100), .many, .neighbour(of: other), .impostor(of: impersonated), .anyHost,
       ]
       let contents: [Flood.Content] = [.short, .introductions, .anything]
       let flood = Flood(
@@ -34,16 +34,11 @@ enum OutsideFaults {
       let id = episodes.nextID()
       switch kind {
       case .oddNames:
-        // This does not end: how a name server lists addresses is no fault. A server that omits some addresses may list
-        // them later, and one that always lists them all may add any number of unused ones.
-        let order: NameServerBehaviour.Order = episodes.generator.chance(0.5) ? .shuffled : .rotated
-        let strays = episodes.generator.below(41)
-        let naming =
-          episodes.generator.chance(0.5)
-          ? NameServerBehaviour(strays: strays)
-          : NameServerBehaviour(order: order, most: 1 + episodes.generator.below(8), strays: strays % 6)
-        return episodes.add(.name(naming), at: begin)
-      case .falseNames: episodes.add(.misname(id, episodes.generator.chance(0.5) ? .stale : .foreign), at: begin)
+        // This episode never ends, because every way of listing addresses is legitimate.
+        let behaviour = randomNameServerBehaviour(&episodes.generator)
+        episodes.add(.name(behaviour), at: begin)
+        return
+      case .falseNames: episodes.add(.misname(id, episodes.generator.either(.stale, or: .otherNetwork)), at: begin)
       case .slowNames: episodes.add(.slowNames(id, .milliseconds(episodes.generator.below(6000))), at: begin)
       default: episodes.add(.loseNames(id), at: begin)
       }
@@ -51,11 +46,35 @@ enum OutsideFaults {
     }
   }
 
+  private static func randomNameServerBehaviour(_ generator: inout Generator) -> NameServerBehaviour {
+    let order: NameServerBehaviour.Order = generator.either(.shuffled, or: .rotated)
+    let strays = generator.number(in: 0...40)
+    // A server that always lists every address may add any number of unused ones.
+    let listsEveryAddress = generator.chance(0.5)
+    if listsEveryAddress { return NameServerBehaviour(strays: strays) }
+    // A server that omits addresses changes their order, so that it lists them later. It adds few unused ones.
+    return NameServerBehaviour(order: order, most: generator.number(in: 1...8), strays: strays % 6)
+  }
+
+  /// Adds a write whose client waits for copies, sometimes with a concurrent write or a status request.
+  private static func addWaitForCopies(
+    of value: Int64, on host: Int, at time: Instant, _ episodes: inout EpisodeGenerator
+  ) {
+    episodes.add(.set(host, value), at: time)
+    let nextHost = (host + 1) % episodes.hosts
+    if episodes.generator.chance(0.3) { episodes.add(.set(nextHost, value + 1), at: time) }
+    let goal: CopyGoal = episodes.generator.either(.majority, or: .all)
+    episodes.add(.awaitCopies(host, goal), at: time + .microseconds(1))
+    // A status request shares the rate limit of that wait. The random value also chooses the alarms and the timing.
+    episodes.add(.setAlarms(host, AlarmSet(rawValue: UInt32(value % 4))), at: time)
+    if value.isMultiple(of: 3) { episodes.add(.askStatus(host), at: time + .microseconds(value)) }
+  }
+
   private static func planLoad(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     let gap: Int64 =
       switch kind {
       case .noise, .lies: 1
-      // After the first high notify every generation is near the ceiling, so that one should come late in most runs.
+      // After the first high notify every generation is near the ceiling, so the first should come late in most runs.
       case .highNotifies: 60
       default: 3
       }
@@ -67,16 +86,9 @@ enum OutsideFaults {
       case .lies: episodes.add(.lie(host), at: begin)
       case .forgeries: episodes.add(.forge(host, as: episodes.randomHost()), at: begin)
       case .highNotifies:
-        let below = Int64(episodes.generator.below(2_000_000)) - 1_000_000
+        let below = Int64(episodes.generator.number(in: -1_000_000..<1_000_000))
         episodes.add(.notifyNearCeiling(host, below: below, value), at: begin)
-      case .copies:
-        episodes.add(.set(host, value), at: begin)
-        if episodes.generator.chance(0.3) { episodes.add(.set((host + 1) % episodes.hosts, value + 1), at: begin) }
-        episodes.add(
-          .awaitCopies(host, episodes.generator.chance(0.5) ? .majority : .all), at: begin + .microseconds(1))
-        // A status shares the rate limit of that wait.
-        episodes.add(.setAlarms(host, AlarmSet(rawValue: UInt32(value % 4))), at: begin)
-        if value % 3 == 0 { episodes.add(.askStatus(host), at: begin + .microseconds(value)) }
+      case .copies: addWaitForCopies(of: value, on: host, at: begin, &episodes)
       case .notifies: episodes.add(.notify(host, ahead: UInt64(episodes.generator.below(3)), value), at: begin)
       default:
         episodes.add(.set(host, value), at: begin)

@@ -23,14 +23,15 @@ enum PathFaults {
       while time < end {
         let id = episodes.nextID()
         episodes.add(.impair(id, cut), at: time)
-        time = min(time + .milliseconds(100 + episodes.generator.below(2_000)), end)
+        time = min(time + .milliseconds(episodes.generator.number(in: 100..<2100)), end)
         episodes.add(.end(id), at: time)
-        time = time + .milliseconds(100 + episodes.generator.below(2_000))
+        time = time + .milliseconds(episodes.generator.number(in: 100..<2100))
       }
     }
   }
 
-  /// Plans paths that silently lose large datagrams. Any that are active when the faults end stay: nodes must cope.
+  /// Plans paths that silently lose large datagrams. An episode that is active when the faults end is never repaired,
+  /// because nodes must cope with such paths.
   private static func planSmallPaths(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 30, lasting: 15) { episodes, begin, end in
       let id = episodes.nextID()
@@ -42,37 +43,44 @@ enum PathFaults {
   /// A size limit on all paths, or on those between some hosts and the others.
   private static func smallPaths(_ episodes: inout EpisodeGenerator) -> [Impairment] {
     // Every path lets through the size that a node falls back to, plus the encryption overhead.
-    let least = Wire.safePlainSize + Wire.encryptionOverhead
-    let size = least + episodes.generator.below(1201 - least)
-    let (some, others) = split(&episodes)
-    let all = some + others
-    if episodes.generator.chance(0.5) { return [Impairment(from: all, to: all, above: size)] }
-    return [Impairment(from: some, to: others, above: size), Impairment(from: others, to: some, above: size)]
+    let minimumSize = Wire.safePlainSize + Wire.encryptionOverhead
+    let size = episodes.generator.number(in: minimumSize...1200)
+    let (oneSide, otherSide) = split(&episodes)
+    let allHosts = oneSide + otherSide
+    if episodes.generator.chance(0.5) { return [Impairment(from: allHosts, to: allHosts, above: size)] }
+    return [
+      Impairment(from: oneSide, to: otherSide, above: size), Impairment(from: otherSide, to: oneSide, above: size),
+    ]
   }
 
   /// All hosts in random order, cut in two at a random place.
   private static func split(_ episodes: inout EpisodeGenerator) -> ([Int], [Int]) {
-    var all = Array(0..<episodes.hosts)
-    episodes.generator.shuffle(&all)
+    var allHosts = Array(0..<episodes.hosts)
+    episodes.generator.shuffle(&allHosts)
     let count = 1 + episodes.generator.below(max(episodes.hosts - 1, 1))
-    return (Array(all[..<count]), Array(all[count...]))
+    return (Array(allHosts[..<count]), Array(allHosts[count...]))
   }
 
   private static func impairments(of kind: FaultKind, _ episodes: inout EpisodeGenerator) -> [Impairment] {
-    let (some, others) = split(&episodes)
-    let all = some + others
+    let (oneSide, otherSide) = split(&episodes)
+    let allHosts = oneSide + otherSide
     switch kind {
-    case .oneWayCut: return [Impairment(from: some, to: others)]
-    case .partition: return Impairment.partition([some, others])
+    case .oneWayCut: return [Impairment(from: oneSide, to: otherSide)]
+    case .partition: return Impairment.partition([oneSide, otherSide])
     case .manyWayPartition:
-      let groups = (0..<3).map { group in all.indices.filter { $0 % 3 == group }.map { all[$0] } }
+      var groups: [[Int]] = [[], [], []]
+      for (index, host) in allHosts.enumerated() { groups[index % groups.count].append(host) }
       return Impairment.partition(groups)
     case .partialPartition:
       // Two hosts lose each other while both reach everyone else.
-      return Impairment.partition([[all[0]], [all[min(1, episodes.hosts - 1)]]])
-    case .lossyLink: return [Impairment(from: some, to: others, loss: Double(10 + episodes.generator.below(80)) / 100)]
-    case .outage: return Impairment.partition(all.map { [$0] })
-    case .firewall: return Impairment.partition([some, others], sparesHTTP: true)
+      let firstHost = allHosts[0]
+      let secondHost = allHosts[min(1, episodes.hosts - 1)]
+      return Impairment.partition([[firstHost], [secondHost]])
+    case .lossyLink:
+      let lossPercent = episodes.generator.number(in: 10..<90)
+      return [Impairment(from: oneSide, to: otherSide, loss: Double(lossPercent) / 100)]
+    case .outage: return Impairment.partition(allHosts.map { [$0] })
+    case .firewall: return Impairment.partition([oneSide, otherSide], sparesHTTP: true)
     default: preconditionFailure("\(kind) is no impairment")
     }
   }
@@ -82,9 +90,9 @@ enum PathFaults {
       let id = episodes.nextID()
       let host = episodes.randomHost()
       let mapping = episodes.generator.pick(PortMapping.allCases)
-      let stays = episodes.generator.chance(0.5)
+      let isPermanent = episodes.generator.chance(0.5)
       episodes.add(.map(id, host, mapping), at: begin)
-      if !stays { episodes.add(.end(id), at: end) }
+      if !isPermanent { episodes.add(.end(id), at: end) }
     }
   }
 }

@@ -1,7 +1,8 @@
 // A schedule of faults, drawn from a seed before the run begins.
 //
 // Each kind of fault draws from its own generator, so leaving out one kind, to narrow down the cause of a failure,
-// keeps the others where they were. With voters, some clients come with a fault, and move when it is left out.
+// keeps the others where they were. With voters, some clients' requests are timed by faults, so they do change when a
+// fault is left out.
 
 package import UnumCore
 
@@ -16,7 +17,7 @@ package struct Schedule: Sendable {
   package let end: Instant
   /// When the last process may start: one that was leaving when the faults ended.
   package var lastStart: Instant { end + .milliseconds(1500) }
-  /// How often each kind of fault sets in.
+  /// The number of episodes of each kind of fault.
   package private(set) var counts: [(kind: FaultKind, episodes: Int)] = []
 
   /// Draws a schedule. With `drawsRates`, the seed also decides how often each kind comes: from half as often as usual
@@ -33,13 +34,15 @@ package struct Schedule: Sendable {
       counts.append((kind, episodes.count))
     }
     if roles != nil {
+      // The inverted seed keeps these draws apart from those of the `operations` episodes.
       addClients(EpisodeGenerator(of: .operations, seed: ~seed, hosts: hosts, from: start, to: end, drawsRate: false))
+      assignUniqueValues()
     }
     var generator = Generator(seed: seed, for: "end")
     for host in 0..<hosts {
-      // Draw before asking `isWantedInTheEnd`, so that we draw for every host but the first.
-      let stays = host > 0 && generator.chance(0.1) && !isWantedInTheEnd(host)
-      repair(host, staysAway: stays)
+      // The first host always returns. Draw for each of the others, whatever `isWantedInTheEnd` says.
+      let mayStayDown = host > 0 && generator.chance(0.1)
+      repair(host, staysDown: mayStayDown && !isWantedInTheEnd(host))
     }
   }
 
@@ -67,30 +70,34 @@ package struct Schedule: Sendable {
     }
   }
 
-  /// Sends clients to the voters just before faults, and gives each set a value of its own (see `ClientHistory`).
+  /// Sends clients to the voters just before faults.
   private mutating func addClients(_ episodes: EpisodeGenerator) {
     var episodes = episodes
     for (time, action) in planned {
       switch action {
       case .crash(let host), .vanish(let host), .pause(let host), .leave(let host), .breakDisk(let host):
-        episodes.addBurst(around: time, on: episodes.generator.chance(0.5) ? host : nil)
+        episodes.addBurst(around: time, on: episodes.generator.either(host, or: nil))
       case .impair, .slowDisk: episodes.addBurst(around: time)
       default: break
       }
     }
     planned += episodes.planned
+  }
+
+  /// Gives each planned set a value of its own (see `ClientHistory`).
+  private mutating func assignUniqueValues() {
     var value: Int64 = 0
-    func next() -> Int64 {
+    func nextValue() -> Int64 {
       value += Schedule.valueSpacing
       return value
     }
-    for (index, (_, action)) in planned.enumerated() {
-      switch action {
-      case .set(let host, _): planned[index].action = .set(host, next())
+    for index in planned.indices {
+      switch planned[index].action {
+      case .set(let host, _): planned[index].action = .set(host, nextValue())
       case .operate(let host, .set, let condition, let timeout):
-        planned[index].action = .operate(host, .set(next()), if: condition, within: timeout)
+        planned[index].action = .operate(host, .set(nextValue()), if: condition, within: timeout)
       case .operate(let host, .setTimed(_, let duration, let then), let condition, let timeout):
-        let change = Write.Change.setTimed(next(), for: duration, then: then.map { _ in next() })
+        let change = Write.Change.setTimed(nextValue(), for: duration, then: then.map { _ in nextValue() })
         planned[index].action = .operate(host, change, if: condition, within: timeout)
       default: break
       }
@@ -98,10 +105,10 @@ package struct Schedule: Sendable {
   }
 
   /// Repairs a host when the faults end. A few hosts stay down, so that trials cover both departures and returns.
-  private mutating func repair(_ host: Int, staysAway: Bool) {
+  private mutating func repair(_ host: Int, staysDown: Bool) {
     planned.append((end, .slow(host, .zero)))
     planned.append((end, .resume(host)))
-    guard !staysAway else { return }
+    guard !staysDown else { return }
     planned.append((end, .start(host)))
     // Start again in case the process was in the middle of leaving, which takes a second at most.
     planned.append((lastStart, .start(host)))

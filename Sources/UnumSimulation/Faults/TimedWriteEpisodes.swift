@@ -5,21 +5,23 @@ internal import UnumCore
 enum TimedWriteEpisodes {
   static func plan(hasVoters: Bool, _ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
-      guard episodes.generator.chance(0.8) else {
-        return episodes.addWrite(episodes.randomBit(hasVoters), hasVoters, at: begin)
+      let isTimed = episodes.generator.chance(0.8)
+      guard isTimed else {
+        return episodes.addWrite(episodes.randomBit(hasVoters: hasVoters), hasVoters: hasVoters, at: begin)
       }
-      let duration = episodes.randomDuration(hasVoters)
+      let duration = episodes.randomDuration(hasVoters: hasVoters)
       let value = Int64(episodes.generator.below(1000))
-      episodes.addWrite(episodes.timed(value, for: duration), hasVoters, at: begin)
+      episodes.addWrite(episodes.timed(value, for: duration), hasVoters: hasVoters, at: begin)
       // Sometimes another node gets a write at the same moment, which differs only in its timer.
       if episodes.generator.chance(0.15) {
-        episodes.addWrite(episodes.timed(value, for: .seconds(1)), hasVoters, at: begin)
+        episodes.addWrite(episodes.timed(value, for: .seconds(1)), hasVoters: hasVoters, at: begin)
       }
+      // Half of the timed writes are followed by another write, at the latest around their end.
       guard episodes.generator.chance(0.5) else { return }
-      let changes = [episodes.timed(value, for: duration), .set(value + 1), episodes.randomBit(hasVoters)]
+      let changes = [episodes.timed(value, for: duration), .set(value + 1), episodes.randomBit(hasVoters: hasVoters)]
       let change = episodes.generator.pick(changes)
       let wait = episodes.randomWait(within: duration)
-      episodes.addWrite(change, hasVoters, at: begin + wait)
+      episodes.addWrite(change, hasVoters: hasVoters, at: begin + wait)
     }
   }
 
@@ -27,14 +29,17 @@ enum TimedWriteEpisodes {
   static func planForced(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 2, lasting: 1) { episodes, begin, _ in
       let value = Int64(episodes.generator.below(1000))
-      let changes = [.set(value), .set(value), episodes.timed(value, for: .seconds(1)), episodes.randomBit(false)]
+      let changes = [
+        .set(value), .set(value), episodes.timed(value, for: .seconds(1)), episodes.randomBit(hasVoters: false),
+      ]
       let change = episodes.generator.pick(changes)
-      // A tool may throw a switch on several hosts at once, and one of them may get another write.
-      for _ in 0..<episodes.generator.pick([1, 1, 2, 4]) {
+      // A tool may force the same write on several hosts at once, and one of them may get another write.
+      let hostCount = episodes.generator.pick([1, 1, 2, 4])
+      for _ in 0..<hostCount {
         let host = episodes.randomHost()
         let time = begin + .microseconds(episodes.generator.below(3000))
-        let own = episodes.generator.chance(0.8) ? change : episodes.generator.pick(changes)
-        episodes.add(.write(host, own, isForced: true), at: time)
+        let changeForHost = episodes.generator.chance(0.8) ? change : episodes.generator.pick(changes)
+        episodes.add(.write(host, changeForHost, isForced: true), at: time)
         if episodes.generator.chance(0.5) { episodes.add(.awaitCopies(host, .majority), at: time + .microseconds(1)) }
       }
     }
@@ -42,32 +47,40 @@ enum TimedWriteEpisodes {
 }
 
 extension EpisodeGenerator {
-  /// A timer's duration. Without voters a few outlast the trial. With voters all must end, because the last checks add.
-  fileprivate mutating func randomDuration(_ hasVoters: Bool) -> Duration {
+  /// A timer's duration. Without voters a few outlast the trial. With voters all must end, because the trial's final
+  /// checks use `add`, which is refused while a timer runs.
+  fileprivate mutating func randomDuration(hasVoters: Bool) -> Duration {
     if !hasVoters, generator.chance(0.05) { return Stamp.Timer.durations.upperBound }
-    return .milliseconds(1000 + generator.below(generator.pick([1, 1000, 7000])))
+    let spread = generator.pick([1, 1000, 7000])
+    return .seconds(1) + .milliseconds(generator.below(spread))
   }
 
   /// Any time while a timer runs, or within two milliseconds of its end.
   fileprivate mutating func randomWait(within duration: Duration) -> Duration {
-    if generator.chance(0.4) { return duration + .microseconds(generator.below(4000) - 2000) }
-    return .microseconds(generator.below(Int(duration.microseconds)))
+    if generator.chance(0.4) { return duration + .microseconds(generator.number(in: -2000..<2000)) }
+    return generator.duration(below: duration)
   }
 
   fileprivate mutating func timed(_ value: Int64, for duration: Duration) -> Write.Change {
-    .setTimed(value, for: duration, then: generator.chance(0.5) ? nil : Int64(generator.below(3)))
+    let then = generator.chance(0.5) ? nil : Int64(generator.below(3))
+    return .setTimed(value, for: duration, then: then)
   }
 
   /// A change of a random bit; with voters, one that keeps the value positive and far from an overflow.
-  fileprivate mutating func randomBit(_ hasVoters: Bool) -> Write.Change {
-    .setBit(hasVoters ? 40 + generator.below(4) : generator.below(64), to: generator.chance(0.5))
+  fileprivate mutating func randomBit(hasVoters: Bool) -> Write.Change {
+    let bits = hasVoters ? 40..<44 : 0..<64
+    return .setBit(generator.number(in: bits), to: generator.chance(0.5))
   }
 
-  fileprivate mutating func addWrite(_ change: Write.Change, _ hasVoters: Bool, at time: Instant) {
+  fileprivate mutating func addWrite(_ change: Write.Change, hasVoters: Bool, at time: Instant) {
     guard time < end else { return }
     let host = randomHost()
     let condition: OperationCondition? = generator.chance(0.2) ? .shown : nil
-    add(hasVoters ? .operate(host, change, if: condition) : .write(host, change), at: time)
-    if !hasVoters, generator.chance(0.1) { add(.awaitCopies(host, .majority), at: time + .microseconds(1)) }
+    if hasVoters {
+      add(.operate(host, change, if: condition), at: time)
+    } else {
+      add(.write(host, change), at: time)
+      if generator.chance(0.1) { add(.awaitCopies(host, .majority), at: time + .microseconds(1)) }
+    }
   }
 }

@@ -1,8 +1,8 @@
 // Faults and load for voters: their clients, lost and restored disks, duplicate names, and faults in quick succession.
 //
-// A round takes a millisecond and a takeover some tens, while the other kinds of fault come seconds apart. Left to
-// chance they would nearly always meet idle voters. So clients come just before faults, power cuts wait for a vote, and
-// turmoil brings a fault every few rounds.
+// A consensus round takes a millisecond and a takeover some tens, while the other kinds of fault come seconds apart. At
+// random times, faults would nearly always hit idle voters. So clients' requests are planned just before faults, power
+// cuts are triggered by a vote, and the kind `turmoil` causes a fault every few rounds.
 
 internal import UnumCore
 
@@ -14,69 +14,118 @@ enum VoterEpisodes {
       episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
         for _ in 0...episodes.generator.below(3) { episodes.addBurst(around: begin) }
       }
-    case .fullBatches: episodes.plan(every: 4, lasting: 1) { episodes, begin, _ in episodes.addFullBatch(at: begin) }
-    case .turmoil: episodes.plan(every: 3, lasting: 1) { $0.addTurmoil(roles, from: $1, to: $2) }
-    case .powerCut:
-      // The first votes are those of the bootstrap.
-      if episodes.generator.chance(0.7) {
-        episodes.addPowerCut(roles, wiping: 0.6, from: Instant(microseconds: 0), to: episodes.end)
+    case .fullBatches:
+      episodes.plan(every: 4, lasting: 1) { episodes, begin, _ in
+        episodes.addFullBatch(at: begin)
       }
+    case .turmoil:
       episodes.plan(every: 3, lasting: 1) { episodes, begin, end in
-        episodes.addPowerCut(roles, from: begin, to: end)
-        episodes.addBurst(around: begin)
+        episodes.addTurmoil(roles, from: begin, to: end)
       }
+    case .powerCut: planPowerCuts(roles, &episodes)
     case .wipedDisk:
-      episodes.plan(every: 6, lasting: 1) { $0.addWipe(of: $0.generator.pick(roles.voters), from: $1, to: $2) }
+      episodes.plan(every: 6, lasting: 1) { episodes, begin, end in
+        episodes.addWipe(of: episodes.generator.pick(roles.voters), from: begin, to: end)
+      }
     case .clonedDisk:
       // Always the same voter, so that one clone follows another in its seat (see `ConsensusRoles.usesImage`).
       let voter = episodes.generator.pick(roles.voters)
-      episodes.plan(every: 3, lasting: 1) { $0.addWipe(of: voter, from: $1, to: $2) }
-    case .duplicateName: episodes.plan(every: 5, lasting: 4) { $0.addDuplicateName(roles, from: $1, to: $2) }
-    case .forgedVotes:
-      episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
-        episodes.addBurst(around: begin)
-        for _ in 0..<4 {
-          let host = episodes.randomHost()
-          episodes.add(.forgeVote(host, as: episodes.generator.pick(roles.voters)), at: begin)
-        }
+      episodes.plan(every: 3, lasting: 1) { episodes, begin, end in
+        episodes.addWipe(of: voter, from: begin, to: end)
       }
-    case .voterPartition: episodes.plan(every: 8, lasting: 3) { $0.addVoterPartition(roles, from: $1, to: $2) }
-    case .emptyStart: episodes.plan(every: 8, lasting: 1) { $0.addEmptyStart(roles, from: $1, to: $2) }
-    case .restoredDisk: episodes.plan(every: 4, lasting: 2) { $0.addRestore(roles, from: $1, to: $2) }
+    case .duplicateName:
+      episodes.plan(every: 5, lasting: 4) { episodes, begin, end in
+        episodes.addDuplicateName(roles, from: begin, to: end)
+      }
+    case .forgedVotes: planForgedVotes(roles, &episodes)
+    case .voterPartition:
+      episodes.plan(every: 8, lasting: 3) { episodes, begin, end in
+        episodes.addVoterPartition(roles, from: begin, to: end)
+      }
+    case .emptyStart:
+      episodes.plan(every: 8, lasting: 1) { episodes, begin, end in
+        episodes.addEmptyStart(roles, from: begin, to: end)
+      }
+    case .restoredDisk:
+      episodes.plan(every: 4, lasting: 2) { episodes, begin, end in
+        episodes.addRestore(roles, from: begin, to: end)
+      }
     default: preconditionFailure("\(kind) needs no voters")
+    }
+  }
+
+  private static func planPowerCuts(_ roles: ConsensusRoles, _ episodes: inout EpisodeGenerator) {
+    // A cut that is armed from the start hits the votes of the bootstrap.
+    if episodes.generator.chance(0.7) {
+      episodes.addPowerCut(roles, wipeProbability: 0.6, from: Instant(microseconds: 0), to: episodes.end)
+    }
+    episodes.plan(every: 3, lasting: 1) { episodes, begin, end in
+      episodes.addPowerCut(roles, from: begin, to: end)
+      episodes.addBurst(around: begin)
+    }
+  }
+
+  private static func planForgedVotes(_ roles: ConsensusRoles, _ episodes: inout EpisodeGenerator) {
+    episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
+      episodes.addBurst(around: begin)
+      for _ in 0..<4 {
+        let host = episodes.randomHost()
+        episodes.add(.forgeVote(host, as: episodes.generator.pick(roles.voters)), at: begin)
+      }
     }
   }
 }
 
 extension EpisodeGenerator {
-  /// A time up to this long after another.
-  private mutating func time(within span: Duration, of time: Instant) -> Instant {
-    time + .microseconds(generator.below(Int(span.microseconds)))
+  /// A random time up to `span` after `time`.
+  private mutating func randomTime(within span: Duration, of time: Instant) -> Instant {
+    time + generator.duration(below: span)
   }
 
   // MARK: Clients
 
-  /// Adds a few clients at one host, within two rounds of this time. Now and then they are dozens.
+  /// Adds a few clients' operations (rarely dozens) within two rounds of this time, at this host or a random one.
   mutating func addBurst(around time: Instant, on host: Int? = nil) {
-    let host = host ?? generator.below(hosts)
-    for _ in 0...generator.below(generator.chance(0.005) ? 80 : 3) {
-      let change: ConsensusOperation.Change =
-        generator.chance(0.02) ? .add(.max) : generator.pick([.read, .set(0), .add(1), .add(1)])
-      let condition: OperationCondition? =
-        generator.chance(0.25) ? generator.pick([.shown, .shown, .committed, .wrongValue]) : nil
-      let start = self.time(within: .milliseconds(4), of: time - .milliseconds(3))
-      let timeout: Duration? = generator.chance(0.2) ? .milliseconds(generator.pick([1, 30, 500, 15_000])) : nil
+    let host = host ?? randomHost()
+    let maximumCount = generator.chance(0.005) ? 80 : 3
+    let count = generator.number(in: 1...maximumCount)
+    for _ in 0..<count {
+      let change = randomChange()
+      let condition = randomCondition()
+      let start = randomTime(within: .milliseconds(4), of: time - .milliseconds(3))
+      let timeout = randomTimeout()
       add(.operate(host, change, if: condition, within: timeout), at: min(start, end))
     }
   }
 
+  /// A random change. `Schedule` later replaces the value of each set with a unique one.
+  private mutating func randomChange() -> ConsensusOperation.Change {
+    let overflows = generator.chance(0.02)
+    if overflows { return .add(.max) }
+    return generator.pick([.read, .set(0), .add(1), .add(1)])
+  }
+
+  private mutating func randomCondition() -> OperationCondition? {
+    guard generator.chance(0.25) else { return nil }
+    return generator.pick([.shown, .shown, .committed, .wrongValue])
+  }
+
+  private mutating func randomTimeout() -> Duration? {
+    guard generator.chance(0.2) else { return nil }
+    return .milliseconds(generator.pick([1, 30, 500, 15_000]))
+  }
+
   /// Adds more writes at one host than a batch holds: of small numbers, of large ones, or of both.
   fileprivate mutating func addFullBatch(at time: Instant) {
-    let (count, shareOfLarge) = generator.pick([(Wire.batchRoom / 2 + 5, 0), (Wire.batchRoom / 9, 1), (80, 0.5)])
-    let changes = (0..<count).map { _ -> Write.Change in
-      guard generator.chance(shareOfLarge) else { return .add(1) }
+    let onlySmall = (count: Wire.batchRoom / 2 + 5, shareOfLarge: 0.0)
+    let onlyLarge = (count: Wire.batchRoom / 9, shareOfLarge: 1.0)
+    let mixed = (count: 80, shareOfLarge: 0.5)
+    let batch = generator.pick([onlySmall, onlyLarge, mixed])
+    let changes = (0..<batch.count).map { _ -> Write.Change in
+      guard generator.chance(batch.shareOfLarge) else { return .add(1) }
       // Nine or ten bytes on the wire. Among so many values, no two sets draw the same (see `ClientHistory`).
-      return .set(Int64(1 << 40 + generator.below(7 << 40)) * Schedule.valueSpacing)
+      let multiple = generator.number(in: (1 << 40)..<(1 << 43))
+      return .set(Int64(multiple) * Schedule.valueSpacing)
     }
     add(.writeTogether(generator.below(hosts), changes), at: time)
   }
@@ -84,12 +133,15 @@ extension EpisodeGenerator {
   // MARK: Faults
 
   fileprivate mutating func addPowerCut(
-    _ roles: ConsensusRoles, wiping: Double = 0.1, from begin: Instant, to end: Instant
+    _ roles: ConsensusRoles, wipeProbability: Double = 0.1, from begin: Instant, to end: Instant
   ) {
+    let votes = generator.below(3 * roles.voters.count)
+    let delay = generator.duration(below: .microseconds(1500))
+    let maximumOutage = Duration.milliseconds(generator.pick([1, 100]))
+    let outage = generator.duration(below: maximumOutage)
     let powerCut = PowerCut(
-      votes: generator.below(3 * roles.voters.count), delay: .microseconds(generator.below(1500)),
-      outage: .microseconds(generator.below(generator.pick([1000, 100_000]))), hitsAll: generator.chance(0.3),
-      wipes: generator.chance(wiping))
+      votes: votes, delay: delay, outage: outage, hitsAll: generator.chance(0.3),
+      wipes: generator.chance(wipeProbability))
     add(.powerCut(powerCut), at: begin)
     add(.powerCut(nil), at: end)
   }
@@ -107,31 +159,37 @@ extension EpisodeGenerator {
     addRestart(of: voter, after: .mount(voter, true), at: end)
   }
 
-  /// Makes a voter forget some writes. A minority has missed them, and the voters that know them may be down then.
+  /// Restores a voter's disk from a backup, so that it forgets some writes. A minority was cut off from those writes,
+  /// and the voters that still have them may be down after the restore.
   fileprivate mutating func addRestore(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     var voters = roles.voters
     generator.shuffle(&voters)
     let restored = voters.removeLast()
-    let behind = Array(voters.prefix(voters.count / 2))
+    let minority = Array(voters.prefix(voters.count / 2))
     let middle = begin + (end - begin) / 2
     add(.backUp(restored), at: begin)
-    addCut(Impairment.partition([behind, roles.voters.filter { !behind.contains($0) }]), from: begin, to: middle)
+    let upToDate = roles.voters.filter { !minority.contains($0) }
+    addCut(Impairment.partition([minority, upToDate]), from: begin, to: middle)
     addRestart(of: restored, after: .restore(restored), at: middle)
-    for voter in voters.dropFirst(behind.count) where generator.chance(0.8) {
+    for voter in voters.dropFirst(minority.count) where generator.chance(0.8) {
       add(.crash(voter), at: middle)
       add(.start(voter), at: end)
     }
-    for _ in 0..<8 { addBurst(around: time(within: end - begin + .microseconds(1), of: begin)) }
+    for _ in 0..<8 { addBurst(around: randomTime(within: end - begin + .microseconds(1), of: begin)) }
   }
 
-  private mutating func addRestart(of host: Int, after change: Action, at time: Instant) {
+  /// Kills a process, makes a change while its host is down, and starts the next process at once.
+  mutating func addRestart(of host: Int, after change: Action, at time: Instant) {
     for action in [.crash(host), change, .start(host)] { add(action, at: time) }
   }
 
   /// Partitions some voters from each other. They stay members, because the other nodes reach them all.
   fileprivate mutating func addVoterPartition(_ roles: ConsensusRoles, from begin: Instant, to end: Instant) {
     var groups: [[Int]] = [[], [], []]
-    for voter in roles.voters where generator.chance(0.8) { groups[generator.below(groups.count)].append(voter) }
+    for voter in roles.voters where generator.chance(0.8) {
+      let group = generator.below(groups.count)
+      groups[group].append(voter)
+    }
     addCut(Impairment.partition(groups), from: begin, to: end)
   }
 
@@ -164,18 +222,18 @@ extension EpisodeGenerator {
     conditions.reordering = generator.pick([0, 0.05, 0.3])
     conditions.reorderDelay = .milliseconds(generator.pick([5, 50, 500]))
     let id = nextID()
-    let pace = Duration.milliseconds(generator.pick([60, 200, 600]))
+    let maximumGap = Duration.milliseconds(generator.pick([60, 200, 600]))
     add(.worsen(id, conditions), at: begin)
     add(.end(id), at: end)
     var next = begin
     while next < end {
       addBurst(around: next)
-      next = time(within: .milliseconds(100), of: next)
+      next = randomTime(within: .milliseconds(100), of: next)
     }
-    next = time(within: pace, of: begin)
+    next = randomTime(within: maximumGap, of: begin)
     while next < end {
-      addShortFault(roles, from: next, to: min(time(within: pace, of: next), end))
-      next = time(within: pace, of: next)
+      addShortFault(roles, from: next, to: min(randomTime(within: maximumGap, of: next), end))
+      next = randomTime(within: maximumGap, of: next)
     }
   }
 
@@ -185,7 +243,9 @@ extension EpisodeGenerator {
     switch generator.below(10) {
     case 0, 1: addCut(Impairment.partition([[voter], others]), from: begin, to: end)
     case 2: addCut([Impairment(from: others, to: [voter])], from: begin, to: end)
-    case 3: addCut([Impairment(from: [voter], to: others.filter { _ in generator.chance(0.7) })], from: begin, to: end)
+    case 3:
+      let unreachable = others.filter { _ in generator.chance(0.7) }
+      addCut([Impairment(from: [voter], to: unreachable)], from: begin, to: end)
     case 4:
       add(.pause(voter), at: begin)
       add(.resume(voter), at: end)
@@ -194,7 +254,7 @@ extension EpisodeGenerator {
     case 7: addPowerCut(roles, from: begin, to: end)
     default:
       add(.crash(voter), at: begin)
-      add(.start(voter), at: generator.chance(0.5) ? begin : end)
+      add(.start(voter), at: generator.either(begin, or: end))
     }
   }
 }

@@ -15,12 +15,16 @@ package struct Distribution: Sendable, CustomStringConvertible {
   package func percentile(_ percent: Double) -> Double {
     guard !values.isEmpty else { return 0 }
     let rank = Int((percent / 100 * Double(values.count)).rounded(.up))
-    return values.sorted()[min(max(rank, 1), values.count) - 1]
+    let clampedRank = min(max(rank, 1), values.count)
+    return values.sorted()[clampedRank - 1]
   }
 
   package var median: Double { percentile(50) }
   package var greatest: Double { values.max() ?? 0 }
-  package var mean: Double { values.isEmpty ? 0 : values.reduce(0, +) / Double(values.count) }
+  package var mean: Double {
+    guard !values.isEmpty else { return 0 }
+    return values.reduce(0, +) / Double(values.count)
+  }
 
   /// A summary such as `median 1.29, 99 % 1.93, most 2.04 (n = 200)`.
   package var description: String {

@@ -12,15 +12,18 @@ extension Instant {
 
 extension Duration {
   /// The duration in seconds, such as `0.3 s`.
-  var inWords: String { "\(inSeconds.withoutZero) s" }
+  var inWords: String { "\(inSeconds.withoutTrailingZero) s" }
 }
 
 extension Double {
   /// A share of one, to a hundredth of a percent: `12.5 %`.
-  var inPercent: String { "\(((self * 10_000).rounded() / 100).withoutZero) %" }
+  var inPercent: String {
+    let percent = (self * 10_000).rounded() / 100
+    return "\(percent.withoutTrailingZero) %"
+  }
 
   /// The number without a trailing `.0`.
-  fileprivate var withoutZero: String {
+  fileprivate var withoutTrailingZero: String {
     let text = "\(self)"
     return text.hasSuffix(".0") ? String(text.dropLast(2)) : text
   }

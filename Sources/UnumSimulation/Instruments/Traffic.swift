@@ -17,7 +17,7 @@ package struct Traffic: Equatable, Sendable {
   }
 
   /// The headers of a datagram: 14 bytes of Ethernet, 20 of IPv4, 8 of UDP.
-  private static let headers = 42
+  private static let headerSize = 42
 
   mutating func add(bytes: Int) {
     datagrams += 1
@@ -25,8 +25,8 @@ package struct Traffic: Equatable, Sendable {
   }
 
   /// This traffic, divided by a number of seconds, nodes or both.
-  package func divided(by shares: Double) -> Rate {
-    Rate(packets: Double(datagrams) / shares, bytes: Double(bytes + Traffic.headers * datagrams) / shares)
+  package func divided(by divisor: Double) -> Rate {
+    Rate(packets: Double(datagrams) / divisor, bytes: Double(bytes + Traffic.headerSize * datagrams) / divisor)
   }
 
   static func + (one: Traffic, other: Traffic) -> Traffic {

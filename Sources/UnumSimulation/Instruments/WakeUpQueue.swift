@@ -5,9 +5,12 @@ internal import UnumCore
 
 /// A heap of the times at which to wake each host. It tracks each host's place, so moving one takes no search.
 struct WakeUpQueue {
+  /// The wake-up time of each host, in microseconds.
   private var times: [Int64] = []
+  /// The hosts, as a binary heap ordered by `times`.
   private var heap: [Int] = []
-  private var places: [Int] = []
+  /// The index of each host in `heap`.
+  private var heapIndices: [Int] = []
 
   /// The earliest host and its time; nil without hosts.
   var first: (host: Int, time: Instant)? {
@@ -16,7 +19,7 @@ struct WakeUpQueue {
 
   /// Adds a host without a deadline.
   mutating func addHost() {
-    places.append(heap.count)
+    heapIndices.append(heap.count)
     heap.append(times.count)
     times.append(Instant.distantFuture.microseconds)
   }
@@ -26,34 +29,38 @@ struct WakeUpQueue {
   mutating func set(_ host: Int, to time: Instant) {
     let old = times[host]
     times[host] = time.microseconds
-    if time.microseconds < old { rise(from: places[host]) } else { sink(from: places[host]) }
+    if time.microseconds < old { siftUp(from: heapIndices[host]) } else { siftDown(from: heapIndices[host]) }
   }
 
   private func isBefore(_ left: Int, _ right: Int) -> Bool { (times[left], left) < (times[right], right) }
 
   private mutating func swap(_ left: Int, _ right: Int) {
     heap.swapAt(left, right)
-    places[heap[left]] = left
-    places[heap[right]] = right
+    heapIndices[heap[left]] = left
+    heapIndices[heap[right]] = right
   }
 
-  private mutating func rise(from start: Int) {
+  private mutating func siftUp(from start: Int) {
     var index = start
-    while index > 0, isBefore(heap[index], heap[(index - 1) / 2]) {
-      swap(index, (index - 1) / 2)
-      index = (index - 1) / 2
+    while index > 0 {
+      let parent = (index - 1) / 2
+      guard isBefore(heap[index], heap[parent]) else { return }
+      swap(index, parent)
+      index = parent
     }
   }
 
-  private mutating func sink(from start: Int) {
+  private mutating func siftDown(from start: Int) {
     var index = start
     while true {
-      var least = index
-      if 2 * index + 1 < heap.count, isBefore(heap[2 * index + 1], heap[least]) { least = 2 * index + 1 }
-      if 2 * index + 2 < heap.count, isBefore(heap[2 * index + 2], heap[least]) { least = 2 * index + 2 }
-      guard least != index else { return }
-      swap(index, least)
-      index = least
+      let leftChild = 2 * index + 1
+      let rightChild = leftChild + 1
+      var earliest = index
+      if leftChild < heap.count, isBefore(heap[leftChild], heap[earliest]) { earliest = leftChild }
+      if rightChild < heap.count, isBefore(heap[rightChild], heap[earliest]) { earliest = rightChild }
+      guard earliest != index else { return }
+      swap(index, earliest)
+      index = earliest
     }
   }
 }

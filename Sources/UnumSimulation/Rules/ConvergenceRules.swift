@@ -1,7 +1,7 @@
 // After the faults, the cluster must converge: one stamp, one view of who is alive, nobody accused.
 //
-// That the one stamp is the greatest that any running node held follows from two rules: stamps of a running process
-// only grow (`StampRules`), and all are equal here. We do not compare digests: they are sums over what we do compare.
+// The final stamp must also be the greatest that any running node held. That needs no check: the stamps of a running
+// process only grow (`StampRules`), and here all are equal. Digests need none either: they are sums of what we compare.
 
 internal import UnumCore
 
@@ -10,20 +10,20 @@ struct NodeView {
   var host: Int
   var address: Address
   var isLeaving: Bool
-  var owesAnswer: Bool
+  var hasPendingRequest: Bool
   var status: StatusSnapshot
 }
 
 /// The rules of a converged cluster.
 enum ConvergenceRules {
+  typealias HostFinding = (host: Int, finding: ViolationCollector.Finding)
+
   /// The first rule that does not hold yet, and on which host. Root causes come first: an isolated node differs in
   /// everything else too. The time grows with the square of the hosts, so do not call this at each step.
   static func difference(
     of views: [NodeView], ignoring ignored: Set<ViolationError.Rule>
-  ) -> (host: Int, finding: ViolationCollector.Finding)? {
-    func first(_ check: (NodeView, inout ViolationCollector) -> Void) -> (
-      host: Int, finding: ViolationCollector.Finding
-    )? {
+  ) -> HostFinding? {
+    func firstFinding(in views: [NodeView], _ check: (NodeView, inout ViolationCollector) -> Void) -> HostFinding? {
       for view in views {
         var findings = ViolationCollector(ignoring: ignored)
         check(view, &findings)
@@ -32,10 +32,10 @@ enum ConvergenceRules {
       return nil
     }
     let staying = views.filter { !$0.isLeaving }
-    return first(checkReady)
-      ?? first { if !$0.isLeaving { checkKnown($0, staying, &$1) } }
-      ?? first { if !$0.isLeaving { checkStamp($0, staying[0], &$1) } }
-      ?? first { if !$0.isLeaving { checkMembers($0, staying, &$1) } }
+    return firstFinding(in: views, checkReady)
+      ?? firstFinding(in: staying) { view, findings in checkKnowsEveryPeer(view, staying, &findings) }
+      ?? firstFinding(in: staying) { view, findings in checkStamp(view, staying[0], &findings) }
+      ?? firstFinding(in: staying) { view, findings in checkMembers(view, staying, &findings) }
   }
 
   private static func checkReady(_ view: NodeView, _ findings: inout ViolationCollector) {
@@ -43,21 +43,22 @@ enum ConvergenceRules {
       findings.broken(.leaveEnds, "was asked to leave and has not")
     } else if view.status.readiness == nil {
       findings.broken(.readyInTheEnd, "is not ready")
-    } else if let why = view.status.addressProblem {
-      findings.broken(.readyInTheEnd, "is reported unreachable at its address: \(why)")
+    } else if let problem = view.status.addressProblem {
+      findings.broken(.readyInTheEnd, "is reported unreachable at its address: \(problem)")
     }
-    if !view.isLeaving, view.owesAnswer { findings.broken(.answeredOnce, "owes an answer") }
+    if !view.isLeaving, view.hasPendingRequest { findings.broken(.answeredOnce, "owes an answer") }
   }
 
-  private static func checkKnown(_ view: NodeView, _ staying: [NodeView], _ findings: inout ViolationCollector) {
+  private static func checkKnowsEveryPeer(_ view: NodeView, _ staying: [NodeView], _ findings: inout ViolationCollector)
+  {
     for peer in staying where !view.status.members.contains(where: { $0.address == peer.address }) {
       findings.broken(.neverIsolated, "does not know n\(peer.host)")
     }
   }
 
-  private static func checkStamp(_ view: NodeView, _ first: NodeView, _ findings: inout ViolationCollector) {
-    guard view.status.stamp != first.status.stamp else { return }
-    findings.broken(.oneValue, "holds \(view.status.stamp), n\(first.host) holds \(first.status.stamp)")
+  private static func checkStamp(_ view: NodeView, _ reference: NodeView, _ findings: inout ViolationCollector) {
+    guard view.status.stamp != reference.status.stamp else { return }
+    findings.broken(.oneValue, "holds \(view.status.stamp), n\(reference.host) holds \(reference.status.stamp)")
   }
 
   /// Compares one node's member list with the running processes.
@@ -72,8 +73,8 @@ enum ConvergenceRules {
       if member.status != .alive {
         findings.broken(.aliveIsAlive, "lists n\(peer.host) as \(member.status), but it is running")
       }
-      let own = peer.status.members.first(where: \.isSelf)
-      if member.status.isActive, own?.incarnation != member.incarnation {
+      let trueIncarnation = peer.status.members.first(where: \.isSelf)?.incarnation
+      if member.status.isActive, member.incarnation != trueIncarnation {
         findings.broken(.newestLife, "holds n\(peer.host) at another incarnation than it has")
       }
     }

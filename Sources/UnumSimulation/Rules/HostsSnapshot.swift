@@ -8,8 +8,9 @@ struct HostsSnapshot {
 
   /// Whether nothing is wrong with a host itself.
   func isHealthy(_ host: Int) -> Bool {
-    hosts[host].activity == .running && !hosts[host].isLeaving && hosts[host].lateness == .zero
-      && hosts[host].processor == nil && hosts[host].advertised == nil && !hosts[host].isRenumbered
-      && !mappings.concern(host)
+    guard hosts[host].activity == .running, !hosts[host].isLeaving else { return false }
+    let runsAtFullSpeed = hosts[host].lateness == .zero && hosts[host].processor == nil
+    let advertisesOwnAddress = hosts[host].advertised == nil && !hosts[host].isRenumbered
+    return runsAtFullSpeed && advertisesOwnAddress && !mappings.isMapped(host)
   }
 }

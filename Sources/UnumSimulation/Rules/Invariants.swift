@@ -17,17 +17,17 @@ struct Invariants {
     var votingDisk: UInt64?
     /// The number of voters in a cluster without a size, where a majority of copies means a majority of voters.
     var countedVoters: Int?
-    var answers = AnswerRules()
+    var results = AnswerRules()
     var stamps: StampRules
-    var authority = ReadinessRule()
+    var readiness = ReadinessRule()
     var datagrams = DatagramRules()
-    var reached = ReflectionRule()
+    var reflection = ReflectionRule()
     var traffic = TrafficRule()
     var bounds = BoundRules()
-    var life = LifecycleRules()
+    var lifecycle = LifecycleRules()
     var deaths = DeathRules()
     var incarnations = IncarnationRules()
-    var authorship = AccusationRules()
+    var accusations = AccusationRules()
     var copies = CopyRules()
     var countdown = CountdownRules()
   }
@@ -35,52 +35,56 @@ struct Invariants {
   /// Rules that are left out, to see whether another one finds the same bug.
   var ignored: Set<ViolationError.Rule> = []
   /// Whether to check the rules that keep something for each pair of a node and a member.
-  var followsPairs = true
+  var checksPairwiseRules = true
   /// The rules about voters; nil without voters.
   var voting: VotingRules?
   private(set) var history = WriteHistory()
   private(set) var incarnations = IncarnationLedger()
   private var accusations: Set<Accusation> = []
-  private var lives = StampHistory()
-  private var reach = WriteBaseRule()
+  private var stampHistory = StampHistory()
+  private var writeBases = WriteBaseRule()
   private(set) var load = LoadRule()
   private var processes: [Process] = []
   private var disks: [DiskRules] = []
   private var receipts = ReceiptRule()
-  private var ends = EarlyEndRule()
+  private var earlyEnds = EarlyEndRule()
 
-  // MARK: What happens
+  // MARK: Recording events
 
   mutating func addHost() {
     processes.append(Process(stamps: StampRules()))
     disks.append(DiskRules())
-    reach.addHost()
+    writeBases.addHost()
   }
 
   /// Resets the host's rules for a new process.
-  mutating func started(_ host: Int, _ node: Node, on machine: Host, at time: Instant) {
+  mutating func processStarted(_ host: Int, _ node: Node, on machine: Host, at time: Instant) {
     let settings = machine.settings
     let isImpostor = machine.advertised != nil
+    let countedVoters = settings.size == nil ? settings.voters?.names.count : nil
+    let processNumber = stampHistory.addProcess(with: node.stamp)
     processes[host] = Process(
       settings: settings, isImpostor: isImpostor, votingDisk: node.votes?.identity,
-      countedVoters: settings.size == nil ? settings.voters?.names.count : nil, stamps: StampRules(node.stamp),
-      authority: ReadinessRule(from: time, settings),
+      countedVoters: countedVoters, stamps: StampRules(node.stamp),
+      readiness: ReadinessRule(from: time, settings),
       traffic: TrafficRule(settings),
       deaths: DeathRules(settings), incarnations: IncarnationRules(settings),
-      authorship: AccusationRules(settings),
-      copies: CopyRules(settings, life: lives.begin(with: node.stamp), isImpostor: isImpostor),
+      accusations: AccusationRules(settings),
+      copies: CopyRules(settings, process: processNumber, isImpostor: isImpostor),
       countdown: CountdownRules(settings, clock: machine.clock))
-    processes[host].countdown.begin(node.stamp, left: machine.timeLeftOnDisk, at: time)
-    ends.allowDrift(of: machine.clock)
-    ends.began(node.stamp, at: time)
+    processes[host].countdown.begin(node.stamp, timeLeft: machine.timeLeftOnDisk, at: time)
+    earlyEnds.allowDrift(of: machine.clock)
+    earlyEnds.recordStart(node.stamp, at: time)
     history.linkEnd(of: node.stamp)
-    if let initial = settings.voters?.initial { history.mayHold(initial) }
-    reach.started(host, at: time)
-    load.started(host, at: time)
+    if let initial = settings.voters?.initial { history.allow(initial) }
+    writeBases.processStarted(host, at: time)
+    load.processStarted(host, at: time)
     // The voters' first stamp is part of the cluster's identity, which every disk has.
-    receipts.started(host, with: node.stamp, stored: disks[host].synced.map { max($0, settings.voters?.initial ?? $0) })
+    var storedStamp = disks[host].synced
+    if let synced = storedStamp, let initial = settings.voters?.initial { storedStamp = max(synced, initial) }
+    receipts.processStarted(host, with: node.stamp, stored: storedStamp)
     trackOwnIncarnation(of: node, host)
-    processes[host].copies.trackIncarnation(of: node, &lives)
+    processes[host].copies.trackIncarnation(of: node, &stampHistory)
   }
 
   mutating func markSynced(_ stamp: Stamp, on host: Int) {
@@ -91,11 +95,12 @@ struct Invariants {
   /// Checks the votes that a host's disk has now.
   mutating func check(synced votes: VoterRecord, on host: Int, at time: Instant) -> ViolationError? {
     var findings = ViolationCollector(ignoring: ignored)
-    if voting?.markSynced(votes, on: host, &findings) == true {
-      ends.began(votes.state.stamp, at: time)
-      ends.check(votes.state.stamp, at: time, &findings)
+    let isNewCommit = voting?.markSynced(votes, on: host, &findings) == true
+    if isNewCommit {
+      earlyEnds.recordStart(votes.state.stamp, at: time)
+      earlyEnds.check(votes.state.stamp, at: time, &findings)
     }
-    if voting?.ledger.isCommitted(votes.state.stamp) == true { history.mayHold(votes.state.stamp) }
+    if voting?.ledger.isCommitted(votes.state.stamp) == true { history.allow(votes.state.stamp) }
     // A blank disk stands for the first stamp.
     if let initial = voting?.history.initial { receipts.markAccepted(max(votes.state.stamp, initial), on: host) }
     return violation(findings, host, at: time)
@@ -105,85 +110,86 @@ struct Invariants {
   mutating func checkStart(of host: Int, with stamp: Stamp, at time: Instant) -> ViolationError? {
     var findings = ViolationCollector(ignoring: ignored)
     disks[host].checkStart(stamp, &findings)
-    voting?.started(host, with: stamp, at: time, &findings)
+    voting?.processStarted(host, with: stamp, at: time, &findings)
     return violation(findings, host, at: time)
   }
 
   /// Records that the host's process knows these members from the start.
-  mutating func acquaint(_ host: Int, at address: Address, with members: [Record]) {
-    guard followsPairs else { return }
+  mutating func recordPreloaded(_ host: Int, at address: Address, with members: [Record]) {
+    guard checksPairwiseRules else { return }
     let addresses = members.map(\.address)
-    processes[host].reached.acquaint(with: addresses)
-    processes[host].authority.acquaint(with: addresses.filter { $0 != address })
+    processes[host].reflection.recordPreloaded(members: addresses)
+    processes[host].readiness.recordPreloaded(members: addresses.filter { $0 != address })
   }
 
   /// Records an outside action that may have blocked or cleared a path.
-  mutating func updatePaths(_ now: HostsSnapshot, _ network: Network, isFlooded: Bool, namesAreTrue: Bool) {
-    guard followsPairs else { return }
-    reach.updatePaths(now, network, isQuiet: network.isQuiet && !isFlooded, namesAreTrue: namesAreTrue)
+  mutating func updatePaths(_ snapshot: HostsSnapshot, _ network: Network, isFlooded: Bool, namesAreCorrect: Bool) {
+    guard checksPairwiseRules else { return }
+    writeBases.updatePaths(snapshot, network, isQuiet: network.isQuiet && !isFlooded, namesAreCorrect: namesAreCorrect)
     for host in processes.indices {
-      processes[host].countdown.updatePunctuality(of: host, now)
+      processes[host].countdown.updatePunctuality(of: host, snapshot)
     }
   }
 
   /// Records a claim of the adversary that nodes may believe.
   mutating func allowClaim(_ claim: Adversary.Claim) {
     incarnations.raise(to: claim.incarnation, of: claim.address)
-    if claim.source == claim.address { lives.markClaimedByLiar(claim.address, claim.incarnation) }
+    if claim.source == claim.address { stampHistory.markClaimedByLiar(claim.address, claim.incarnation) }
     accusations.insert(Accusation(accuser: claim.source, accused: claim.address, incarnation: claim.incarnation))
   }
 
   /// Records that the adversary speaks as this member, whose cookie it has.
   mutating func allowForgery(as member: Address) {
-    lives.markMisquoted(member, incarnations.highest(of: member))
+    stampHistory.markImpersonated(member, incarnations.highest(of: member))
   }
 
-  // MARK: What is known
+  // MARK: Queries
 
   /// The stamp that the host's process published last.
   func published(_ host: Int) -> Stamp { processes[host].stamps.published }
 
   /// How many writes of the host's process were lost if it holds the last stamp (see `Cluster.losses`).
   func losses(of host: Int) -> Int? {
-    history.hasCollision ? nil : processes[host].stamps.losses(history)
+    if history.hasCollision { return nil }
+    return processes[host].stamps.losses(history)
   }
 
   /// How many writes the host's process has reported as overwritten.
   func overwritten(_ host: Int) -> Int { processes[host].stamps.overwritten.count }
 
-  func owesAnswer(_ host: Int) -> Bool { processes[host].answers.owesAnswer }
+  func owesAnswer(_ host: Int) -> Bool { processes[host].results.hasPendingRequest }
 
   // MARK: Checks
 
   /// The first rule that this step breaks.
-  mutating func check(_ step: Step, _ node: Node, slots: Int, _ now: HostsSnapshot) -> ViolationError? {
+  mutating func check(_ step: Step, _ node: Node, slots: Int, _ snapshot: HostsSnapshot) -> ViolationError? {
     let host = step.host
-    let members = now.hosts.count
+    let members = snapshot.hosts.count
     var findings = ViolationCollector(ignoring: ignored)
     trackOwnIncarnation(of: node, host)
-    let held = published(host)
+    let publishedBefore = published(host)
     let released = processes[host].settings.released
-    voting?.check(step, shown: held, disk: processes[host].votingDisk, &findings)
+    voting?.check(step, shown: publishedBefore, disk: processes[host].votingDisk, &findings)
     // What a voter shows is on a majority of disks, which need not include its own.
     if processes[host].votingDisk == nil { disks[host].check(step, &findings) }
-    processes[host].answers.check(step, held: held, &history, &findings)
-    if voting == nil { ends.check(step, &history, &findings) }
+    processes[host].results.check(step, publishedBefore: publishedBefore, &history, &findings)
+    if voting == nil { earlyEnds.check(step, &history, &findings) }
     processes[host].countdown.check(step, node, &findings)
     processes[host].stamps.check(step, released: released, &history, &findings)
     load.check(step, &findings)
-    guard followsPairs else { return violation(findings, host, at: step.time) }
+    guard checksPairwiseRules else { return violation(findings, host, at: step.time) }
     receipts.check(step, history, hosts: processes[host].countedVoters ?? members, &findings)
-    processes[host].authority.check(step, &findings)
+    processes[host].readiness.check(step, &findings)
     processes[host].datagrams.check(step, &findings)
-    processes[host].reached.check(step, &findings)
+    processes[host].reflection.check(step, &findings)
     processes[host].traffic.check(step, members: members, &findings)
     processes[host].bounds.check(step, members: members, &findings)
-    processes[host].life.check(step, &findings)
+    processes[host].lifecycle.check(step, &findings)
     processes[host].deaths.check(step, slots: slots, &findings)
     processes[host].incarnations.check(step, node, incarnations, &findings)
-    processes[host].authorship.check(step, node, &accusations, &findings)
-    processes[host].copies.check(step, node, &lives, &findings)
-    reach.check(step, node, now, &findings)
+    processes[host].accusations.check(step, node, &accusations, &findings)
+    processes[host].copies.check(step, node, &stampHistory, &findings)
+    writeBases.check(step, node, snapshot, &findings)
     return violation(findings, host, at: step.time)
   }
 
@@ -203,7 +209,8 @@ struct Invariants {
 
   /// The report of a broken rule; nil if the rule is left out.
   func violation(_ rule: ViolationError.Rule, _ host: Int, _ detail: String, at time: Instant) -> ViolationError? {
-    ignored.contains(rule) ? nil : ViolationError(rule: rule, host: host, time: time, detail: detail)
+    if ignored.contains(rule) { return nil }
+    return ViolationError(rule: rule, host: host, time: time, detail: detail)
   }
 
   private func violation(_ findings: ViolationCollector, _ host: Int, at time: Instant) -> ViolationError? {
@@ -212,9 +219,9 @@ struct Invariants {
 
   /// Records the incarnation that a node has chosen, unless it advertises another's address.
   private mutating func trackOwnIncarnation(of node: Node, _ host: Int) {
-    guard !processes[host].isImpostor, let own = node.claim(about: node.identity.address) else { return }
-    if own.incarnation > incarnations.highest(of: own.address) {
-      incarnations.raise(to: own.incarnation, of: own.address)
+    guard !processes[host].isImpostor, let localRecord = node.claim(about: node.identity.address) else { return }
+    if localRecord.incarnation > incarnations.highest(of: localRecord.address) {
+      incarnations.raise(to: localRecord.incarnation, of: localRecord.address)
     }
   }
 }

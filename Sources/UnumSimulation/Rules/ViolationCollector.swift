@@ -10,7 +10,7 @@ struct ViolationCollector {
 
   var isEmpty: Bool { first == nil }
 
-  /// Records a broken rule, unless it is ignored or not the first. Only then is the detail built.
+  /// Records a broken rule, unless it is ignored or not the first. The detail is built only if it is recorded.
   mutating func broken(_ rule: ViolationError.Rule, _ detail: @autoclosure () -> String) {
     guard first == nil, !ignored.contains(rule) else { return }
     first = (rule, detail())

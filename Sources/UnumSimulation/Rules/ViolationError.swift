@@ -17,12 +17,12 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case publishedIsHeld
     /// Nobody holds a stamp that nobody wrote, other than the end of a timed write.
     case stampsAreWritten
-    /// Each request of a client is answered exactly once, a notify at once.
+    /// Each request of a client gets exactly one result, and a notify gets it at once.
     case answeredOnce
     /// A node accepts the value that the client asked for, on top of the stamp that it held.
     case answersAreTrue
-    /// A forced write is above every stamp that was written before it on any host, and is not ahead of its node's clock.
-    /// A node makes a plain write instead only if its clock is unset, or its own stamp is ahead.
+    /// A forced write is above every stamp that was written before it on any host, and is not ahead of its node's
+    /// clock. A node makes a plain write instead only if its clock is unset, or its own stamp is ahead.
     case forcedWritesWin
     /// When another value takes the generation of a write, the node that accepted the write reports it as overwritten.
     case lossIsTold
@@ -40,7 +40,8 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case datagramSize
     /// An unverified peer gets no more bytes than it sent, and cannot make nodes send more than that to anybody else.
     case noAmplification
-    /// An address that has never answered a process gets no notify and hardly any datagrams from it, whoever names it.
+    /// An address that has never responded to a process gets no notify and hardly any datagrams from it, whoever names
+    /// it.
     case reachedBeforeUsed
     /// No process sends more datagrams in a second than its limits and incoming requests allow.
     case trafficIsBounded
@@ -58,10 +59,11 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case accusationsAreOwn
     /// A node that no datagram reaches accuses nobody.
     case deafAccuseNobody
-    /// A node that hears an active member's own newer record lists it as alive: no lie survives its refutation.
+    /// A node that gets a newer first-hand record from an active member lists that member as alive: no lie survives its
+    /// refutation.
     case ownWordCounts
-    /// No node marks a member dead unless it suspected it, and its own pings went unanswered often enough. In a large
-    /// cluster once is enough, after another member has declared the death.
+    /// No node marks a member dead unless it suspected it, and its own pings went unacknowledged often enough. In a
+    /// large cluster once is enough, after another member has declared the death.
     case deathIsProven
     /// What a node shows about a member's copy is true: the member's process held that stamp, and a member that is
     /// shown as behind was heard since ours changed.
@@ -81,11 +83,11 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
 
     /// No timed write ends before the fastest clock has counted its duration, from its first acceptance or its commit.
     case timersAreNeverEarly
-    /// Without voters, a running node ends a timed write when its count runs out, and a stopped one as it resumes. So
-    /// it is late by no more than the time that the stamp took to reach it.
+    /// Without voters, a running node ends a timed write when its countdown runs out, and a stopped one as it resumes.
+    /// So it is late by no more than the time that the stamp took to reach it.
     case timersEndOnTime
-    /// No node sends or stores more time left than it has by its disk, by the stamp's arrival, and by what members have
-    /// told it. So no stall, restart or change of proposer begins a count again.
+    /// No node sends or stores more time left than follows from its disk, from the stamp's arrival, and from what
+    /// members have told it. So no stall, restart or change of proposer restarts a countdown.
     case timeLeftIsTrue
     /// Without voters, a write on top of a timed one is above that one's end. With voters the history shows that.
     case endsUndoNoWrite
@@ -96,7 +98,7 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
 
     // With voters, at any time.
 
-    /// No node publishes, sends or answers a stamp before enough disks have synced it.
+    /// No node publishes, sends or returns a stamp before enough disks have synced it.
     case onlyCommittedIsShown
     /// No disk goes back on a promise or a vote.
     case votesAreKept
@@ -105,11 +107,11 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// Nothing follows the bootstrap before all voters have it. Then a round vacates or fills one seat at most, on top
     /// of a commit of its own ballot; and it vacates a seat only if a quorum has stored that commit without it.
     case seatsChangeSafely
-    /// An unverified peer's consensus message changes nothing, and gets no vote in answer.
+    /// An unverified peer's consensus message changes nothing, and gets no vote in response.
     case unverifiedPeersHaveNoVote
-    /// Each operation is answered within its timeout, not counting the time in which its process was stopped.
+    /// Each operation completes within its timeout, not counting the time in which its process was stopped.
     case answeredInTime
-    /// One order of all operations explains all answers and commits, and agrees with the order in time.
+    /// One order of all operations explains all results and commits, and agrees with the order in time.
     case historyIsLinearizable
     /// That order needs no operation whose client was told "not applied".
     case notAppliedIsTrue

@@ -16,7 +16,7 @@ struct FleetCommand: ParsableCommand {
       """)
 
   @Option(help: "Number of nodes, \(Self.sizes.lowerBound) to \(Self.sizes.upperBound).") var nodes = 300
-  @Option(help: "Percent of datagrams lost, a whole number up to \(Self.mostLoss).") var loss = 0
+  @Option(help: "Percent of datagrams lost, a whole number up to \(Self.maximumLossPercent).") var loss = 0
   @Option(help: "The seed of all random choices.") var seed: UInt64 = 1
   @Option(help: "Play only this situation.") var only: Fleet.Situation?
   @Flag(help: "Fail if members send one address over 1000 requests in a second.") var limitLoad = false
@@ -25,27 +25,33 @@ struct FleetCommand: ParsableCommand {
   /// The limits of `--nodes`: a tenth must be at least one node, and a node lists no more than 10,000.
   private static let sizes = 10...Settings().maximumMembers
   /// The limit of `--loss`. With more, running members are suspected so often that lists may never agree.
-  private static let mostLoss = 20
+  private static let maximumLossPercent = 20
 
   func validate() throws {
     try check("--nodes", nodes, in: Self.sizes)
-    try check("--loss", loss, in: 0...Self.mostLoss)
+    try check("--loss", loss, in: 0...Self.maximumLossPercent)
   }
 
   func run() throws {
     let results = try results()
-    try Output.write(json ? object(of: results).text + "\n" : text(of: results))
+    if json {
+      try Output.write(object(of: results).text + "\n")
+    } else {
+      try Output.write(text(of: results))
+    }
   }
 
   func results() throws -> [Fleet.Result] {
     let fleet = Fleet(nodes: nodes, loss: Double(loss) / 100, seed: seed, limitsLoad: limitLoad)
-    let situations = only.map { [$0] } ?? Fleet.Situation.allCases
+    var situations = Fleet.Situation.allCases
+    if let only { situations = [only] }
     var bar = ProgressBar(isShown: Output.showsProgress, startedAt: .now)
     defer { Output.show(bar.end()) }
     return try situations.enumerated().map { number, situation in
       do {
-        return try fleet.play(situation) { agreed in
-          Output.show(bar.update(to: (Double(number) + agreed) / Double(situations.count), at: .now))
+        return try fleet.play(situation) { agreedShare in
+          let progress = (Double(number) + agreedShare) / Double(situations.count)
+          Output.show(bar.update(to: progress, at: .now))
         }
       } catch {
         throw ProgramError(description: "\(situation.label): \(error)")
@@ -55,7 +61,7 @@ struct FleetCommand: ParsableCommand {
 
   /// The table for people, in eighty columns.
   func text(of results: [Fleet.Result]) -> String {
-    let heads = [
+    let headerRows = [
       ["", "", "all agree", "datagrams", "busiest", "to a dead", "false"],
       ["", "nodes", "after", "per node", "/ mean", "host, /s", "suspicions"],
     ]
@@ -70,14 +76,16 @@ struct FleetCommand: ParsableCommand {
     let waits = results.compactMap(\.waits).map {
       "A wait for a majority took up to \(text(of: $0.quiet)), and \(text(of: $0.busy)) while nodes joined.\n"
     }
-    return "\(nodes) simulated nodes, \(loss) % loss, seed \(seed)\n\n" + Table.aligned(heads + rows)
-      + "\nMembers sent one address at most \(results.map(\.mostRequests).max() ?? 0) requests in a second.\n"
+    let peakRequests = results.map(\.mostRequests).max() ?? 0
+    return "\(nodes) simulated nodes, \(loss) % loss, seed \(seed)\n\n" + Table.aligned(headerRows + rows)
+      + "\nMembers sent one address at most \(peakRequests) requests in a second.\n"
       + waits.joined()
   }
 
   private func text(of duration: Duration) -> String {
     let seconds = duration.inSeconds
-    return seconds < 0.1 ? "\((seconds * 1000).inThreeDigits) ms" : "\(seconds.inThreeDigits) s"
+    if seconds < 0.1 { return "\((seconds * 1000).inThreeDigits) ms" }
+    return "\(seconds.inThreeDigits) s"
   }
 
   func object(of results: [Fleet.Result]) -> JSONObject {
@@ -90,11 +98,13 @@ struct FleetCommand: ParsableCommand {
       ]
       return (result.situation.rawValue, figures)
     }
-    let waits = results.compactMap(\.waits).flatMap {
-      [("quiet", $0.quiet.inSeconds.printable), ("churn", $0.busy.inSeconds.printable)]
+    var waitSeconds: [String: Double] = [:]
+    for waits in results.compactMap(\.waits) {
+      waitSeconds["quiet"] = waits.quiet.inSeconds.printable
+      waitSeconds["churn"] = waits.busy.inSeconds.printable
     }
     return [
-      "majority_wait_seconds": Dictionary(uniqueKeysWithValues: waits),
+      "majority_wait_seconds": waitSeconds,
       "nodes": nodes, "loss_percent": loss, "seed": seed, "situations": Dictionary(uniqueKeysWithValues: situations),
     ]
   }

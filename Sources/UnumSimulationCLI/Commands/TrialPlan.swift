@@ -13,23 +13,25 @@ struct TrialPlan: Equatable, Sendable {
   var first: UInt64 = 1
   /// The size of each cluster; if nil, the seed decides (`TrialTotals.hosts`).
   var nodes: Int?
-  var faults: Duration = TrialPlan.usualFaults
+  var faults: Duration = TrialPlan.defaultFaultDuration
   var hasVoters = false
 
   /// The default duration of faults, long enough for most kinds to overlap.
-  static let usualFaults: Duration = .seconds(60)
+  static let defaultFaultDuration: Duration = .seconds(60)
 
   func trial(_ number: Int) -> Trial {
     let seed = first + UInt64(number)
-    return hasVoters
-      ? TrialTotals.trialWithVoters(seed, hosts: nodes, faults: faults)
-      : TrialTotals.trial(seed, hosts: nodes, faults: faults)
+    if hasVoters { return TrialTotals.trialWithVoters(seed, hosts: nodes, faults: faults) }
+    return TrialTotals.trial(seed, hosts: nodes, faults: faults)
   }
 
-  /// A line for each fault, each report of a node and each answer to a client in this trial.
+  /// A line for each fault, each report of a node and each response to a client in this trial.
   func trace(of number: Int) -> [String] {
     // Swift describes each value of a report with its module and type, which only make the line long.
-    let tracing = Trace.Options { report, _ in ["\(report)".replacing(/UnumCore\.(?:[A-Z]\w*\.)*/, with: "")] }
+    let tracing = Trace.Options { report, _ in
+      let typePrefix = /UnumCore\.(?:[A-Z]\w*\.)*/
+      return ["\(report)".replacing(typePrefix, with: "")]
+    }
     return trial(number).run(tracing: tracing).trace.lines
   }
 
@@ -38,37 +40,40 @@ struct TrialPlan: Equatable, Sendable {
     var line = "unum-sim trials --count 1 --seed \(seed)"
     if hasVoters { line += " --voters" }
     if let nodes { line += " --nodes \(nodes)" }
-    if faults != TrialPlan.usualFaults { line += " --seconds \(Int(faults.inSeconds))" }
+    if faults != TrialPlan.defaultFaultDuration { line += " --seconds \(Int(faults.inSeconds))" }
     return line + " --trace"
   }
 
   /// Runs all trials, on as many threads as there are cores. Every few trials, `progress` gets the share that is done.
   func run(progress: (Double) -> Void) async -> TrialTotals {
     let cores = ProcessInfo.processInfo.activeProcessorCount
-    var sweep = TrialTotals()
-    let size = max(1, min(TrialPlan.batch, count / (4 * cores)))
+    var totals = TrialTotals()
+    let batchesWanted = TrialPlan.minimumBatchesPerCore * cores
+    let batchSize = max(1, min(TrialPlan.maximumBatchSize, count / batchesWanted))
     await withTaskGroup(of: TrialTotals.self) { group in
       var next = 0
       func addBatch() {
         guard next < count else { return }
-        let batch = next..<min(next + size, count)
+        let batch = next..<min(next + batchSize, count)
         next = batch.upperBound
         group.addTask {
-          var part = TrialTotals()
-          for number in batch { part.run(trial(number)) }
-          return part
+          var batchTotals = TrialTotals()
+          for number in batch { batchTotals.run(trial(number)) }
+          return batchTotals
         }
       }
       for _ in 0..<cores { addBatch() }
-      for await part in group {
-        sweep.add(part)
-        progress(Double(sweep.trials) / Double(count))
+      for await batchTotals in group {
+        totals.add(batchTotals)
+        progress(Double(totals.trials) / Double(count))
         addBatch()
       }
     }
-    return sweep
+    return totals
   }
 
   /// The most trials in one task. They take a quarter of a second, so the bar moves and the cores finish together.
-  private static let batch = 8
+  private static let maximumBatchSize = 8
+  /// A short run uses smaller batches, so that each core still gets this many.
+  private static let minimumBatchesPerCore = 4
 }

@@ -12,20 +12,9 @@ struct TrialReport {
 
   /// The report for people, in eighty columns.
   var text: String {
-    let seeds = plan.count == 1 ? "seed \(plan.first)" : "seeds \(plan.first) to \(plan.first + UInt64(plan.count) - 1)"
-    let nodes = plan.nodes.map(String.init) ?? "\(TrialTotals.sizes.lowerBound) to \(TrialTotals.sizes.upperBound)"
-    let trials = plan.count == 1 ? "1 trial" : "\(plan.count) trials"
-    let voters = plan.hasVoters ? " with voters" : ""
-    var lines = ["\(trials) of \(nodes) nodes\(voters), \(plan.faults.inLargestUnit) of faults, \(seeds)", ""]
+    var lines = [headline, ""]
     lines.append(row("Held", "\(sweep.trials - sweep.broken.count) of \(sweep.trials)"))
-    if sweep.settling.count > 0 {
-      lines.append(
-        row(
-          "Settled",
-          "\(sweep.settling.median.inThreeDigits) s after the faults (median), "
-            + "\(sweep.settling.percentile(99).inThreeDigits) (99 %), "
-            + "\(sweep.settling.greatest.inThreeDigits) (worst)"))
-    }
+    if sweep.settling.count > 0 { lines.append(settlingLine) }
     if plan.hasVoters { lines += votingLines }
     if let slowness { lines.append(row("TOO SLOW", slowness)) }
     lines.append(
@@ -33,26 +22,51 @@ struct TrialReport {
     lines.append(row("Hash", "\(String(sweep.hash, radix: 16)) of everything that happened"))
     lines.append(row("Speed", "\(speed.inThreeDigits) simulated seconds per second"))
     lines += faultLines
-    for broken in sweep.broken.prefix(TrialReport.mostBroken) {
+    for broken in sweep.broken.prefix(TrialReport.maximumListedFailures) {
       lines += ["", "BROKEN seed \(broken.seed): \(broken.violation)", "  \(plan.replay(of: broken.seed))"]
     }
-    let more = sweep.broken.count - TrialReport.mostBroken
-    if more > 0 { lines += ["", "and \(more) more"] }
+    let unlistedCount = sweep.broken.count - TrialReport.maximumListedFailures
+    if unlistedCount > 0 { lines += ["", "and \(unlistedCount) more"] }
     return lines.joined(separator: "\n")
   }
 
+  private var headline: String {
+    var trials = "1 trial"
+    var seeds = "seed \(plan.first)"
+    if plan.count != 1 {
+      let lastSeed = plan.first + UInt64(plan.count) - 1
+      trials = "\(plan.count) trials"
+      seeds = "seeds \(plan.first) to \(lastSeed)"
+    }
+    var cluster = "\(TrialTotals.sizes.lowerBound) to \(TrialTotals.sizes.upperBound) nodes"
+    if let nodes = plan.nodes { cluster = "\(nodes) nodes" }
+    if plan.hasVoters { cluster += " with voters" }
+    return "\(trials) of \(cluster), \(plan.faults.inLargestUnit) of faults, \(seeds)"
+  }
+
+  private var settlingLine: String {
+    let median = sweep.settling.median.inThreeDigits
+    let p99 = sweep.settling.percentile(99).inThreeDigits
+    let worst = sweep.settling.greatest.inThreeDigits
+    return row("Settled", "\(median) s after the faults (median), \(p99) (99 %), \(worst) (worst)")
+  }
+
   /// How the trials exceeded their settling limits, or nil. No limits are known for a chosen size or for voters.
-  var slowness: String? { plan.nodes == nil && !plan.hasVoters ? sweep.slowness(after: plan.faults) : nil }
+  var slowness: String? {
+    guard plan.nodes == nil, !plan.hasVoters else { return nil }
+    return sweep.slowness(after: plan.faults)
+  }
 
   /// How many broken trials to list. Further ones usually show the same bug again.
-  private static let mostBroken = 10
+  private static let maximumListedFailures = 10
 
   private var nodeHours: Double { sweep.nodeTime.inSeconds / 3600 }
   private var speed: Double { sweep.time.inSeconds / max(elapsed.inSeconds, 0.000_001) }
 
-  /// How often each kind of fault set in, of those that these clusters can meet.
+  /// How often each kind of fault occurred, for the kinds that apply to these clusters.
   private var faults: [(name: String, count: Int)] {
-    zip(plan.hasVoters ? FaultKind.allCases : FaultKind.plain, sweep.faults).map { ($0.rawValue, $1) }
+    let kinds = plan.hasVoters ? FaultKind.allCases : FaultKind.plain
+    return zip(kinds, sweep.faults).map { kind, count in (kind.rawValue, count) }
   }
 
   private var votingLines: [String] {
@@ -67,7 +81,8 @@ struct TrialReport {
     ]
   }
 
-  private var votingObject: JSONObject {
+  private var votingObject: JSONObject? {
+    guard plan.hasVoters else { return nil }
     let tally = sweep.tally
     return [
       "done": tally.done, "refused": tally.refused, "not_applied": tally.notApplied, "unknown": tally.unknown,
@@ -77,26 +92,33 @@ struct TrialReport {
 
   /// The counts of faults, such as `12 loss, 3 crash, …`, wrapped into rows.
   private var faultLines: [String] {
-    let words = faults.map { "\($0.count) \($0.name)" }
-    var lines: [String] = []
+    let separator = ", "
+    var rows: [String] = []
+    var rowName = "Faults"
     var line = ""
-    for word in words {
-      if !line.isEmpty, line.count + word.count + 2 > TrialReport.width {
-        lines.append(line + ",")
-        line = ""
+    for fault in faults {
+      let item = "\(fault.count) \(fault.name)"
+      if line.isEmpty {
+        line = item
+      } else if line.count + separator.count + item.count <= TrialReport.textWidth {
+        line += separator + item
+      } else {
+        rows.append(row(rowName, line + ","))
+        rowName = ""
+        line = item
       }
-      line += line.isEmpty ? word : ", \(word)"
     }
-    return (lines + [line]).enumerated().map { row($0.offset == 0 ? "Faults" : "", $0.element) }
+    return rows + [row(rowName, line)]
   }
 
   /// A line of the report: a name in a column that fits the longest one, and then the text.
   private func row(_ name: String, _ text: String) -> String {
-    name + String(repeating: " ", count: 15 - name.count) + text
+    name + String(repeating: " ", count: TrialReport.nameWidth - name.count) + text
   }
 
+  private static let nameWidth = 15
   /// The width of the text to the right of the names.
-  private static let width = 63
+  private static let textWidth = 63
 
   /// The report for programs, as one JSON object.
   var json: String {
@@ -109,23 +131,35 @@ struct TrialReport {
     let faults = Dictionary(uniqueKeysWithValues: self.faults)
     let object: JSONObject = [
       "trials": sweep.trials, "first_seed": plan.first, "nodes": plan.nodes, "fault_seconds": plan.faults.inSeconds,
-      "held": sweep.trials - sweep.broken.count, "broken": broken, "faults": faults, "node_hours": nodeHours.printable,
+      "held": sweep.trials - sweep.broken.count, "broken": broken, "faults": faults,
+      "node_hours": nodeHours.printable,
       "steps": sweep.steps, "hash": String(sweep.hash, radix: 16),
-      "settling_median_ms": settling(sweep.settling.median),
-      "settling_99_ms": settling(sweep.settling.percentile(99)), "settling_worst_ms": settling(sweep.settling.greatest),
+      "settling_median_ms": settlingMilliseconds(sweep.settling.median),
+      "settling_99_ms": settlingMilliseconds(sweep.settling.percentile(99)),
+      "settling_worst_ms": settlingMilliseconds(sweep.settling.greatest),
       "too_slow": slowness, "simulated_seconds": sweep.time.inSeconds, "seconds": elapsed.inSeconds,
-      "voters": plan.hasVoters ? votingObject : nil,
+      "voters": votingObject,
     ]
     return object.text
   }
 
-  private func settling(_ seconds: Double) -> Double? { sweep.settling.count > 0 ? (seconds * 1000).printable : nil }
+  private func settlingMilliseconds(_ seconds: Double) -> Double? {
+    guard sweep.settling.count > 0 else { return nil }
+    return (seconds * 1000).printable
+  }
 }
 
 extension Double {
   /// This positive number for people: `1234`, `12.3`, `1.23`, `0.123`.
   var inThreeDigits: String {
-    let scale: Double = self >= 99.95 ? 1 : self >= 9.995 ? 10 : self >= 0.9995 ? 100 : 1000
-    return scale == 1 ? "\(Int64(rounded()))" : "\((self * scale).rounded() / scale)"
+    // Each threshold is the smallest number that rounds up to the next power of ten.
+    let scale: Double
+    switch self {
+    case 99.95...: return "\(Int64(rounded()))"
+    case 9.995...: scale = 10
+    case 0.9995...: scale = 100
+    default: scale = 1000
+    }
+    return "\((self * scale).rounded() / scale)"
   }
 }

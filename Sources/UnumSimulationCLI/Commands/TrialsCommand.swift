@@ -20,41 +20,50 @@ struct TrialsCommand: AsyncParsableCommand {
     case json, trace
 
     static func help(for value: Format) -> ArgumentHelp? {
-      value == .json ? "Print JSON instead of text." : "First print what happens in each trial."
+      switch value {
+      case .json: "Print JSON instead of text."
+      case .trace: "First print what happens in each trial."
+      }
     }
   }
 
   @Option(help: "Number of trials.") var count = 100
-  @Option(help: "Number of nodes, 2 to \(Self.mostNodes); otherwise the seed decides.") var nodes: Int?
-  @Option(help: "Seconds of faults.") var seconds = Int(TrialPlan.usualFaults.inSeconds)
+  @Option(help: "Number of nodes, 2 to \(Self.maximumNodes); otherwise the seed decides.") var nodes: Int?
+  @Option(help: "Seconds of faults.") var seconds = Int(TrialPlan.defaultFaultDuration.inSeconds)
   @Option(help: "The first trial's seed.") var seed: UInt64 = 1
   @Flag(help: "Give each cluster 1, 3 or 5 voters, and check that it is linearizable.") var voters = false
   @Flag var format: Format?
 
   /// The limit of `--count`. Two cores run a few million trials in a day.
-  private static let mostTrials = 10_000_000
+  private static let maximumTrials = 10_000_000
   /// The limit of `--nodes`. The time of a trial grows with the square of its nodes.
-  private static let mostNodes = 50
+  private static let maximumNodes = 50
   /// The limit of `--seconds`. Simulating an hour of faults takes a few minutes.
-  private static let mostSeconds = 3600
+  private static let maximumSeconds = 3600
 
   var plan: TrialPlan {
     TrialPlan(count: count, first: seed, nodes: nodes, faults: .seconds(seconds), hasVoters: voters)
   }
 
   func validate() throws {
-    try check("--count", count, in: 1...Self.mostTrials)
-    try check("--nodes", nodes, in: 2...Self.mostNodes)
-    try check("--seconds", seconds, in: 1...Self.mostSeconds)
-    try check("--seed", seed, in: 0...UInt64.max - UInt64(Self.mostTrials))
+    try check("--count", count, in: 1...Self.maximumTrials)
+    try check("--nodes", nodes, in: 2...Self.maximumNodes)
+    try check("--seconds", seconds, in: 1...Self.maximumSeconds)
+    // The seed of the last trial must not overflow.
+    let maximumSeed = UInt64.max - UInt64(Self.maximumTrials)
+    try check("--seed", seed, in: 0...maximumSeed)
   }
 
   func run() async throws {
     if format == .trace {
-      for number in 0..<count { try Output.write(plan.trace(of: number).joined(separator: "\n") + "\n") }
+      for number in 0..<count {
+        let lines = plan.trace(of: number)
+        try Output.write(lines.joined(separator: "\n") + "\n")
+      }
     }
     let report = await report()
-    try Output.write((format == .json ? report.json : report.text) + "\n")
+    let output = format == .json ? report.json : report.text
+    try Output.write(output + "\n")
     if !report.sweep.broken.isEmpty || report.slowness != nil { throw ExitCode.failure }
   }
 

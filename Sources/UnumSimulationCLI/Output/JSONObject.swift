@@ -29,8 +29,9 @@ struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
   var text: String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    // Only a number that is not finite cannot be encoded, and we have none.
-    return String(decoding: (try? encoder.encode(self)) ?? Data("null".utf8), as: UTF8.self)
+    // Encoding fails only for an infinite number or NaN, and we have none.
+    guard let data = try? encoder.encode(self) else { return "null" }
+    return String(decoding: data, as: UTF8.self)
   }
 }
 

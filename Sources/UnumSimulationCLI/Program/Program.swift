@@ -15,8 +15,10 @@ struct Program: AsyncParsableCommand {
   /// Refuses a repeated option. ArgumentParser would keep the last value and drop the others in silence.
   func validate() throws {
     var seen: Set<Substring> = []
-    for option in CommandLine.arguments.map({ $0.prefix { $0 != "=" } }) where option.hasPrefix("--") {
-      guard seen.insert(option).inserted else {
+    for argument in CommandLine.arguments where argument.hasPrefix("--") {
+      let option = argument.prefix { $0 != "=" }
+      let isFirstUse = seen.insert(option).inserted
+      guard isFirstUse else {
         throw ValidationError("\(option): given more than once; give it only once")
       }
     }

@@ -12,7 +12,7 @@ package struct Host: Sendable {
   }
 
   package internal(set) var activity = Activity.down
-  /// The slot of its address (see `Host.address`).
+  /// The index of the host's address among all addresses ever assigned (see `address(inSlot:)`).
   package internal(set) var slot: Int
   /// The number of the host's current process, so that no event for one process reaches the next.
   package internal(set) var process = 0
@@ -27,7 +27,7 @@ package struct Host: Sendable {
   var isRenumbered = false
   /// The settings that its next process starts with.
   package var settings: Settings
-  /// The most by which events on this busy host are late.
+  /// The maximum delay of events while the host is busy; zero if it is not.
   var lateness = Duration.zero
   /// The processor that it has to wait for; nil if its work takes no time.
   var processor: FaultID?
@@ -45,7 +45,7 @@ package struct Host: Sendable {
   var refusesHTTP = false
   /// Whether a proxy on another machine accepts the connections to the HTTP port.
   var isBehindProxy = false
-  /// Whether the machine is gone, and not only its process: nothing answers at its address until it starts again.
+  /// Whether the machine is gone, and not only its process: nothing responds at its address until it starts again.
   var isGone = false
   /// Whether the process speaks `FutureWireFormat`.
   var speaksLaterVersion = false
@@ -56,7 +56,7 @@ package struct Host: Sendable {
   package internal(set) var isLeaving = false
   /// The deadline that its wake-up was set for, so that its lateness is drawn once.
   var deadline = Instant.distantFuture
-  /// When its wake-up comes, if that was set while the host was busy. It stays late when the host is no longer busy.
+  /// The time of a wake-up that was scheduled while the host was busy. It stays late even if the host recovers.
   var lateWakeUp: Instant?
   /// Datagrams that its process has not read yet, oldest first.
   var socket: ArraySlice<(bytes: [UInt8], from: Address, arrived: Instant)> = []
@@ -86,11 +86,12 @@ package struct Host: Sendable {
   package static func slot(of address: Address) -> Int? {
     guard address.isIPv4, address.port == DefaultPort.gossip else { return nil }
     let offset = Int(address.low & 0xFFFF_FFFF) - Int(firstAddress)
-    return (0..<addresses).contains(offset) ? offset : nil
+    guard (0..<slotCount).contains(offset) else { return nil }
+    return offset
   }
 
   /// Replaces the keys of the host and its process, as an operator does with the key file and a signal.
-  mutating func take(_ keys: KeyRing<SimulatedKey>) {
+  mutating func replaceKeys(with keys: KeyRing<SimulatedKey>) {
     self.keys = keys
     encryption?.use(keys)
   }
@@ -103,5 +104,5 @@ package struct Host: Sendable {
   /// How many datagrams a socket holds: about the receive buffer that `UDPTransport` asks the kernel for.
   static let socketCapacity = 2700
   private static let firstAddress: UInt32 = 0x0A00_0001
-  private static let addresses = 1 << 20
+  private static let slotCount = 1 << 20
 }

@@ -29,8 +29,9 @@ package struct HostClock: Sendable {
     guard instant < .distantFuture else { return .distantFuture }
     let elapsed = instant.microseconds - origin
     guard drift != 0 else { return Instant(microseconds: elapsed) }
-    var time = Instant(microseconds: max(0, elapsed - elapsed * drift / (1_000_000 + drift)) - 2)
-    // The division rounds; at most a few steps correct it.
+    let estimate = elapsed - elapsed * drift / (1_000_000 + drift)
+    // The division rounds, so start just below the estimate and step up to the exact time.
+    var time = Instant(microseconds: max(0, estimate) - 2)
     while now(at: time).monotonic < instant { time = time + .microseconds(1) }
     return time
   }

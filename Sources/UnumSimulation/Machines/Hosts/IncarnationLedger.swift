@@ -1,12 +1,14 @@
 internal import UnumCore
 
-/// The ground truth about incarnations: the highest that each address got from its process or from a credible liar.
+/// The ground truth about incarnations: the highest that each address got from its process or from a forgery with a
+/// valid cookie.
 struct IncarnationLedger {
   private var bySlot: [UInt64] = []
 
   /// The highest incarnation of an address; 0 if it never had one.
   func highest(of address: Address) -> UInt64 {
-    Host.slot(of: address).flatMap { $0 < bySlot.count ? bySlot[$0] : nil } ?? 0
+    guard let slot = Host.slot(of: address), slot < bySlot.count else { return 0 }
+    return bySlot[slot]
   }
 
   mutating func raise(to incarnation: UInt64, of address: Address) {

@@ -26,21 +26,21 @@ struct SimulatedDisk: Sendable {
   /// Whether syncs work.
   private enum Health {
     /// Syncs work. Can move to: failing.
-    case sound
-    /// The next sync fails. Can move to: forgetful, sound.
+    case healthy
+    /// The next sync fails. Can move to: losingWrites, healthy.
     case failing
     /// A sync failed. The kernel treats those pages as written, so later syncs succeed although nothing reached the
-    /// disk. Can move to: sound.
-    case forgetful
+    /// disk. Can move to: healthy.
+    case losingWrites
   }
 
   /// The synced content of the file; nil if there is no file.
   private var file: [UInt8]?
   /// The writes that are not synced yet.
-  private var written: [(offset: Int, bytes: [UInt8])] = []
+  private var unsyncedWrites: [(offset: Int, bytes: [UInt8])] = []
   /// Whether the file's name is synced.
-  private var isNamed = false
-  private var health = Health.sound
+  private var isNameSynced = false
+  private var health = Health.healthy
   /// Whether the disk is full. Even overwriting fails then, as on copy-on-write file systems.
   var isFull = false
 
@@ -48,21 +48,21 @@ struct SimulatedDisk: Sendable {
   static func image(cluster: UInt64) -> SimulatedDisk {
     var disk = SimulatedDisk()
     disk.file = DiskFormat(cluster: cluster, identityLow: 1, identityHigh: 0).image
-    disk.isNamed = true
+    disk.isNameSynced = true
     return disk
   }
 
   /// The file as a process reads it: with all unsynced writes, even those of a killed process.
   var content: [UInt8]? {
     guard var content = file else { return nil }
-    for (offset, bytes) in written { SimulatedDisk.put(bytes, at: offset, into: &content) }
+    for (offset, bytes) in unsyncedWrites { SimulatedDisk.put(bytes, at: offset, into: &content) }
     return content
   }
 
   /// Makes the next sync fail, and later ones do nothing.
   mutating func fail() { health = .failing }
 
-  mutating func repair() { health = .sound }
+  mutating func repair() { health = .healthy }
 
   /// Performs a call, and returns the error, if any.
   mutating func perform(_ call: DiskCall) -> String? {
@@ -71,47 +71,56 @@ struct SimulatedDisk: Sendable {
     case (.write(let bytes, let offset), _):
       if file == nil {
         file = []
-        isNamed = false
+        isNameSynced = false
       }
-      written.append((offset, bytes))
-    case (.sync, .sound):
+      unsyncedWrites.append((offset, bytes))
+    case (.sync, .healthy):
       // In place: to copy the file for each sync would be a tenth of the work of a trial with voters.
       guard var synced = file.take() else { break }
-      for (offset, bytes) in written { SimulatedDisk.put(bytes, at: offset, into: &synced) }
+      for (offset, bytes) in unsyncedWrites { SimulatedDisk.put(bytes, at: offset, into: &synced) }
       file = synced
-      written = []
+      unsyncedWrites = []
     case (.sync, .failing):
-      health = .forgetful
+      health = .losingWrites
       return "Input/output error"
-    case (.sync, .forgetful): break
-    case (.syncDirectory, _): isNamed = true
+    case (.sync, .losingWrites): break
+    case (.syncDirectory, _): isNameSynced = true
     }
     return nil
   }
 
   /// Cuts the power: unsynced data may be lost.
-  mutating func cut(using generator: inout Generator) {
-    guard var left = file else { return }
-    if generator.chance(0.4), !left.isEmpty { SimulatedDisk.damage(&left, using: &generator) }
-    for (offset, bytes) in written {
+  mutating func cutPower(using generator: inout Generator) {
+    guard var survivingBytes = file else { return }
+    if generator.chance(0.4), !survivingBytes.isEmpty { SimulatedDisk.damage(&survivingBytes, using: &generator) }
+    let atomicWriteSize = 8
+    for (offset, bytes) in unsyncedWrites {
       // Often all of the write survives, or none of it.
-      let share = Double(generator.below(5)) / 4
-      for start in stride(from: 0, to: bytes.count, by: 8) where generator.chance(share) {
-        SimulatedDisk.put(bytes[start..<start + 8], at: offset + start, into: &left)
+      let survivalRate = generator.pick([0, 0.25, 0.5, 0.75, 1])
+      for start in stride(from: 0, to: bytes.count, by: atomicWriteSize) where generator.chance(survivalRate) {
+        SimulatedDisk.put(bytes[start..<start + atomicWriteSize], at: offset + start, into: &survivingBytes)
       }
     }
-    written = []
-    file = isNamed || generator.chance(0.5) ? left : nil
+    unsyncedWrites = []
+    let nameSurvives = isNameSynced || generator.chance(0.5)
+    file = nameSurvives ? survivingBytes : nil
   }
 
   /// Flips a bit of the slots, or fills an aligned block of 4, 16 or 64 KiB around it with zeros.
   private static func damage(_ file: inout [UInt8], using generator: inout Generator) {
-    let (copy, offset) = generator.below(2 * DiskFormat.copySize).quotientAndRemainder(dividingBy: DiskFormat.copySize)
-    let place = DiskFormat.copyOffsets[copy] + offset
-    guard generator.chance(0.5) else { return file[place] ^= 1 << UInt8(generator.below(8)) }
-    let size = generator.pick([4096, 16_384, 65_536])
-    let start = place / size * size
-    put(repeatElement(0, count: min(size, file.count - start)), at: start, into: &file)
+    let offsetInBothCopies = generator.below(2 * DiskFormat.copySize)
+    let copy = offsetInBothCopies / DiskFormat.copySize
+    let position = DiskFormat.copyOffsets[copy] + offsetInBothCopies % DiskFormat.copySize
+    let losesBlock = generator.chance(0.5)
+    if losesBlock {
+      let blockSize = generator.pick([4096, 16_384, 65_536])
+      let blockStart = position - position % blockSize
+      let zeroCount = min(blockSize, file.count - blockStart)
+      put(repeatElement(0, count: zeroCount), at: blockStart, into: &file)
+    } else {
+      let bit = UInt8(generator.below(8))
+      file[position] ^= 1 << bit
+    }
   }
 
   /// Writes bytes into a file, which grows if they reach past its end.

@@ -15,7 +15,7 @@ package struct SimulatedKey: EncryptionKey {
   package var id: KeyID { KeyID(number) }
 
   package func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey {
-    ToyCipher(key: SecretKey(low: cluster ^ boot.high, high: number ^ boot.low << 32))
+    ToyCipher(key: SecretKey(low: cluster ^ boot.high, high: number ^ (boot.low << 32)))
   }
 }
 
@@ -24,24 +24,27 @@ private struct ToyCipher: ProcessKey {
   let key: SecretKey
 
   func encrypt(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool {
-    let hidden = masked(body)
-    datagram += hidden + tag(hidden[...], datagram[...])
+    let ciphertext = masked(body)
+    datagram += ciphertext + tag(ciphertext[...], datagram[...])
     return true
   }
 
   func decrypt(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
-    let hidden = datagram[EncryptedDatagram.bodyOffset...].dropLast(EncryptedDatagram.tagSize)
-    plain += masked(hidden)
-    return datagram.suffix(EncryptedDatagram.tagSize).elementsEqual(
-      tag(hidden, datagram[..<EncryptedDatagram.bodyOffset]))
+    let ciphertext = datagram[EncryptedDatagram.bodyOffset...].dropLast(EncryptedDatagram.tagSize)
+    plain += masked(ciphertext)
+    let expectedTag = tag(ciphertext, datagram[..<EncryptedDatagram.bodyOffset])
+    return datagram.suffix(EncryptedDatagram.tagSize).elementsEqual(expectedTag)
   }
 
   /// Scrambles a body, so that a node that mistakes it for a plain one cannot understand it.
   private func masked(_ body: ArraySlice<UInt8>) -> [UInt8] { body.map { $0 ^ 0xA5 } }
 
-  private func tag(_ hidden: ArraySlice<UInt8>, _ header: ArraySlice<UInt8>) -> [UInt8] {
-    [SipHash.hash(of: header, key: key), SipHash.hash(of: hidden, key: key)].flatMap { hash in
-      (0..<8).map { UInt8(truncatingIfNeeded: hash >> (8 * $0)) }
-    }
+  private func tag(_ ciphertext: ArraySlice<UInt8>, _ header: ArraySlice<UInt8>) -> [UInt8] {
+    let hashes = [SipHash.hash(of: header, key: key), SipHash.hash(of: ciphertext, key: key)]
+    return hashes.flatMap(littleEndianBytes)
+  }
+
+  private func littleEndianBytes(of word: UInt64) -> [UInt8] {
+    (0..<8).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) }
   }
 }

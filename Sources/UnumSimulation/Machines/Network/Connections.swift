@@ -10,7 +10,7 @@ struct Connections {
     var to: Process
     var member: Address
     /// When a notify last used the connection.
-    var used: Instant
+    var lastUsed: Instant
     /// Whether a firewall has forgotten the connection, unknown to both ends.
     var isForgotten = false
   }
@@ -31,19 +31,20 @@ struct Connections {
 
   /// Opens the connection of a delivered notify, if the member is monitored.
   mutating func open(from: Process, to: Process, of member: Address, at now: Instant) {
-    guard monitored[from.host]?.contains(member) ?? false else { return }
+    guard monitored[from.host]?.contains(member) == true else { return }
     opened[from.host].removeAll { $0.member == member }
-    opened[from.host].append(Connection(from: from, to: to, member: member, used: now))
+    opened[from.host].append(Connection(from: from, to: to, member: member, lastUsed: now))
   }
 
-  /// Ends the connections of a host's process. Returns those whose other end hears of it.
+  /// Ends the connections of a host's process. Returns those whose other end is notified.
   mutating func endAll(of host: Int, isBehindProxy: Bool, at now: Instant) -> [Connection] {
     monitored[host] = nil
     opened[host] = []
-    return isBehindProxy ? [] : reset(to: host, at: now)
+    if isBehindProxy { return [] }
+    return reset(to: host, at: now)
   }
 
-  /// Ends the connections to a host. Returns those whose other end hears of it.
+  /// Ends the connections to a host. Returns those whose other end is notified.
   mutating func reset(to host: Int, at now: Instant) -> [Connection] {
     forgetIdle(at: now)
     let ended = opened.joined().filter { $0.to.host == host && !$0.isForgotten }
@@ -59,14 +60,15 @@ struct Connections {
   /// Removes and returns the connection for the next notify if it was forgotten: the sender notices only now.
   mutating func takeForgotten(from host: Int, of member: Address, at now: Instant) -> Connection? {
     forgetIdle(at: now)
-    return opened[host].firstIndex { $0.member == member && $0.isForgotten }.map { opened[host].remove(at: $0) }
+    guard let index = opened[host].firstIndex(where: { $0.member == member && $0.isForgotten }) else { return nil }
+    return opened[host].remove(at: index)
   }
 
   private mutating func forgetIdle(at now: Instant) {
     guard !idleTimeouts.isEmpty else { return }
     for host in opened.indices {
       for (index, connection) in opened[host].enumerated() {
-        guard let limit = idleTimeouts[connection.to.host], now - connection.used > limit else { continue }
+        guard let limit = idleTimeouts[connection.to.host], now - connection.lastUsed > limit else { continue }
         opened[host][index].isForgotten = true
       }
     }

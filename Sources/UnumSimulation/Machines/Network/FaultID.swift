@@ -6,6 +6,6 @@ package struct FaultID: Hashable, Sendable {
   /// The ID of an episode, from the kind's place among all kinds and the episode's number.
   init(kind: Int, episode: Int) { number = kind * FaultID.perKind + episode }
 
-  /// The IDs for each kind: more than one run has episodes.
+  /// How many IDs each kind has. No run has that many episodes.
   static let perKind = 10_000
 }

@@ -1,7 +1,7 @@
 // A made-up later version of the wire format, to test upgrades against a version that does not exist yet.
 //
 // It rewrites our datagrams, because a second encoder would have to follow every change of the first. It adds whatever
-// a later version may add: a higher highest version, flags, a kind, and extra bytes after the body, after each record
+// a later version may add: a higher maximum version, flags, a kind, and extra bytes after the body, after each record
 // and after the last record. A node that ignores all that behaves as if nobody had been upgraded.
 
 internal import UnumCore
@@ -18,17 +18,18 @@ package enum FutureWireFormat {
   /// A datagram of ours as a node of the made-up version would send it. It has the same size if it was padded, and is
   /// no longer than a node sends on this path; if there is no room for more bytes, only kinds and flags are new.
   package static func rewritten(_ bytes: [UInt8]) -> [UInt8] {
-    // A header alone never changes, and nobody can decode it.
+    // A datagram that is only a header does not decode, and is the same in every version.
     guard var header = Header(bytes), let message = try? Wire.decode(bytes, cluster: header.cluster)
     else { return bytes }
-    let end = message.rumours.reduce(Wire.size(of: message) - Wire.checksumSize) { $0 + Wire.size(of: $1) }
-    header.flags |= 0b10
-    var result = header.bytes + bytes[Wire.headerSize..<end]
+    let recordsSize = message.rumours.reduce(0) { $0 + Wire.size(of: $1) }
+    let recordsEnd = Wire.size(of: message) - Wire.checksumSize + recordsSize
+    header.flags |= unknownHeaderFlag
+    var result = header.bytes + bytes[Wire.headerSize..<recordsEnd]
     result[Wire.highestVersionOffset] = number
     if message.body == .gossip { result[Wire.kindOffset] = kind }
-    let added = moreOfBody + message.rumours.count * moreOfRecord + moreAtEnd
-    let limit = limit(bytes.count, isPadded: message.paddedSize > 0)
-    if end + added + Wire.checksumSize <= limit { grow(&result, message) }
+    let extraSize = extraBodySize + message.rumours.count * extraRecordSize + trailerSize
+    let maximumSize = maximumSize(bytes.count, isPadded: message.paddedSize > 0)
+    if recordsEnd + extraSize + Wire.checksumSize <= maximumSize { grow(&result, message) }
     let padding = bytes.count - Wire.checksumSize - result.count
     if padding > 0 { result += Array(repeating: 0, count: padding) }
     return result + bigEndian(Checksum.crc32c(result[...]))
@@ -37,25 +38,29 @@ package enum FutureWireFormat {
   /// Adds bytes after the records, each record and the body. It works backwards, so that earlier offsets stay valid.
   private static func grow(_ bytes: inout [UInt8], _ message: Message) {
     var position = bytes.count
-    bytes += filler(moreAtEnd)
+    bytes += filler(trailerSize)
     for record in message.rumours.reversed() {
-      bytes.insert(contentsOf: filler(moreOfRecord), at: position)
+      bytes.insert(contentsOf: filler(extraRecordSize), at: position)
       position -= Wire.size(of: record)
       // A record begins with its size.
-      bytes[position] += UInt8(moreOfRecord)
+      bytes[position] += UInt8(extraRecordSize)
     }
-    // Bytes in the place of withheld alarms would be read as alarms, so no version may add any.
+    // If the message omits its alarms, extra bytes would be read as alarms, so no version may add any.
     guard message.alarms != nil else { return }
     // The body sits between its size, which follows the sender's address and any timer, and the number of records.
-    let timer = message.stamp.timer == nil ? 0 : timerSize
-    let size = Wire.addressOffset + Wire.size(of: message.sender.address) + timer
-    let body = size + 2..<position - 1
-    bytes.insert(contentsOf: filler(moreOfBody), at: body.upperBound)
-    let flags = UInt16(bytes[size]) << 8 & ~Wire.bodySizeBits | announcement
-    bytes.replaceSubrange(size..<body.lowerBound, with: bigEndian(UInt16(body.count + moreOfBody) | flags))
+    var sizeFieldOffset = Wire.addressOffset + Wire.size(of: message.sender.address)
+    if message.stamp.timer != nil { sizeFieldOffset += timerSize }
+    let bodyStart = sizeFieldOffset + MemoryLayout<UInt16>.size
+    let bodyEnd = position - 1
+    bytes.insert(contentsOf: filler(extraBodySize), at: bodyEnd)
+    // The top bits of the size field are flags.
+    let highByte = UInt16(bytes[sizeFieldOffset]) << 8
+    let existingFlags = highByte & ~Wire.bodySizeBits
+    let bodySize = UInt16(bodyEnd - bodyStart + extraBodySize)
+    bytes.replaceSubrange(sizeFieldOffset..<bodyStart, with: bigEndian(bodySize | existingFlags | extendedBodyFlag))
   }
 
-  private static func limit(_ size: Int, isPadded: Bool) -> Int {
+  private static func maximumSize(_ size: Int, isPadded: Bool) -> Int {
     if isPadded { return size }
     return size <= Wire.safePlainSize ? Wire.safePlainSize : Wire.maximumPlainSize
   }
@@ -63,13 +68,16 @@ package enum FutureWireFormat {
   /// The bytes of a timer and its time left, on the wire.
   private static let timerSize = 16
 
+  /// A flag in the header that our version does not know.
+  private static let unknownHeaderFlag: UInt8 = 0b10
+
   /// The flag that announces the added bytes of a body.
-  private static let announcement: UInt16 = 0x2000
+  private static let extendedBodyFlag: UInt16 = 0x2000
 
   // The bytes that further fields would take. Those of a body are enough to be mistaken for any optional field.
-  private static let moreOfBody = 11
-  private static let moreOfRecord = 5
-  private static let moreAtEnd = 16
+  private static let extraBodySize = 11
+  private static let extraRecordSize = 5
+  private static let trailerSize = 16
 
   /// Bytes that are not zero, and so not padding.
   private static func filler(_ count: Int) -> [UInt8] { Array(repeating: 0xA5, count: count) }

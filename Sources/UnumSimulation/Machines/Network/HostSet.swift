@@ -1,8 +1,10 @@
+/// A set of host numbers, with a look-up that needs no hashing.
 package struct HostSet: Equatable, Sendable {
   private var isMember: [Bool]
 
   package init(_ hosts: [Int]) {
-    isMember = Array(repeating: false, count: (hosts.max() ?? -1) + 1)
+    let highestHost = hosts.max() ?? -1
+    isMember = Array(repeating: false, count: highestHost + 1)
     for host in hosts { isMember[host] = true }
   }
 

@@ -4,7 +4,7 @@ package struct Impairment: Equatable, Sendable {
   package var to: HostSet
   package var loss: Double
   /// The payload size above which datagrams are lost, as on paths that silently drop fragments. TCP is not affected.
-  package var above = 0
+  package var maximumSize = 0
   /// Whether HTTP still passes, as through a firewall that allows only TCP.
   package var sparesHTTP: Bool
 
@@ -18,16 +18,18 @@ package struct Impairment: Equatable, Sendable {
   /// A path that lets no larger datagrams through.
   package init(from: [Int], to: [Int], above size: Int) {
     self.init(from: from, to: to, sparesHTTP: true)
-    above = size
+    maximumSize = size
   }
 
   /// The cuts that separate these groups from each other, in both directions. With few hosts some groups may be empty.
   package static func partition(_ groups: [[Int]], sparesHTTP: Bool = false) -> [Impairment] {
     let groups = groups.filter { !$0.isEmpty }
-    return groups.indices.flatMap { left in
-      groups.indices.filter { $0 != left }.map { right in
-        Impairment(from: groups[left], to: groups[right], sparesHTTP: sparesHTTP)
+    var cuts: [Impairment] = []
+    for source in groups.indices {
+      for destination in groups.indices where destination != source {
+        cuts.append(Impairment(from: groups[source], to: groups[destination], sparesHTTP: sparesHTTP))
       }
     }
+    return cuts
   }
 }

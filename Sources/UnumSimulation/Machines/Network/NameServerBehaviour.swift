@@ -1,4 +1,4 @@
-/// How the name server answers.
+/// How the name server responds.
 package struct NameServerBehaviour: Equatable, Sendable {
   package enum Order: Equatable, Sendable {
     /// As the seeds are written, each time.
@@ -10,22 +10,22 @@ package struct NameServerBehaviour: Equatable, Sendable {
   }
 
   package var order: Order
-  /// The most addresses in an answer; nil means no limit.
+  /// The maximum number of addresses in a response; nil means no limit.
   package var most: Int?
   /// How many unused addresses are listed before the others.
   package var strays: Int
 
-  package init(order: Order = .given, most: Int? = nil, strays: Int = 0) {
+  package init(order: Order = .given, most maximumAddresses: Int? = nil, strays: Int = 0) {
     self.order = order
-    self.most = most
+    self.most = maximumAddresses
     self.strays = strays
   }
 }
 
-/// A kind of false answer from the name server.
+/// A kind of false response from the name server.
 package enum NameLie: Equatable, Sendable {
   /// The addresses that hosts had before they moved, or would have had.
   case stale
   /// Addresses of another network.
-  case foreign
+  case otherNetwork
 }

@@ -1,7 +1,7 @@
 // The network between simulated hosts: it decides what happens to each datagram.
 //
 // Every kind of fault draws from its own generator for every datagram, whether or not the fault is on. So a run without
-// one kind of fault meets the others as before, as long as the nodes send the same datagrams.
+// one kind of fault has the same other faults as before, as long as the nodes send the same datagrams.
 
 internal import UnumCore
 
@@ -12,11 +12,11 @@ struct Network {
     var bytes: [UInt8]
     var from: Address
     var to: Address
-    var after: Duration
+    var delay: Duration
   }
 
   private let base: NetworkConditions
-  private var added: [(id: FaultID, conditions: NetworkConditions)] = []
+  private var addedConditions: [(id: FaultID, conditions: NetworkConditions)] = []
   private var impairments: [(id: FaultID, list: [Impairment])] = []
   private(set) var conditions: NetworkConditions
   private var lossGenerator: Generator
@@ -28,7 +28,7 @@ struct Network {
   /// When the burst of losses to each host ends.
   private var burstUntil: [Instant] = []
   /// Old datagrams to replay. New ones replace them at random, so that some very old ones stay.
-  private var past: [(bytes: [UInt8], from: Address, to: Address)] = []
+  private var pastDatagrams: [(bytes: [UInt8], from: Address, to: Address)] = []
 
   init(seed: UInt64, conditions: NetworkConditions) {
     base = conditions
@@ -46,69 +46,77 @@ struct Network {
   mutating func impair(_ id: FaultID, _ list: [Impairment]) { impairments.append((id, list)) }
 
   mutating func worsen(_ id: FaultID, _ conditions: NetworkConditions) {
-    added.append((id, conditions))
+    addedConditions.append((id, conditions))
     combine()
   }
 
   mutating func end(_ id: FaultID) {
     impairments.removeAll { $0.id == id }
-    added.removeAll { $0.id == id }
+    addedConditions.removeAll { $0.id == id }
     combine()
   }
 
-  private mutating func combine() { conditions = added.reduce(base) { $0.combined(with: $1.conditions) } }
+  private mutating func combine() { conditions = addedConditions.reduce(base) { $0.combined(with: $1.conditions) } }
 
   /// Whether nothing at all passes from one host to the other, not over HTTP either.
-  func isCut(from: Int, to: Int) -> Bool { share(lostFrom: from, to: to) { !$0.sparesHTTP } >= 1 }
+  func isCut(from: Int, to: Int) -> Bool {
+    let httpLoss = lossRate(from: from, to: to) { !$0.sparesHTTP }
+    return httpLoss >= 1
+  }
 
-  /// Whether no impairment loses anything from one host to the other.
-  func isOpen(from: Int, to: Int) -> Bool { share(lostFrom: from, to: to) { _ in true } == 0 }
+  /// Whether the path from one host to the other is free of impairments.
+  func isOpen(from: Int, to: Int) -> Bool { lossRate(from: from, to: to) == 0 }
 
   /// Whether only cuts lose datagrams, and all others arrive within a few milliseconds, or some tens when overtaken.
   var isQuiet: Bool {
-    conditions.loss == 0 && conditions.burst == 0 && conditions.corruption == 0 && conditions.truncation == 0
-      && conditions.tail == 0 && conditions.delay + conditions.jitter <= .milliseconds(3) && conditions.sites.isEmpty
+    let isLossless = conditions.loss == 0 && conditions.burst == 0
+    let isIntact = conditions.corruption == 0 && conditions.truncation == 0
+    let isFast = conditions.tail == 0 && conditions.delay + conditions.jitter <= .milliseconds(3)
+    return isLossless && isIntact && isFast && conditions.sites.isEmpty
   }
 
-  private func share(lostFrom from: Int, to: Int, where concerns: (Impairment) -> Bool) -> Double {
-    var share = 0.0
+  /// The highest loss rate among the impairments of a path that satisfy `isRelevant`.
+  private func lossRate(from: Int, to: Int, where isRelevant: (Impairment) -> Bool = { _ in true }) -> Double {
+    var pathLoss = 0.0
     for (_, list) in impairments {
       for impairment in list where impairment.from.includes(from) && impairment.to.includes(to) {
-        if concerns(impairment) { share = max(share, impairment.loss) }
+        if isRelevant(impairment) { pathLoss = max(pathLoss, impairment.loss) }
       }
     }
-    return share
+    return pathLoss
   }
 
   /// Adds to `arrivals` the copies of a datagram that will arrive. `sender` is nil for the adversary, which no
   /// impairment affects, and `receiver` is nil if no host has the address.
   mutating func carry(
-    _ bytes: [UInt8], from: Address, _ sender: Int?, to: Address, _ receiver: Int?, at time: Instant,
+    _ bytes: [UInt8], from: Address, sender: Int?, to: Address, receiver: Int?, at time: Instant,
     into arrivals: inout [Arrival]
   ) {
     remember(bytes, from, to)
-    if replayGenerator.chance(conditions.replay), !past.isEmpty {
-      let old = past[replayGenerator.below(past.count)]
-      arrivals.append(Arrival(bytes: old.bytes, from: old.from, to: old.to, after: delay()))
+    if replayGenerator.chance(conditions.replay), !pastDatagrams.isEmpty {
+      let old = pastDatagrams[replayGenerator.below(pastDatagrams.count)]
+      arrivals.append(Arrival(bytes: old.bytes, from: old.from, to: old.to, delay: delay()))
     }
     let copies = duplicationGenerator.chance(conditions.duplication) ? 2 : 1
     for _ in 0..<copies {
       let isLost = lossGenerator.chance(conditions.loss)
       let isLostInBurst = isInBurst(receiver, at: time)
-      let after = delay() + conditions.distance(from: sender, to: receiver)
+      let transitTime = delay() + conditions.distance(from: sender, to: receiver)
       let damaged = damage(bytes)
       guard let receiver, !isLost, !isLostInBurst else { continue }
       if let sender {
-        let share = share(lostFrom: sender, to: receiver) { bytes.count > $0.above }
-        if share >= 1 || (share > 0 && lossGenerator.chance(share)) { continue }
+        let pathLoss = lossRate(from: sender, to: receiver) { bytes.count > $0.maximumSize }
+        if pathLoss >= 1 { continue }
+        if pathLoss > 0, lossGenerator.chance(pathLoss) { continue }
       }
-      arrivals.append(Arrival(bytes: damaged, from: from, to: to, after: after))
+      arrivals.append(Arrival(bytes: damaged, from: from, to: to, delay: transitTime))
     }
   }
 
   /// Draws a one-way delay between two hosts.
   mutating func delay() -> Duration {
-    var delay = conditions.delay.microseconds + Int64(delayGenerator.below(Int(conditions.jitter.microseconds) + 1))
+    let jitter = delayGenerator.below(Int(conditions.jitter.microseconds) + 1)
+    var delay = conditions.delay.microseconds + Int64(jitter)
     if delayGenerator.chance(conditions.tail) {
       // One in a thousand of these delays is a thousand times as long, and none is longer.
       delay += conditions.tailDelay.microseconds * 1000 / Int64(1 + delayGenerator.below(1000))
@@ -120,16 +128,17 @@ struct Network {
   }
 
   private mutating func isInBurst(_ receiver: Int?, at time: Instant) -> Bool {
-    let begins = burstGenerator.chance(conditions.burst)
+    let burstBegins = burstGenerator.chance(conditions.burst)
     guard let receiver else { return false }
-    if begins { burstUntil[receiver] = time + conditions.burstLength }
+    if burstBegins { burstUntil[receiver] = time + conditions.burstLength }
     return time < burstUntil[receiver]
   }
 
   private mutating func damage(_ bytes: [UInt8]) -> [UInt8] {
     var bytes = bytes
     if damageGenerator.chance(conditions.corruption), !bytes.isEmpty {
-      for _ in 0...damageGenerator.below(8) {
+      let flippedBits = damageGenerator.number(in: 1...8)
+      for _ in 0..<flippedBits {
         bytes[damageGenerator.below(bytes.count)] ^= 1 << UInt8(damageGenerator.below(8))
       }
     }
@@ -138,14 +147,13 @@ struct Network {
   }
 
   private mutating func remember(_ bytes: [UInt8], _ from: Address, _ to: Address) {
-    guard conditions.replay > 0 || past.count < Network.kept else { return }
-    if past.count < Network.kept {
-      past.append((bytes, from, to))
-    } else if replayGenerator.chance(0.1) {
-      past[replayGenerator.below(past.count)] = (bytes, from, to)
+    if pastDatagrams.count < Network.maximumPastDatagrams {
+      pastDatagrams.append((bytes, from, to))
+    } else if conditions.replay > 0, replayGenerator.chance(0.1) {
+      pastDatagrams[replayGenerator.below(pastDatagrams.count)] = (bytes, from, to)
     }
   }
 
   /// How many past datagrams are kept. They range from the cluster's first seconds to the present.
-  private static let kept = 512
+  private static let maximumPastDatagrams = 512
 }

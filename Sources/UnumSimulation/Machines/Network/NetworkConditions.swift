@@ -7,10 +7,11 @@ package struct NetworkConditions: Equatable, Sendable {
   /// The probability that a burst begins, in which everything to one host is lost, as when a queue overflows.
   package var burst = 0.0
   package var burstLength: Duration = .milliseconds(50)
-  /// The minimum one-way delay, and the most random jitter that is added to it.
+  /// The minimum one-way delay, and the maximum random jitter that is added to it.
   package var delay: Duration = .microseconds(300)
   package var jitter: Duration = .microseconds(700)
-  /// The site of each host, as a point on a line: a datagram takes the difference longer. Empty if there is one site.
+  /// The site of each host, as a point on a line. The distance between two points is added to the delay. Empty if there
+  /// is one site.
   package var sites: [Duration] = []
   /// The probability of a long delay: at least `tailDelay`, and k times that with probability 1/k (a Pareto tail).
   package var tail = 0.0
@@ -38,7 +39,7 @@ package struct NetworkConditions: Equatable, Sendable {
     return conditions
   }
 
-  /// What the way between two hosts' sites adds to a delay. A host without a site is near to all.
+  /// The extra delay between two hosts' sites; zero if either host has no site.
   func distance(from one: Int?, to other: Int?) -> Duration {
     guard let one, let other, max(one, other) < sites.count else { return .zero }
     return max(sites[one], sites[other]) - min(sites[one], sites[other])

@@ -10,7 +10,7 @@ struct PortMappings {
 
   mutating func end(_ id: FaultID) { list.removeAll { $0.id == id } }
 
-  func concern(_ host: Int) -> Bool { list.contains { $0.host == host } }
+  func isMapped(_ host: Int) -> Bool { list.contains { $0.host == host } }
 
   /// Where a datagram of a host at this address seems to come from; the last mapping counts.
   func source(of host: Int, at address: Address, to destination: Address) -> Address {

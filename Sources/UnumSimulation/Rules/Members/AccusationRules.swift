@@ -8,7 +8,8 @@
 
 internal import UnumCore
 
-/// A claim that a member has failed, which its accuser has really sent, or a credible liar in the accuser's name.
+/// A claim that a member has failed, which its accuser has really sent, or which the adversary forged with the
+/// accuser's cookie.
 struct Accusation: Hashable {
   var accuser: Address
   var accused: Address
@@ -19,7 +20,8 @@ struct Accusation: Hashable {
 struct AccusationRules {
   private let cluster: UInt64
   private var suspects: Set<Address> = []
-  /// How many probes have failed since the last datagram arrived. Nothing at all arrived during the second one.
+  /// How many probes have failed since the last datagram arrived. Two or more mean that nothing arrived for a whole
+  /// probe.
   private var failuresInSilence = 0
   /// The node's count of failed probes after the last step.
   private var failedProbes: UInt64 = 0
@@ -30,46 +32,57 @@ struct AccusationRules {
     _ step: Step, _ node: Node, _ accusations: inout Set<Accusation>, _ findings: inout ViolationCollector
   ) {
     if case .received = step.event { failuresInSilence = 0 }
-    // Datagrams of this step may have left before its probe failed.
+    // A probe that fails in this step does not count yet, because the step's datagrams may have left before that.
     let isIsolated = failuresInSilence > 1
-    // A seconded member that misses its verification is reported as `probeFailed` too, but no probe has ended then.
+    let hadSuspects = !suspects.isEmpty
+    let hasNewSuspect = recordMemberChanges(in: step, node, &accusations)
+    guard hadSuspects || hasNewSuspect else { return }
+    for case .send(let bytes, _) in step.effects {
+      guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
+      for record in message.rumours {
+        guard let accuser = record.accuser else { continue }
+        if isIsolated { findings.broken(.deafAccuseNobody, "accuses \(record.address), and hears nobody") }
+        checkAccusation(record, by: accuser, node.identity.address, &accusations, &findings)
+      }
+    }
+  }
+
+  /// Records the suspects, failed probes and accusations that a step reports. Returns whether a suspicion began.
+  private mutating func recordMemberChanges(in step: Step, _ node: Node, _ accusations: inout Set<Accusation>) -> Bool {
+    // A corroborated member that misses its verification is reported as `probeFailed` too, but no probe has ended then.
     var hasNewFailure = node.counters.failedProbes > failedProbes
     failedProbes = node.counters.failedProbes
-    var suspectsSomebody = !suspects.isEmpty
-    let ourselves = node.identity.address
-    for case .report(.memberChanged(_, let address, _, let to, let reason)) in step.effects {
-      if to == .suspect { suspects.insert(address) } else { suspects.remove(address) }
-      suspectsSomebody = suspectsSomebody || to == .suspect
+    var hasNewSuspect = false
+    let localAddress = node.identity.address
+    for case .report(.memberChanged(_, let address, _, let newStatus, let reason)) in step.effects {
+      if newStatus == .suspect {
+        suspects.insert(address)
+        hasNewSuspect = true
+      } else {
+        suspects.remove(address)
+      }
       if reason == .probeFailed, hasNewFailure {
         failuresInSilence += 1
         hasNewFailure = false
       }
       switch reason {
       case .probeFailed, .suspicionExpired, .connectionLost, .portRefused:
-        if let held = node.claim(about: address) {
-          accusations.insert(Accusation(accuser: ourselves, accused: address, incarnation: held.incarnation))
+        if let record = node.claim(about: address) {
+          accusations.insert(Accusation(accuser: localAddress, accused: address, incarnation: record.incarnation))
         }
       case .ourselves, .joined, .told, .presumed, .refuted, .announced: break
       }
     }
-    guard suspectsSomebody else { return }
-    for case .send(let bytes, _) in step.effects {
-      guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
-      for record in message.rumours {
-        guard let accuser = record.accuser else { continue }
-        if isIsolated { findings.broken(.deafAccuseNobody, "accuses \(record.address), and hears nobody") }
-        checkAccusation(record, by: accuser, ourselves, &accusations, &findings)
-      }
-    }
+    return hasNewSuspect
   }
 
   private func checkAccusation(
-    _ record: Record, by accuser: Address, _ ourselves: Address, _ accusations: inout Set<Accusation>,
+    _ record: Record, by accuser: Address, _ localAddress: Address, _ accusations: inout Set<Accusation>,
     _ findings: inout ViolationCollector
   ) {
     // A process that names itself is an accuser: its own probe of an already suspect member has failed too.
     let accusation = Accusation(accuser: accuser, accused: record.address, incarnation: record.incarnation)
-    if accuser == ourselves { accusations.insert(accusation) }
+    if accuser == localAddress { accusations.insert(accusation) }
     guard !accusations.contains(accusation) else { return }
     findings.broken(
       .accusationsAreOwn, "says that \(accuser) accuses \(record.address) at \(record.incarnation), which it never did")

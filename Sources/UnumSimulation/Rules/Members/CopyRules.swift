@@ -1,4 +1,5 @@
-// Compares what a node shows about the others' copies, the three classes of `/members`, with what they really held.
+// Compares what a node shows about the others' copies (the classes current, behind and unheard of `/members`) with what
+// they really held.
 //
 // The process whose incarnation is shown must have held the stamp that is shown. If that is not less than ours, the
 // member is current for good, because stamps of a process only grow. A member that is behind held less when it sent the
@@ -14,60 +15,62 @@ struct CopyRules {
   /// Whether the process advertises another's address. Its claims about itself then do not count.
   private let isImpostor: Bool
   /// The process's number in `StampHistory`, and its incarnation.
-  private let life: Int
+  private let process: Int
   private var incarnation: UInt64 = 0
-  private var changed = Instant(microseconds: 0)
+  /// When the process's stamp last changed.
+  private var stampChangedAt = Instant(microseconds: 0)
   /// When a datagram last came from each address.
-  private var heard: [Address: Instant] = [:]
+  private var lastContacts: [Address: Instant] = [:]
   /// When the process last noticed a stall, in which its own time may have stood still.
-  private var stalled = Instant(microseconds: 0)
-  private var turn = 0
+  private var lastStall = Instant(microseconds: 0)
+  /// The index of the member that was last checked in turn.
+  private var roundRobinIndex = 0
 
-  init(_ settings: Settings = Settings(), life: Int = 0, isImpostor: Bool = false) {
+  init(_ settings: Settings = Settings(), process: Int = 0, isImpostor: Bool = false) {
     cluster = Hash.of(settings.clusterIdentity)
-    self.life = life
+    self.process = process
     self.isImpostor = isImpostor
   }
 
   /// Records the incarnation of a process that has just started or raised it.
-  mutating func trackIncarnation(of node: Node, _ lives: inout StampHistory) {
-    guard !isImpostor, let own = node.claim(about: node.identity.address), own.incarnation != incarnation else {
-      return
-    }
-    incarnation = own.incarnation
-    lives.addIncarnation(own.address, own.incarnation, life)
+  mutating func trackIncarnation(of node: Node, _ history: inout StampHistory) {
+    guard !isImpostor, let localRecord = node.claim(about: node.identity.address) else { return }
+    guard localRecord.incarnation != incarnation else { return }
+    incarnation = localRecord.incarnation
+    history.addIncarnation(localRecord.address, localRecord.incarnation, process)
   }
 
   /// Records what this step changed, and checks what the node shows then.
-  mutating func check(_ step: Step, _ node: Node, _ lives: inout StampHistory, _ findings: inout ViolationCollector) {
-    trackIncarnation(of: node, &lives)
-    for effect in step.effects { if case .publish(let stamp) = effect { trackHeldStamp(stamp, at: step.time, &lives) } }
-    for case .report(.stalled) in step.effects { stalled = step.time }
-    trackHeldStamp(step.stamp, at: step.time, &lives)
-    turn = (turn + 1) % max(node.memberCount, 1)
+  mutating func check(_ step: Step, _ node: Node, _ history: inout StampHistory, _ findings: inout ViolationCollector) {
+    trackIncarnation(of: node, &history)
+    for case .publish(let stamp) in step.effects { trackHeldStamp(stamp, at: step.time, &history) }
+    for case .report(.stalled) in step.effects { lastStall = step.time }
+    trackHeldStamp(step.stamp, at: step.time, &history)
+    roundRobinIndex = (roundRobinIndex + 1) % max(node.memberCount, 1)
     // The source address does not matter: a member may be behind a port mapping.
     if case .received(let bytes, _) = step.event, let sender = DatagramPreview(bytes)?.sender,
       Host.slot(of: sender) != nil
     {
-      heard[sender] = step.time
+      lastContacts[sender] = step.time
       // A datagram from a sender that is not listed changes nothing that the node shows.
       guard let shown = node.copy(of: sender) else { return }
-      checkCopy(shown, step, node, lives, &findings)
+      checkCopy(shown, step, node, history, &findings)
       checkHeard(shown, bytes, step, node, &findings)
     }
-    checkCopy(node.copy(at: turn), step, node, lives, &findings)
+    checkCopy(node.copy(at: roundRobinIndex), step, node, history, &findings)
   }
 
-  private mutating func trackHeldStamp(_ stamp: Stamp, at time: Instant, _ lives: inout StampHistory) {
-    if lives.holds(life, stamp) { changed = time }
+  private mutating func trackHeldStamp(_ stamp: Stamp, at time: Instant, _ history: inout StampHistory) {
+    let isNew = history.recordStamp(stamp, of: process)
+    if isNew { stampChangedAt = time }
   }
 
   private func checkCopy(
-    _ shown: PeerCopySnapshot, _ step: Step, _ node: Node, _ lives: StampHistory, _ findings: inout ViolationCollector
+    _ shown: PeerCopySnapshot, _ step: Step, _ node: Node, _ history: StampHistory, _ findings: inout ViolationCollector
   ) {
     guard shown.address != node.identity.address else { return }
     // An incarnation that a liar invented belongs to no process.
-    if let copy = shown.stamp, lives.held(shown.address, shown.incarnation, copy) == false {
+    if let copy = shown.stamp, history.certainlyNeverHeld(copy, by: shown.address, at: shown.incarnation) {
       findings.broken(
         .copiesAreShownTruly, "shows \(shown.address), at \(shown.incarnation), with \(copy), which it never held")
     }
@@ -84,36 +87,41 @@ struct CopyRules {
   }
 
   private func checkClass(_ shown: PeerCopySnapshot, holding stamp: Stamp, _ findings: inout ViolationCollector) {
-    guard let what = misplaced(shown, holding: stamp) else { return }
-    findings.broken(.copiesAreShownTruly, "shows \(shown.address) \(what)")
+    guard let mistake = misclassification(shown, holding: stamp) else { return }
+    findings.broken(.copiesAreShownTruly, "shows \(shown.address) \(mistake)")
   }
 
   /// Why a member is in the wrong class; nil when it is in the right one.
-  private func misplaced(_ shown: PeerCopySnapshot, holding stamp: Stamp) -> String? {
+  private func misclassification(_ shown: PeerCopySnapshot, holding stamp: Stamp) -> String? {
     guard let copy = shown.stamp else {
-      return shown.convergence == nil || shown.convergence == .unheard ? nil : "with no stamp and in a class"
+      if shown.convergence == nil || shown.convergence == .unheard { return nil }
+      return "with no stamp and in a class"
     }
+    let isUpToDate = copy >= stamp
     switch shown.convergence {
-    case .current: return copy >= stamp ? nil : "as current with \(copy), and holds \(stamp)"
+    case .current:
+      if !isUpToDate { return "as current with \(copy), and holds \(stamp)" }
     case .behind:
-      if copy >= stamp { return "as behind with \(copy), and holds \(stamp)" }
-      let heard = heard[shown.address] ?? Instant(microseconds: 0)
-      return heard >= changed ? nil : "as behind, and did not hear it since"
-    case .unheard: return copy < stamp ? nil : "as unheard with \(copy), and holds \(stamp)"
-    case nil: return nil
+      if isUpToDate { return "as behind with \(copy), and holds \(stamp)" }
+      let lastContact = lastContacts[shown.address] ?? Instant(microseconds: 0)
+      if lastContact < stampChangedAt { return "as behind, and did not hear it since" }
+    case .unheard:
+      if isUpToDate { return "as unheard with \(copy), and holds \(stamp)" }
+    case nil: break
     }
+    return nil
   }
 
   /// Checks that a member is not shown as unheard after a datagram with its cookie has just arrived.
   private func checkHeard(
     _ shown: PeerCopySnapshot, _ bytes: [UInt8], _ step: Step, _ node: Node, _ findings: inout ViolationCollector
   ) {
-    guard shown.convergence == .unheard, shown.stamp != nil,
-      // Two microseconds of true time may be just one on a slow clock.
-      step.time - max(changed, stalled) > .microseconds(2),
-      let message = try? Wire.decode(bytes, cluster: cluster),
-      message.sender.incarnation == shown.incarnation, node.recognizes(message.sender.cookie, of: shown.address)
-    else { return }
+    guard shown.convergence == .unheard, shown.stamp != nil else { return }
+    // The datagram must be later by the node's clock too. Two microseconds of true time may be just one on a slow
+    // clock.
+    guard step.time - max(stampChangedAt, lastStall) > .microseconds(2) else { return }
+    guard let sender = try? Wire.decode(bytes, cluster: cluster).sender else { return }
+    guard sender.incarnation == shown.incarnation, node.recognizes(sender.cookie, of: shown.address) else { return }
     findings.broken(.copiesAreShownTruly, "shows \(shown.address) as unheard, although it hears it")
   }
 }

@@ -7,12 +7,12 @@ struct DeathRules {
   /// A member that the process suspects.
   private struct Suspect {
     var address: Address
-    /// The process's pings to it since the suspicion began or it last answered, plus those of the failed probe.
-    var pings: Int
+    /// The pings sent to the suspect since the suspicion began or since its last ack, plus those of the failed probe.
+    var missedPings: Int
     /// The nonces of the latest pings, and when they were sent.
-    var nonces: [(nonce: UInt64, at: Instant)] = []
+    var nonces: [(nonce: UInt64, sentAt: Instant)] = []
     /// Whether another member has declared the suspect dead.
-    var isDeclared = false
+    var isDeclaredDead = false
   }
 
   private let pingsBeforeDeath: Int
@@ -28,68 +28,93 @@ struct DeathRules {
     smallCluster = settings.smallCluster
   }
 
-  /// Checks that each death follows a suspicion and enough unanswered pings. `slots` counts all addresses ever used.
+  /// Checks that each death follows a suspicion and enough unacknowledged pings. `slots` counts all addresses ever
+  /// used.
   mutating func check(_ step: Step, slots: Int, _ findings: inout ViolationCollector) {
     if case .portAnswered(let address, let isOpen) = step.event {
       if isOpen { refused.remove(address) } else { refused.insert(address) }
     }
     if !suspects.isEmpty, case .received(let bytes, _) = step.event { resetMissedPings(after: bytes, at: step.time) }
-    defer { if !suspects.isEmpty, slots > smallCluster { markDeclaredDeaths(in: step.event) } }
-    if !suspects.isEmpty, slots > smallCluster { markDeclaredDeaths(in: step.event) }
+    let isLargeCluster = slots > smallCluster
+    if isLargeCluster { markDeclaredDeaths(in: step.event) }
     for effect in step.effects {
       switch effect {
-      case .send(let bytes, let address):
-        guard !suspects.isEmpty, DatagramPreview(bytes)?.kind == .ping,
-          let index = suspects.firstIndex(where: { $0.address == address })
-        else { continue }
-        suspects[index].pings += 1
-        if let message = try? Wire.decode(bytes, cluster: cluster) {
-          suspects[index].nonces.append((message.nonce, step.time))
+      case .send(let bytes, let address): countPing(bytes, to: address, at: step.time)
+      case .report(.memberChanged(_, let address, let oldStatus, let newStatus, let reason)):
+        checkExists(address, slots: slots, &findings)
+        if newStatus == .dead, let oldStatus, oldStatus.isActive {
+          checkDeath(of: address, from: oldStatus, reason: reason, &findings)
         }
-      case .report(.memberChanged(_, let address, let from, let to, let reason)):
-        if Host.slot(of: address).map({ $0 >= slots }) ?? true {
-          findings.broken(.membersExist, "no process ever had \(address)")
-        }
-        // An earlier refusal came from the port of an earlier process.
-        if to == .alive { refused.remove(address) }
-        let suspect = suspects.first { $0.address == address }
-        let pings = suspect?.pings ?? 0
-        suspects.removeAll { $0.address == address }
-        if to == .suspect {
-          // A failed probe has already pinged it, perhaps as often as a death needs.
-          suspects.append(Suspect(address: address, pings: reason == .probeFailed ? pingsBeforeDeath : 0))
-        }
-        guard to == .dead, from == .alive || from == .suspect else { continue }
-        if pings < (suspect?.isDeclared == true ? 1 : pingsBeforeDeath) || from == .alive {
-          findings.broken(.deathIsProven, "\(address) is called dead after \(pings) pings")
-        }
-        if case .portRefused = reason, !refused.contains(address) {
-          findings.broken(.deathIsProven, "\(address) is called dead for a port that did not refuse")
-        }
+        recordStatus(newStatus, of: address, reason: reason)
       default: continue
       }
     }
+    if isLargeCluster { markDeclaredDeaths(in: step.event) }
+  }
+
+  /// Counts a sent datagram if it is a ping to a suspect.
+  private mutating func countPing(_ bytes: [UInt8], to address: Address, at time: Instant) {
+    guard let index = suspects.firstIndex(where: { $0.address == address }) else { return }
+    guard DatagramPreview(bytes)?.kind == .ping else { return }
+    suspects[index].missedPings += 1
+    if let message = try? Wire.decode(bytes, cluster: cluster) {
+      suspects[index].nonces.append((message.nonce, time))
+    }
+  }
+
+  private func checkExists(_ address: Address, slots: Int, _ findings: inout ViolationCollector) {
+    if let slot = Host.slot(of: address), slot < slots { return }
+    findings.broken(.membersExist, "no process ever had \(address)")
+  }
+
+  private func checkDeath(
+    of address: Address, from oldStatus: MemberStatus, reason: StatusChangeReason, _ findings: inout ViolationCollector
+  ) {
+    let suspect = suspects.first { $0.address == address }
+    let missedPings = suspect?.missedPings ?? 0
+    let isDeclaredDead = suspect?.isDeclaredDead == true
+    let pingsNeeded = isDeclaredDead ? 1 : pingsBeforeDeath
+    let skippedSuspicion = oldStatus == .alive
+    if skippedSuspicion || missedPings < pingsNeeded {
+      findings.broken(.deathIsProven, "\(address) is called dead after \(missedPings) pings")
+    }
+    if case .portRefused = reason, !refused.contains(address) {
+      findings.broken(.deathIsProven, "\(address) is called dead for a port that did not refuse")
+    }
+  }
+
+  private mutating func recordStatus(_ status: MemberStatus, of address: Address, reason: StatusChangeReason) {
+    // An earlier refusal came from the port of an earlier process.
+    if status == .alive { refused.remove(address) }
+    suspects.removeAll { $0.address == address }
+    guard status == .suspect else { return }
+    // A failed probe has already pinged the member, perhaps as often as a death needs.
+    let missedPings = reason == .probeFailed ? pingsBeforeDeath : 0
+    suspects.append(Suspect(address: address, missedPings: missedPings))
   }
 
   /// Records deaths that other members have declared, after which one ping is enough in a large cluster. The datagram
   /// that says so may end a suspicion or begin one, so we look before and after the step's effects.
   private mutating func markDeclaredDeaths(in event: Event) {
+    guard !suspects.isEmpty else { return }
     guard case .received(let bytes, _) = event, let message = try? Wire.decode(bytes, cluster: cluster)
     else { return }
     for record in message.rumours where record.state == .dead {
-      if let index = suspects.firstIndex(where: { $0.address == record.address }) { suspects[index].isDeclared = true }
+      if let index = suspects.firstIndex(where: { $0.address == record.address }) {
+        suspects[index].isDeclaredDead = true
+      }
     }
   }
 
-  /// Resets the missed pings of a suspect that answers. One answer per ping counts, because networks duplicate.
+  /// Resets the missed pings of a suspect that sends an ack. Only one ack per ping counts, because networks duplicate.
   private mutating func resetMissedPings(after bytes: [UInt8], at now: Instant) {
-    guard let peek = DatagramPreview(bytes), peek.kind == .ack,
-      let index = suspects.firstIndex(where: { $0.address == peek.sender }),
-      let message = try? Wire.decode(bytes, cluster: cluster),
-      let ping = suspects[index].nonces.firstIndex(where: { $0.nonce == message.nonce })
-    else { return }
-    // A node forgets its requests after five seconds. An answer around that time may or may not count.
-    let isInTime = now - suspects[index].nonces.remove(at: ping).at < .seconds(4)
-    if isInTime { suspects[index].pings = 0 }
+    guard let preview = DatagramPreview(bytes), preview.kind == .ack else { return }
+    guard let index = suspects.firstIndex(where: { $0.address == preview.sender }) else { return }
+    guard let ack = try? Wire.decode(bytes, cluster: cluster) else { return }
+    guard let pingIndex = suspects[index].nonces.firstIndex(where: { $0.nonce == ack.nonce }) else { return }
+    let ping = suspects[index].nonces.remove(at: pingIndex)
+    // A node forgets its requests after five seconds. An ack around that time may or may not count.
+    let isInTime = now - ping.sentAt < .seconds(4)
+    if isInTime { suspects[index].missedPings = 0 }
   }
 }

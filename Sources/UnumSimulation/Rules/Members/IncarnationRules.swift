@@ -14,23 +14,27 @@ struct IncarnationRules {
   }
 
   func check(_ step: Step, _ node: Node, _ incarnations: IncarnationLedger, _ findings: inout ViolationCollector) {
-    checkOwnRecord(step, node, &findings)
-    checkHeld(step, node, incarnations, &findings)
+    checkFirstHandRecord(step, node, &findings)
+    checkListedIncarnations(step, node, incarnations, &findings)
   }
 
   /// Checks the incarnations of all members after a datagram; in large clusters, a few at each step.
-  private func checkHeld(
+  private func checkListedIncarnations(
     _ step: Step, _ node: Node, _ incarnations: IncarnationLedger, _ findings: inout ViolationCollector
   ) {
     guard case .received = step.event else { return }
     let count = node.memberCount
-    let first = count <= IncarnationRules.checkedPerStep ? 0 : Int(truncatingIfNeeded: step.time.microseconds) % count
-    for index in first..<min(count, first + IncarnationRules.checkedPerStep) {
-      let held = node.claim(at: index)
-      guard held.incarnation > incarnations.highest(of: held.address), held.address != node.identity.address else {
-        continue
-      }
-      findings.broken(.incarnationsAreOwn, "holds \(held.address) at \(held.incarnation), which nobody ever said")
+    var start = 0
+    if count > IncarnationRules.checkedPerStep {
+      // The time serves as a random offset.
+      start = Int(truncatingIfNeeded: step.time.microseconds) % count
+    }
+    let end = min(count, start + IncarnationRules.checkedPerStep)
+    for index in start..<end {
+      let record = node.claim(at: index)
+      guard record.incarnation > incarnations.highest(of: record.address) else { continue }
+      guard record.address != node.identity.address else { continue }
+      findings.broken(.incarnationsAreOwn, "holds \(record.address) at \(record.incarnation), which nobody ever said")
     }
   }
 
@@ -40,31 +44,32 @@ struct IncarnationRules {
   /// The node's record of a datagram's sender before the step, if the sender is active and has a newer incarnation.
   /// Only the header is read, so that nearly all datagrams cost nothing.
   static func claimInQuestion(_ event: Event, _ node: Node) -> RecordSnapshot? {
-    guard case .received(let bytes, _) = event, let datagram = DatagramPreview(bytes), let sender = datagram.sender,
-      let held = node.claim(about: sender), held.state < .dead, datagram.incarnation > held.incarnation,
-      node.recognizes(datagram.cookie, of: sender)
-    else { return nil }
-    return held
+    guard case .received(let bytes, _) = event, let datagram = DatagramPreview(bytes) else { return nil }
+    guard let sender = datagram.sender, let record = node.claim(about: sender) else { return nil }
+    let isActive = record.state < .dead
+    guard isActive, datagram.incarnation > record.incarnation else { return nil }
+    guard node.recognizes(datagram.cookie, of: sender) else { return nil }
+    return record
   }
 
-  /// Checks that the node lists an active member as alive after getting its own newer record with a valid cookie.
-  private func checkOwnRecord(_ step: Step, _ node: Node, _ findings: inout ViolationCollector) {
-    guard let before = step.heldBefore, before.address != node.identity.address,
-      case .received(let bytes, _) = step.event, let message = try? Wire.decode(bytes, cluster: cluster),
-      let record = message.rumours.first(where: { $0.address == before.address }), record.state == .alive,
-      record.incarnation == message.sender.incarnation
-    else { return }
+  /// Checks that the node lists an active member as alive after getting a newer first-hand record with a valid cookie.
+  private func checkFirstHandRecord(_ step: Step, _ node: Node, _ findings: inout ViolationCollector) {
+    guard let before = step.previousSenderRecord, before.address != node.identity.address else { return }
+    guard case .received(let bytes, _) = step.event else { return }
+    guard let message = try? Wire.decode(bytes, cluster: cluster) else { return }
+    guard let record = message.rumours.first(where: { $0.address == before.address }) else { return }
+    guard record.state == .alive, record.incarnation == message.sender.incarnation else { return }
     let after = node.claim(about: before.address)
     // A node that slept past the tombstone lifetime forgets everybody, and treats the sender as an unverified peer.
-    if after == nil, slept(step) { return }
+    if after == nil, stalledPastTombstoneLifetime(step) { return }
     if let after, after.incarnation > record.incarnation { return }
     if let after, after.incarnation == record.incarnation, after.state == .alive { return }
-    findings.broken(
-      .ownWordCounts, "\(before.address) said \(record.incarnation), but is held \(after.map { "\($0)" } ?? "unknown")")
+    let afterDescription = after.map { "\($0)" } ?? "unknown"
+    findings.broken(.ownWordCounts, "\(before.address) said \(record.incarnation), but is held \(afterDescription)")
   }
 
-  /// Whether the node noticed that it had not run for longer than it remembers the dead.
-  private func slept(_ step: Step) -> Bool {
+  /// Whether the node noticed a stall that was longer than the tombstone lifetime.
+  private func stalledPastTombstoneLifetime(_ step: Step) -> Bool {
     step.effects.contains { effect in
       if case .report(.stalled(let stall)) = effect { stall > tombstoneLifetime } else { false }
     }

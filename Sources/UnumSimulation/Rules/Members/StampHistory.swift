@@ -7,51 +7,53 @@ struct StampHistory {
     var incarnation: UInt64
   }
 
-  private var ofClaims: [Key: [Int]] = [:]
+  /// The processes that had each incarnation. Two may share one: a process whose clock was turned back picks a number
+  /// above what others remember, which its predecessor may have reached elsewhere.
+  private var processesByIncarnation: [Key: [Int]] = [:]
   /// The incarnations that a liar with a member's cookie claimed for itself. The member may take the same one later.
-  private var ofLiars: Set<Key> = []
+  private var forgedIncarnations: Set<Key> = []
   /// Members in whose name a liar claimed to know of no write.
-  private var misquoted: Set<Key> = []
+  private var impersonated: Set<Key> = []
   /// The stamps of each process, oldest first.
   private var stamps: [[Stamp]] = []
 
   /// Adds a process that starts with this stamp, and returns its number.
-  mutating func begin(with stamp: Stamp) -> Int {
+  mutating func addProcess(with stamp: Stamp) -> Int {
     stamps.append([stamp])
     return stamps.count - 1
   }
 
   /// Records that a process gives itself this incarnation at this address.
-  mutating func addIncarnation(_ address: Address, _ incarnation: UInt64, _ life: Int) {
-    ofClaims[Key(address: address, incarnation: incarnation), default: []].append(life)
+  mutating func addIncarnation(_ address: Address, _ incarnation: UInt64, _ process: Int) {
+    processesByIncarnation[Key(address: address, incarnation: incarnation), default: []].append(process)
   }
 
   /// Records an incarnation that a liar claims as the member itself.
   mutating func markClaimedByLiar(_ address: Address, _ incarnation: UInt64) {
-    ofLiars.insert(Key(address: address, incarnation: incarnation))
+    forgedIncarnations.insert(Key(address: address, incarnation: incarnation))
   }
 
   /// Records the stamp that a process holds now. Returns whether it has changed.
-  mutating func holds(_ life: Int, _ stamp: Stamp) -> Bool {
-    guard stamps[life].last != stamp else { return false }
-    stamps[life].append(stamp)
+  mutating func recordStamp(_ stamp: Stamp, of process: Int) -> Bool {
+    guard stamps[process].last != stamp else { return false }
+    stamps[process].append(stamp)
     return true
   }
 
   /// Records that a liar speaks as this member, and claims to know of no write.
-  mutating func markMisquoted(_ address: Address, _ incarnation: UInt64) {
-    misquoted.insert(Key(address: address, incarnation: incarnation))
+  mutating func markImpersonated(_ address: Address, _ incarnation: UInt64) {
+    impersonated.insert(Key(address: address, incarnation: incarnation))
   }
 
-  /// Whether the process of this incarnation ever held this stamp; nil if no process had the incarnation, if a liar had
-  /// it too, or if a liar claimed this stamp for it. Two processes may share an incarnation: one whose clock was turned
-  /// back picks a number above what others remember, which its predecessor may have reached elsewhere.
-  func held(_ address: Address, _ incarnation: UInt64, _ stamp: Stamp) -> Bool? {
+  /// Whether it is certain that no process with this address and incarnation held this stamp. It is uncertain if no
+  /// process had the incarnation, if a liar had it too, or if a liar claimed this stamp for it.
+  func certainlyNeverHeld(_ stamp: Stamp, by address: Address, at incarnation: UInt64) -> Bool {
     let key = Key(address: address, incarnation: incarnation)
-    guard !ofLiars.contains(key), let lives = ofClaims[key], stamp != .initial || !misquoted.contains(key) else {
-      return nil
-    }
-    // The stamp is nearly always among the last.
-    return lives.contains { stamps[$0].reversed().contains(stamp) }
+    if forgedIncarnations.contains(key) { return false }
+    guard let processes = processesByIncarnation[key] else { return false }
+    if stamp == .initial, impersonated.contains(key) { return false }
+    // Search backwards, because the stamp is nearly always among the last.
+    let wasHeld = processes.contains { stamps[$0].reversed().contains(stamp) }
+    return !wasHeld
   }
 }

@@ -2,9 +2,9 @@
 //
 // A new process neither claims to be authoritative nor accepts a write until it has heard from an authoritative
 // process, or has timed out waiting for one. By induction, it starts from a stamp that the cluster held. The wait
-// counts from the look-up of its seeds. In a cluster with a size, a process that has met no majority waits for ever if
-// it holds generation 0, and for a minute if it holds a value, or until it has accepted a forced write that needs
-// nothing from the old value.
+// counts from the look-up of its seeds. In a cluster with a size, the process also waits to meet a majority: for ever
+// if it holds generation 0, and for a minute if it holds a value. A forced write that needs nothing from the old value
+// ends the wait for a majority.
 
 internal import UnumCore
 
@@ -12,40 +12,38 @@ internal import UnumCore
 struct ReadinessRule {
   private let settings: Settings
   /// When the wait for an authoritative process ends.
-  private var until: Instant
+  private var deadline: Instant
   /// When a process with a value may go on without a majority.
-  private let aloneAt: Instant
+  private let majorityDeadline: Instant
   /// The seeds whose first look-up has not ended.
-  private var unresolved: Set<Int>
+  private var unresolvedSeeds: Set<Int>
   /// The members that the process has listed.
-  private var heard: Set<Address> = []
+  private var listedMembers: Set<Address> = []
   /// Whether the wait is over, or a datagram came from an authoritative process other than the adversary.
   private var mayBeAuthoritative = false
   /// The requests for forced writes that need nothing from the old value.
-  private var forced: Set<RequestID> = []
+  private var forcedRequests: Set<RequestID> = []
 
   init(from started: Instant = Instant(microseconds: 0), _ settings: Settings = Settings()) {
     self.settings = settings
     let waitWithoutSeeds = settings.size == 1 ? .zero : settings.firstStampTimeout
-    until = started + ReadinessRule.early(settings.seeds.isEmpty ? waitWithoutSeeds : settings.lookUpTimeout)
-    aloneAt = started + ReadinessRule.early(.seconds(60))
-    unresolved = Set(settings.seeds.indices)
+    let wait = settings.seeds.isEmpty ? waitWithoutSeeds : settings.lookUpTimeout
+    deadline = started + ReadinessRule.allowingForDrift(wait)
+    majorityDeadline = started + ReadinessRule.allowingForDrift(.seconds(60))
+    unresolvedSeeds = Set(settings.seeds.indices)
   }
 
   /// Shortens a timeout, because machines' clocks run up to a thousandth too fast.
-  private static func early(_ time: Duration) -> Duration { time * 99 / 100 }
+  private static func allowingForDrift(_ time: Duration) -> Duration { time * 99 / 100 }
 
   /// Records the other members that the process lists from its start, which no report announces.
-  mutating func acquaint(with others: [Address]) { heard.formUnion(others) }
+  mutating func recordPreloaded(members others: [Address]) { listedMembers.formUnion(others) }
 
   /// Checks every datagram and accepted write of a process until it may be authoritative.
   mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     guard !mayBeAuthoritative else { return }
     collectEvidence(from: step)
-    mayBeAuthoritative =
-      mayBeAuthoritative
-      || until <= step.time
-        && (hasMetMajority || aloneAt <= step.time && knowsOfAWrite(step) || acceptsForcedWrite(step))
+    if hasWaitedLongEnough(at: step) { mayBeAuthoritative = true }
     guard !mayBeAuthoritative else { return }
     for effect in step.effects {
       switch effect {
@@ -59,29 +57,43 @@ struct ReadinessRule {
     }
   }
 
+  private func hasWaitedLongEnough(at step: Step) -> Bool {
+    guard step.time >= deadline else { return false }
+    let mayContinueAlone = step.time >= majorityDeadline && knowsOfAWrite(step)
+    return hasMetMajority || mayContinueAlone || acceptsForcedWrite(step)
+  }
+
   private mutating func collectEvidence(from step: Step) {
-    for case .report(.memberChanged(_, let address, _, .alive, _)) in step.effects { heard.insert(address) }
+    for case .report(.memberChanged(_, let address, _, .alive, _)) in step.effects { listedMembers.insert(address) }
     switch step.event {
     case .received(let bytes, let source):
       if let header = DatagramPreview(bytes), !Adversary.isSource(source) {
         mayBeAuthoritative = header.isAuthoritative
       }
     case .resolved(let seed, _, _):
-      unresolved.remove(seed)
-      if unresolved.isEmpty { until = min(until, step.time + ReadinessRule.early(settings.joinTimeout)) }
-    case .writeRequested(.set, let request, true), .writeRequested(.setTimed(_, _, .some), let request, true):
-      if !step.hasVoters { forced.insert(request) }
+      unresolvedSeeds.remove(seed)
+      if unresolvedSeeds.isEmpty {
+        deadline = min(deadline, step.time + ReadinessRule.allowingForDrift(settings.joinTimeout))
+      }
+    case .writeRequested(.set, let request, isForced: true),
+      .writeRequested(.setTimed(_, _, then: .some), let request, isForced: true):
+      if !step.hasVoters { forcedRequests.insert(request) }
     default: return
     }
   }
 
   private func acceptsForcedWrite(_ step: Step) -> Bool {
-    step.effects.contains {
-      if case .answer(let request, .done(_, nil)) = $0 { forced.contains(request) } else { false }
+    step.effects.contains { effect in
+      guard case .answer(let request, .done(_, notForced: nil)) = effect else { return false }
+      return forcedRequests.contains(request)
     }
   }
 
-  private var hasMetMajority: Bool { 2 * (heard.count + 1) > settings.size ?? 0 }
+  private var hasMetMajority: Bool {
+    guard let size = settings.size else { return true }
+    let membersIncludingSelf = listedMembers.count + 1
+    return 2 * membersIncludingSelf > size
+  }
 
   /// Whether the process holds a written stamp that is not its own write of this step.
   private func knowsOfAWrite(_ step: Step) -> Bool {

@@ -4,12 +4,11 @@ internal import UnumCore
 
 extension Effect {
   /// Whether the effect goes out, as a datagram, a post or a query.
-  var isForOthers: Bool {
+  var isOutgoing: Bool {
     switch self {
     case .send, .notify, .resolve, .dial: true
     case .keepConnections, .publish, .retract, .answer, .readiness, .report, .left, .store, .publishMembers,
-      .publishStatus,
-      .confirmFresh, .storeVotes:
+      .publishStatus, .confirmFresh, .storeVotes:
       false
     }
   }
@@ -17,15 +16,13 @@ extension Effect {
   /// Whether a short trace shows the effect. Routine effects are left out, and so is what another line also says.
   func matters(after step: Step) -> Bool {
     switch self {
-    // A name that does not resolve is reported when that begins.
+    // An unresolved seed is left out because the trace already shows when the fault begins.
     case .send, .notify, .keepConnections, .dial, .resolve, .store, .readiness, .publishMembers, .publishStatus,
-      .confirmFresh,
-      .storeVotes, .report(.summary),
-      .report(.seedUnresolved):
+      .confirmFresh, .storeVotes, .report(.summary), .report(.seedUnresolved):
       return false
     case .publish(let stamp): return !step.effects.contains { $0.isChange(to: stamp) }
     case .answer(let request, .done):
-      // A notify is answered at once, with what the node holds by then; and members notify each other all the time.
+      // The result of a notify is routine: members notify each other all the time, and it is just the node's stamp.
       if case .notified(_, _, _, request) = step.event { return false }
       return true
     case .retract, .answer, .report, .left: return true
@@ -33,7 +30,8 @@ extension Effect {
   }
 
   private func isChange(to stamp: Stamp) -> Bool {
-    if case .report(.valueChanged(_, stamp, _, _)) = self { true } else { isEnd(stamp) }
+    if case .report(.valueChanged(_, stamp, _, _)) = self { return true }
+    return isEnd(stamp)
   }
 
   /// Whether the effect reports that a timed write has ended in this stamp.

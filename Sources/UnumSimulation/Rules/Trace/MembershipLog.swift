@@ -23,7 +23,7 @@ package struct MembershipLog: Sendable {
   /// How often a member whose process was not running was marked dead.
   package private(set) var trueDeaths = 0
 
-  /// Records one change. It takes no cluster to find `wasRunning`, because that would copy this log each time.
+  /// Records one change. The caller works out `wasRunning`, because passing the cluster in would copy this log.
   mutating func append(_ change: Change) {
     if keepsChanges { changes.append(change) }
     switch (change.to, change.wasRunning) {

@@ -14,7 +14,7 @@ package struct Trace: Sendable {
 
   /// Which lines are written, and in which words.
   package struct Options: Sendable {
-    /// Whether to write every event and effect, or only actions, answers to clients and the nodes' reports.
+    /// Whether to write every event and effect, or only actions, clients' results and the nodes' reports.
     package var isWhole: Bool
     /// Formats a report as the log lines of a node with these seeds. The log's wording is not part of this target.
     package var log: @Sendable (Report, _ seeds: [String]) -> [String]
@@ -27,17 +27,18 @@ package struct Trace: Sendable {
 
   init(tracing: Options?) { self.tracing = tracing }
 
-  /// Records an action. A skipped one, which is not `isDone`, gets no line.
-  mutating func append(_ action: Action, at time: Instant, isDone: Bool) {
-    add(0xA, time)
-    if isDone, tracing != nil { lines.append("\(time.inWords) -- \(action.inWords)") }
+  /// Records an action. A skipped one gets no line.
+  mutating func append(_ action: Action, at time: Instant, isSkipped: Bool) {
+    add(Marker.action, time)
+    if !isSkipped, tracing != nil { lines.append("\(time.inWords) -- \(action.description)") }
   }
 
   mutating func append(_ step: Step, seeds: [String]) {
     steps += 1
     add(UInt64(step.host), step.time)
     if case .received(let bytes, _) = step.event { add(bytes) }
-    // Only the order of datagrams has consequences, and those show in later steps.
+    // Sum the effects' hashes, so that their order does not count. Only the order of datagrams has consequences, and
+    // those show in later steps.
     var sum = hash
     for effect in step.effects {
       hash = 0
@@ -46,79 +47,103 @@ package struct Trace: Sendable {
     }
     hash = Hash.mix(sum)
     guard let tracing else { return }
-    let start = "\(step.time.inWords) n\(step.host)"
-    if tracing.isWhole { lines.append("\(start) << \(step.event.inWords)") }
+    let prefix = "\(step.time.inWords) n\(step.host)"
+    if tracing.isWhole { lines.append("\(prefix) << \(step.event.inWords)") }
     for effect in step.effects where tracing.isWhole || effect.matters(after: step) {
       if case .report(let report) = effect {
-        lines += tracing.log(report, seeds).map { "\(start) \($0)" }
+        lines += tracing.log(report, seeds).map { "\(prefix) \($0)" }
       } else {
-        lines.append("\(start)\(effect.isForOthers ? " >>" : "") \(effect.inWords)")
+        let arrow = effect.isOutgoing ? " >>" : ""
+        lines.append("\(prefix)\(arrow) \(effect.inWords)")
       }
     }
   }
 
+  // MARK: Hashing
+
+  /// Arbitrary numbers that stand for these things in the hash.
+  private enum Marker {
+    static let report: UInt64 = 1
+    static let overloaded: UInt64 = 2
+    static let notReady: UInt64 = 3
+    static let notStored: UInt64 = 4
+    static let dial: UInt64 = 5
+    static let becameReady: UInt64 = 6
+    static let becameUnready: UInt64 = 7
+    static let action: UInt64 = 10
+  }
+
+  /// Mixes one word into the hash. Callers pack several fields into a word by shifting them apart.
+  private mutating func mix(_ word: UInt64) { hash = Hash.mix(hash ^ word) }
+
   private mutating func add(_ word: UInt64, _ time: Instant) {
-    hash = Hash.mix(hash ^ word)
-    hash = Hash.mix(hash ^ UInt64(bitPattern: time.microseconds))
+    mix(word)
+    mix(UInt64(bitPattern: time.microseconds))
   }
 
   private mutating func add(_ bytes: [UInt8]) {
     // FNV-1a over the bytes, mixed once: every bit counts, at a nanosecond for each byte.
     var sum: UInt64 = 0xCBF2_9CE4_8422_2325
     for byte in bytes { sum = (sum ^ UInt64(byte)) &* 0x100_0000_01B3 }
-    hash = Hash.mix(hash ^ sum)
+    mix(sum)
   }
 
   private mutating func add(_ effect: Effect) {
     switch effect {
     case .send(let bytes, let to):
       add(bytes)
-      hash = Hash.mix(hash ^ to.low ^ UInt64(to.port) << 32)
+      mix(to.low ^ (UInt64(to.port) << 32))
     case .publish(let stamp), .retract(let stamp): add(stamp)
     case .notify(.member(let member, let http), let stamp, _):
       add(stamp)
-      hash = Hash.mix(hash ^ member.low ^ UInt64(member.port) << 32 ^ UInt64(http.port) << 48)
+      let ports = (UInt64(member.port) << 32) ^ (UInt64(http.port) << 48)
+      mix(member.low ^ ports)
     case .notify(.peer(let peer), let stamp, _):
       add(stamp)
-      hash = Hash.mix(hash ^ UInt64(peer))
-    case .keepConnections(let members): for member in members { hash = Hash.mix(hash ^ member.low) }
+      mix(UInt64(peer))
+    case .keepConnections(let members): for member in members { mix(member.low) }
     case .publishMembers, .publishStatus, .confirmFresh: break
-    case .dial(let member, _): hash = Hash.mix(hash ^ member.low ^ 5)
-    case .answer(let request, let answer):
-      hash = Hash.mix(hash ^ request.number)
-      switch answer {
-      case .done(let stamp, _), .conditionFailed(let stamp), .overflow(let stamp): add(stamp)
-      case .aboveCeiling(let ceiling): hash = Hash.mix(hash ^ ceiling)
-      case .overloaded: hash = Hash.mix(hash ^ 2)
-      case .notReady: hash = Hash.mix(hash ^ 3)
-      case .notStored: hash = Hash.mix(hash ^ 4)
-      case .notAgreed(let stamp), .timerRunning(let stamp): add(stamp)
-      case .notApplied(let problem): hash = Hash.mix(hash ^ UInt64(problem.rawValue))
-      case .unknown(let problem): hash = Hash.mix(hash ^ UInt64(problem.rawValue) << 8)
-      case .copied(let receipt):
-        add(receipt.stamp)
-        hash = Hash.mix(hash ^ UInt64(receipt.copies))
-      }
+    case .dial(let member, _): mix(member.low ^ Marker.dial)
+    case .answer(let request, let result):
+      mix(request.number)
+      add(result)
     case .store(let stamp, _, _): add(stamp)
     case .storeVotes(let votes, let stamp, _):
       add(stamp)
       add(votes.state.stamp)
-    case .readiness(.ready): hash = Hash.mix(hash ^ 6)
-    case .readiness: hash = Hash.mix(hash ^ 7)
-    case .resolve(let seed): hash = Hash.mix(hash ^ UInt64(seed))
-    case .left(let confirmed): hash = Hash.mix(hash ^ UInt64(confirmed))
+    case .readiness(.ready): mix(Marker.becameReady)
+    case .readiness: mix(Marker.becameUnready)
+    case .resolve(let seed): mix(UInt64(seed))
+    case .left(let confirmed): mix(UInt64(confirmed))
     case .report(.memberChanged(_, let address, let from, let to, let reason)):
-      hash = Hash.mix(hash ^ address.high ^ Hash.mix(address.low ^ UInt64(address.port) << 48))
-      hash = Hash.mix(hash ^ Trace.code(of: from) << 8 ^ Trace.code(of: to) ^ Trace.code(of: reason) << 16)
+      mix(address.high ^ Hash.mix(address.low ^ (UInt64(address.port) << 48)))
+      let transition = (Trace.code(of: from) << 8) ^ Trace.code(of: to)
+      mix(transition ^ (Trace.code(of: reason) << 16))
     // Other reports follow from the effects above. Their text stays out, so that a renaming keeps the hash.
-    case .report: hash = Hash.mix(hash ^ 1)
+    case .report: mix(Marker.report)
+    }
+  }
+
+  private mutating func add(_ result: Answer) {
+    switch result {
+    case .done(let stamp, _), .conditionFailed(let stamp), .overflow(let stamp): add(stamp)
+    case .aboveCeiling(let ceiling): mix(ceiling)
+    case .overloaded: mix(Marker.overloaded)
+    case .notReady: mix(Marker.notReady)
+    case .notStored: mix(Marker.notStored)
+    case .notAgreed(let stamp), .timerRunning(let stamp): add(stamp)
+    case .notApplied(let problem): mix(UInt64(problem.rawValue))
+    case .unknown(let problem): mix(UInt64(problem.rawValue) << 8)
+    case .copied(let receipt):
+      add(receipt.stamp)
+      mix(UInt64(receipt.copies))
     }
   }
 
   private mutating func add(_ stamp: Stamp) {
-    hash = Hash.mix(hash ^ stamp.generation ^ Hash.mix(UInt64(bitPattern: stamp.value)))
+    mix(stamp.generation ^ Hash.mix(UInt64(bitPattern: stamp.value)))
     guard let timer = stamp.timer else { return }
-    hash = Hash.mix(hash ^ UInt64(timer.milliseconds) ^ Hash.mix(UInt64(bitPattern: timer.then)))
+    mix(UInt64(timer.milliseconds) ^ Hash.mix(UInt64(bitPattern: timer.then)))
   }
 
   private static func code(of status: MemberStatus?) -> UInt64 {
@@ -132,18 +157,19 @@ package struct Trace: Sendable {
     }
   }
 
+  /// A number for the case in the low bits, with its payload shifted above them.
   private static func code(of reason: StatusChangeReason) -> UInt64 {
     switch reason {
     case .ourselves: 0
     case .joined: 1
     case .told(let address), .presumed(let address):
-      2 ^ Hash.mix(address.high ^ address.low ^ UInt64(address.port)) << 3
+      2 ^ (Hash.mix(address.high ^ address.low ^ UInt64(address.port)) << 3)
     case .refuted: 3
     case .probeFailed: 4
-    case .suspicionExpired(let pings): 5 ^ UInt64(pings) << 3
+    case .suspicionExpired(let pings): 5 ^ (UInt64(pings) << 3)
     case .announced: 6
     case .connectionLost: 7
-    case .portRefused(let pings): 8 ^ UInt64(pings) << 4
+    case .portRefused(let pings): 8 ^ (UInt64(pings) << 4)
     }
   }
 }

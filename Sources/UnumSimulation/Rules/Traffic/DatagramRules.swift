@@ -5,39 +5,41 @@ internal import UnumCore
 /// The rules of the datagrams of one process.
 struct DatagramRules {
   /// The bytes from unverified peers in the last ten seconds that no datagram to such a peer has used up, oldest first.
-  private var credit: [(bytes: Int, at: Duration)] = []
+  private var credit: [(bytes: Int, receivedAt: Duration)] = []
   /// How long the process has run. Pauses do not count, because afterwards it still pings addresses claimed before.
-  private var ran = Duration.zero
-  private var last = Instant(microseconds: 0)
+  private var runningTime = Duration.zero
+  private var lastStepTime = Instant(microseconds: 0)
   /// How long a datagram counts as credit. The pings to a claimed address end within three seconds.
-  private static let memory = Duration.seconds(10)
+  private static let creditLifetime = Duration.seconds(10)
 
   mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
-    // A running process has something to do every second.
-    ran += min(step.time - last, .seconds(1))
-    last = step.time
-    credit.removeFirst(credit.prefix { ran - $0.at > DatagramRules.memory }.count)
+    // A running process has something to do every second, so a longer gap is a pause.
+    runningTime += min(step.time - lastStepTime, .seconds(1))
+    lastStepTime = step.time
+    let expiredCount = credit.prefix { runningTime - $0.receivedAt > DatagramRules.creditLifetime }.count
+    credit.removeFirst(expiredCount)
     var source: Address?
-    var left = Int.max
+    // Responses to an address that belongs to no host may not be larger than its request.
+    var responseBudget = Int.max
     if case .received(let bytes, let from) = step.event {
       source = from
       if Host.slot(of: from) == nil {
-        left = bytes.count
-        credit.append((bytes.count, ran))
+        responseBudget = bytes.count
+        credit.append((bytes.count, runningTime))
       }
     }
     for effect in step.effects {
       guard case .send(let bytes, let address) = effect else { continue }
       let kind = DatagramPreview(bytes)?.kind
-      let most = DatagramRules.isLarge(kind) ? Wire.maximumPlainSize : Wire.safePlainSize
-      if bytes.count > most { findings.broken(.datagramSize, "\(bytes.count) bytes") }
+      let maximumSize = DatagramRules.mayBeLarge(kind) ? Wire.maximumPlainSize : Wire.safePlainSize
+      if bytes.count > maximumSize { findings.broken(.datagramSize, "\(bytes.count) bytes") }
       if !address.isReachable { findings.broken(.datagramSize, "a datagram to \(address)") }
-      if address == source, DatagramRules.isAnswer(kind) { left -= bytes.count }
-      if left < 0 { findings.broken(.noAmplification, "\(-left) bytes more in answer than came") }
+      if address == source, DatagramRules.isResponse(kind) { responseBudget -= bytes.count }
+      if responseBudget < 0 { findings.broken(.noAmplification, "\(-responseBudget) bytes more in answer than came") }
       guard Adversary.isUnverifiedPeer(address) else { continue }
-      let missing = pay(bytes.count)
-      if missing > 0 {
-        findings.broken(.noAmplification, "\(missing) bytes more to unverified peers than they sent in ten seconds")
+      let unpaidBytes = pay(bytes.count)
+      if unpaidBytes > 0 {
+        findings.broken(.noAmplification, "\(unpaidBytes) bytes more to unverified peers than they sent in ten seconds")
       }
     }
   }
@@ -45,20 +47,20 @@ struct DatagramRules {
   /// Pays for a datagram out of the credit. Returns the bytes that the credit did not cover.
   private mutating func pay(_ cost: Int) -> Int {
     var cost = cost
-    var used = 0
+    var exhaustedCount = 0
     for index in credit.indices where cost > 0 {
       let part = min(cost, credit[index].bytes)
       cost -= part
       credit[index].bytes -= part
-      if credit[index].bytes == 0 { used = index + 1 }
+      if credit[index].bytes == 0 { exhaustedCount = index + 1 }
     }
-    credit.removeFirst(used)
+    credit.removeFirst(exhaustedCount)
     return cost
   }
 
-  /// Whether a datagram to an unverified peer answers what it sent just now. A ping or a notice that is due at the same
-  /// time was paid for by an earlier datagram, and a join goes to whatever process is at a seed's address.
-  private static func isAnswer(_ kind: Message.Kind?) -> Bool {
+  /// Whether a datagram to an unverified peer responds to what the peer sent just now. A ping or a notice that is due
+  /// at the same time was paid for by an earlier datagram, and a join goes to whatever process is at a seed's address.
+  private static func isResponse(_ kind: Message.Kind?) -> Bool {
     switch kind {
     case .ping, .join, .notice: false
     case .ack, .misdirected, .pingRequest, .indirectAck, .nack, .gossip, .directMail, .pull, .page, .consensus, nil:
@@ -67,7 +69,7 @@ struct DatagramRules {
   }
 
   /// Whether this kind may exceed the size that every path carries, because it is repeated or requested again.
-  private static func isLarge(_ kind: Message.Kind?) -> Bool {
+  private static func mayBeLarge(_ kind: Message.Kind?) -> Bool {
     switch kind {
     case .gossip, .directMail, .pull, .page: true
     case .ping, .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .notice, .consensus, nil: false

@@ -1,49 +1,54 @@
-// No reflection: an address that has never answered a process gets hardly anything from it, no matter who
+// No reflection: an address that has never responded to a process gets hardly anything from it, no matter who
 // mentions the address. So a liar cannot make a cluster send to a third party.
 
 internal import UnumCore
 
-/// The rule about what one process sends to addresses that have never answered it, in each second of true time.
+/// The rule about what one process sends to addresses that have never responded to it, in each second of true time.
 struct ReflectionRule {
-  private var answered: Set<Address> = []
-  private var since = Instant(microseconds: 0)
-  private var sent: [Address: Int] = [:]
-  private var all = 0
+  private var responders: Set<Address> = []
+  private var windowStart = Instant(microseconds: 0)
+  private var bytesSent: [Address: Int] = [:]
+  private var totalBytesSent = 0
 
   /// Records that the process began with these members in its list.
-  mutating func acquaint(with members: [Address]) { answered.formUnion(members) }
+  mutating func recordPreloaded(members: [Address]) { responders.formUnion(members) }
 
-  /// Records that this address has answered, as a datagram's source or sender, so bytes sent there no longer count.
-  private mutating func answers(_ address: Address) {
-    if answered.insert(address).inserted { all -= sent.removeValue(forKey: address) ?? 0 }
+  /// Records that this address has responded, as a datagram's source or sender, so bytes sent there no longer count.
+  private mutating func recordResponse(from address: Address) {
+    let isFirstResponse = responders.insert(address).inserted
+    guard isFirstResponse, let bytes = bytesSent.removeValue(forKey: address) else { return }
+    totalBytesSent -= bytes
   }
 
   mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
-    if step.time - since >= .seconds(1) {
-      since = step.time
-      sent = [:]
-      all = 0
+    if step.time - windowStart >= .seconds(1) {
+      windowStart = step.time
+      bytesSent = [:]
+      totalBytesSent = 0
     }
     if case .received(let bytes, let source) = step.event {
-      answers(source)
-      if let sender = DatagramPreview(bytes)?.sender, !Adversary.isUnverifiedPeer(sender) { answers(sender) }
+      recordResponse(from: source)
+      if let sender = DatagramPreview(bytes)?.sender, !Adversary.isUnverifiedPeer(sender) {
+        recordResponse(from: sender)
+      }
     }
     for effect in step.effects {
       switch effect {
-      case .notify(.member(let member, _), _, _) where !answered.contains(member):
+      case .notify(.member(let member, _), _, _) where !responders.contains(member):
         findings.broken(.reachedBeforeUsed, "posts to \(member), which never answered")
-      case .dial(let member, _) where !answered.contains(member):
+      case .dial(let member, _) where !responders.contains(member):
         findings.broken(.reachedBeforeUsed, "tries the port of \(member), which never answered")
       case .send(let bytes, let address):
-        // The operator named the seeds.
-        guard !answered.contains(address), DatagramPreview(bytes)?.kind != .join else { continue }
-        sent[address, default: 0] += bytes.count
+        // Joins are exempt: they go to seeds, which the operator named.
+        guard !responders.contains(address), DatagramPreview(bytes)?.kind != .join else { continue }
+        bytesSent[address, default: 0] += bytes.count
         // Each of a thousand unverified peers may trigger a challenge to an address of its own.
-        if !Adversary.isUnverifiedPeer(address) { all += bytes.count }
-        if sent[address, default: 0] > ReflectionRule.perAddress || all > ReflectionRule.perNode {
-          let bytes = sent[address, default: 0]
+        if !Adversary.isUnverifiedPeer(address) { totalBytesSent += bytes.count }
+        let bytesToAddress = bytesSent[address, default: 0]
+        if bytesToAddress > ReflectionRule.maximumBytesPerAddress || totalBytesSent > ReflectionRule.maximumTotalBytes {
           findings.broken(
-            .reachedBeforeUsed, "\(bytes) bytes in a second to \(address), which never answered, \(all) to all such")
+            .reachedBeforeUsed,
+            "\(bytesToAddress) bytes in a second to \(address), which never answered, \(totalBytesSent) to all such")
         }
       default: continue
       }
@@ -54,7 +59,7 @@ struct ReflectionRule {
   /// of a second. A member that only others reach gets one from each probe, one a second while it is suspect, and some
   /// in the name of others. An address that a flood claims gets the most: six verifying pings and, where two slots of
   /// `SourceRateLimiter` meet, eight challenges, of 190 bytes each.
-  private static let perAddress = 2700
-  /// The limit for all such addresses: a burst of a hundred and a hundred a second, each with two pings of 120 bytes.
-  private static let perNode = 50_000
+  private static let maximumBytesPerAddress = 2700
+  /// The limit for all such addresses: a burst of 100 addresses plus 100 a second, each with two pings of 120 bytes.
+  private static let maximumTotalBytes = 50_000
 }

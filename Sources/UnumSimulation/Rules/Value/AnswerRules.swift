@@ -1,45 +1,41 @@
-// Checks that each request gets one true answer, and a notify gets it at once.
+// Checks that each request gets one true result, and a notify gets it at once.
 
 internal import UnumCore
 
-/// The rules of the answers of one process.
+/// The rules of the results of one process.
 struct AnswerRules {
   private var outstanding: [(request: RequestID, change: Write.Change?)] = []
 
-  var owesAnswer: Bool { !outstanding.isEmpty }
+  var hasPendingRequest: Bool { !outstanding.isEmpty }
 
-  /// Checks a step's answers. `held` is the stamp that was published before the step.
-  mutating func check(_ step: Step, held: Stamp, _ history: inout WriteHistory, _ findings: inout ViolationCollector) {
-    trackRequest(in: step.event, held: held, &history)
-    var held = held
+  /// Checks a step's results. `publishedBefore` is the stamp that was published before the step.
+  mutating func check(
+    _ step: Step, publishedBefore: Stamp, _ history: inout WriteHistory, _ findings: inout ViolationCollector
+  ) {
+    trackRequest(in: step.event, publishedBefore: publishedBefore, &history)
+    var currentStamp = publishedBefore
     for effect in step.effects {
       // A node may give up its stamp and take a write in one step.
-      if case .retract(let stamp) = effect { held = stamp }
-      // A write that had to wait may reach the disk unanswered, and so the next process.
-      if case .store(let stamp, _, _) = effect, outstanding.contains(where: { $0.change?.canMake(stamp) == true }),
-        !step.effects.contains(where: { $0.isEnd(stamp) })
-      {
-        history.mayHold(stamp)
-      }
-      guard case .answer(let request, let answer) = effect else { continue }
+      if case .retract(let stamp) = effect { currentStamp = stamp }
+      if case .store(let stamp, _, _) = effect { recordStore(of: stamp, in: step, &history) }
+      guard case .answer(let request, let result) = effect else { continue }
       guard let index = outstanding.firstIndex(where: { $0.request == request }) else {
         findings.broken(.answeredOnce, "an answer to \(request) that nobody waits for")
         continue
       }
-      let asked = outstanding.remove(at: index)
-      if case .timerRunning(let stamp) = answer, stamp.timer == nil || asked.change?.isWhole ?? !step.hasVoters {
-        findings.broken(.answersAreTrue, "a request was refused because of the timer of \(stamp)")
-      }
-      guard case .done(let stamp, _) = answer else { continue }
-      guard let change = asked.change else {
+      let change = outstanding.remove(at: index).change
+      if case .timerRunning(let stamp) = result { checkRefusal(of: change, byTimerOf: stamp, step, &findings) }
+      guard case .done(let stamp, _) = result else { continue }
+      guard let change else {
         // Somebody outside sent this stamp, and the node adopted it.
-        if case .notified(let notified, _, _, request) = step.event { history.brought(notified) }
+        if case .notified(let notified, _, _, request) = step.event { history.recordNotified(notified) }
         continue
       }
       guard !step.hasVoters else { continue }
-      history.mayHold(stamp)
-      // With a disk the answer comes later than the write, and others may have written more meanwhile.
-      if !change.canMake(stamp) || stamp.generation <= held.generation && step.event != .stored {
+      history.allow(stamp)
+      // With a disk the result comes later than the write, and others may have written more meanwhile.
+      let hasValidGeneration = stamp.generation > currentStamp.generation || step.event == .stored
+      if !change.canMake(stamp) || !hasValidGeneration {
         findings.broken(.answersAreTrue, "\(change.inWords) was accepted as \(stamp)")
       }
     }
@@ -48,12 +44,35 @@ struct AnswerRules {
     }
   }
 
-  private mutating func trackRequest(in event: Event, held: Stamp, _ history: inout WriteHistory) {
+  /// A write that had to wait may reach the disk, and so the next process, before its client gets a result.
+  private func recordStore(of stamp: Stamp, in step: Step, _ history: inout WriteHistory) {
+    let wasRequested = outstanding.contains { $0.change?.canMake(stamp) == true }
+    guard wasRequested else { return }
+    let isEndOfTimedWrite = step.effects.contains { $0.isEnd(stamp) }
+    if !isEndOfTimedWrite { history.allow(stamp) }
+  }
+
+  /// Checks that a timer is running, and that the request is of a kind that a timer may block.
+  private func checkRefusal(
+    of change: Write.Change?, byTimerOf stamp: Stamp, _ step: Step, _ findings: inout ViolationCollector
+  ) {
+    let mayBeRefused: Bool
+    if let change {
+      mayBeRefused = !change.replacesWholeValue
+    } else {
+      // `VotingRules` checks the operations of a cluster with voters.
+      mayBeRefused = step.hasVoters
+    }
+    if mayBeRefused, stamp.timer != nil { return }
+    findings.broken(.answersAreTrue, "a request was refused because of the timer of \(stamp)")
+  }
+
+  private mutating func trackRequest(in event: Event, publishedBefore: Stamp, _ history: inout WriteHistory) {
     switch event {
     case .writeRequested(let change, let request, _):
       outstanding.append((request, change))
-      // The node may hold what the client asked for, whatever it answers.
-      if let stamp = change.expectedStamp(onTopOf: held) { history.mayHold(stamp) }
+      // The node may hold what the client asked for, whatever the result is.
+      if let stamp = change.expectedStamp(onTopOf: publishedBefore) { history.allow(stamp) }
     case .notified(_, _, _, let request): outstanding.append((request, nil))
     case .copiesWanted(_, _, _, let request, _), .operationRequested(_, let request, _):
       outstanding.append((request, nil))

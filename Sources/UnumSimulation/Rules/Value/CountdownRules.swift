@@ -12,8 +12,8 @@ struct CountdownRules {
   private let hasVoters: Bool
   /// The process's clock. Its rate changes only while the host is down.
   private let clock: HostClock
-  /// The timed stamp that the process holds, and the true time at which its count runs out.
-  private var count: (stamp: Stamp, end: Instant)?
+  /// The timed stamp that the process holds, and the true time at which its countdown runs out.
+  private var countdown: (stamp: Stamp, end: Instant)?
   /// The time from which nothing delays the process's wake-ups.
   private var punctualFrom = Instant.distantFuture
 
@@ -23,15 +23,24 @@ struct CountdownRules {
     self.clock = clock
   }
 
-  /// Begins the countdown of a stamp that the process now holds. `left` is nil if the whole duration is left.
-  mutating func begin(_ stamp: Stamp, left: Duration? = nil, at time: Instant) {
-    count = stamp.timer.map { (stamp, end(after: left ?? $0.duration, from: time)) }
+  /// Begins the countdown of a stamp that the process now holds. `timeLeft` is nil if the whole duration is left.
+  mutating func begin(_ stamp: Stamp, timeLeft: Duration? = nil, at time: Instant) {
+    guard let timer = stamp.timer else {
+      countdown = nil
+      return
+    }
+    countdown = (stamp, end(after: timeLeft ?? timer.duration, from: time))
   }
 
   /// Records whether the host runs, and is not busy.
-  mutating func updatePunctuality(of host: Int, _ now: HostsSnapshot) {
-    let caughtUp = max(now.time + CountdownRules.longestLateness, now.hosts[host].lateWakeUp ?? now.time)
-    punctualFrom = now.isHealthy(host) ? min(punctualFrom, caughtUp) : .distantFuture
+  mutating func updatePunctuality(of host: Int, _ snapshot: HostsSnapshot) {
+    guard snapshot.isHealthy(host) else {
+      punctualFrom = .distantFuture
+      return
+    }
+    var caughtUpAt = snapshot.time + CountdownRules.maximumLateness
+    if let lateWakeUp = snapshot.hosts[host].lateWakeUp { caughtUpAt = max(caughtUpAt, lateWakeUp) }
+    punctualFrom = min(punctualFrom, caughtUpAt)
   }
 
   mutating func check(_ step: Step, _ node: Node, _ findings: inout ViolationCollector) {
@@ -42,7 +51,7 @@ struct CountdownRules {
       default: break
       }
     }
-    guard count != nil else { return }
+    guard countdown != nil else { return }
     // A step may store the time that is left before it reads its datagram, but it sends afterwards.
     for effect in step.effects { checkStored(effect, at: step.time, &findings) }
     shorten(step, node)
@@ -51,54 +60,56 @@ struct CountdownRules {
 
   /// Checks that a timed write ends on time, or in the first step of a process that was held up.
   private func checkEnd(_ step: Step, _ findings: inout ViolationCollector) {
-    guard let (stamp, end) = count, step.time > end + CountdownRules.rounding,
-      step.stamp == stamp || step.time > punctualFrom && end > punctualFrom
-    else { return }
+    guard let (stamp, end) = countdown, step.time > end + CountdownRules.tolerance else { return }
+    let stillHoldsStamp = step.stamp == stamp
+    let couldHaveEndedOnTime = step.time > punctualFrom && end > punctualFrom
+    guard stillHoldsStamp || couldHaveEndedOnTime else { return }
     findings.broken(.timersEndOnTime, "holds \(stamp.inWords) \((step.time - end).inWords) after its end")
   }
 
+  /// Shortens the countdown if a verified member sends the same stamp with less time left.
   private mutating func shorten(_ step: Step, _ node: Node) {
-    guard let (stamp, end) = count, case .received(let bytes, let source) = step.event,
-      DatagramPreview(bytes)?.stamp == stamp,
-      let message = try? Wire.decode(bytes, cluster: cluster), let left = message.timeLeft,
-      source == message.sender.address, node.recognizes(message.sender.cookie, of: source),
-      let member = node.copy(of: source), member.incarnation == message.sender.incarnation,
-      member.convergence == .current
-    else { return }
-    count = (stamp, min(end, self.end(after: left, from: step.time)))
+    guard let (stamp, end) = countdown else { return }
+    guard case .received(let bytes, let source) = step.event, DatagramPreview(bytes)?.stamp == stamp else { return }
+    guard let message = try? Wire.decode(bytes, cluster: cluster), let timeLeft = message.timeLeft else { return }
+    guard source == message.sender.address, node.recognizes(message.sender.cookie, of: source) else { return }
+    guard let member = node.copy(of: source) else { return }
+    guard member.incarnation == message.sender.incarnation, member.convergence == .current else { return }
+    countdown = (stamp, min(end, self.end(after: timeLeft, from: step.time)))
   }
 
   private func checkStored(_ effect: Effect, at time: Instant, _ findings: inout ViolationCollector) {
     switch effect {
-    case .store(let stamp, _, let left), .storeVotes(_, let stamp, let left):
-      check(left, of: stamp, "stores", at: time, &findings)
+    case .store(let stamp, _, let timeLeft), .storeVotes(_, let stamp, let timeLeft):
+      check(timeLeft, of: stamp, "stores", at: time, &findings)
     default: break
     }
   }
 
   /// Checks the time left in a step's first datagram. Decoding is slow, and the others say the same.
   private func checkSent(_ step: Step, _ findings: inout ViolationCollector) {
-    for case .send(let bytes, _) in step.effects where DatagramPreview(bytes)?.stamp == count?.stamp {
+    for case .send(let bytes, _) in step.effects where DatagramPreview(bytes)?.stamp == countdown?.stamp {
       guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
       return check(message.timeLeft, of: message.stamp, "sends", at: step.time, &findings)
     }
   }
 
   private func check(
-    _ left: Duration?, of stamp: Stamp, _ verb: String, at time: Instant, _ findings: inout ViolationCollector
+    _ timeLeft: Duration?, of stamp: Stamp, _ verb: String, at time: Instant, _ findings: inout ViolationCollector
   ) {
-    guard let count, count.stamp == stamp, let left = left ?? stamp.timer?.duration else { return }
-    let excess = end(after: left, from: time) - max(count.end, time)
-    guard excess > CountdownRules.rounding else { return }
+    guard let countdown, countdown.stamp == stamp else { return }
+    guard let timeLeft = timeLeft ?? stamp.timer?.duration else { return }
+    let excess = end(after: timeLeft, from: time) - max(countdown.end, time)
+    guard excess > CountdownRules.tolerance else { return }
     findings.broken(.timeLeftIsTrue, "\(verb) \(excess.inWords) too much as the time left of \(stamp.inWords)")
   }
 
-  private func end(after left: Duration, from time: Instant) -> Instant {
-    clock.trueTime(of: clock.now(at: time).monotonic + left)
+  private func end(after timeLeft: Duration, from time: Instant) -> Instant {
+    clock.trueTime(of: clock.now(at: time).monotonic + timeLeft)
   }
 
   /// The tolerance: the time left is rounded up to a millisecond, and a wake-up comes up to 0.1 ms late.
-  private static let rounding: Duration = .microseconds(1100)
-  /// The most by which a busy host delays an event that is due.
-  private static let longestLateness: Duration = .milliseconds(400)
+  private static let tolerance: Duration = .microseconds(1100)
+  /// The maximum time by which a busy host delays an event that is due.
+  private static let maximumLateness: Duration = .milliseconds(400)
 }

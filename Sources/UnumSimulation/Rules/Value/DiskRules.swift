@@ -6,15 +6,15 @@ internal import UnumCore
 struct DiskRules: Sendable {
   /// The last synced stamp; nil without a disk.
   private(set) var synced: Stamp?
-  /// The greatest write that was answered.
-  private var answered = Stamp.initial
+  /// The greatest write that was confirmed.
+  private var greatestConfirmed = Stamp.initial
 
   mutating func markSynced(_ stamp: Stamp) { synced = stamp }
 
-  /// Checks that a new process starts with no less than the greatest answered write.
+  /// Checks that a new process starts with no less than the greatest confirmed write.
   func checkStart(_ stamp: Stamp, _ findings: inout ViolationCollector) {
-    guard synced != nil, stamp < answered else { return }
-    findings.broken(.writesAreStored, "starts with \(stamp), and had answered \(answered)")
+    guard synced != nil, stamp < greatestConfirmed else { return }
+    findings.broken(.writesAreStored, "starts with \(stamp), and had answered \(greatestConfirmed)")
   }
 
   mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
@@ -22,7 +22,7 @@ struct DiskRules: Sendable {
     for effect in step.effects {
       switch effect {
       case .answer(_, .done(let stamp, _)) where step.confirmsOwnWrites:
-        answered = max(answered, stamp)
+        greatestConfirmed = max(greatestConfirmed, stamp)
         if stamp > synced { findings.broken(.writesAreStored, "answers \(stamp), and the disk has \(synced)") }
       // The end of a timed write waits for no disk: the next process would make it again.
       case .publish(let stamp) where !step.effects.contains(where: { $0.isEnd(stamp) }):
@@ -38,7 +38,7 @@ struct DiskRules: Sendable {
           findings.broken(.writesAreStored, "sends \(stamp), and the disk has \(synced)")
         }
       // The node gave up a stamp that no clock allowed.
-      case .retract(let stamp): answered = min(answered, stamp)
+      case .retract(let stamp): greatestConfirmed = min(greatestConfirmed, stamp)
       default: break
       }
     }

@@ -10,40 +10,45 @@ struct EarlyEndRule {
     var duration: Duration
   }
 
-  /// When each timed stamp began, by its end. Concurrent writes may have the same end.
+  /// The start of each timed write, keyed by its end (the stamp that follows when its timer runs out), and then by its
+  /// own stamp. Concurrent writes may have the same end.
   private var starts: [Stamp: [Stamp: Start]] = [:]
   /// The drift of the fastest clock so far, in parts per million.
-  private var drift: Int64 = 0
+  private var maximumDrift: Int64 = 0
 
-  mutating func allowDrift(of clock: HostClock) { drift = max(drift, clock.drift) }
+  mutating func allowDrift(of clock: HostClock) { maximumDrift = max(maximumDrift, clock.drift) }
 
   /// Records that a process holds this stamp, or that the voters have committed it.
-  mutating func began(_ stamp: Stamp, at time: Instant) {
-    guard let end = stamp.end, let timer = stamp.timer, starts[end]?[stamp] == nil else { return }
+  mutating func recordStart(_ stamp: Stamp, at time: Instant) {
+    guard let end = stamp.end, let timer = stamp.timer else { return }
+    guard starts[end]?[stamp] == nil else { return }
     starts[end, default: [:]][stamp] = Start(time: time, duration: timer.duration)
   }
 
   /// Checks the ends that a step publishes, without voters. Nobody wrote an end, but nodes may hold it once it appears.
   mutating func check(_ step: Step, _ history: inout WriteHistory, _ findings: inout ViolationCollector) {
     for case .publish(let stamp) in step.effects {
-      began(stamp, at: step.time)
+      recordStart(stamp, at: step.time)
       history.linkEnd(of: stamp)
-      guard starts[stamp] != nil, !history.wasWritten(stamp) else { continue }
+      let isNewEnd = starts[stamp] != nil && !history.wasWritten(stamp)
+      guard isNewEnd else { continue }
       check(stamp, at: step.time, &findings)
-      history.mayHold(stamp)
+      history.allow(stamp)
     }
   }
 
   /// Checks the first appearance of a stamp, if it is an end.
   func check(_ stamp: Stamp, at time: Instant, _ findings: inout ViolationCollector) {
-    guard let due = starts[stamp]?.values.map(earliestEnd).min(), time + EarlyEndRule.rounding < due else { return }
-    findings.broken(.timersAreNeverEarly, "\(stamp.inWords) ends a timed write \((due - time).inWords) early")
+    guard let earliestAllowed = starts[stamp]?.values.map(earliestEnd).min() else { return }
+    guard time + EarlyEndRule.tolerance < earliestAllowed else { return }
+    findings.broken(
+      .timersAreNeverEarly, "\(stamp.inWords) ends a timed write \((earliestAllowed - time).inWords) early")
   }
 
   private func earliestEnd(_ start: Start) -> Instant {
-    start.time + start.duration * 1_000_000 / (1_000_000 + drift)
+    start.time + start.duration * 1_000_000 / (1_000_000 + maximumDrift)
   }
 
   /// The tolerance: each reading of a simulated clock is rounded to a microsecond.
-  private static let rounding: Duration = .microseconds(5)
+  private static let tolerance: Duration = .microseconds(5)
 }

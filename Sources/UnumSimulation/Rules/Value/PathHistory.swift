@@ -3,34 +3,39 @@ internal import UnumCore
 /// Since when each pair of hosts has reached each other with nothing in the way.
 struct PathHistory {
   /// The times by pair of hosts; the distant future while something is in the way.
-  private var since: [[Instant]] = []
+  private var clearSince: [[Instant]] = []
   /// Since when names have resolved correctly.
-  private(set) var namesSince = Instant(microseconds: 0)
+  private(set) var namesCorrectSince = Instant(microseconds: 0)
 
-  /// The most hosts whose paths are tracked, as many as a trial can have. Each action looks at all pairs, which would
-  /// be too slow for a thousand hosts.
-  static let mostHosts = 50
+  /// The maximum number of hosts whose paths are tracked, as many as a trial can have. Each action looks at all pairs,
+  /// which would be too slow for a thousand hosts.
+  static let maximumHosts = 50
 
-  func since(_ one: Int, _ other: Int) -> Instant {
-    one < since.count && other < since.count ? since[one][other] : .distantFuture
+  func clearSince(_ one: Int, _ other: Int) -> Instant {
+    guard one < clearSince.count, other < clearSince.count else { return .distantFuture }
+    return clearSince[one][other]
   }
 
   /// Updates the paths after an action. `isQuiet` says that only cuts lose datagrams, and there is no flood.
-  mutating func updatePaths(_ now: HostsSnapshot, _ network: Network, isQuiet: Bool, namesAreTrue: Bool) {
-    let count = now.hosts.count
-    guard count <= PathHistory.mostHosts else { return }
-    while since.count < count { since.append([]) }
-    for index in since.indices { while since[index].count < count { since[index].append(.distantFuture) } }
+  mutating func updatePaths(_ snapshot: HostsSnapshot, _ network: Network, isQuiet: Bool, namesAreCorrect: Bool) {
+    let count = snapshot.hosts.count
+    guard count <= PathHistory.maximumHosts else { return }
+    while clearSince.count < count { clearSince.append([]) }
+    for host in clearSince.indices {
+      while clearSince[host].count < count { clearSince[host].append(.distantFuture) }
+    }
+    func isOpenBothWays(_ one: Int, _ other: Int) -> Bool {
+      network.isOpen(from: one, to: other) && network.isOpen(from: other, to: one)
+    }
     for one in 0..<count {
-      for other in one + 1..<max(count, one + 1) {
-        let isClear =
-          isQuiet && now.isHealthy(one) && now.isHealthy(other) && network.isOpen(from: one, to: other)
-          && network.isOpen(from: other, to: one)
-        let start = isClear ? min(since[one][other], now.time) : .distantFuture
-        since[one][other] = start
-        since[other][one] = start
+      for other in (one + 1)..<count {
+        let areHealthy = snapshot.isHealthy(one) && snapshot.isHealthy(other)
+        let isClear = isQuiet && areHealthy && isOpenBothWays(one, other)
+        let start = isClear ? min(clearSince[one][other], snapshot.time) : .distantFuture
+        clearSince[one][other] = start
+        clearSince[other][one] = start
       }
     }
-    namesSince = namesAreTrue ? min(namesSince, now.time) : .distantFuture
+    namesCorrectSince = namesAreCorrect ? min(namesCorrectSince, snapshot.time) : .distantFuture
   }
 }

@@ -3,52 +3,55 @@ internal import UnumCore
 /// The stamps that one process adopted, and since when it has listed each member.
 struct ProcessHistory {
   /// A stamp that the process adopted.
-  struct Held {
+  struct Adoption {
     var since: Instant
     var stamp: Stamp
     /// How many other members the process listed as active at that time.
-    var others: Int
+    var activePeerCount: Int
   }
 
-  let started: Instant
+  let startedAt: Instant
   /// The base of the process's next write.
   private(set) var latest = Stamp.initial
-  private var listed: [Address: Instant] = [:]
-  private var history: [Held] = []
+  private var listedSince: [Address: Instant] = [:]
+  private var history: [Adoption] = []
 
   init(at time: Instant = Instant(microseconds: 0)) {
-    started = time
-    history = [Held(since: time, stamp: .initial, others: 0)]
+    startedAt = time
+    history = [Adoption(since: time, stamp: .initial, activePeerCount: 0)]
   }
 
   /// How many other members the process lists as active.
-  var others: Int { listed.count }
+  var activePeerCount: Int { listedSince.count }
 
-  func lists(_ address: Address, since time: Instant) -> Bool { listed[address].map { $0 < time } ?? false }
+  func lists(_ address: Address, since time: Instant) -> Bool {
+    guard let listedAt = listedSince[address] else { return false }
+    return listedAt < time
+  }
 
-  /// The stamp that the process held at that time; nil if it was not running yet.
-  func held(at time: Instant) -> Held? { history.last { $0.since <= time } }
+  /// The last adoption up to that time; nil if it was not running yet.
+  func adoption(at time: Instant) -> Adoption? { history.last { $0.since <= time } }
 
-  mutating func append(_ step: Step, own address: Address, tombstoneLifetime: Duration) {
+  mutating func append(_ step: Step, localAddress: Address, tombstoneLifetime: Duration) {
     latest = step.latest
-    if case .moved = step.event { listed = [:] }
+    if case .moved = step.event { listedSince = [:] }
     for effect in step.effects {
       switch effect {
       case .publish(let stamp), .retract(let stamp):
-        history.append(Held(since: step.time, stamp: stamp, others: listed.count))
-        if history.count > ProcessHistory.kept { history.removeFirst(ProcessHistory.kept / 2) }
-      case .report(.memberChanged(_, let other, _, let to, _)) where other != address:
-        if to != .alive && to != .suspect {
-          listed[other] = nil
-        } else if listed[other] == nil {
-          listed[other] = step.time
+        history.append(Adoption(since: step.time, stamp: stamp, activePeerCount: listedSince.count))
+        if history.count > ProcessHistory.maximumAdoptions { history.removeFirst(ProcessHistory.maximumAdoptions / 2) }
+      case .report(.memberChanged(_, let other, _, let newStatus, _)) where other != localAddress:
+        if !newStatus.isActive {
+          listedSince[other] = nil
+        } else if listedSince[other] == nil {
+          listedSince[other] = step.time
         }
-      case .report(.stalled(let stall)) where stall > tombstoneLifetime: listed = [:]
+      case .report(.stalled(let stall)) where stall > tombstoneLifetime: listedSince = [:]
       default: break
       }
     }
   }
 
   /// How many stamps are kept: more than can arrive while one spreads.
-  private static let kept = 256
+  private static let maximumAdoptions = 256
 }

@@ -1,8 +1,8 @@
 // Compares what a client hears about the copies of its write with what processes and their disks really had.
 //
 // A member that is counted may have crashed a moment ago. So we count every process that ever held the write, or a
-// stamp that keeps it. But a majority is a majority of hosts, however often they restart. Two majorities share a host,
-// so the two sides of a partition can never both confirm one.
+// stamp that keeps it (see `WriteHistory`). But a majority is a majority of hosts, however often they restart. Two
+// majorities share a host, so the two sides of a partition can never both confirm one.
 
 internal import UnumCore
 
@@ -11,58 +11,67 @@ struct ReceiptRule: Sendable {
   private struct Process: Sendable {
     let host: Int
     /// All stamps that the process held, oldest first.
-    var held: [Stamp]
+    var stamps: [Stamp]
     /// The greatest stamp on its disk; nil if it had none.
     var stored: Stamp?
   }
 
   private var processes: [Process] = []
   /// The process that each host has now.
-  private var current: [Int: Int] = [:]
+  private var currentProcess: [Int: Int] = [:]
   /// The greatest stamp that each voter's disk has accepted. Its process need not know that it was committed.
   private var accepted: [Int: Stamp] = [:]
   /// The open requests for a majority.
-  private var majorities: Set<RequestID> = []
+  private var majorityRequests: Set<RequestID> = []
   /// The open requests for copies of a forced write.
-  private var forced: Set<RequestID> = []
+  private var forcedRequests: Set<RequestID> = []
 
-  mutating func started(_ host: Int, with stamp: Stamp, stored: Stamp?) {
-    current[host] = processes.count
-    processes.append(Process(host: host, held: [stamp], stored: stored))
+  mutating func processStarted(_ host: Int, with stamp: Stamp, stored: Stamp?) {
+    currentProcess[host] = processes.count
+    processes.append(Process(host: host, stamps: [stamp], stored: stored))
   }
 
   mutating func markSynced(_ stamp: Stamp, on host: Int) {
-    if let process = current[host] { processes[process].stored = max(processes[process].stored ?? stamp, stamp) }
+    guard let process = currentProcess[host] else { return }
+    let previous = processes[process].stored ?? stamp
+    processes[process].stored = max(previous, stamp)
   }
 
   mutating func markAccepted(_ stamp: Stamp, on host: Int) { accepted[host] = max(accepted[host] ?? stamp, stamp) }
 
   /// Checks a step's receipts. `hosts` is the true size of the cluster.
   mutating func check(_ step: Step, _ history: WriteHistory, hosts: Int, _ findings: inout ViolationCollector) {
-    if let process = current[step.host], processes[process].held.last != step.stamp {
-      processes[process].held.append(step.stamp)
+    if let process = currentProcess[step.host], processes[process].stamps.last != step.stamp {
+      processes[process].stamps.append(step.stamp)
     }
-    if case .copiesWanted(_, .majority, _, let request, _) = step.event { majorities.insert(request) }
-    if case .copiesWanted(_, _, _, let request, true) = step.event { forced.insert(request) }
+    if case .copiesWanted(_, .majority, _, let request, _) = step.event { majorityRequests.insert(request) }
+    if case .copiesWanted(_, _, _, let request, isForced: true) = step.event { forcedRequests.insert(request) }
     for case .answer(let request, .copied(let receipt)) in step.effects where !history.hasCollision {
-      let isForced = forced.remove(request) != nil
+      let isForced = forcedRequests.remove(request) != nil
       let keepers = history.possibleKeepers(of: receipt.stamp, isForced: isForced)
-      let holders = processes.filter { !keepers.isDisjoint(with: $0.held) }
+      let holders = processes.filter { $0.stamps.contains(where: keepers.contains) }
       check(receipt, holders, &findings)
-      if receipt.outcome == .overwritten, history.certainlyKeeps(receipt.stamp, isForced: isForced, step.latest) {
+      if receipt.outcome == .overwritten, history.certainlyKeeps(receipt.stamp, isForced: isForced, in: step.latest) {
         findings.broken(
           .receiptsAreTrue, "says that \(receipt.stamp) is overwritten, but it led to \(step.latest)")
       }
-      let holding = Set(holders.map(\.host)).count
-      if majorities.remove(request) != nil, receipt.outcome == .copied, 2 * holding <= hosts {
-        findings.broken(.majorityIsTrue, "confirms a majority for \(receipt.stamp), which \(holding) of \(hosts) held")
+      let holdingHosts = Set(holders.map(\.host)).count
+      let wantedMajority = majorityRequests.remove(request) != nil
+      let isMajority = 2 * holdingHosts > hosts
+      if wantedMajority, receipt.outcome == .copied, !isMajority {
+        findings.broken(
+          .majorityIsTrue, "confirms a majority for \(receipt.stamp), which \(holdingHosts) of \(hosts) held")
       }
     }
   }
 
   private func check(_ receipt: Receipt, _ holders: [Process], _ findings: inout ViolationCollector) {
-    let shown = holders.count { $0.stored.map { $0 >= receipt.stamp } ?? false }
-    let stored = max(shown, accepted.values.count { $0 >= receipt.stamp })
+    let storedByHolders = holders.count { holder in
+      guard let stamp = holder.stored else { return false }
+      return stamp >= receipt.stamp
+    }
+    let storedByVoters = accepted.values.count { $0 >= receipt.stamp }
+    let stored = max(storedByHolders, storedByVoters)
     guard receipt.copies > holders.count || receipt.onDisk > stored else { return }
     findings.broken(
       .receiptsAreTrue,

@@ -1,4 +1,5 @@
 // Checks that a process publishes only written stamps, in rising order, and accounts for its overwritten writes.
+// A write's base is the stamp that it was made on top of (see `WriteHistory`).
 
 internal import UnumCore
 
@@ -10,22 +11,22 @@ struct StampRules {
   private(set) var overwritten: Set<Stamp> = []
   /// The bases of the writes that wait for the disk, by generation.
   private var bases: [UInt64: Stamp] = [:]
-  /// Generations whose write was made in one step with the one before, and on top of it.
-  private var chained: [ClosedRange<UInt64>] = []
+  /// The generations of writes that were made on top of another write of the same step.
+  private var chainedGenerations: [ClosedRange<UInt64>] = []
   /// The base of the next write.
   private var latest: Stamp
   /// The latest write that was accepted.
   private var ownWrite: Stamp?
-  /// The changes of unanswered requests.
+  /// The changes of pending requests.
   private var changes: [RequestID: Write.Change] = [:]
   /// The requests for forced writes, and the stamps that the node has said it could not force.
-  private var forced: Set<RequestID> = []
-  private var unforced: Set<Stamp> = []
-  /// The wall clock at the request of each forced write. With a disk, its answer comes later.
+  private var forcedRequests: Set<RequestID> = []
+  private var unforcedStamps: Set<Stamp> = []
+  /// The wall clock at the request of each forced write. With a disk, its result comes later.
   private var forcedAt: [RequestID: UInt64] = [:]
   /// The accepted writes that were forced.
   private var acceptedForced: Set<Stamp> = []
-  /// For each step whose writes wait for the disk: the base of its first unanswered write, and its last write.
+  /// For each step whose writes wait for the disk: the base of its first pending write, and its last write.
   private var batches: [(base: Stamp, last: Stamp)] = []
 
   init(_ stamp: Stamp = .initial) {
@@ -40,11 +41,11 @@ struct StampRules {
     checkForced(step, released: released, history, &findings)
     rememberBase(of: step)
     if case .writeRequested(let change, let request, _) = step.event { changes[request] = change }
-    var before = published
+    var previouslyPublished = published
     for effect in step.effects {
       switch effect {
       case .publish(let stamp):
-        before = published
+        previouslyPublished = published
         checkPublished(stamp, history, isLatest: step.latest == step.stamp, &findings)
         published = stamp
       case .retract(let stamp):
@@ -52,23 +53,15 @@ struct StampRules {
         checkRetracted(to: stamp, ceiling: ceiling, &history, &findings)
         published = stamp
         ownWrite = nil
-      case .report(.writeOverwritten(let write, let winner))
-      where winner == write.end && history.certainlyKeeps(write, winner):
-        findings.broken(.endsAreNoCollisions, "\(write) is reported as overwritten by its own end")
       case .report(.writeOverwritten(let write, let winner)):
-        ownWrite = nil
-        // A write that was overwritten while it waited for the disk is reported just before it is answered.
-        let isOurs = accepted.contains(write) || step.effects.contains { $0.isAcceptance(of: write) }
-        let isKept = winner != write && history.certainlyKeeps(write, isForced: acceptedForced.contains(write), winner)
-        if !overwritten.insert(write).inserted || !isOurs || winner < write || isKept {
-          findings.broken(.lossIsTrue, "\(write) is reported as overwritten by \(winner)")
-        }
-      case .store(let stamp, let lineage, _) where lineage.isForced: history.storesForced(stamp)
+        checkOverwritten(write, by: winner, step, history, &findings)
+      case .store(let stamp, let lineage, _) where lineage.isForced: history.recordForcedStore(stamp)
       case .answer(let request, .done(let stamp, _)) where !step.hasVoters:
         if case .notified(_, _, _, request) = step.event { break }
         ownWrite = overwritten.contains(stamp) ? nil : stamp
         accepted.insert(stamp)
-        link(stamp, of: request, to: bases[stamp.generation] ?? before, &history, &findings)
+        let base = bases[stamp.generation] ?? previouslyPublished
+        link(stamp, of: request, to: base, &history, &findings)
       case .answer(let request, _): changes[request] = nil
       default: break
       }
@@ -76,20 +69,45 @@ struct StampRules {
     if step.stamp != published { findings.broken(.publishedIsHeld, "holds \(step.stamp), published \(published)") }
   }
 
+  /// Checks a report that one of the process's writes was overwritten.
+  private mutating func checkOverwritten(
+    _ write: Stamp, by winner: Stamp, _ step: Step, _ history: WriteHistory, _ findings: inout ViolationCollector
+  ) {
+    if winner == write.end, history.certainlyKeeps(write, in: winner) {
+      findings.broken(.endsAreNoCollisions, "\(write) is reported as overwritten by its own end")
+      return
+    }
+    ownWrite = nil
+    let isFirstReport = overwritten.insert(write).inserted
+    // A write that was overwritten while it waited for the disk is reported just before its result.
+    let wasAcceptedHere = accepted.contains(write) || step.accepts(write)
+    let isForced = acceptedForced.contains(write)
+    let isKept = winner != write && history.certainlyKeeps(write, isForced: isForced, in: winner)
+    let mayBeLost = winner >= write && !isKept
+    if isFirstReport, wasAcceptedHere, mayBeLost { return }
+    findings.broken(.lossIsTrue, "\(write) is reported as overwritten by \(winner)")
+  }
+
+  /// Adds an accepted write to the history, on top of its base, and checks it against its request.
   private mutating func link(
     _ stamp: Stamp, of request: RequestID, to base: Stamp, _ history: inout WriteHistory,
     _ findings: inout ViolationCollector
   ) {
     let change = changes.removeValue(forKey: request)
-    if chained.contains(where: { $0.contains(stamp.nextGeneration) }) { bases[stamp.nextGeneration] = stamp }
-    let batch = batches.lastIndex { $0.base < stamp && stamp <= $0.last }
-    let batchBase = batch.map { exchange(&batches[$0].base, with: stamp) }
-    batches.removeAll { $0.last <= stamp }
-    guard forced.remove(request) == nil || unforced.contains(stamp) else {
-      acceptedForced.insert(stamp)
-      return history.wrote(stamp, onTopOf: batchBase ?? base, isForced: true)
+    let isBaseOfNextWrite = chainedGenerations.contains { $0.contains(stamp.nextGeneration) }
+    if isBaseOfNextWrite { bases[stamp.nextGeneration] = stamp }
+    var batchBase: Stamp?
+    if let index = batches.lastIndex(where: { $0.base < stamp && stamp <= $0.last }) {
+      batchBase = batches[index].base
+      batches[index].base = stamp
     }
-    history.wrote(stamp, onTopOf: base)
+    batches.removeAll { $0.last <= stamp }
+    let wasForceRequested = forcedRequests.remove(request) != nil
+    if wasForceRequested, !unforcedStamps.contains(stamp) {
+      acceptedForced.insert(stamp)
+      return history.recordWrite(stamp, onTopOf: batchBase ?? base, isForced: true)
+    }
+    history.recordWrite(stamp, onTopOf: base)
     if let change { check(stamp, of: change, onTopOf: base, &findings) }
   }
 
@@ -97,21 +115,29 @@ struct StampRules {
   private mutating func checkForced(
     _ step: Step, released: UInt64, _ history: WriteHistory, _ findings: inout ViolationCollector
   ) {
-    let allows = { (wall: UInt64, stamp: Stamp) in wall >= released && stamp.generation <= wall / 1000 + 1001 }
-    for case .answer(let request, .done(let stamp, .some)) in step.effects {
-      unforced.insert(stamp)
-      guard allows(forcedAt[request] ?? step.wall, stamp), allows(step.wall, stamp) else { continue }
+    // A forced write takes the wall clock's milliseconds as its generation. The clock must be set, and the stamp may be
+    // about a second ahead of it at most.
+    func clockAllowsForcing(_ wall: UInt64, _ stamp: Stamp) -> Bool {
+      let isClockSet = wall >= released
+      let maximumLead: UInt64 = 1001
+      return isClockSet && stamp.generation <= wall / 1000 + maximumLead
+    }
+    for case .answer(let request, .done(let stamp, notForced: .some)) in step.effects {
+      unforcedStamps.insert(stamp)
+      let wallAtRequest = forcedAt[request] ?? step.wall
+      guard clockAllowsForcing(wallAtRequest, stamp), clockAllowsForcing(step.wall, stamp) else { continue }
       findings.broken(.forcedWritesWin, "\(stamp) was not forced, although the clock allowed it")
     }
-    guard case .writeRequested(_, let request, true) = step.event, !step.hasVoters else { return }
-    forced.insert(request)
+    guard case .writeRequested(_, let request, isForced: true) = step.event, !step.hasVoters else { return }
+    forcedRequests.insert(request)
     forcedAt[request] = step.wall
-    let isMade =
-      step.latest == step.stamp ? step.effects.contains { $0.isAcceptance(of: step.latest) } : step.latest != latest
-    guard isMade, allows(step.wall, step.latest) else { return }
-    // A write that did not take the clock is this rule's concern. The other rules treat it as a plain write.
-    if step.latest.generation < step.wall / 1000 { forced.remove(request) }
-    guard let rival = history.greatest(below: step.wall / 1000), rival >= step.latest else { return }
+    let waitsForDisk = step.latest != step.stamp
+    let hasMadeWrite = waitsForDisk ? step.latest != latest : step.accepts(step.latest)
+    guard hasMadeWrite, clockAllowsForcing(step.wall, step.latest) else { return }
+    let clockGeneration = step.wall / 1000
+    // If the write did not take its generation from the clock, the other rules treat it as a plain write.
+    if step.latest.generation < clockGeneration { forcedRequests.remove(request) }
+    guard let rival = history.greatest(below: clockGeneration), rival >= step.latest else { return }
     findings.broken(.forcedWritesWin, "\(step.latest) was forced, and is not above \(rival)")
   }
 
@@ -123,11 +149,12 @@ struct StampRules {
     bases[base.nextGeneration] = base
     batches.append((base, step.latest))
     if base.nextGeneration < step.latest.generation {
-      chained.append(base.nextGeneration + 1...step.latest.generation)
+      chainedGenerations.append((base.nextGeneration + 1)...step.latest.generation)
     }
   }
 
-  /// Checks what depends on the stamp before a write: its place above an end, what follows by default, the other bits.
+  /// Checks the parts of a write that depend on its base: a generation above the end of the base's timer, the default
+  /// `then` of a timed write, and the bits that `setBit` leaves alone.
   private func check(_ stamp: Stamp, of change: Write.Change, onTopOf base: Stamp, _ findings: inout ViolationCollector)
   {
     if let end = base.end, stamp.generation <= end.generation {
@@ -145,8 +172,9 @@ struct StampRules {
   ) {
     if stamp <= published { findings.broken(.stampsGrow, "\(stamp) published after \(published)") }
     if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
-    if isLatest, let own = ownWrite, own.generation == stamp.generation, own != stamp {
-      findings.broken(.lossIsTold, "\(own) was replaced by \(stamp)")
+    guard isLatest, let ownWrite else { return }
+    if ownWrite.generation == stamp.generation, ownWrite != stamp {
+      findings.broken(.lossIsTold, "\(ownWrite) was replaced by \(stamp)")
     }
   }
 
@@ -158,20 +186,25 @@ struct StampRules {
     if published.generation <= ceiling || stamp.generation > ceiling {
       findings.broken(.stampsGrow, "\(published) was given up for \(stamp)")
     }
-    if stamp == Stamp(generation: 1, value: published.value) { history.mayHold(stamp) }
+    if stamp == Stamp(generation: 1, value: published.value) { history.allow(stamp) }
     if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
   }
 
-  /// How many accepted writes the published stamp certainly does not keep, without plain ones before a forced one.
+  /// How many accepted writes the published stamp certainly does not keep. Plain writes that precede a forced one are
+  /// not counted.
   func losses(_ history: WriteHistory) -> Int {
-    let way = history.way(to: published)
+    let path = history.path(to: published)
     let lostForced = acceptedForced.count { !history.possibleKeepers(of: $0, isForced: true).contains(published) }
-    return lostForced + accepted.subtracting(acceptedForced).count { way.passes($0) == false }
+    let lostPlain = accepted.subtracting(acceptedForced).count(where: path.certainlyOmits)
+    return lostForced + lostPlain
   }
 }
 
-extension Effect {
-  fileprivate func isAcceptance(of write: Stamp) -> Bool {
-    if case .answer(_, .done(write, _)) = self { true } else { false }
+extension Step {
+  /// Whether this step confirms this write to a client.
+  fileprivate func accepts(_ write: Stamp) -> Bool {
+    effects.contains { effect in
+      if case .answer(_, .done(write, _)) = effect { true } else { false }
+    }
   }
 }

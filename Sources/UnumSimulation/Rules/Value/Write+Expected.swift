@@ -4,7 +4,7 @@ internal import UnumCore
 
 extension Stamp {
   /// The generation of a write on top of this stamp, without voters. The end of a timed write takes the one between.
-  var nextGeneration: UInt64 { generation + (timer == nil ? 1 : 2) }
+  var nextGeneration: UInt64 { timer == nil ? generation + 1 : generation + 2 }
 }
 
 extension Write.Change {
@@ -13,10 +13,14 @@ extension Write.Change {
     switch self {
     case .set(let value): return Stamp(generation: base.nextGeneration, value: value)
     case .setTimed(let value, let duration, let then):
-      let timer = Stamp.Timer(duration: duration, then: then ?? (base.end ?? base).value)
+      // By default the value returns to that of the base, or to the value that a timed base would have ended in.
+      let fallback = base.end ?? base
+      let timer = Stamp.Timer(duration: duration, then: then ?? fallback.value)
       return Stamp(generation: base.nextGeneration, value: value, timer: timer)
     case .setBit(let bit, let isOn) where base.timer == nil:
-      return Stamp(generation: base.nextGeneration, value: base.value & ~(1 << bit) | (isOn ? 1 << bit : 0))
+      let mask: Int64 = 1 << bit
+      let value = isOn ? base.value | mask : base.value & ~mask
+      return Stamp(generation: base.nextGeneration, value: value)
     case .setBit, .add: return nil
     }
   }
@@ -24,16 +28,19 @@ extension Write.Change {
   /// Whether this change can produce this value and timer from some base.
   func canMake(_ stamp: Stamp) -> Bool {
     switch self {
-    case .set(let value): stamp.value == value && stamp.timer == nil
+    case .set(let value): return stamp.value == value && stamp.timer == nil
     case .setTimed(let value, let duration, let then):
-      stamp.value == value && stamp.timer?.duration == duration && (then == nil || then == stamp.timer?.then)
-    case .setBit(let bit, let isOn): (stamp.value >> bit & 1 == 1) == isOn && stamp.timer == nil
-    case .add: stamp.timer == nil
+      guard stamp.value == value, let timer = stamp.timer, timer.duration == duration else { return false }
+      return then == nil || then == timer.then
+    case .setBit(let bit, let isOn):
+      let isOnInStamp = (stamp.value >> bit) & 1 == 1
+      return isOnInStamp == isOn && stamp.timer == nil
+    case .add: return stamp.timer == nil
     }
   }
 
   /// Whether the change replaces the whole value. Only such changes are allowed while a timer runs.
-  var isWhole: Bool {
+  var replacesWholeValue: Bool {
     switch self {
     case .set, .setTimed: true
     case .setBit, .add: false

@@ -1,12 +1,12 @@
-// The history of clients' operations, and a check that it is linearizable: that one order explains all answers.
+// The history of clients' operations, and a check that it is linearizable: that one order explains all results.
 //
 // In general that takes a search through all orders. Here one sweep is exact, because each write raises the generation
-// by one, so answers say where in the order they belong. What remains is to find, for each generation that no answer
+// by one, so results say where in the order they belong. What remains is to find, for each generation that no result
 // claims, an operation with an unknown outcome that could have written it. Clients make that easy:
 //
 // - They add 1, or so much that it always overflows.
 // - Each sets its own multiple of `Schedule.valueSpacing`, so a value shows its set and how many adds have followed.
-// - A condition is a stamp that the history has as an answer, or one that can never be.
+// - A condition is a stamp that the history has as a result, or one that can never exist.
 //
 // Timed writes and single bits do not keep to that, so `HistoryMatching` checks the histories that have some.
 
@@ -19,7 +19,7 @@ package struct ClientHistory: Sendable {
     package var operation: ConsensusOperation
     package var start: Int
     package var end: Int
-    /// The answer; nil if none came, which is the same as an unknown outcome.
+    /// The result; nil if none came, which is the same as an unknown outcome.
     package var outcome: Answer?
 
     package init(_ operation: ConsensusOperation, start: Int, end: Int = .max, outcome: Answer? = nil) {
@@ -29,7 +29,7 @@ package struct ClientHistory: Sendable {
       self.outcome = outcome
     }
 
-    /// The stamp in its answer.
+    /// The stamp in its result.
     package var stamp: Stamp? {
       switch outcome {
       case .done(let stamp, _), .conditionFailed(let stamp), .overflow(let stamp), .timerRunning(let stamp): stamp
@@ -45,7 +45,13 @@ package struct ClientHistory: Sendable {
       }
     }
 
-    var hasWritten: Bool { if case .done = outcome { operation.change != .read } else { false } }
+    var hasWritten: Bool {
+      guard case .done = outcome else { return false }
+      return operation.change != .read
+    }
+
+    /// By how much the operation is known to have raised the generation.
+    var generationIncrease: UInt64 { hasWritten ? 1 : 0 }
 
     fileprivate var needsMatching: Bool {
       switch operation.change {
@@ -61,7 +67,7 @@ package struct ClientHistory: Sendable {
 
   package init(initial: Stamp) { self.initial = initial }
 
-  /// Why no order explains the answers; nil if the history is linearizable.
+  /// Why no order explains the results; nil if the history is linearizable.
   package var flaw: String? {
     do throws(HistoryError) {
       if entries.contains(where: \.needsMatching) {
@@ -73,12 +79,12 @@ package struct ClientHistory: Sendable {
       }
       return nil
     } catch {
-      return error.words
+      return error.description
     }
   }
 
   /// This history with each "not applied" turned into an unknown outcome.
-  var withoutPromises: ClientHistory {
+  var treatingNotAppliedAsUnknown: ClientHistory {
     var history = self
     for index in entries.indices {
       if case .notApplied = entries[index].outcome { history.entries[index].outcome = nil }
@@ -88,20 +94,21 @@ package struct ClientHistory: Sendable {
 }
 
 /// Why no order explains a history.
-struct HistoryError: Error { var words: String }
+struct HistoryError: Error { var description: String }
 
 /// One pass through a history, in the order of time.
 private struct LinearizabilitySweep {
-  /// The values that answers show or imply, by generation.
+  /// The values that results show or imply, by generation.
   private var values: [UInt64: Int64]
-  /// The generations that answered writes made.
+  /// The generations that confirmed writes made.
   private var written: Set<UInt64> = []
   /// The values of the sets that somebody saw. Such a set cannot stand in for a write that nobody saw.
   private var seenSets: Set<Int64> = []
-  /// The highest generation in any answer so far.
+  /// The highest generation in any result so far.
   private var floor: UInt64
-  /// Open writes that have started and explain no generation yet: those that fit only one, and how many fit any.
+  /// Open writes that have started and explain no generation yet, and that fit only one particular generation.
   private var constrained: [ConsensusOperation] = []
+  /// How many other open adds and sets are still unused. Those are not tied to a generation.
   private var spareAdds = 0
   private var spareSets = 0
   private let initial: Stamp
@@ -115,20 +122,20 @@ private struct LinearizabilitySweep {
   mutating func run(_ entries: [ClientHistory.Entry]) throws(HistoryError) {
     var events: [(time: Int, entry: Int, isEnd: Bool)] = []
     for (index, entry) in entries.enumerated() {
-      events.append((entry.start, index, false))
+      events.append((time: entry.start, entry: index, isEnd: false))
       guard let stamp = entry.stamp else { continue }
-      events.append((entry.end, index, true))
+      events.append((time: entry.end, entry: index, isEnd: true))
       try learn(stamp)
-      if entry.hasWritten, !written.insert(stamp.generation).inserted {
-        throw HistoryError(words: "two writes made \(stamp)")
-      }
+      guard entry.hasWritten else { continue }
+      let isFirstWriter = written.insert(stamp.generation).inserted
+      guard isFirstWriter else { throw HistoryError(description: "two writes made \(stamp)") }
     }
-    var floors = [UInt64](repeating: 0, count: entries.count)
+    var floorAtStart = [UInt64](repeating: 0, count: entries.count)
     for (_, index, isEnd) in events.sorted(by: { $0.time < $1.time }) {
       if isEnd {
-        try finish(entries[index], notBefore: floors[index])
+        try finish(entries[index], notBefore: floorAtStart[index])
       } else {
-        floors[index] = floor
+        floorAtStart[index] = floor
         if entries[index].isOpen { offer(entries[index].operation) }
       }
     }
@@ -137,24 +144,28 @@ private struct LinearizabilitySweep {
   /// Records a stamp, and those before it back to the last set.
   private mutating func learn(_ seen: Stamp) throws(HistoryError) {
     guard seen.generation >= initial.generation, seen.value > 0 else {
-      throw HistoryError(words: "nobody wrote \(seen)")
+      throw HistoryError(description: "nobody wrote \(seen)")
     }
     var stamp = seen
     while values[stamp.generation] == nil {
       values[stamp.generation] = stamp.value
       if stamp.value.isMultiple(of: Schedule.valueSpacing) {
-        guard seenSets.insert(stamp.value).inserted else { throw HistoryError(words: "\(stamp.value) was set twice") }
+        let isNewValue = seenSets.insert(stamp.value).inserted
+        guard isNewValue else { throw HistoryError(description: "\(stamp.value) was set twice") }
         return
       }
       stamp = Stamp(generation: stamp.generation - 1, value: stamp.value - 1)
     }
     guard values[stamp.generation] != stamp.value else { return }
-    throw HistoryError(words: "\(seen) cannot follow \(known(stamp.generation))")
+    throw HistoryError(description: "\(seen) cannot follow \(observedStamp(stamp.generation))")
   }
 
   /// The stamp of a generation, with a value that fits nothing if nobody saw it.
-  private func known(_ generation: UInt64) -> Stamp { Stamp(generation: generation, value: values[generation] ?? .min) }
+  private func observedStamp(_ generation: UInt64) -> Stamp {
+    Stamp(generation: generation, value: values[generation] ?? .min)
+  }
 
+  /// Makes an open operation available to explain a generation.
   private mutating func offer(_ operation: ConsensusOperation) {
     switch operation.change {
     case .add(1) where operation.condition == nil: spareAdds += 1
@@ -164,34 +175,36 @@ private struct LinearizabilitySweep {
     }
   }
 
-  private mutating func finish(_ entry: ClientHistory.Entry, notBefore least: UInt64) throws(HistoryError) {
+  private mutating func finish(_ entry: ClientHistory.Entry, notBefore minimumGeneration: UInt64) throws(HistoryError) {
     guard let stamp = entry.stamp else { return }
-    let step: UInt64 = entry.hasWritten ? 1 : 0
-    guard stamp.generation >= least + step else {
+    guard stamp.generation >= minimumGeneration + entry.generationIncrease else {
       throw HistoryError(
-        words: "\(entry.operation.inWords) began after \(known(least)), and was answered with \(stamp)")
+        description:
+          "\(entry.operation.inWords) began after \(observedStamp(minimumGeneration)), and was answered with \(stamp)")
     }
-    var before = known(stamp.generation - step)
+    var before = observedStamp(stamp.generation - entry.generationIncrease)
     guard entry.operation.apply(to: &before) == entry.outcome else {
-      throw HistoryError(words: "\(entry.operation.inWords) cannot have the answer that it got, with \(stamp)")
+      throw HistoryError(description: "\(entry.operation.inWords) cannot have the answer that it got, with \(stamp)")
     }
     // Somebody has written each generation up to this one by now.
     while floor < stamp.generation {
       floor += 1
-      guard written.contains(floor) || explain(floor) else {
-        throw HistoryError(words: "no operation can have written generation \(floor), which led to \(stamp)")
+      if written.contains(floor) { continue }
+      guard assignOpenWrite(to: floor) else {
+        throw HistoryError(description: "no operation can have written generation \(floor), which led to \(stamp)")
       }
     }
   }
 
-  /// Uses up an open write for this generation: the one that is of least use later.
-  private mutating func explain(_ generation: UInt64) -> Bool {
+  /// Uses up an open write for this generation: the one that is of least use later. Returns false if none fits.
+  private mutating func assignOpenWrite(to generation: UInt64) -> Bool {
     let value = values[generation]
+    let wasMadeBySet = value?.isMultiple(of: Schedule.valueSpacing) == true
     if let index = constrained.firstIndex(where: { fits($0, generation) }) {
       constrained.remove(at: index)
     } else if value == nil, spareSets > 0 {
       spareSets -= 1
-    } else if value?.isMultiple(of: Schedule.valueSpacing) != true, spareAdds > 0 {
+    } else if !wasMadeBySet, spareAdds > 0 {
       spareAdds -= 1
     } else {
       return false
@@ -200,8 +213,9 @@ private struct LinearizabilitySweep {
   }
 
   private func fits(_ operation: ConsensusOperation, _ generation: UInt64) -> Bool {
-    var stamp = known(generation - 1)
+    var stamp = observedStamp(generation - 1)
     guard case .done = operation.apply(to: &stamp) else { return false }
-    return values[generation].map { $0 == stamp.value } ?? !seenSets.contains(stamp.value)
+    if let observedValue = values[generation] { return stamp.value == observedValue }
+    return !seenSets.contains(stamp.value)
   }
 }

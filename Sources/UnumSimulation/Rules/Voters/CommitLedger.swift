@@ -1,4 +1,4 @@
-// What the voters have decided: the ground truth for what nodes show and answer.
+// What the voters have decided: the ground truth for what nodes show and return to clients.
 //
 // The ledger looks only at disks. A state is committed when a majority of its own seats have synced it in one ballot,
 // or all of them for the bootstrap. That may be long before any node knows, and stays true when a disk is wiped.
@@ -26,8 +26,8 @@ struct CommitLedger {
   private var seatings: [UInt64: Set<[UInt64]>] = [:]
   /// The last record of each disk, by the disk's identity.
   private var records: [UInt64: VoterRecord] = [:]
-  private var seated: Set<UInt64> = []
-  private var stamps: Set<Stamp>
+  private var seatedDisks: Set<UInt64> = []
+  private var committedStamps: Set<Stamp>
   /// The committed state of the highest round; nil before the bootstrap.
   private(set) var last: ConsensusState?
   /// The greatest committed stamp.
@@ -38,31 +38,32 @@ struct CommitLedger {
   private(set) var reconfigurations = 0
 
   init(initial: Stamp) {
-    stamps = [initial]
+    committedStamps = [initial]
     stamp = initial
   }
 
-  func isCommitted(_ stamp: Stamp) -> Bool { stamps.contains(stamp) }
+  func isCommitted(_ stamp: Stamp) -> Bool { committedStamps.contains(stamp) }
 
   /// Whether any round after the bootstrap gives this disk a seat.
-  func hasSeated(_ disk: UInt64) -> Bool { seated.contains(disk) }
+  func hasSeated(_ disk: UInt64) -> Bool { seatedDisks.contains(disk) }
 
   /// The newest state that any of these disks has.
   func newest(on disks: [UInt64]) -> ConsensusState {
-    let newest = disks.compactMap { records[$0] }.max { ($0.accepted, $0.state.round) < ($1.accepted, $1.state.round) }
+    let newest = disks.compactMap { records[$0] }.max { $0.hasOlderVote(than: $1) }
     return newest?.state ?? .blank
   }
 
   static func isQuorum(_ disks: [UInt64], of state: ConsensusState) -> Bool {
     let count = state.seats.count { disks.contains($0.holder) }
-    return state.round == 1 ? count == state.seats.count : 2 * count > state.seats.count
+    let isBootstrap = state.round == 1
+    if isBootstrap { return count == state.seats.count }
+    return 2 * count > state.seats.count
   }
 
   /// Records and checks a synced record. Returns whether that commits its stamp for the first time.
   mutating func markSynced(_ record: VoterRecord, _ findings: inout ViolationCollector) -> Bool {
-    if let old = records.updateValue(record, forKey: record.identity),
-      record.promised < old.promised || (record.accepted, record.state.round) < (old.accepted, old.state.round)
-    {
+    let old = records.updateValue(record, forKey: record.identity)
+    if let old, record.promised < old.promised || record.hasOlderVote(than: old) {
       findings.broken(.votesAreKept, "goes back on a promise or a vote, from round \(old.state.round)")
     }
     guard record.state.round > 0 else { return false }
@@ -78,7 +79,8 @@ struct CommitLedger {
       commit(proposal.state, in: id.ballot, &findings)
     }
     proposals[id] = proposal
-    return proposal.isCommitted && stamps.insert(proposal.state.stamp).inserted
+    guard proposal.isCommitted else { return false }
+    return committedStamps.insert(proposal.state.stamp).inserted
   }
 
   /// Records and checks a commit. A slow disk may complete a quorum long after a later ballot has built on that state.
@@ -86,9 +88,15 @@ struct CommitLedger {
     let old = last ?? state
     let oldBallot = lastBallot ?? ballot
     let isLater = state.round > old.round
-    let fits =
-      isLater ? state.stamp >= old.stamp && ballot >= oldBallot : state.stamp <= old.stamp && ballot <= oldBallot
-    if state.round == old.round ? state != old : !fits {
+    let isConsistent: Bool
+    if state.round == old.round {
+      isConsistent = state == old
+    } else if isLater {
+      isConsistent = state.stamp >= old.stamp && ballot >= oldBallot
+    } else {
+      isConsistent = state.stamp <= old.stamp && ballot <= oldBallot
+    }
+    if !isConsistent {
       findings.broken(
         .decisionsAreFinal, "round \(state.round) decides \(state.stamp) after round \(old.round) with \(old.stamp)")
     }
@@ -105,26 +113,35 @@ struct CommitLedger {
   private mutating func checkSeats(of state: ConsensusState, in id: ProposalID, _ findings: inout ViolationCollector) {
     seatings[state.round, default: []].insert(state.holders)
     guard state.round > 1 else { return }
-    seated.formUnion(state.holders)
+    seatedDisks.formUnion(state.holders)
     if last == nil {
       findings.broken(.seatsChangeSafely, "round \(state.round) begins before the bootstrap is decided")
     }
-    guard let before = proposals[ProposalID(ballot: id.ballot, round: state.round - 1)] else {
-      if seatings[state.round - 1]?.contains(state.holders) != true {
+    guard let previous = proposals[ProposalID(ballot: id.ballot, round: state.round - 1)] else {
+      let previousSeatings = seatings[state.round - 1] ?? []
+      if !previousSeatings.contains(state.holders) {
         findings.broken(.seatsChangeSafely, "round \(state.round) changes a seat, and is the first of its ballot")
       }
       return
     }
-    let changes = zip(before.state.holders, state.holders).filter { $0 != $1 }
-    if changes.count > 1 || changes.contains(where: { $0 != Seat.vacant && $1 != Seat.vacant })
-      || !changes.isEmpty && !before.isCommitted
-    {
+    let changes = zip(previous.state.holders, state.holders).filter { old, new in old != new }
+    guard !changes.isEmpty else { return }
+    let skipsVacancy = changes.contains { old, new in old != Seat.vacant && new != Seat.vacant }
+    if changes.count > 1 || skipsVacancy || !previous.isCommitted {
       findings.broken(.seatsChangeSafely, "round \(state.round) changes the seats too fast")
     }
     for (holder, next) in changes where next == Seat.vacant {
-      if CommitLedger.isQuorum(before.disks.filter { $0 != holder }, of: before.state) { continue }
+      let otherDisks = previous.disks.filter { $0 != holder }
+      if CommitLedger.isQuorum(otherDisks, of: previous.state) { continue }
       findings.broken(.seatsChangeSafely, "round \(state.round) vacates a seat that the round before has needed")
     }
+  }
+}
+
+extension VoterRecord {
+  /// Compares the accepted proposals: by ballot, and then by round.
+  fileprivate func hasOlderVote(than other: VoterRecord) -> Bool {
+    (accepted, state.round) < (other.accepted, other.state.round)
   }
 }
 

@@ -1,36 +1,43 @@
-// The guarantees of a cluster with voters: nobody sees what was not committed, clients are answered in time, and one
-// order explains all their answers.
+// The guarantees of a cluster with voters: nobody sees what was not committed, clients get results in time, and one
+// order explains all their results.
 //
-// Each commit enters the clients' history as a read that ends when the voters have heard of its syncs, which in a
-// paused process takes a while, or when a node shows it. So a write that no client ever saw needs an explanation too,
-// and a read must not be behind what the voters know of their disks.
+// Each commit enters the clients' history as a read. That read ends when a node shows the commit, or when the voters
+// have learnt that their syncs finished, which takes a while in a paused process. So a write that no client ever saw
+// needs an explanation too, and no read may be older than what the voters know to be on their disks.
 
 internal import UnumCore
 
 /// The rules about agreed writes, for the whole cluster.
 struct VotingRules {
-  /// A request that its process has not answered yet.
-  private struct Waiting {
+  /// A request that its process has not completed yet.
+  private struct PendingRequest {
     var request: RequestID
+    /// The request's index in the history.
     var entry: Int
     var deadline: Instant
     /// The stamp that the node showed before the request came.
     var shown: Stamp
   }
 
+  private struct BallotID: Hashable {
+    var counter: UInt64
+    var proposer: UInt64
+  }
+
   private(set) var ledger: CommitLedger
   private(set) var history: ClientHistory
   /// The hosts whose process has not heard yet that its last sync has ended.
-  private var unaware: Set<Int> = []
-  /// The commits that are not in the history yet, oldest first, each with the hosts that have been unaware since.
-  private var commits: [(stamp: Stamp, unaware: Set<Int>)] = []
-  /// The unanswered requests of each host, oldest first.
-  private var waiting: [[Waiting]]
-  /// Counts starts, answers and commits. Virtual time would not order those of one microsecond.
-  private var clock = 0
-  /// The process of each host, and the one that began each ballot, by the `clock` of its start.
+  private var awaitingSync: Set<Int> = []
+  /// The commits that are not in the history yet, oldest first, each with the hosts that it still waits for.
+  private var commits: [(stamp: Stamp, awaitingSync: Set<Int>)] = []
+  /// The pending requests of each host, oldest first.
+  private var waiting: [[PendingRequest]]
+  /// Counts starts, results and commits. Virtual time would not order those of one microsecond.
+  private var logicalTime = 0
+  /// The process of each host, identified by the `logicalTime` of its start.
   private var processes: [Int]
-  private var authors: [[UInt64]: Int] = [:]
+  /// The process that began each ballot.
+  private var authors: [BallotID: Int] = [:]
   private let cluster: UInt64
   private let settings: Settings
   /// When each host's process started, and whether it says that it is ready.
@@ -46,10 +53,10 @@ struct VotingRules {
     waiting = Array(repeating: [], count: hosts)
   }
 
-  /// Records a new process, and checks its stamp. The clients of the previous one never get an answer.
-  mutating func started(_ host: Int, with stamp: Stamp, at time: Instant, _ findings: inout ViolationCollector) {
+  /// Records a new process, and checks its stamp. The clients of the previous one never get a result.
+  mutating func processStarted(_ host: Int, with stamp: Stamp, at time: Instant, _ findings: inout ViolationCollector) {
     waiting[host] = []
-    markAware(host)
+    stopAwaitingSync(host)
     processes[host] = tick()
     starts[host] = time
     ready.remove(host)
@@ -58,21 +65,23 @@ struct VotingRules {
 
   /// Records a synced record. Returns whether that commits its stamp for the first time.
   mutating func markSynced(_ record: VoterRecord, on host: Int, _ findings: inout ViolationCollector) -> Bool {
-    unaware.insert(host)
-    guard ledger.markSynced(record, &findings) else { return false }
-    commits.append((record.state.stamp, unaware))
+    awaitingSync.insert(host)
+    let isNewCommit = ledger.markSynced(record, &findings)
+    guard isNewCommit else { return false }
+    commits.append((record.state.stamp, awaitingSync))
     return true
   }
 
-  private mutating func markAware(_ host: Int) {
-    unaware.remove(host)
-    for index in commits.indices { commits[index].unaware.remove(host) }
+  private mutating func stopAwaitingSync(_ host: Int) {
+    awaitingSync.remove(host)
+    for index in commits.indices { commits[index].awaitingSync.remove(host) }
   }
 
   private mutating func addCommitsToHistory(through shown: Stamp) {
-    while let first = commits.first, first.unaware.isEmpty || first.stamp <= shown {
+    while let oldest = commits.first, oldest.awaitingSync.isEmpty || oldest.stamp <= shown {
       let stamp = commits.removeFirst().stamp
       let end = tick()
+      // The negative start puts the beginning of this read before every other operation.
       history.entries.append(.init(ConsensusOperation(.read), start: -end, end: end, outcome: .done(stamp)))
     }
   }
@@ -86,7 +95,7 @@ struct VotingRules {
       begin(ConsensusOperation(change), request, within: nil, shown, step)
     case .operationRequested(let operation, let request, let timeout):
       begin(operation, request, within: timeout, shown, step)
-    case .stored: markAware(step.host)
+    case .stored: stopAwaitingSync(step.host)
     default: break
     }
     addCommitsToHistory(through: step.stamp)
@@ -94,12 +103,12 @@ struct VotingRules {
       switch effect {
       case .publish(let stamp), .retract(let stamp), .notify(_, let stamp, _): checkShown(stamp, &findings)
       case .send(let bytes, _):
-        // The least stamp stands in for a timed one that has no room.
+        // The least stamp is a placeholder for a timed stamp that does not fit into the datagram.
         if let stamp = DatagramPreview(bytes)?.stamp, stamp != step.stamp, stamp != .least {
           checkShown(stamp, &findings)
         }
       case .storeVotes(let votes, _, _) where votes.promised > votes.accepted: checkBallots(in: step, &findings)
-      case .answer(let request, let answer): end(request, with: answer, step, &findings)
+      case .answer(let request, let result): end(request, with: result, step, &findings)
       default: break
       }
     }
@@ -111,7 +120,9 @@ struct VotingRules {
     rules.addCommitsToHistory(through: commits.map(\.stamp).max() ?? .least)
     let history = rules.history
     guard let flaw = history.flaw else { return }
-    findings.broken(history.withoutPromises.flaw == nil ? .notAppliedIsTrue : .historyIsLinearizable, flaw)
+    let isOnlyNotAppliedWrong = history.treatingNotAppliedAsUnknown.flaw == nil
+    let rule: ViolationError.Rule = isOnlyNotAppliedWrong ? .notAppliedIsTrue : .historyIsLinearizable
+    findings.broken(rule, flaw)
   }
 
   private func checkShown(_ stamp: Stamp, _ findings: inout ViolationCollector) {
@@ -125,71 +136,90 @@ struct VotingRules {
     for case .readiness(let state) in step.effects {
       if case .ready = state { ready.insert(step.host) } else { ready.remove(step.host) }
     }
-    guard step.event == .timePassed, ready.contains(step.host), ledger.last != nil else { return }
-    let isYoung = step.time - starts[step.host, default: step.time] < settings.consensusTimeout * 0.99
-    if isYoung || step.stamp > history.initial { findings.broken(.readyOnlyWithSeat, "is ready, and never had a seat") }
+    let isBootstrapped = ledger.last != nil
+    guard isBootstrapped, step.event == .timePassed, ready.contains(step.host) else { return }
+    let uptime = step.time - starts[step.host, default: step.time]
+    let isBeforeTimeout = uptime < settings.consensusTimeout * VotingRules.fastClockFactor
+    let knowsOfWrite = step.stamp > history.initial
+    if isBeforeTimeout || knowsOfWrite { findings.broken(.readyOnlyWithSeat, "is ready, and never had a seat") }
   }
 
   /// Checks that no two processes begin the same ballot; they would rarely get as far as two proposals for one round.
   /// Decoding is slow, so we look only at steps that store a promise, as a proposer does when it begins.
   private mutating func checkBallots(in step: Step, _ findings: inout ViolationCollector) {
     for case .send(let bytes, _) in step.effects {
-      guard case .consensus(.prepare(let ballot))? = try? Wire.decode(bytes, cluster: cluster).body else { continue }
-      let author = authors.updateValue(processes[step.host], forKey: [ballot.counter, ballot.proposer])
-      if author ?? processes[step.host] != processes[step.host] {
+      guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
+      guard case .consensus(.prepare(let ballot)) = message.body else { continue }
+      let process = processes[step.host]
+      let id = BallotID(counter: ballot.counter, proposer: ballot.proposer)
+      let earlierAuthor = authors.updateValue(process, forKey: id)
+      if let earlierAuthor, earlierAuthor != process {
         findings.broken(.decisionsAreFinal, "begins ballot \(ballot.counter), which another process began before")
       }
     }
   }
 
-  /// Checks that no answer is late. Time in which the process did not run does not count.
+  /// Checks that no result is late. Time in which the process did not run does not count.
   private mutating func checkTime(_ step: Step, _ findings: inout ViolationCollector) {
     guard !waiting[step.host].isEmpty else { return }
     for case .report(.stalled(let stall)) in step.effects {
       for index in waiting[step.host].indices {
-        waiting[step.host][index].deadline = waiting[step.host][index].deadline + stall * 1.01
+        waiting[step.host][index].deadline = waiting[step.host][index].deadline + stall * VotingRules.slowClockFactor
       }
     }
-    let late = step.time - waiting[step.host].reduce(step.time) { min($0, $1.deadline) }
-    if late > .zero { findings.broken(.answeredInTime, "an answer is \(late.inWords) late") }
+    guard let earliestDeadline = waiting[step.host].lazy.map({ $0.deadline }).min() else { return }
+    let lateness = step.time - earliestDeadline
+    if lateness > .zero { findings.broken(.answeredInTime, "an answer is \(lateness.inWords) late") }
   }
 
   private mutating func begin(
     _ operation: ConsensusOperation, _ request: RequestID, within timeout: Duration?, _ shown: Stamp, _ step: Step
   ) {
+    let timeout = timeout ?? settings.consensusTimeout
     // A timer may be late by just less than a stall, and clocks drift.
-    let deadline = step.time + ((timeout ?? settings.consensusTimeout) + settings.stallThreshold) * 1.01
-    waiting[step.host].append(Waiting(request: request, entry: history.entries.count, deadline: deadline, shown: shown))
+    let deadline = step.time + (timeout + settings.stallThreshold) * VotingRules.slowClockFactor
+    waiting[step.host].append(
+      PendingRequest(request: request, entry: history.entries.count, deadline: deadline, shown: shown))
     history.entries.append(.init(operation, start: tick()))
   }
 
   private mutating func end(
-    _ request: RequestID, with answer: Answer, _ step: Step, _ findings: inout ViolationCollector
+    _ request: RequestID, with result: Answer, _ step: Step, _ findings: inout ViolationCollector
   ) {
     guard let index = waiting[step.host].firstIndex(where: { $0.request == request }) else { return }
-    let asked = waiting[step.host].remove(at: index)
-    let entry = asked.entry
+    let pending = waiting[step.host].remove(at: index)
+    let entry = pending.entry
     history.entries[entry].end = tick()
-    switch answer {
+    switch result {
     case .done, .conditionFailed, .overflow, .timerRunning, .notApplied, .unknown:
-      history.entries[entry].outcome = answer
-    // These answers also promise that the operation was not applied.
+      history.entries[entry].outcome = result
+    // These results also promise that the operation was not applied.
     case .overloaded, .notReady: history.entries[entry].outcome = .notApplied(.timeout)
     case .aboveCeiling, .copied, .notStored, .notAgreed:
-      findings.broken(.answersAreTrue, "an operation is answered with \(answer)")
+      findings.broken(.answersAreTrue, "an operation is answered with \(result)")
     }
     guard let stamp = history.entries[entry].stamp else { return }
     if stamp > ledger.stamp {
       findings.broken(.onlyCommittedIsShown, "answers \(stamp), and the disks have decided \(ledger.stamp)")
     }
-    if history.entries[entry].hasWritten ? stamp.generation <= asked.shown.generation : stamp < asked.shown {
-      findings.broken(.neverBelowShown, "answers \(stamp), and showed \(asked.shown) before the client asked")
+    let isTooLow: Bool
+    if history.entries[entry].hasWritten {
+      isTooLow = stamp.generation <= pending.shown.generation
+    } else {
+      isTooLow = stamp < pending.shown
+    }
+    if isTooLow {
+      findings.broken(.neverBelowShown, "answers \(stamp), and showed \(pending.shown) before the client asked")
     }
     if stamp > step.stamp { findings.broken(.answersAreTrue, "answers \(stamp), and still shows \(step.stamp)") }
   }
 
+  // Factors that allow for the drift of a host's clock.
+  private static let slowClockFactor = 1.01
+  private static let fastClockFactor = 0.99
+
   private mutating func tick() -> Int {
-    clock += 1
-    return clock
+    logicalTime += 1
+    return logicalTime
   }
 }
