@@ -121,6 +121,11 @@ def test_the_index_of_the_guide_has_every_page():
     assert {path.name for path in GUIDE.glob("*.md")} - linked == {"README.md"}
 
 
+def test_the_page_of_the_tests_has_every_folder():
+    linked = {span.attrs["href"].split("/")[0] for span in spans(ROOT / "Tests/README.md", "link_open")}
+    assert {path.name for path in ROOT.glob("Tests/[A-Z]*") if path.is_dir()} <= linked
+
+
 def test_pages_that_are_named_where_no_link_works_exist():
     """DocC's pages, comments and alerts give a page's path."""
     texts = [swift("Sources"), *(path.read_text() for path in [*DOCUMENTS, ROOT / "deploy/monitoring/alerts.yaml"])]
