@@ -45,7 +45,7 @@ struct DisconnectDetector: Sendable {
         // Hummingbird sees the close only after the body.
         for try await _ in body {}
         // Keep the close handler installed until this task is cancelled.
-        while true { try await CancellableTimer.sleep(for: WaitTime.longest) }
+        while true { try await CancellableTimer.sleep(for: WaitTime.maximumWait) }
       }, onInboundClosed: client.watchCancellation.cancel)
   }
 

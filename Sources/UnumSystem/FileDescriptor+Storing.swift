@@ -16,14 +16,14 @@ extension FileDescriptor {
   /// Opens a file that only this user may see, for reading and writing. It never follows a symbolic link, which another
   /// user may have put there.
   /// - Parameter creates: whether to create the file if there is none.
-  package static func own(_ path: String, creates: Bool = false) throws -> FileDescriptor {
+  package static func openPrivate(_ path: String, creates: Bool = false) throws -> FileDescriptor {
     var options: OpenOptions = [.closeOnExec, .noFollow]
     if creates { options.insert(.create) }
     return try open(FilePath(path), .readWrite, options: options, permissions: .ownerReadWrite)
   }
 
   /// Creates an empty file that only this user may see, in place of any file or link that has its name.
-  package static func ownNew(_ path: String) throws -> FileDescriptor {
+  package static func createPrivate(_ path: String) throws -> FileDescriptor {
     try? Directory.remove(path)
     let options: OpenOptions = [.closeOnExec, .create, .exclusiveCreate]
     return try open(FilePath(path), .readWrite, options: options, permissions: .ownerReadWrite)

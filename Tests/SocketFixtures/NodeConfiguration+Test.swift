@@ -19,7 +19,7 @@ extension UnumNode.Configuration {
     configuration.tuning.maximumSyncTime = .unreached
     configuration.tuning.quorumWindow = .unreached
     // A datagram can carry no longer timeout. Pauses do not count towards it, because the core subtracts them.
-    configuration.tuning.consensusTimeout = Settings.longestConsensusTimeout
+    configuration.tuning.consensusTimeout = Settings.maximumConsensusTimeout
     // Without seeds, the first write always waits this long.
     configuration.tuning.firstStampTimeout = .milliseconds(1)
     return configuration

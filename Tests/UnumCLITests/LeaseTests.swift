@@ -140,12 +140,12 @@ private final class FakeVoters: ValueStore, LeaseStore {
   @Test func `the time counts from the sending, with notice before the kill`() async throws {
     voters.fail(.slow(.seconds(30)))
     let lease = try await held()
-    for (seconds, standing) in [(29, Lease.Standing.mayRun), (1, .mustStop), (19, .mustStop), (1, .mustBeKilled)] {
+    for (seconds, standing) in [(29, Lease.Permission.mayRun), (1, .mustStop), (19, .mustStop), (1, .mustBeKilled)] {
       voters.advance(.seconds(seconds))
-      #expect(lease.standing() == standing)
+      #expect(lease.permission() == standing)
     }
     try await lease.renew()
-    #expect(lease.standing() == .mustBeKilled)
+    #expect(lease.permission() == .mustBeKilled)
   }
 
   @Test(arguments: [1, 60]) func `a pause is the cause of a loss, only if the lease ran out in it`(step: Int)
@@ -154,19 +154,19 @@ private final class FakeVoters: ValueStore, LeaseStore {
     let lease = try await held()
     for seconds in [0, 30] {
       voters.advance(.seconds(seconds))
-      #expect(lease.standing() == .mayRun)
+      #expect(lease.permission() == .mayRun)
     }
     try await lease.renew()
-    while lease.standing() == .mayRun { voters.advance(.seconds(step)) }
+    while lease.permission() == .mayRun { voters.advance(.seconds(step)) }
     #expect(lease.causeOfLoss.contains(step == 1 ? "no answer" : "slept, or this process was stopped, for 60"))
   }
 
   @Test func `a holder that was paused gets no more time before the kill`() async throws {
     let lease = try await held()
     voters.advance(.seconds(79))
-    #expect(lease.standing() == .mustStop)
+    #expect(lease.permission() == .mustStop)
     voters.advance(.seconds(1))
-    #expect(lease.standing() == .mustBeKilled)
+    #expect(lease.permission() == .mustBeKilled)
   }
 
   @Test func `a copy of a renewal may take all the time that is left, and nodes are asked again after a tenth`()
@@ -207,10 +207,10 @@ private final class FakeVoters: ValueStore, LeaseStore {
     voters.fail(.answerLost(after: .seconds(30)))
     try await lease.renew()
     voters.advance(.seconds(29))
-    #expect(lease.standing() == .mayRun)
+    #expect(lease.permission() == .mayRun)
     #expect(voters.stamp.generation == 3)
     voters.advance(.seconds(1))
-    #expect(lease.standing() == .mustStop)
+    #expect(lease.permission() == .mustStop)
   }
 
   @Test func `an attempt that arrives late is recognised, and failed renewals lose nothing`() async throws {
@@ -221,14 +221,14 @@ private final class FakeVoters: ValueStore, LeaseStore {
     voters.fail(.refused(.noMajority), .refused(.refused), .arrivesLate)
     try await lease.renew()
     voters.advance(.seconds(50))
-    #expect(lease.standing() == .mayRun)
+    #expect(lease.permission() == .mayRun)
     #expect(voters.stamp.generation == 3)
   }
 
   @Test func `an attempt that is confirmed late is renewed before it counts`() async throws {
     voters.fail(.answerLost(after: .seconds(95)))
     let lease = try await held()
-    #expect(lease.standing() == .mayRun)
+    #expect(lease.permission() == .mayRun)
     #expect(voters.stamp.generation == 3)
   }
 
@@ -269,14 +269,14 @@ private final class FakeVoters: ValueStore, LeaseStore {
     let lease = try await held()
     voters.replace(with: 7)
     if renews { try await lease.renew() }
-    #expect(lease.standing() == (renews ? .mustStop : .mayRun))
+    #expect(lease.permission() == (renews ? .mustStop : .mayRun))
     #expect(await lease.release()?.value == (renews ? nil : 7))
     #expect(voters.stamp.value == 7)
   }
 
   @Test func `a holder renews after each fifth of the lease`() async throws {
     let lease = try await held()
-    async let _ = lease.keep()
+    async let _ = lease.keepRenewing()
     let pause = try await waitFor("the holder sleeps") { voters.sleeps.all.first }
     voters.advance(pause)
     try await eventually("the holder sleeps again") { voters.sleeps.all.count == 2 }

@@ -33,7 +33,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     #expect(agent.bind.description == "0.0.0.0:7946")
     #expect(try both.server.bindAddress().description == "0.0.0.0:8080")
     #expect(agent.advertise == nil)
-    #expect(agent.name == AgentConfiguration.cut(Machine.hostName))
+    #expect(agent.name == AgentConfiguration.nodeName(from: Machine.hostName))
     #expect(agent.cluster == "unum")
     #expect(agent.seeds == [])
     #expect(agent.notify == [])

@@ -20,8 +20,8 @@ import Testing
     defer { withExtendedLifetime(node) {} }
     return await withCheckedContinuation { result in
       let exchange = Exchange(
-        endpoint, request, connectTime: ours, time: ours, take: { _ in },
-        end: { result.resume(returning: $0) })
+        endpoint, request, connectTime: ours, timeout: ours, onPart: { _ in },
+        onEnd: { result.resume(returning: $0) })
       _ = exchange.start(token: nil, with: client, on: FakeNode.loop.next())
     }
   }

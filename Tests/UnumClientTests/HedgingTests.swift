@@ -72,7 +72,7 @@ import Testing
     let client = try client(hung.address, FakeNode.nobody, good.address)
     #expect(try await read(with: client).value == 5)
     for await _ in hung.closings.prefix(1) {}
-    #expect(client.selector.inTurn(client.resolver.nodes).first?.name == good.address)
+    #expect(client.selector.inPreferredOrder(client.resolver.nodes).first?.name == good.address)
   }
 
   @Test func `a refusal ends it only if no other node of the cluster may still succeed`() async throws {

@@ -10,9 +10,9 @@ import Testing
     let nodes = client.resolver.nodes
     client.selector.updatePreferredNode(from: .ready, of: nodes[0])
     await #expect(throws: NodeError.self) { try await client.ask(nodes[0], ClientRequest("get")) }
-    #expect(client.selector.inTurn(nodes).map(\.name) == [FakeNode.nobody, hung.address])
+    #expect(client.selector.inPreferredOrder(nodes).map(\.name) == [FakeNode.nobody, hung.address])
     client.selector.updatePreferredNode(from: .alone, of: nodes[0])
-    #expect(client.selector.inTurn(nodes).map(\.name) == [hung.address, FakeNode.nobody])
+    #expect(client.selector.inPreferredOrder(nodes).map(\.name) == [hung.address, FakeNode.nobody])
     withExtendedLifetime(hung) {}
   }
 }

@@ -14,7 +14,7 @@ import Testing
       $0.contains("seen=") ? .node(503, #"{"detail":"","reason":"behind"}"#, state: state) : .value(5, state: state)
     }
     let client = try client(node.address)
-    client.keep(stamp, of: FakeNode.cluster)
+    client.recordStamp(stamp, fromCluster: FakeNode.cluster)
     return (node, client)
   }
 
@@ -59,7 +59,7 @@ import Testing
   @Test func `a lower stamp from the voters replaces the one that was seen`() async throws {
     let node = try await FakeNode(.value(5))
     let client = try client(node.address)
-    client.keep(stamp, of: FakeNode.cluster)
+    client.recordStamp(stamp, fromCluster: FakeNode.cluster)
     for _ in 1...2 { _ = try await client.read() }
     #expect(node.requests.map { $0.contains("seen=1.5") } == [false, true])
   }
@@ -67,7 +67,7 @@ import Testing
   @Test func `a client takes over the cluster of one that has seen only an initial value`() throws {
     let old = try client("old")
     let new = try client("new")
-    old.keep(.initial, of: "staging")
+    old.recordStamp(.initial, fromCluster: "staging")
     new.takeOver(from: old)
     #expect(new.cluster == "staging")
   }
@@ -76,7 +76,7 @@ import Testing
     let (connected, _) = try await behind(state: "ready")
     let alone = try await FakeNode { _ in .value(1, generation: 7, state: "alone") }
     let client = try client(alone.address, connected.address)
-    client.keep(stamp, of: FakeNode.cluster)
+    client.recordStamp(stamp, fromCluster: FakeNode.cluster)
     #expect(try await client.read().value == 5)
     #expect(connected.requests.count > 2)
     #expect(!alone.requests.isEmpty)

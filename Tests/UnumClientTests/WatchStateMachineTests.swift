@@ -17,7 +17,9 @@ struct WatchStateMachineTests {
       _ = view.update(nodes, at: now)
     }
 
-    mutating func end(_ place: Int, with failure: NodeError?) -> Bool { view.end(nodes[place], with: failure) }
+    mutating func end(_ place: Int, with failure: NodeError?) -> Bool {
+      view.streamEnded(from: nodes[place], with: failure)
+    }
 
     var backoff: WatchBackoff { view.backoff(of: nodes[0]) }
 
@@ -25,12 +27,14 @@ struct WatchStateMachineTests {
 
     mutating func open(_ place: Int, _ generation: UInt64, _ state: Readiness = .ready, cluster: String = "one") throws
     {
-      try view.take(.head(NodeHeaders(state: state, cluster: cluster)), from: nodes[place])
+      try view.partReceived(.head(NodeHeaders(state: state, cluster: cluster)), from: nodes[place])
       try send(place, "value", #"{"generation":\#(generation),"value":5}"#)
     }
 
     mutating func send(_ place: Int, _ name: String, _ data: String) throws {
-      for line in [":", "event: \(name)", "data: \(data)", ""] { try view.take(.line(line), from: nodes[place]) }
+      for line in [":", "event: \(name)", "data: \(data)", ""] {
+        try view.partReceived(.line(line), from: nodes[place])
+      }
     }
 
     /// All events of the next seconds.
@@ -38,7 +42,7 @@ struct WatchStateMachineTests {
       var events: [ValueWatch.Event] = []
       for second in 0...seconds {
         if second > 0 { now += .seconds(1) }
-        for node in nodes where hasHeartbeats { try view.take(.line(":"), from: node) }
+        for node in nodes where hasHeartbeats { try view.partReceived(.line(":"), from: node) }
         while let event = try view.nextEvent(at: now) { events.append(event) }
       }
       return events
@@ -78,7 +82,7 @@ struct WatchStateMachineTests {
     #expect(try watcher.events(for: 9) == [.value(stamp(0))])
     watcher.view.willReopen(watcher.nodes[0])
     _ = watcher.end(0, with: nil)
-    try watcher.view.take(.head(NodeHeaders(state: .ready, cluster: "one")), from: watcher.nodes[0])
+    try watcher.view.partReceived(.head(NodeHeaders(state: .ready, cluster: "one")), from: watcher.nodes[0])
     #expect(try watcher.events() == [])
     try watcher.send(0, "value", #"{"generation":0,"value":5}"#)
     #expect(try watcher.events() == [])
@@ -154,7 +158,7 @@ struct WatchStateMachineTests {
     try watcher.open(0, 1)
     try watcher.open(1, 1, .alone)
     #expect(try watcher.events(for: 4) == [.warning(.behind(stamp(1)))])
-    try watcher.view.take(.line(":"), from: watcher.nodes[1])
+    try watcher.view.partReceived(.line(":"), from: watcher.nodes[1])
     #expect(try watcher.events(for: 4) == [])
   }
 
@@ -170,7 +174,7 @@ struct WatchStateMachineTests {
     var watcher = try Watcher()
     try watcher.open(0, 1, .alone)
     #expect(try watcher.events(for: 9) == [.value(stamp(1)), .warning(.cutOff)])
-    try watcher.view.take(.head(NodeHeaders(state: .ready, cluster: "one")), from: watcher.nodes[1])
+    try watcher.view.partReceived(.head(NodeHeaders(state: .ready, cluster: "one")), from: watcher.nodes[1])
     #expect(try watcher.events() == [])
     try watcher.send(1, "value", #"{"generation":2,"value":5}"#)
     #expect(try watcher.events() == [.value(stamp(2)), .recovered])

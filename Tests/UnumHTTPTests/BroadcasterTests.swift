@@ -52,7 +52,7 @@ struct BroadcasterTests {
     fixture.broadcaster.visitAll()
     fixture.broadcaster.visitSoon(fixture.watchers[3])
     #expect(fixture.visits(within: .zero) == [])
-    #expect(fixture.visits(within: Broadcaster.shortestPause) == Array(10..<20))
+    #expect(fixture.visits(within: Broadcaster.minimumPause) == Array(10..<20))
     #expect(fixture.visits() == Array(20..<25) + Array(0..<25))
   }
 

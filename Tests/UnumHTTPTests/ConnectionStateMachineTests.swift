@@ -141,7 +141,7 @@ struct ConnectionStateMachineTests {
     ],
     "polling": [
       "": "polling", "readCompleted": "read, polling", "inputClosed": "endWatch, polling",
-      "visited": "setTimer, polling", "over": "answerPoll, answering", "stopping": "endWatch, polling",
+      "visited": "setTimer, polling", "over": "respondToPoll, answering", "stopping": "endWatch, polling",
       "finishing": "endWatch, polling", "aborted": "refuse 503 last, close, closed",
     ],
     "watching": [

@@ -89,7 +89,7 @@ import UnumSimulation
 
   @Test func `a broken rule is reported with its seed and the command that replays it`() throws {
     var plan = TrialPlan()
-    plan.first = 9
+    plan.firstSeed = 9
     plan.nodes = 5
     plan.faults = .seconds(10)
     let sweep = broken(plan)

@@ -86,14 +86,14 @@ struct AlarmFormatterTests {
     let peer = IncompatiblePeer(.otherKey, address)
     expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "goes on without it. After a")
     expect(faults { $0.incompatiblePeer = peer }, .seedIncompatible, says: "Otherwise change a key")
-    let held = faults { ($0.incompatiblePeer, $0.readiness) = (peer, .heldBack(peer)) }
+    let held = faults { ($0.incompatiblePeer, $0.readiness) = (peer, .blockedByPeer(peer)) }
     expect(held, .seedIncompatible, says: "waits for a member")
   }
 
   @Test func `a node says until when it cannot force a write`() {
-    expect(faults { $0.forceObstacle = .beforeRelease }, .cannotForce, says: "clock is set")
+    expect(faults { $0.cannotForceReason = .beforeRelease }, .cannotForce, says: "clock is set")
     let ahead = faults {
-      $0.forceObstacle = .stampAhead(milliseconds: 5_000)
+      $0.cannotForceReason = .stampAhead(milliseconds: 5_000)
       $0.latest = Stamp(generation: 2_000_000_000_123, value: 1)
     }
     expect(ahead, .cannotForce, says: "until 2033-05-18T03:33:20")

@@ -87,14 +87,14 @@ import UnumCore
     let members = [RememberedMember(address: Address(ipv4: 0x0A00_0001, port: 7946), lost: nil)]
     let disk = try open()
     try FileManager.default.createDirectory(atPath: directory + "/members.new", withIntermediateDirectories: false)
-    disk.keep(members)
-    disk.keep(members)
+    disk.storeMembers(members)
+    disk.storeMembers(members)
     // The disk works in order, so both attempts are over when this write is.
     await withCheckedContinuation { done in disk.store(stamp, lineage) { _ in done.resume() } }
     #expect(disk.takeFault(at: .sinceBoot)?.kind == .diskDegraded)
     try FileManager.default.removeItem(atPath: directory + "/members.new")
     // The fault must end even if the node has forgotten its members meanwhile.
-    disk.keep([])
+    disk.storeMembers([])
     await close(disk)
     #expect(disk.takeFault(at: .sinceBoot) == nil)
     let second = try open()
@@ -195,15 +195,15 @@ import UnumCore
       RememberedMember(address: Address(high: 0xFD00 << 48, low: 5, port: 7946), lost: 1_699_999_980_000_000),
     ]
     let first = try open()
-    first.keep(members)
+    first.storeMembers(members)
     await close(first)
     let second = try open()
     #expect(second.lastSeen == members)
-    second.keep(members.reversed())
-    second.keep(members.map { RememberedMember(address: $0.address, lost: nil) })
-    second.keep(members)
+    second.storeMembers(members.reversed())
+    second.storeMembers(members.map { RememberedMember(address: $0.address, lost: nil) })
+    second.storeMembers(members)
     // A node that starts knows nobody yet.
-    second.keep([])
+    second.storeMembers([])
     await close(second)
     let third = try open()
     #expect(third.lastSeen == members)

@@ -57,7 +57,7 @@ final class EncryptedNode {
 
   /// Its node found out that this answers a request. What comes next comes a second later.
   func prove(_ bytes: [UInt8]) {
-    encryption.prove(bytes, at: now)
+    encryption.markFresh(bytes, at: now)
     now = now + .seconds(1)
   }
 
@@ -104,7 +104,7 @@ final class EncryptedNode {
       #expect(try receiver.read(encrypted).get() == plain)
       #expect(
         encrypted.count - plain.count
-          == (plain.count > Wire.foreignAnswerSize ? Wire.encryptionOverhead : Wire.encryptionOverhead + 4))
+          == (plain.count > Wire.incompatibleResponseSize ? Wire.encryptionOverhead : Wire.encryptionOverhead + 4))
       #expect(encrypted.count <= Wire.maximumSize)
       #expect(plain.count < 20 || !encrypted.contains(plain[20..<60]), "some of it is in the clear")
     }

@@ -79,7 +79,7 @@ import Testing
   @Test func `a notify is signed as in the first release`() throws {
     let golden = "wabG19TTb4hSzJd9lBqBI6Xm/ygo8B+V2QjzNjYqerE="
     let notifyKeys = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
-    #expect(notifyKeys.accept(golden, for: timed, lineage, by: "n1"))
+    #expect(notifyKeys.isValidSignature(golden, for: timed, lineage, by: "n1"))
     #expect(notifyKeys.signature(of: timed, lineage, by: "n1") == golden)
   }
 

@@ -209,7 +209,7 @@ struct HistoryTests {
 
   @Test func `a full history with long names and numbers is read back`() async throws {
     try await withDisk { disk in
-      let name = String(repeating: "n", count: Wire.maximumName)
+      let name = String(repeating: "n", count: Wire.maximumNameLength)
       var history = History()
       for turn in 0..<1000 {
         history.write("\(1_000_000_000 + 2 * turn).\(Int.min + turn / 2).3600000.\(Int.min)", as: name, isForced: true)

@@ -72,21 +72,21 @@ import UnumText
     let ours = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
     let text = ours.signature(of: Self.stamp, Self.lineage, by: "n1")
     let rotated = NotifyKeys(try EncryptionFixtures.ring(2, 1), cluster: "unum")
-    #expect(ours.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
-    #expect(rotated.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
+    #expect(ours.isValidSignature(text, for: Self.stamp, Self.lineage, by: "n1"))
+    #expect(rotated.isValidSignature(text, for: Self.stamp, Self.lineage, by: "n1"))
     let others = [
       (Stamp(generation: 8, value: -5), Self.lineage, "n1"), (Stamp(generation: 7, value: 5), Self.lineage, "n1"),
       (Self.stamp, .unknown, "n1"), (Self.stamp, Self.lineage, "n2"), (Self.stamp, Self.lineage, ""),
     ]
-    for (stamp, lineage, name) in others { #expect(!ours.accept(text, for: stamp, lineage, by: name)) }
+    for (stamp, lineage, name) in others { #expect(!ours.isValidSignature(text, for: stamp, lineage, by: name)) }
     for strange in ["", "x", String(text.dropLast()), text + "=", Self.text(of: text, withoutBit: 3)] {
-      #expect(!ours.accept(strange, for: Self.stamp, Self.lineage, by: "n1"))
+      #expect(!ours.isValidSignature(strange, for: Self.stamp, Self.lineage, by: "n1"))
     }
     for other in [
       NotifyKeys(try EncryptionFixtures.ring(1), cluster: "other"),
       NotifyKeys(try EncryptionFixtures.ring(2), cluster: "unum"),
     ] {
-      #expect(!other.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
+      #expect(!other.isValidSignature(text, for: Self.stamp, Self.lineage, by: "n1"))
     }
   }
 

@@ -56,25 +56,25 @@ import UnumCore
           .notice, "Member: n2 10.0.0.2:7946 is suspect (was alive): no ack to direct or indirect pings")
       ),
       (
-        .memberChanged(name: "n2", two, from: .alive, to: .suspect, because: .told(by: one)),
+        .memberChanged(name: "n2", two, from: .alive, to: .suspect, because: .reported(by: one)),
         .init(.notice, "Member: n2 10.0.0.2:7946 is suspect (was alive): reported by 10.0.0.1:7946")
       ),
       (
-        .memberChanged(name: "n2", two, from: nil, to: .alive, because: .told(by: one)),
+        .memberChanged(name: "n2", two, from: nil, to: .alive, because: .reported(by: one)),
         .init(.info, "Member: n2 10.0.0.2:7946 is alive: reachable only indirectly, through 10.0.0.1:7946")
       ),
       (
-        .memberChanged(name: "n2", two, from: nil, to: .alive, because: .presumed(toldBy: one)),
+        .memberChanged(name: "n2", two, from: nil, to: .alive, because: .presumed(reportedBy: one)),
         .init(.info, "Member: n2 10.0.0.2:7946 is alive: reported by 10.0.0.1:7946, and not probed yet")
       ),
       (
-        .memberChanged(name: "n2", two, from: .suspect, to: .dead, because: .suspicionExpired(unansweredPings: 4)),
+        .memberChanged(name: "n2", two, from: .suspect, to: .dead, because: .suspicionExpired(missedPings: 4)),
         .init(
           .notice,
           "Member: n2 10.0.0.2:7946 is dead (was suspect): the suspicion timed out, with 4 pings unanswered")
       ),
       (
-        .memberChanged(name: "n2", two, from: .suspect, to: .dead, because: .suspicionExpired(unansweredPings: 1)),
+        .memberChanged(name: "n2", two, from: .suspect, to: .dead, because: .suspicionExpired(missedPings: 1)),
         .init(
           .notice, "Member: n2 10.0.0.2:7946 is dead (was suspect): the suspicion timed out, with 1 ping unanswered")
       ),

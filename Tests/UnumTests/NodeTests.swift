@@ -228,9 +228,11 @@ import UnumCore
   }
 
   @Test func `a host name is cut between characters, and never refused`() {
-    #expect(AgentConfiguration.cut("x" + String(repeating: "é", count: 40)) == "x" + String(repeating: "é", count: 31))
-    #expect(AgentConfiguration.cut("") == "unnamed")
-    #expect(AgentConfiguration.cut("a\nb") == "ab")
+    #expect(
+      AgentConfiguration.nodeName(from: "x" + String(repeating: "é", count: 40)) == "x"
+        + String(repeating: "é", count: 31))
+    #expect(AgentConfiguration.nodeName(from: "") == "unnamed")
+    #expect(AgentConfiguration.nodeName(from: "a\nb") == "ab")
   }
 
   @Test func `a node whose loop hangs gives no sign of life`() async throws {
@@ -282,7 +284,7 @@ import UnumCore
     try await Loopback.send([UInt8](repeating: 0, count: 5000), to: one.address)
     try await eventually("each is refused") {
       let counters = try #require(one.node.snapshot).counters
-      return counters.dropped(.oversized) == 2 && DropReason.allCases.map(counters.dropped).reduce(0, +) == 4
+      return counters.dropCount(.oversized) == 2 && DropReason.allCases.map(counters.dropCount).reduce(0, +) == 4
     }
     // Each line counts what came since the one before it.
     let told = {
@@ -323,7 +325,7 @@ import UnumCore
     // The core never hears of this request, so only the answer below ends it.
     let request = agent.request(for: AgentState.Client(request: .read) { _ in sampleCount() }) { _ in .timePassed }
     try await agent.loop.submit {
-      agent.perform(AgentState.PendingWork(effects: [send, .answer(request, .done(.initial)), send]))
+      agent.perform(AgentState.PendingWork(effects: [send, .complete(request, .done(.initial)), send]))
       sampleCount()
     }.get()
     #expect(counts.all == [1, 2])

@@ -43,7 +43,7 @@ extension NotifyTimeouts {
   static func unreached(answer: TimeAmount = .unreached, idle: TimeAmount = .unreached) -> NotifyTimeouts {
     var times = NotifyTimeouts()
     times.connect = .unreached
-    times.answer = answer
+    times.response = answer
     times.idle = idle
     return times
   }

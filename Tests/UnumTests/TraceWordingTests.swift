@@ -18,7 +18,7 @@ private let request = RequestID(1)
 private let identity = Identity(address: peer, name: "n1", httpPort: 8080)
 private let votes = VoterRecord(identity: 1)
 private let connectivities: [Connectivity] = [.synchronised, .first, .alone]
-private let incompatiblePeers = [IncompatiblePeer.Why.version(9), .cluster, .otherKey, .noKey, .heldBack].map {
+private let incompatiblePeers = [IncompatiblePeer.Reason.version(9), .cluster, .otherKey, .noKey, .blockedBySeed].map {
   IncompatiblePeer($0, peer)
 }
 
@@ -27,11 +27,11 @@ private var events: [Event] {
     .timePassed, .received([1], from: peer), .notified(stamp, by: "n1", request),
     .operationRequested(ConsensusOperation(.read, if: stamp), request, within: .seconds(1)),
     .resolved(seed: 0, [peer], failure: nil), .resolved(seed: 0, [], failure: "no such name"), .notifyDelivered(peer),
-    .connectionEnded(peer), .portAnswered(peer, isOpen: true), .copiesUnwanted(request), .statusRequested,
+    .connectionEnded(peer), .dialCompleted(peer, isOpen: true), .copiesUnwanted(request), .statusRequested,
     .copiesWanted(stamp, .count(2), within: .seconds(1), request), .alarmsChanged(AlarmSet(rawValue: .max)), .stored,
     .storeFailed("full"), .moved(to: identity), .drainRequested, .leaveRequested,
   ]
-  for reason in DropReason.allCases { events.append(.dropped(reason, from: peer)) }
+  for reason in DropReason.allCases { events.append(.datagramDropped(reason, from: peer)) }
   for change in [Write.Change.set(1), .setTimed(1, for: .seconds(1), then: 2), .setBit(1, to: true), .add(1)] {
     events.append(.writeRequested(change, request, isForced: true))
   }
@@ -44,17 +44,17 @@ private var states: [DetailedReadiness] {
   ]
   for connectivity in connectivities { states += [.ready(connectivity), .withoutSeat(connectivity)] }
   for problem in AdvertisedAddressProblem.allCases { states.append(.unreachable(problem, by: peer)) }
-  return states + incompatiblePeers.map(DetailedReadiness.heldBack)
+  return states + incompatiblePeers.map(DetailedReadiness.blockedByPeer)
 }
 
-private var answers: [Answer] {
-  var answers: [Answer] = [
+private var answers: [RequestResult] {
+  var answers: [RequestResult] = [
     .done(stamp), .conditionFailed(stamp), .overflow(stamp), .timerRunning(stamp), .notAgreed(current: stamp),
     .copied(Receipt(stamp: stamp, copies: 1, onDisk: 1, needed: 2, members: 2, behind: ["n1"], waited: .zero)),
     .aboveCeiling(9), .overloaded, .notStored("full"),
   ]
   for problem in ConsensusProblem.allCases { answers += [.notApplied(problem), .unknown(problem)] }
-  return answers + states.map(Answer.notReady)
+  return answers + states.map(RequestResult.notReady)
 }
 
 private var reports: [Report] {
@@ -68,8 +68,8 @@ private var reports: [Report] {
     .consensus(.seated), .consensus(.proposing(ballot: 1)),
   ]
   let reasons: [StatusChangeReason] = [
-    .ourselves, .joined, .told(by: peer), .presumed(toldBy: peer), .refuted, .probeFailed, .connectionLost,
-    .suspicionExpired(unansweredPings: 1), .portRefused(unansweredPings: 1), .announced,
+    .localNode, .joined, .reported(by: peer), .presumed(reportedBy: peer), .refuted, .probeFailed, .connectionLost,
+    .suspicionExpired(missedPings: 1), .portRefused(missedPings: 1), .announced,
   ]
   for reason in reasons { reports.append(.memberChanged(name: "n1", peer, from: .alive, to: .dead, because: reason)) }
   return reports + connectivities.map(Report.ready)
@@ -82,7 +82,7 @@ private var effects: [Effect] {
     .publishStatus(round: 1), .confirmFresh, .store(stamp, .unknown, timeLeft: .seconds(1)),
     .storeVotes(votes, stamp, timeLeft: .seconds(1)), .resolve(seed: 0), .left(confirmed: 1),
   ]
-  for answer in answers { effects.append(.answer(request, answer)) }
+  for answer in answers { effects.append(.complete(request, answer)) }
   return effects + states.map(Effect.readiness) + reports.map(Effect.report)
 }
 
@@ -100,13 +100,14 @@ private var consensusMessages: [ConsensusMessage] {
   for problem in ConsensusProblem.allCases {
     token.problem = problem
     messages += [.verdict(id, .notApplied(problem), token), .verdict(id, .unknown(problem), token)]
-    messages.append(.forwardingToken(token, VoterView(states: [.cutOff], proposer: 0), askedAt: time))
+    messages.append(.forwardingToken(token, VoterView(states: [.cutOff], proposer: 0), requestSentAt: time))
   }
   for disk in DiskHealth.allCases {
-    let answer = PollAnswer(
-      nonce: 1, identity: 1, accepted: .zero, round: 1, highest: .zero, disk: disk, holdsSeat: true, isProposing: true,
-      heard: SeatSet(), impasse: .disksLost)
-    messages.append(.pollAnswer(answer))
+    let answer = PollResponse(
+      nonce: 1, identity: 1, accepted: .zero, round: 1, highestBallot: .zero, disk: disk, holdsSeat: true,
+      isProposing: true,
+      responsiveSeats: SeatSet(), impasse: .disksLost)
+    messages.append(.pollResponse(answer))
   }
   return messages
 }
@@ -141,7 +142,7 @@ struct TraceWordingTests {
     for code in ["\(DetailedReadiness.ready(.first))", "\(ConsensusProblem.noSeat)", "\(request)"] {
       #expect(looksLikeSwift(code))
     }
-    var lines = events.map(\.inWords) + effects.map(\.inWords) + messages.map(\.inWords)
+    var lines = events.map(\.description) + effects.map(\.description) + messages.map(\.description)
     for report in reports { lines += LogFormatter(seeds: ["n1"]).lines(for: report).map(\.message) }
     #expect(lines.filter(looksLikeSwift) == [])
   }

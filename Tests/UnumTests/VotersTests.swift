@@ -72,7 +72,7 @@ import UnumCore
     await #expect(throws: StoreError.notAgreed(current: first)) {
       try await a.node.notify(Stamp(generation: 9, value: 9))
     }
-    #expect(try await a.node.set(7, waitFor: .majority, timeout: Settings.longestConsensusTimeout).receipt?.onDisk == 1)
+    #expect(try await a.node.set(7, waitFor: .majority, timeout: Settings.maximumConsensusTimeout).receipt?.onDisk == 1)
     try await stop(a)
     #expect(log.all.first?.hasSuffix("voters a: this node votes") == true)
     #expect(

@@ -100,7 +100,7 @@ extension Agent {
     settings.reach = datagramAddress.reach
     settings.hasDisk = disk != nil
     let restored = disk?.written ?? StampWithLineage(configuration.given.initial)
-    let votes = configuration.votes ? disk?.votes : nil
+    let votes = configuration.isVoter ? disk?.votes : nil
     var system = SystemRandomNumberGenerator()
     let node = Node(
       identity: identity, settings: settings, seed: system.next(),
@@ -109,9 +109,9 @@ extension Agent {
       votes: votes)
     install(node, holding: restored.stamp, http: http, Workers(notifier: notifier, resolver: resolver))
     datagrams.open { [weak self] bytes, sender, moreFollow in
-      self?.received(bytes, from: sender, moreFollow: moreFollow)
+      self?.datagramReceived(bytes, from: sender, moreFollow: moreFollow)
     } dropped: { [weak self] sender in
-      self?.handle(.dropped(.stale, from: sender), moreFollow: true)
+      self?.handle(.datagramDropped(.stale, from: sender), moreFollow: true)
     }
     handle(.timePassed)
     loop.execute { [self] in beginMaintenance(at: advertised, resolver) }
@@ -143,7 +143,7 @@ extension Agent {
     guard hasBegun else { return }
     if time > .zero {
       log.logger.info(
-        "Leaving: not ready any more, but serving for another \(time.inWords)", metadata: ["event": "draining"])
+        "Leaving: not ready any more, but serving for another \(time.formatted)", metadata: ["event": "draining"])
       try? await Task.sleep(for: time)
     }
     log.logger.info("Leaving: finishing requests, then announcing the leave", metadata: ["event": "leaving"])
@@ -152,7 +152,7 @@ extension Agent {
   /// Announces the leave, and closes everything. Ignores cancellation, and may be called only once.
   func stop() async {
     await beginDraining(for: .zero)
-    if hasBegun, configuration.votes { await drain() }
+    if hasBegun, configuration.isVoter { await drain() }
     if hasBegun { await announceLeaving() }
     endEvents()
     let latest = read { $0.node?.replica.register.latest }

@@ -37,7 +37,7 @@ extension Agent {
     guard let disk, !stopped.isOpen else { return }
     // Check even if nobody writes, because this node keeps telling others that its stamp is on disk.
     disk.check { [weak self] in self?.handle(.storeFailed($0)) }
-    disk.keep(read { $0.node?.lastSeen } ?? [])
+    disk.storeMembers(read { $0.node?.lastSeen } ?? [])
     // Once the node has ended, `stop` saves the history and releases the directory.
     if !read({ $0.hasEnded }) {
       historyFile?.saveIfDue(currentHistory, at: .sinceBoot)

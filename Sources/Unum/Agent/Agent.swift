@@ -241,11 +241,11 @@ extension Agent {
   }
 
   /// Lets the node handle a datagram, or only count it if it cannot be decrypted. Runs on the loop.
-  func received(_ bytes: [UInt8], from source: Address, moreFollow: Bool) {
+  func datagramReceived(_ bytes: [UInt8], from source: Address, moreFollow: Bool) {
     switch encryption.decrypted(bytes, from: source) {
     case .failure(let error):
       joinPorts.keepUsualPort(for: source)
-      handle(.dropped(error.reason, from: source), moreFollow: moreFollow)
+      handle(.datagramDropped(error.reason, from: source), moreFollow: moreFollow)
     case .success(let plain):
       let work = core.withLockedValue { $0.handle(.received(plain, from: source), moreFollow: moreFollow) }
       if let work { perform(work, received: bytes) }
@@ -267,7 +267,7 @@ extension Agent {
     for client: AgentState.Client,
     via sender: History.Client? = nil, _ event: (RequestID) -> Event
   ) -> RequestID {
-    let (id, work, result) = core.withLockedValue { core -> (RequestID, AgentState.PendingWork, Answer?) in
+    let (id, work, result) = core.withLockedValue { core -> (RequestID, AgentState.PendingWork, RequestResult?) in
       core.lastRequest += 1
       let id = RequestID(core.lastRequest)
       guard var work = core.handle(event(id), moreFollow: core.openBatches > 0) else {
@@ -284,7 +284,7 @@ extension Agent {
   }
 
   /// Records a request's result in the log and the history, and calls the client's completion.
-  private func complete(_ client: AgentState.Client, with coreResult: Answer) {
+  private func complete(_ client: AgentState.Client, with coreResult: RequestResult) {
     let result = coreResult.result(of: client.request, voters: consensus)
     if case .done(let stamp, let forceError?) = coreResult {
       log.writeLimited(LogFormatter.notForced(stamp, forceError))
@@ -328,8 +328,8 @@ extension Agent {
       case .send(let bytes, let target): outgoing.append((bytes, target))
       case .publish, .retract, .publishMembers, .publishStatus: break
       case .readiness: loop.execute { [self] in checkAlarms() }
-      case .confirmFresh: encryption.prove(datagram)
-      case .answer(let request, let result):
+      case .confirmFresh: encryption.confirmFresh(datagram)
+      case .complete(let request, let result):
         // Send the earlier datagrams first, to keep the order of the effects.
         dispatch(outgoing, mustArmTimer: false)
         outgoing.removeAll()
@@ -339,7 +339,7 @@ extension Agent {
       case .keepConnections(let members): workers?.notifier.keepConnections(to: members)
       case .dial(let member, let http):
         PortProbe.dial(http, on: loop).whenSuccess { [weak self] isOpen in
-          self?.handle(.portAnswered(member, isOpen: isOpen))
+          self?.handle(.dialCompleted(member, isOpen: isOpen))
         }
       case .store(let stamp, let lineage, let timeLeft): store(stamp, lineage, timeLeft: timeLeft, votes: nil)
       case .storeVotes(let votes, let stamp, let timeLeft): store(stamp, .unknown, timeLeft: timeLeft, votes: votes)

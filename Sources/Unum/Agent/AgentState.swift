@@ -14,9 +14,9 @@ struct AgentState {
     var mustArmTimer = false
 
     /// Removes the effect that completes this request, and returns its result; nil if there is none.
-    mutating func takeResult(of request: RequestID) -> Answer? {
+    mutating func takeResult(of request: RequestID) -> RequestResult? {
       for index in effects.indices {
-        guard case .answer(request, let result) = effects[index] else { continue }
+        guard case .complete(request, let result) = effects[index] else { continue }
         effects.remove(at: index)
         return result
       }

@@ -3,7 +3,7 @@
 import UnumCore
 import UnumText
 
-extension Answer {
+extension RequestResult {
   /// Converts the core's result to the client's. `voters` is read only for error messages.
   func result(
     of request: AgentState.Request, voters: @autoclosure () -> ConsensusStatus?
@@ -60,7 +60,7 @@ extension Receipt {
       let missing = behind.isEmpty ? ", and this node lists no other" : "; missing: \(UntrustedText.list(behind))"
       error = StoreError(
         .tooFewCopies,
-        "The value is written here, as generation \(stamp.generation), but after \(waited.inWords) only "
+        "The value is written here, as generation \(stamp.generation), but after \(waited.formatted) only "
           + "\(copies) of the \(needed) members that you want are known to hold it\(missing)"
           + ". Nothing is undone: the others get it as soon as they can."
       )
@@ -101,11 +101,11 @@ extension StoreError {
     if case .withoutMajority = state {
       remedy += " Without voters, you can force a whole value; if timed, with 'then'."
     }
-    return StoreError(.notReady, "Nothing was written, because this node is not ready: \(state.inWords). \(remedy)")
+    return StoreError(.notReady, "Nothing was written, because this node is not ready: \(state.description). \(remedy)")
   }
 
   static func notRead(_ state: DetailedReadiness) -> StoreError {
-    .notDone(.notReady, because: "this node is not ready: \(state.inWords)")
+    .notDone(.notReady, because: "this node is not ready: \(state.description)")
   }
 
   static func aboveCeiling(_ ceiling: UInt64) -> StoreError {
@@ -120,20 +120,20 @@ extension StoreError {
   static func invalidTimeout(_ timeout: Duration) -> StoreError {
     StoreError(
       .invalid,
-      "Nothing was done: with voters, a timeout is above 0 and at most \(Settings.longestConsensusTimeout.inWords), "
+      "Nothing was done: with voters, a timeout is above 0 and at most \(Settings.maximumConsensusTimeout.formatted), "
         + "and \(timeout) is not.")
   }
 
   static func conditionFailed(current: Stamp) -> StoreError {
     StoreError(
       .conditionFailed,
-      "Nothing was written, because the condition does not hold: the value is \(current.inWords). Try again with "
+      "Nothing was written, because the condition does not hold: the value is \(current.description). Try again with "
         + "\(current.text) if you still want to write.", current: current)
   }
 
   static func overflow(current: Stamp) -> StoreError {
     StoreError(
-      .overflow, "Nothing was written, because the sum does not fit into 64 bits: the value is \(current.inWords).",
+      .overflow, "Nothing was written, because the sum does not fit into 64 bits: the value is \(current.description).",
       current: current)
   }
 
@@ -141,14 +141,15 @@ extension StoreError {
     StoreError(
       .timerRunning,
       "Nothing was written, because only a whole value can be written while a timer runs: the value is "
-        + "\(current.inWords). Wait for its end, or write a whole value, which cancels the timer.", current: current)
+        + "\(current.description). Wait for its end, or write a whole value, which cancels the timer.", current: current
+    )
   }
 
   static func notAgreed(current: Stamp) -> StoreError {
     StoreError(
       .notAgreed,
       "Nothing was merged, because this cluster takes only values that its voters have agreed on; this node holds "
-        + "\(current.inWords). Write the value instead.", current: current)
+        + "\(current.description). Write the value instead.", current: current)
   }
 
   static func notDone(_ code: Code, because reason: String) -> StoreError {
@@ -174,6 +175,6 @@ extension StoreError {
 
 extension ConsensusProblem {
   fileprivate func description(given status: ConsensusStatus?) -> String {
-    inWords(status?.voters ?? [], proposer: status?.proposer)
+    description(listing: status?.voters ?? [], proposer: status?.proposer)
   }
 }

@@ -23,18 +23,18 @@ struct TraceFormatter {
       lines.append(Trace.Line(time: entry.now.wall, mark: mark, text: text))
     }
     switch entry.event {
-    case .received(let bytes, _): add("<<", entry.event.inWords + TraceFormatter.content(bytes))
+    case .received(let bytes, _): add("<<", entry.event.description + TraceFormatter.content(bytes))
     // A timer firing is of no interest; its effects are.
     case .timePassed: break
-    default: add("<<", entry.event.inWords)
+    default: add("<<", entry.event.description)
     }
     for effect in effects {
       switch effect {
-      case .send(let bytes, _): add(">>", effect.inWords + TraceFormatter.content(bytes))
-      case .notify, .resolve, .dial: add(">>", effect.inWords)
+      case .send(let bytes, _): add(">>", effect.description + TraceFormatter.content(bytes))
+      case .notify, .resolve, .dial: add(">>", effect.description)
       case .report(.summary): break
       case .report(let report): for line in log.lines(for: report) { add("", line.message) }
-      default: add("", effect.inWords)
+      default: add("", effect.description)
       }
     }
     return lines
@@ -55,6 +55,6 @@ struct TraceFormatter {
 
   private static func content(_ bytes: [UInt8]) -> String {
     guard let header = Header(bytes), let message = try? Wire.decode(bytes, cluster: header.cluster) else { return "" }
-    return ": " + message.inWords
+    return ": " + message.description
   }
 }

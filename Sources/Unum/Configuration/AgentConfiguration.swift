@@ -19,7 +19,7 @@ package struct AgentConfiguration: Sendable {
   package var cluster: String { settings.cluster }
   package var seeds: [String] { settings.seeds }
   package var notify: [String] { settings.notifyPeers }
-  var votes: Bool { settings.voters?.seat(of: name) != nil }
+  var isVoter: Bool { settings.voters?.seat(of: name) != nil }
 
   /// The limit for seeds, and for peers to notify. The address book must hold all seeds, and it has 64 entries.
   private static let maximumHosts = 64
@@ -39,7 +39,8 @@ package struct AgentConfiguration: Sendable {
     } else {
       advertise = nil
     }
-    name = try AgentConfiguration.validatedName(given.name ?? AgentConfiguration.cut(Machine.hostName), .name)
+    name = try AgentConfiguration.validatedName(
+      given.name ?? AgentConfiguration.nodeName(from: Machine.hostName), .name)
     settings = given.tuning
     settings.cluster = try AgentConfiguration.validatedName(given.cluster, .cluster)
     settings.seeds = try AgentConfiguration.validatedHosts(given.seeds, .seeds, defaultPort: DefaultPort.gossip)
@@ -56,7 +57,7 @@ package struct AgentConfiguration: Sendable {
       throw .wrong(.dataDirectory, "names no directory", "give the path of one, or leave it out")
     }
     settings.voters = try AgentConfiguration.voterSet(given)
-    if votes, given.dataDirectory == nil {
+    if isVoter, given.dataDirectory == nil {
       throw .wrong(
         .dataDirectory, "\(UntrustedText.name(name)) is a voter, and a voter must keep its votes on a disk",
         "give it a directory of its own")
@@ -114,11 +115,11 @@ package struct AgentConfiguration: Sendable {
     return nil
   }
 
-  /// Validates a name: not blank, without control characters, at most `Wire.maximumName` bytes of UTF-8.
+  /// Validates a name: not blank, without control characters, at most `Wire.maximumNameLength` bytes of UTF-8.
   private static func validatedName(_ text: String, _ setting: ConfigurationKey) throws(StartError) -> String {
-    let remedy = "give 1 to \(Wire.maximumName) bytes of text in one line"
+    let remedy = "give 1 to \(Wire.maximumNameLength) bytes of text in one line"
     guard !text.isBlank else { throw .wrong(setting, "is blank", remedy) }
-    guard text.utf8.count <= Wire.maximumName else {
+    guard text.utf8.count <= Wire.maximumNameLength else {
       throw .wrong(setting, "is \(text.utf8.count) bytes of UTF-8", remedy)
     }
     guard UntrustedText.isVisible(text) else { throw .wrong(setting, "has control characters", remedy) }
@@ -126,10 +127,10 @@ package struct AgentConfiguration: Sendable {
   }
 
   /// Makes the host name a valid node name. Nobody configured it, so a long one is truncated rather than refused.
-  package static func cut(_ hostName: String) -> String {
+  package static func nodeName(from hostName: String) -> String {
     var name = ""
     for character in hostName where UntrustedText.isVisible(String(character)) {
-      guard name.utf8.count + character.utf8.count <= Wire.maximumName else { break }
+      guard name.utf8.count + character.utf8.count <= Wire.maximumNameLength else { break }
       name.append(character)
     }
     return name.isBlank ? "unnamed" : name

@@ -80,7 +80,7 @@ package final class Disk: Sendable {
   /// The members that the previous process knew.
   let lastSeen: [RememberedMember]
   /// How many stored members were discarded because of `forgetsMembers`.
-  let forgotten: Int
+  let forgottenMemberCount: Int
   let path: String
   private let directory: String
   let cluster: String
@@ -109,10 +109,10 @@ package final class Disk: Sendable {
     let members = try? membersResult.get()
     if forgetsMembers {
       lastSeen = []
-      forgotten = members?.count ?? 0
+      forgottenMemberCount = members?.count ?? 0
     } else {
       lastSeen = members ?? []
-      forgotten = 0
+      forgottenMemberCount = 0
     }
     do throws(StartError) {
       let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: cluster, hasVoters: hasVoters)
@@ -146,7 +146,7 @@ package final class Disk: Sendable {
       }
     }
     let path = directory + "/lock"
-    let lock = try mappingErrors(path) { try FileDescriptor.own(path, creates: true) }
+    let lock = try mappingErrors(path) { try FileDescriptor.openPrivate(path, creates: true) }
     do {
       try lock.lock()
       return lock
@@ -164,7 +164,7 @@ package final class Disk: Sendable {
   ) throws(StartError) -> (FileDescriptor, State, wasTorn: Bool) {
     let file: FileDescriptor
     do {
-      file = try FileDescriptor.own(path)
+      file = try FileDescriptor.openPrivate(path)
     } catch {
       guard error as? Errno == .noSuchFileOrDirectory else { throw .unusable(path, error) }
       return try create(path, in: directory, cluster: cluster)
@@ -191,7 +191,7 @@ package final class Disk: Sendable {
       // After an unreadable block we write every slot, or the checks would not know what that block should hold.
       let slotsToWrite = isFullyReadable ? 1 : DiskFormat.slots
       for _ in 0..<slotsToWrite {
-        let (offset, block) = state.store.again(identityLow: system.next(), identityHigh: system.next())
+        let (offset, block) = state.store.repeatLast(identityLow: system.next(), identityHigh: system.next())
         try write(block, at: offset, to: file)
         state.expect(block, at: offset)
       }
@@ -245,7 +245,7 @@ package final class Disk: Sendable {
   ) throws(StartError) -> (FileDescriptor, State, wasTorn: Bool) {
     var system = SystemRandomNumberGenerator()
     let store = DiskFormat(cluster: Hash.of(cluster), identityLow: system.next(), identityHigh: system.next())
-    let file = try mappingErrors(path) { try FileDescriptor.ownNew(path + ".new") }
+    let file = try mappingErrors(path) { try FileDescriptor.createPrivate(path + ".new") }
     try mappingErrors(path, closing: file) {
       // Write block by block, or Linux caches the file in large pages, and each write dirties a whole one.
       let image = store.image
@@ -316,7 +316,7 @@ extension Disk {
 
   private static func probe(_ path: String) throws {
     // Open the file each time, because only that checks its owner.
-    let file = try FileDescriptor.own(path, creates: true)
+    let file = try FileDescriptor.openPrivate(path, creates: true)
     try file.closeAfter {
       // Some file systems skip a block that is unchanged or has only zeros.
       try file.overwrite([UInt8](repeating: UInt8.random(in: 1...255), count: DiskFormat.blockSize), at: 0)
@@ -341,7 +341,7 @@ extension Disk {
       // The store's own error comes first. Among the others, `min` only makes the choice stable.
       if let error = state.errors[path] ?? state.errors.values.min() { return error }
       guard let since = state.pending.values.min(), now - since >= Disk.hangTime else { return recent }
-      return "the disk of \(directory) has not answered for \(Disk.hangTime.inWords)"
+      return "the disk of \(directory) has not answered for \(Disk.hangTime.formatted)"
     }
     return detail.map { Alarm(.diskDegraded, $0) }
   }
@@ -513,7 +513,7 @@ extension Disk {
 
   /// Replaces an advisory file. After an error, no partial file takes up room.
   private static func writeAdvisoryFile(_ text: String, at path: String, syncs: Bool = false) throws {
-    let file = try FileDescriptor.ownNew(path + ".new")
+    let file = try FileDescriptor.createPrivate(path + ".new")
     defer { try? Directory.remove(path + ".new") }
     try file.closeAfter {
       try file.overwrite(Array(text.utf8), at: 0)
@@ -526,7 +526,7 @@ extension Disk {
   private static func readAdvisoryFile(at path: String, limit: Int = maximumMembers * bytesPerMember) throws -> String?
   {
     do {
-      let file = try FileDescriptor.own(path)
+      let file = try FileDescriptor.openPrivate(path)
       return try file.closeAfter { String(decoding: try file.content(limit: limit), as: UTF8.self) }
     } catch Errno.noSuchFileOrDirectory {
       return nil
@@ -537,7 +537,7 @@ extension Disk {
 
   /// Stores the members' addresses, so that a node whose seeds are gone can find the others.
   /// After an error, the next call tries again.
-  func keep(_ members: [RememberedMember]) {
+  func storeMembers(_ members: [RememberedMember]) {
     let microsecondsPerMinute: UInt64 = 60_000_000
     // Round to minutes, because the computed times differ by some microseconds at each call.
     let members = members.prefix(Disk.maximumMembers).map { member in

@@ -49,10 +49,10 @@ extension UnumNode {
     // A draining node still serves its clients, so that is not a problem.
     let isDraining = readiness == .leaving && serving != nil
     if !readiness.isReady, !isDraining {
-      problems.append(configuration.message("Not ready: \(readiness.inWords)", about: readiness.settings))
+      problems.append(configuration.message("Not ready: \(readiness.description)", about: readiness.settings))
     }
     if let problem = snapshot.consensus?.problem, !raised.contains(.noQuorum), !raised.contains(.noSeat) {
-      problems.append("Writes fail: \(problem.inWords)")
+      problems.append("Writes fail: \(problem.description)")
     }
     if snapshot.readiness == .alone, !raised.contains(.cutOff) {
       problems.append("Cut off: too few members are active, so the value may be out of date")

@@ -104,7 +104,7 @@ extension UnumNode {
     _ operation: ConsensusOperation, by writer: History.Source?, within timeout: Duration?,
     completion: @escaping WriteCompletion
   ) {
-    if let timeout, timeout <= .zero || timeout > Settings.longestConsensusTimeout {
+    if let timeout, timeout <= .zero || timeout > Settings.maximumConsensusTimeout {
       return completion(.failure(.invalidTimeout(timeout)))
     }
     guard let agent = writingAgent else {

@@ -164,7 +164,7 @@ extension UnumNode {
   public var readiness: Readiness { Readiness(published.readiness) }
 
   /// The reason for ``readiness``, for people: "it has met 1 of the 2 nodes that are a majority".
-  public var readinessReason: String { published.readiness.inWords }
+  public var readinessReason: String { published.readiness.description }
 
   /// The current readiness, and then the newest after each change. The sequence ends as ``updates`` does.
   public var readinessUpdates: Updates<Readiness> { Updates(of: .readiness, in: published) { Readiness($0.readiness) } }

@@ -142,7 +142,7 @@ extension Metric {
     }
     let drops = DropReason.allCases.map {
       counter(
-        "unum_messages_dropped_total", "Incoming messages that were dropped, by reason.", counters.dropped($0),
+        "unum_messages_dropped_total", "Incoming messages that were dropped, by reason.", counters.dropCount($0),
         labels: [("reason", $0.rawValue)])
     }
     return kinds + bytes + drops

@@ -183,7 +183,7 @@ struct OptionValue {
 
   func time(in range: ClosedRange<Duration> = OptionValue.upToADay) throws(ConfigurationError) -> Duration {
     guard let time = Duration(text: text, in: range) else {
-      throw error("not \(range.inWords)", remedy: "give one such as 1500ms, 30s or 1.5m")
+      throw error("not \(range.formatted)", remedy: "give one such as 1500ms, 30s or 1.5m")
     }
     return time
   }

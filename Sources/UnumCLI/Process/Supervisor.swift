@@ -110,7 +110,7 @@ final class Supervisor: Sendable {
     } else {
       let killed = run.description
       run.killAll()
-      Terminal.printError("killed \(killed), still running \(Self.gracePeriod.inWords) after SIGTERM")
+      Terminal.printError("killed \(killed), still running \(Self.gracePeriod.formatted) after SIGTERM")
       // A daemon might replace its killed workers without end.
       abandonUnstoppableDaemons(of: run)
     }

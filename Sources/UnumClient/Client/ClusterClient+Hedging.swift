@@ -48,7 +48,7 @@ extension ClusterClient {
       var event = HedgeEvent<Value>.tick
       while true {
         try Task.checkCancellation()
-        let nodes = selector.inTurn(resolver.nodes)
+        let nodes = selector.inPreferredOrder(resolver.nodes)
         switch event {
         case .succeeded(let node, let value):
           selector.updatePreferredNode(from: .ready, of: node)

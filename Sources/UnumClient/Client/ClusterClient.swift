@@ -227,7 +227,7 @@ public final class ClusterClient: ValueStore, Service {
         return (result: (reading, response.head), state: response.head.state)
       }
       // Record only the chosen node's stamp. A cut-off node's stamp could make all connected nodes seem to be behind.
-      keep(reading.stamp, of: head.cluster, after: seen)
+      recordStamp(reading.stamp, fromCluster: head.cluster, after: seen)
       return reading
     }
   }
@@ -251,7 +251,7 @@ public final class ClusterClient: ValueStore, Service {
     return try await selector.best { node throws(NodeError) in
       let response = try await ask(node, request, within: totalTimeout)
       let reading: Reading = try response.decoded()
-      keep(reading.stamp, of: response.head.cluster, after: seen)
+      recordStamp(reading.stamp, fromCluster: response.head.cluster, after: seen)
       // The stamp comes from the voters, so the state of the node that asked them does not matter.
       return (reading, .ready)
     }
@@ -282,10 +282,10 @@ public final class ClusterClient: ValueStore, Service {
       let totalTimeout = timeout + (write.timeLimit ?? .zero)
       let response = try await ask(node, request, within: totalTimeout)
       let result = try response.result(of: write)
-      keep(result.stamp, of: response.head.cluster, after: seen)
+      recordStamp(result.stamp, fromCluster: response.head.cluster, after: seen)
       return (result, response.head.state)
     } finalError: { failure in
-      if let head = failure.refusal?.head, let tag = head.tag { keep(tag, of: head.cluster) }
+      if let head = failure.refusal?.head, let tag = head.tag { recordStamp(tag, fromCluster: head.cluster) }
       guard let error = StoreError(endingWrite: failure) else { return nil }
       if error.code.wasWritten == true, failure.state == .alone { selector.warn(ofCutOff: failure.address) }
       return error
@@ -330,7 +330,7 @@ public final class ClusterClient: ValueStore, Service {
 
   /// Records a stamp that a node has sent, unless the node belongs to another cluster.
   /// - Parameter earlier: the stamp that we had seen before. If `stamp` is lower, the cluster has lost `earlier`.
-  func keep(_ stamp: Stamp, of name: String?, after earlier: Stamp? = nil) {
+  func recordStamp(_ stamp: Stamp, fromCluster name: String?, after earlier: Stamp? = nil) {
     identity.withLockedValue { $0.name = $0.name ?? name }
     guard name == cluster else { return }
     if let earlier, stamp < earlier { forget(earlier) }
@@ -339,13 +339,14 @@ public final class ClusterClient: ValueStore, Service {
 
   /// Continues from the cluster and the stamp of a client that this one replaces.
   package func takeOver(from other: ClusterClient) {
-    if let stamp = other.seen.withLockedValue({ $0.stamp }) { keep(stamp, of: other.cluster) }
+    if let stamp = other.seen.withLockedValue({ $0.stamp }) { recordStamp(stamp, fromCluster: other.cluster) }
   }
 
   private func forget(_ stamp: Stamp) {
     let didForget = seen.withLockedValue { $0.forget(stamp) }
     guard didForget else { return }
-    logger.warning("the cluster has lost \(stamp.inWords), or has started over; going back to the value that it holds")
+    logger.warning(
+      "the cluster has lost \(stamp.description), or has started over; going back to the value that it holds")
   }
 
   // MARK: Requests
@@ -470,7 +471,8 @@ public final class ClusterClient: ValueStore, Service {
     let credentials = credentials.withLockedValue { $0 }
     request.hasSharedToken = credentials.isTokenShared
     let connectTime = request.handshakeTime ?? self.connectTime
-    let exchange = Exchange(node, request, connectTime: connectTime, time: time, take: onPart) { [identity] failure in
+    let exchange = Exchange(node, request, connectTime: connectTime, timeout: time, onPart: onPart) {
+      [identity] failure in
       if failure?.isInOtherCluster == true { identity.withLockedValue { $0.addressInOtherCluster = node.name } }
       onEnd(failure)
     }

@@ -154,7 +154,7 @@ final class NodeSelector: Sendable {
   }
 
   /// The nodes in the order in which to ask them: the last good one first, so that a dead address costs time only once.
-  func inTurn(_ nodes: [Endpoint]) -> [Endpoint] {
+  func inPreferredOrder(_ nodes: [Endpoint]) -> [Endpoint] {
     let preferredName = preferred.withLockedValue { $0?.name }
     let start = nodes.firstIndex { $0.name == preferredName } ?? 0
     let rotated = nodes[start...] + nodes[..<start]
@@ -183,7 +183,7 @@ final class NodeSelector: Sendable {
   }
 
   private func untried(among nodes: [Endpoint], after triedNames: [String]) -> [Endpoint] {
-    inTurn(nodes).filter { !triedNames.contains($0.name) }
+    inPreferredOrder(nodes).filter { !triedNames.contains($0.name) }
   }
 }
 

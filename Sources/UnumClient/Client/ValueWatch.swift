@@ -80,7 +80,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
       case .noAnswer(let failures): "no node answers (\(failures.formatted)); still trying"
       case .refused(let failures): "the nodes refuse this watch (\(failures.formatted)); still trying"
       case .behind(let stamp):
-        "every connected node is behind, with \(stamp.inWords) at most; the cluster may have started over"
+        "every connected node is behind, with \(stamp.description) at most; the cluster may have started over"
       case .cutOff:
         "every node that answers is cut off from the majority or not ready, so the value may be stale or unknown"
       case .otherCluster(let address): "\(address) belongs to another cluster, and is ignored"
@@ -207,7 +207,7 @@ private final class WatchConnections: Sendable {
       return (lastStamp, result, state.machine.cluster)
     }
     guard let event = try result.get() else { return nil }
-    if case .value(let stamp) = event { client.keep(stamp, of: cluster, after: lastStamp) }
+    if case .value(let stamp) = event { client.recordStamp(stamp, fromCluster: cluster, after: lastStamp) }
     // Another event may be due already.
     wake.yield()
     return event
@@ -282,7 +282,7 @@ private final class WatchConnections: Sendable {
     let report = failureReport()
     request.query["failing"] = report
     let cancel = client.start(node, request, within: client.tuning.watchTimeout) { part in
-      try self.state.withLockedValue { try $0.machine.take(part, from: node) }
+      try self.state.withLockedValue { try $0.machine.partReceived(part, from: node) }
       if case .head = part { self.state.withLockedValue { $0.reports[node.name] = (node, report) } }
       // Only an empty line completes an event. Waking the reader for every line would be most of the cost.
       if case .line(let line) = part, !line.isEmpty { return }
@@ -299,7 +299,7 @@ private final class WatchConnections: Sendable {
     let reconnectsAtOnce = state.withLockedValue { state in
       state.cancels?[node.name] = nil
       state.reports[node.name] = nil
-      return state.machine.end(node, with: failure)
+      return state.machine.streamEnded(from: node, with: failure)
     }
     wake.yield()
     guard isOpen else { return }

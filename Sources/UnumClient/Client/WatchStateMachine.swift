@@ -111,10 +111,10 @@ struct WatchStateMachine {
   private func index(of node: Endpoint) -> Int? { sources.firstIndex { $0.node.name == node.name } }
 
   /// Takes a part of a node's stream, and throws if the stream should end.
-  mutating func take(_ part: Exchange.Part, from node: Endpoint) throws(NodeError) {
+  mutating func partReceived(_ part: Exchange.Part, from node: Endpoint) throws(NodeError) {
     guard let index = index(of: node), !isSpare(node) else {
       // End the stream here, so that it no longer makes another node look spare.
-      _ = end(node, with: nil)
+      _ = streamEnded(from: node, with: nil)
       throw NodeError(node, .broken("it is not needed"))
     }
     switch part {
@@ -152,7 +152,7 @@ struct WatchStateMachine {
   }
 
   /// Records that a stream has ended, and returns whether to open the next one at once.
-  mutating func end(_ node: Endpoint, with failure: NodeError?) -> Bool {
+  mutating func streamEnded(from node: Endpoint, with failure: NodeError?) -> Bool {
     guard let index = index(of: node) else { return false }
     if sources[index].isReopening {
       sources[index].isReopening = false

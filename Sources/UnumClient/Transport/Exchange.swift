@@ -100,9 +100,9 @@ final class Exchange: HTTPClientResponseDelegate {
 
   /// `onPart` may throw to end the exchange. `onEnd` is called once, with nil if the response was complete.
   init(
-    _ node: Endpoint, _ request: ClientRequest, connectTime: Duration, time timeout: Duration,
-    take onPart: @escaping @Sendable (Part) throws -> Void,
-    end onEnd: @escaping @Sendable (NodeError?) -> Void
+    _ node: Endpoint, _ request: ClientRequest, connectTime: Duration, timeout: Duration,
+    onPart: @escaping @Sendable (Part) throws -> Void,
+    onEnd: @escaping @Sendable (NodeError?) -> Void
   ) {
     self.node = node
     self.request = request

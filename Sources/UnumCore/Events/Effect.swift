@@ -36,7 +36,7 @@ package enum Effect: Equatable, Sendable {
   /// Store a voter's record and the stamp that it shows, as `store` does. A voter never asks for `store`.
   case storeVotes(VoterRecord, Stamp, timeLeft: Duration? = nil)
   /// Complete the client's request with this result. Each request is completed exactly once.
-  case answer(RequestID, Answer)
+  case complete(RequestID, RequestResult)
   /// Look up the seed with this index in `Settings.seeds`, and pass in the result as `Event.resolved`.
   case resolve(seed: Int)
   /// Respond to `/readyz` with this from now on.
@@ -105,13 +105,13 @@ package enum NoteReport: Equatable, Sendable {
 /// Why a member's status changed.
 package enum StatusChangeReason: Equatable, Sendable {
   /// The member is this node itself.
-  case ourselves
+  case localNode
   /// The member joined: it responded at its advertised address.
   case joined
   /// This other member reported the change.
-  case told(by: Address)
+  case reported(by: Address)
   /// This other member reported it among many others, and a random sample of those has acknowledged our pings.
-  case presumed(toldBy: Address)
+  case presumed(reportedBy: Address)
   /// The member responded again, or refuted an accusation.
   case refuted
   /// The member did not acknowledge our probe, direct or indirect.
@@ -119,9 +119,9 @@ package enum StatusChangeReason: Equatable, Sendable {
   /// Our connection to the member ended, its port refuses another one, and it did not acknowledge our pings.
   case connectionLost
   /// The member stayed suspect until the suspicion expired, and our own pings stayed unacknowledged.
-  case suspicionExpired(unansweredPings: Int)
+  case suspicionExpired(missedPings: Int)
   /// Another node lost its connection to the member. The member has since refused our connection and missed our pings.
-  case portRefused(unansweredPings: Int)
+  case portRefused(missedPings: Int)
   /// The member announced that it is leaving.
   case announced
 }

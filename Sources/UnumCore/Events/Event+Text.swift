@@ -1,24 +1,24 @@
 // Events and effects as short sentences, for the traces of the simulation and of a running node.
 
 extension Event {
-  package var inWords: String {
+  package var description: String {
     switch self {
     case .timePassed: "its timer fires"
     case .received(let bytes, let from): "\(datagram(bytes)) from \(from)"
-    case .dropped(let reason, let from): "a datagram from \(from), dropped unread: \(reason.rawValue)"
+    case .datagramDropped(let reason, let from): "a datagram from \(from), dropped unread: \(reason.rawValue)"
     case .writeRequested(let change, let request, isForced: true):
-      "request \(request.number): \(change.inWords), forced"
-    case .writeRequested(let change, let request, isForced: false): "request \(request.number): \(change.inWords)"
-    case .operationRequested(let operation, let request, _): "request \(request.number): \(operation.inWords)"
+      "request \(request.number): \(change.description), forced"
+    case .writeRequested(let change, let request, isForced: false): "request \(request.number): \(change.description)"
+    case .operationRequested(let operation, let request, _): "request \(request.number): \(operation.description)"
     case .notified(let stamp, _, let notifier, let request):
-      "request \(request.number): notify of \(stamp.inWords) by \(notifier)"
+      "request \(request.number): notify of \(stamp.description) by \(notifier)"
     case .resolved(let seed, _, let failure?): "seed \(seed): \(failure)"
     case .resolved(let seed, let addresses, failure: nil): "seed \(seed) is at \(spaceSeparated(addresses))"
     case .notifyDelivered(let member, _): "\(member) answered the notify"
     case .connectionEnded(let member): "the connection to \(member) ended"
-    case .portAnswered(let member, isOpen: true): "\(member) accepts a connection"
-    case .portAnswered(let member, isOpen: false): "\(member) refuses a connection"
-    case .copiesWanted(let stamp, _, _, let request, _): "request \(request.number): copies of \(stamp.inWords)"
+    case .dialCompleted(let member, isOpen: true): "\(member) accepts a connection"
+    case .dialCompleted(let member, isOpen: false): "\(member) refuses a connection"
+    case .copiesWanted(let stamp, _, _, let request, _): "request \(request.number): copies of \(stamp.description)"
     case .copiesUnwanted(let request): "request \(request.number) stopped waiting"
     case .statusRequested: "a client wants the cluster's status"
     case .alarmsChanged(let alarms) where alarms.isEmpty: "its alarms are: none"
@@ -34,22 +34,22 @@ extension Event {
 
 extension Effect {
   /// The effect for a line of a trace; empty for a report, because the caller uses the log's wording for that.
-  package var inWords: String {
+  package var description: String {
     switch self {
     case .send(let bytes, let to): "\(datagram(bytes)) to \(to)"
-    case .notify(.member(_, let http), let stamp, _): "notify of \(stamp.inWords) to \(http)"
-    case .notify(.peer(let peer), let stamp, _): "notify of \(stamp.inWords) to extra peer \(peer)"
+    case .notify(.member(_, let http), let stamp, _): "notify of \(stamp.description) to \(http)"
+    case .notify(.peer(let peer), let stamp, _): "notify of \(stamp.description) to extra peer \(peer)"
     case .keepConnections(let members) where members.isEmpty: "monitors nobody"
     case .keepConnections(let members): "monitors \(spaceSeparated(members))"
     case .publishMembers: "has another list of members"
     case .publishStatus(let round): "has finished round \(round) of asking for the status"
     case .confirmFresh: "knows that this datagram is no replay"
     case .dial(_, let http): "tries \(http)"
-    case .publish(let stamp): "holds \(stamp.inWords)"
-    case .retract(let stamp): "holds \(stamp.inWords) in place of a stamp above the ceiling"
-    case .answer(let request, let result): "answers request \(request.number): \(result.inWords)"
-    case .storeVotes(let record, _, _): "stores \(record.inWords)"
-    case .store(let stamp, _, _): "stores \(stamp.inWords)"
+    case .publish(let stamp): "holds \(stamp.description)"
+    case .retract(let stamp): "holds \(stamp.description) in place of a stamp above the ceiling"
+    case .complete(let request, let result): "answers request \(request.number): \(result.description)"
+    case .storeVotes(let record, _, _): "stores \(record.description)"
+    case .store(let stamp, _, _): "stores \(stamp.description)"
     case .resolve(let seed): "looks up seed \(seed)"
     case .readiness(let state): "is \(state.stateDescription)"
     case .report: ""
@@ -58,17 +58,17 @@ extension Effect {
   }
 }
 
-extension Answer {
-  package var inWords: String {
+extension RequestResult {
+  package var description: String {
     switch self {
-    case .done(let stamp, notForced: nil): "it is \(stamp.inWords)"
-    case .done(let stamp, _): "it is \(stamp.inWords), not forced"
-    case .conditionFailed(let stamp): "the condition fails at \(stamp.inWords)"
-    case .overflow(let stamp): "the sum overflows at \(stamp.inWords)"
-    case .timerRunning(let stamp): "a timer runs at \(stamp.inWords)"
+    case .done(let stamp, notForced: nil): "it is \(stamp.description)"
+    case .done(let stamp, _): "it is \(stamp.description), not forced"
+    case .conditionFailed(let stamp): "the condition fails at \(stamp.description)"
+    case .overflow(let stamp): "the sum overflows at \(stamp.description)"
+    case .timerRunning(let stamp): "a timer runs at \(stamp.description)"
     case .notApplied(let problem): "not applied (\(problem.code.rawValue))"
     case .unknown(let problem): "unknown (\(problem.code.rawValue))"
-    case .copied(let receipt): "\(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.inWords)"
+    case .copied(let receipt): "\(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.description)"
     case .aboveCeiling(let ceiling): "above generation \(ceiling)"
     case .overloaded: "too many are waiting"
     case .notReady(let state): "this node is \(state.stateDescription)"
@@ -85,7 +85,7 @@ extension DetailedReadiness {
     case .starting, .ready, .leaving: Readiness(self).rawValue
     case .unreachable(.unreachable, let member): "unreachable for \(member)"
     case .unreachable(.taken, let member): "at an address where \(member) finds another process"
-    case .heldBack(let peer): "unable to learn the value from \(peer.node)"
+    case .blockedByPeer(let peer): "unable to learn the value from \(peer.node)"
     case .withoutMajority(let met, let needed): "without a majority, having met \(met) of \(needed)"
     case .withoutSeat: "a voter without its seat"
     case .notStoring(let reason, _): "without a working disk (\(reason))"

@@ -7,7 +7,7 @@ package enum Event: Equatable, Sendable {
   /// These bytes arrived over UDP from this address. They may be anything.
   case received([UInt8], from: Address)
   /// A datagram from this address was dropped unread, because it failed the encryption checks or was too old.
-  case dropped(DropReason, from: Address)
+  case datagramDropped(DropReason, from: Address)
   /// A client asks for this valid change. One `Effect.complete` follows, as soon as the node knows the cluster's stamp
   /// and its disk, if it has one, has the write.
   case writeRequested(Write.Change, RequestID, isForced: Bool = false)
@@ -23,7 +23,7 @@ package enum Event: Equatable, Sendable {
   /// The connection to a member that we monitor ended, and we did not close it.
   case connectionEnded(Address)
   /// The member's HTTP port accepted or refused the connection of `Effect.dial`. There is no event for a timeout.
-  case portAnswered(Address, isOpen: Bool)
+  case dialCompleted(Address, isOpen: Bool)
   /// A client waits until enough members hold a stamp that this node accepted. `RequestResult.copied` follows within
   /// the time.
   case copiesWanted(Stamp, CopyGoal, within: Duration, RequestID, isForced: Bool = false)

@@ -58,7 +58,7 @@ package struct Node: Equatable, Sendable {
     var generator = Generator(seed: seed)
     identity.name = Wire.truncated(identity.name)
     let localMember = MemberEntry(record: Record(identity, incarnation: now.firstIncarnation), since: start)
-    context = Context(identity: identity, settings: settings, now: now, members: Membership(ourselves: localMember))
+    context = Context(identity: identity, settings: settings, now: now, members: Membership(localMember: localMember))
     admission = Admission(key: key, at: start, settings)
     detector = FailureDetector(at: start, settings, using: &generator)
     if let voters = settings.voters {
@@ -81,9 +81,9 @@ package struct Node: Equatable, Sendable {
   package mutating func handle(_ event: Event, at realTime: Now, moreFollow: Bool = false) -> [Effect] {
     let changesBefore = context.members.changes
     setTime(to: realTime)
-    let didRetractStamp = replica.checkCeiling(context, into: &outbox)
+    let didRetractStamp = replica.retractStampIfAboveCeiling(context, into: &outbox)
     if didRetractStamp { detector.clockWasWrong(&context) }
-    replica.checkTimer(context, into: &outbox)
+    replica.advanceTimedWrite(context, into: &outbox)
     dispatch(event)
     updateParts()
     if !moreFollow {
@@ -109,7 +109,7 @@ package struct Node: Equatable, Sendable {
       context.stalled += stall
       outbox.counters.stalls += 1
       outbox.report(.stalled(stall))
-      detector.stalled(for: stall, context.settings)
+      detector.processStalled(for: stall, context.settings)
       // By now the others have forgotten us.
       if stall > context.settings.tombstoneLifetime { rejoin() }
     }
@@ -121,7 +121,7 @@ package struct Node: Equatable, Sendable {
     switch event {
     case .timePassed: break
     case .received(let bytes, let source): receive(bytes, from: source)
-    case .dropped(let reason, let source): datagramDropped(reason, from: source)
+    case .datagramDropped(let reason, let source): datagramDropped(reason, from: source)
     case .operationRequested(let operation, let request, let timeout): submit(operation, request, within: timeout)
     case .writeRequested(let change, let request, _) where context.settings.voters != nil:
       submit(ConsensusOperation(change), request, within: nil)
@@ -131,23 +131,23 @@ package struct Node: Equatable, Sendable {
         isAuthoritative: lifecycle.gate.isAuthoritative, context,
         into: &outbox)
     case .notified(let stamp, let lineage, let notifier, let request):
-      replica.notified(of: StampWithLineage(stamp, lineage), by: notifier, request, context, into: &outbox)
+      replica.notifyReceived(StampWithLineage(stamp, lineage), from: notifier, request, context, into: &outbox)
     case .copiesWanted(let stamp, let goal, let timeout, let request, let isForced):
       replica.waitForCopies(of: stamp, isForced: isForced, goal, within: timeout, request, context, into: &outbox)
     case .copiesUnwanted(let request): replica.copies.end(request, at: context.time)
     case .statusRequested: replica.poller.request(for: replica.register.stamp, at: context.time)
     case .alarmsChanged(let newAlarms): alarms = newAlarms
     case .stored:
-      replica.stored(context, into: &outbox)
-      consensus?.stored(shown: replica.register.stamp, context, using: &generator, into: &outbox)
+      replica.storeCompleted(context, into: &outbox)
+      consensus?.storeCompleted(shown: replica.register.stamp, context, using: &generator, into: &outbox)
     case .storeFailed(let reason): storeFailed(reason)
     case .resolved(let seed, let addresses, let failure):
-      lifecycle.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
+      lifecycle.seedResolved(seed, to: addresses, failure: failure, context, using: &generator, into: &outbox)
     case .notifyDelivered(let member, let isTaken):
-      let isFromMember = gossip.notifyAnswered(by: member, isTaken: isTaken, context)
-      if isFromMember { detector.notifyAnswered(by: member, &context) }
+      let isFromMember = gossip.notifyDelivered(to: member, isTaken: isTaken, context)
+      if isFromMember { detector.notifyDelivered(to: member, &context) }
     case .connectionEnded(let member): detector.connectionEnded(to: member, context)
-    case .portAnswered(let member, let isOpen): detector.portAnswered(at: member, isOpen: isOpen, context)
+    case .dialCompleted(let member, let isOpen): detector.dialCompleted(to: member, isOpen: isOpen, context)
     case .moved(let identity): if lifecycle.canMove(to: identity.address, context) { move(to: identity) }
     case .drainRequested: consensus?.drain()
     case .leaveRequested: if !lifecycle.isLeaving { leave() }
@@ -166,8 +166,8 @@ package struct Node: Equatable, Sendable {
   }
 
   private mutating func datagramDropped(_ reason: DropReason, from source: Address) {
-    lifecycle.dropped(reason, from: source, context, into: &outbox)
-    gossip.dropped(reason, from: source, context)
+    lifecycle.datagramDropped(reason, from: source, context, into: &outbox)
+    gossip.datagramDropped(reason, from: source, context)
   }
 
   private mutating func receive(_ bytes: [UInt8], from source: Address) {
@@ -178,13 +178,13 @@ package struct Node: Equatable, Sendable {
     case .unverifiedPeer(let peer):
       // Anybody may pull a page of the member list, or learn that we list it as suspect or dead.
       let page = gossip.page(
-        answering: peer.message, at: peer.replyAddress, limit: peer.budget.answer,
+        inResponseTo: peer.message, at: peer.replyAddress, limit: peer.budget.maximumResponseSize,
         prepare: detector.suspicions.withAccuser, context)
       let accusation = detector.suspicions.accusation(of: peer.message.sender.address, context)
       admission.serve(peer, page: page, accusation: accusation, context, into: &outbox)
-    case .ownJoin(let address): lifecycle.metOurselves(at: address, context)
-    case .notice(let problem, let sender): lifecycle.noticed(problem, by: sender, context, into: &outbox)
-    case .foreignAnswer(let peer): lifecycle.answered(by: peer, context)
+    case .ownJoin(let address): lifecycle.ownJoinReceived(at: address, context)
+    case .notice(let problem, let sender): lifecycle.noticeReceived(problem, from: sender, context, into: &outbox)
+    case .incompatibleResponse(let peer): lifecycle.incompatibleResponseReceived(from: peer, context)
     case .unreadable(let reason): datagramDropped(reason, from: source)
     case .nothing: break
     }
@@ -197,7 +197,7 @@ package struct Node: Equatable, Sendable {
     passOnNews()
     // `Admission` sees a response a second time, because what it verifies depends on who is a member now.
     let isResponse = incoming.request != nil
-    if isResponse { admission.receive(answer: incoming, context, into: &outbox) }
+    if isResponse { admission.receive(response: incoming, context, into: &outbox) }
     replica.receive(incoming, context, into: &outbox)
     lifecycle.receive(incoming, context, into: &outbox)
     if case .consensus(let message) = incoming.message.body {
@@ -213,16 +213,16 @@ package struct Node: Equatable, Sendable {
     lifecycle.restart(context)
     detector.restart(&context)
     gossip.restart(canJoin: lifecycle.book.count > 0, context)
-    summaries.changed()
+    summaries.membershipChanged()
   }
 
   /// Starts over as a new member at another address. The others will declare the old address dead.
   private mutating func move(to identity: Identity) {
     rejoin()
     detector.move(to: identity, &context)
-    lifecycle.moved(context)
+    lifecycle.localAddressChanged(context)
     admission.restart()
-    gossip.moved()
+    gossip.localAddressChanged()
   }
 
   private mutating func leave() {
@@ -237,10 +237,10 @@ package struct Node: Equatable, Sendable {
   /// Delivers pending news, updates the node's readiness, and releases the writes that waited for readiness.
   private mutating func updateParts() {
     passOnNews()
-    lifecycle.listsVoterMajority = consensus?.listsMajority(context)
+    lifecycle.hasVoterQuorum = consensus?.listsMajority(context)
     // A seat is a place in the voter set. A voter with a new disk has to be given one.
     let awaitsSeat = consensus?.awaitsSeat(shown: replica.register.stamp, at: context.time) ?? false
-    lifecycle.announce(
+    lifecycle.updateReadiness(
       diskFailure: replica.diskFailure, awaitsSeat: awaitsSeat, context, into: &outbox)
     replica.releaseWrites(
       readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context, into: &outbox)
@@ -268,39 +268,42 @@ package struct Node: Equatable, Sendable {
       lifecycle.memberArrived(member, context, into: &outbox)
       gossip.membersChanged(byArrival: true, context)
       replica.poller.memberArrived(member)
-      summaries.changed(member)
+      summaries.membershipChanged(member)
     case .gone(let member, let isDead):
       lifecycle.memberGone(member, isDead: isDead, context)
       gossip.membersChanged(byArrival: false, context)
-      summaries.changed(member)
+      summaries.membershipChanged(member)
     case .changed(let member):
       admission.memberChanged(member, context)
-      summaries.changed(member)
+      summaries.membershipChanged(member)
     case .rumour(let rumour): gossip.spread(rumour, context)
     case .newcomer(let rumour): gossip.announce(rumour, context)
     case .hints(let records, let reporter, let isPulled):
-      admission.verify(records, toldBy: reporter, isPulled: isPulled, context, using: &generator, into: &outbox)
+      admission.verify(records, reportedBy: reporter, isPulled: isPulled, context, using: &generator, into: &outbox)
     case .presumed(let record, let reporter):
       detector.admit(
-        record, as: .sampled, because: .presumed(toldBy: reporter), &context, using: &generator, into: &outbox)
-    case .seconded(let record, let reporter):
-      detector.admitSeconded(record, by: reporter, &context, using: &generator, into: &outbox)
-    case .unanswered(let member): detector.suspectSeconded(member, &context, using: &generator, into: &outbox)
-    case .doubt(let member, let reporter): admission.reverify(member, becauseOf: reporter, context, using: &generator)
+        record, as: .sampled, because: .presumed(reportedBy: reporter), &context, using: &generator, into: &outbox)
+    case .corroborated(let record, let reporter):
+      detector.admitCorroborated(record, by: reporter, &context, using: &generator, into: &outbox)
+    case .verificationFailed(let member):
+      detector.suspectCorroborated(member, &context, using: &generator, into: &outbox)
+    case .verificationNeeded(let member, let reporter):
+      admission.reverify(member, becauseOf: reporter, context, using: &generator)
     case .reachedByHelper(let address, let incarnation, let helper):
-      detector.admitUnreached(address, incarnation: incarnation, by: helper, &context, using: &generator, into: &outbox)
-    case .notifyDue(let member): outbox.notify([member], of: replica.register.held, context)
+      detector.admitIndirectOnly(
+        address, incarnation: incarnation, by: helper, &context, using: &generator, into: &outbox)
+    case .notifyDue(let member): outbox.notify([member], of: replica.register.current, context)
     case .stampChanged(let cause):
       gossip.stampChanged(because: cause, context)
       consensus?.stampChanged(at: context.time)
-      summaries.changed(to: replica.register.stamp)
+      summaries.stampChanged(to: replica.register.stamp)
     case .writeForced: lifecycle.writeForced()
     case .stampRepeated: gossip.stampRepeated()
-    case .agreed(let stamp, let isOurs): replica.agreed(stamp, isOurs: isOurs, context, into: &outbox)
-    case .decided(let request, let result): outbox.emit(.answer(request, result))
+    case .agreed(let stamp, let isOurs): replica.stampCommitted(stamp, isOurs: isOurs, context, into: &outbox)
+    case .decided(let request, let result): outbox.emit(.complete(request, result))
     case .timerExpired(let stamp): consensus?.submitEnd(of: stamp, context)
     case .timeLeftDue: consensus?.storeAgain(at: context.time)
-    case .diskHangs: replica.storeHangs(into: &outbox)
+    case .diskHangs: replica.storeTimedOut(into: &outbox)
     }
   }
 
@@ -317,8 +320,8 @@ package struct Node: Equatable, Sendable {
     let now = context.time
     let earliest = earliestDeadline()
     guard earliest <= now else { return earliest }
-    if replica.timerDeadline(context) <= now {
-      replica.checkTimer(context, into: &outbox)
+    if replica.timedWriteDeadline(context) <= now {
+      replica.advanceTimedWrite(context, into: &outbox)
       updateParts()
     }
     if lifecycle.deadline(context) <= now {
@@ -341,7 +344,7 @@ package struct Node: Equatable, Sendable {
       updateParts()
     }
     if gossip.deadline(context.settings) <= now {
-      gossip.advance(replica.register.held, loss: detector.probe.loss, context, using: &generator, into: &outbox)
+      gossip.advance(replica.register.current, loss: detector.probe.loss, context, using: &generator, into: &outbox)
     }
     if replica.deadline <= now {
       replica.advance(readiness: lifecycle.readiness, context, using: &generator, into: &outbox)
@@ -357,7 +360,7 @@ package struct Node: Equatable, Sendable {
     let membershipDeadline = min(lifecycle.deadline(context), admission.deadline, detector.deadline(context.settings))
     let consensusDeadline =
       consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context) ?? .distantFuture
-    let valueDeadline = min(replica.deadline, replica.timerDeadline(context), consensusDeadline)
+    let valueDeadline = min(replica.deadline, replica.timedWriteDeadline(context), consensusDeadline)
     return min(membershipDeadline, min(gossip.deadline(context.settings), valueDeadline, summaries.deadline))
   }
 
@@ -378,7 +381,7 @@ package struct Node: Equatable, Sendable {
 
   /// Encodes and sends a datagram, with the envelope and as many rumours as fit (see `MessageBuilder`).
   private mutating func send(_ datagram: Outgoing) {
-    let sizeLimit = gossip.antiEntropy.pathSize.limit(at: context.time)
+    let sizeLimit = gossip.antiEntropy.pathMTU.limit(at: context.time)
     guard var builder = MessageBuilder(datagram, from: envelope(for: datagram), newsLimit: sizeLimit) else { return }
     // Tell a recipient that we list as suspect or dead, so that it can refute that at once. But send no accusation
     // while we are isolated, because the fault is then probably ours.
@@ -394,7 +397,7 @@ package struct Node: Equatable, Sendable {
       builder.addNews(rumours)
     }
     let bytes = Wire.encode(builder.message, cluster: admission.cluster)
-    if datagram.purpose == .join { admission.sentJoin(bytes, nonce: datagram.nonce) }
+    if datagram.purpose == .join { admission.joinSent(bytes, nonce: datagram.nonce) }
     outbox.counters.count(datagram.body.kind, .sent, bytes: bytes.count)
     outbox.emit(.send(bytes, to: datagram.destination))
   }
@@ -403,18 +406,18 @@ package struct Node: Equatable, Sendable {
   @inline(__always)
   private func envelope(for datagram: Outgoing) -> Message {
     let isAuthoritative = !lifecycle.isLeaving && lifecycle.gate.isAuthoritative
-    let wantsIntroduction = datagram.introducesUs || datagram.expectedRecord != nil
+    let wantsIntroduction = datagram.introducesUs || datagram.expectedRecordSize != nil
     var sender = Message.Sender(
-      address: context.ourselves, incarnation: context.ownIncarnation,
+      address: context.localAddress, incarnation: context.ownIncarnation,
       isAuthoritative: isAuthoritative, wantsIntroduction: wantsIntroduction,
-      isHeldBack: lifecycle.gate.isHeldBack(at: context.time))
+      isBlockedBySeed: lifecycle.gate.isBlockedBySeed(at: context.time))
     sender.cookie = admission.cookies.cookie(for: datagram.destination)
     sender.isLossy = detector.probe.isLossy
     var message = Message(
-      sender: sender, stamp: .least, digest: context.members.digest, nonce: datagram.nonce, body: datagram.body)
+      sender: sender, stamp: .minimum, digest: context.members.digest, nonce: datagram.nonce, body: datagram.body)
     // Leave out optional fields if the size is limited: an unverified peer gets no more bytes than it sent.
     let isBrief = datagram.limit != nil || datagram.isBrief
-    replica.describe(in: &message, isBrief: isBrief, at: context.uptime)
+    replica.addStamp(to: &message, isBrief: isBrief, at: context.uptime)
     if !alarms.isEmpty, datagram.body == .ack {
       // Nil tells the receiver that we have left our alarms out.
       message.alarms = isBrief ? nil : alarms

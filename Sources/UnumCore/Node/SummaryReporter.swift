@@ -24,12 +24,12 @@ struct SummaryReporter: Equatable, Sendable {
   }
 
   /// Records a new stamp. A timed write that is only renewed, as by the holder of a lock, does not count as a change.
-  mutating func changed(to stamp: Stamp) {
+  mutating func stampChanged(to stamp: Stamp) {
     if !stamp.repeats(reportedStamp) { hasChanges = true }
   }
 
   /// Records that a member changed; nil for all of them.
-  mutating func changed(_ member: Address? = nil) {
+  mutating func membershipChanged(_ member: Address? = nil) {
     hasChanges = true
     guard interval > .zero, let member, !changedMembers.contains(member) else { return }
     if changedMembers.count < SummaryReporter.maximumChanges { changedMembers.append(member) }

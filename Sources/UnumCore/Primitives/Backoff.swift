@@ -12,7 +12,7 @@ struct Backoff: Equatable, Sendable {
   }
 
   /// Returns the delay to wait now, and doubles the next one, up to the maximum.
-  mutating func wait() -> Duration {
+  mutating func nextDelay() -> Duration {
     defer { currentDelay = min(currentDelay * 2, maximumDelay) }
     return currentDelay
   }

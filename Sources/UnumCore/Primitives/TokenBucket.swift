@@ -33,7 +33,7 @@ package struct TokenBucket: Equatable, Sendable {
   }
 
   /// When there will be enough tokens.
-  func ready(_ count: Int, at now: Instant) -> Instant {
+  func whenAvailable(_ count: Int, at now: Instant) -> Instant {
     let refill = (now - lastRefill).microseconds * Int64(perSecond)
     let missing = units(for: count) - level - refill
     guard missing > 0 else { return now }

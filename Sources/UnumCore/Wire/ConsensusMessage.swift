@@ -15,11 +15,11 @@ package enum ConsensusMessage: Equatable, Sendable {
   /// "What has your disk synced, and what is your status?" The response is `pollResponse`, which needs no sync. It
   /// echoes `sentAt`, as TCP's timestamps do, so that every copy of a poll measures its own round trip.
   case poll(nonce: UInt64, sentAt: Instant)
-  case pollAnswer(PollAnswer)
+  case pollResponse(PollResponse)
   /// "Give me a forwarding token", from a node that does not vote. The response is `forwardingToken`, which echoes
   /// `sentAt`.
   case forwardingTokenWanted(sentAt: Instant)
-  case forwardingToken(ForwardingToken, VoterView, askedAt: Instant)
+  case forwardingToken(ForwardingToken, VoterView, requestSentAt: Instant)
   /// "Submit this for me." The response is `verdict`.
   case forward(ForwardedBatch)
   /// The batch's result, and a forwarding token for the next one.
@@ -52,41 +52,41 @@ package enum DiskHealth: UInt8, CaseIterable, Sendable {
 }
 
 /// What a voter says about itself.
-package struct PollAnswer: Equatable, Sendable {
+package struct PollResponse: Equatable, Sendable {
   package var nonce: UInt64
   /// The identity of the voter's disk, and the ballot and round of the state that the disk has synced.
   package var identity: UInt64
   package var accepted: Ballot
   package var round: UInt64
   /// The highest ballot that the voter has seen.
-  package var highest: Ballot
+  package var highestBallot: Ballot
   package var disk: DiskHealth
   /// Whether the voter's disk holds its seat in the latest state that it knows, and has synced some state.
   package var holdsSeat: Bool
   /// Whether the voter proposes in the highest ballot, and reaches enough voters to finish a round.
   package var isProposing: Bool
   /// The seats that have recently responded to the voter's own polls.
-  package var heard: SeatSet
+  package var responsiveSeats: SeatSet
   /// Why no round can commit although enough voters respond, if the voter has found that.
   package var impasse: ConsensusProblem?
   /// When the poll was sent, by the poller's clock.
-  package var askedAt = Instant.distantFuture
+  package var pollSentAt = Instant.distantFuture
   /// The voter's distance to the farthest member of its nearest quorum; nil if it knows of no quorum.
   package var quorumDistance: Duration?
 
   package init(
-    nonce: UInt64, identity: UInt64, accepted: Ballot, round: UInt64, highest highestBallot: Ballot, disk: DiskHealth,
-    holdsSeat: Bool, isProposing: Bool, heard responsiveSeats: SeatSet, impasse: ConsensusProblem? = nil
+    nonce: UInt64, identity: UInt64, accepted: Ballot, round: UInt64, highestBallot: Ballot, disk: DiskHealth,
+    holdsSeat: Bool, isProposing: Bool, responsiveSeats: SeatSet, impasse: ConsensusProblem? = nil
   ) {
     self.nonce = nonce
     self.identity = identity
     self.accepted = accepted
     self.round = round
-    self.highest = highestBallot
+    self.highestBallot = highestBallot
     self.disk = disk
     self.holdsSeat = holdsSeat
     self.isProposing = isProposing
-    self.heard = responsiveSeats
+    self.responsiveSeats = responsiveSeats
     self.impasse = impasse
   }
 }

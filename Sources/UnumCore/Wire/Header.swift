@@ -26,8 +26,8 @@ package struct Header: Equatable, Sendable {
   }
 
   /// The request's hash in a datagram that `response(to:)` has made; nil for any other datagram.
-  static func requestHash(answeredBy bytes: [UInt8]) -> UInt64? {
-    guard bytes.count == Wire.foreignAnswerSize else { return nil }
+  static func requestHash(inResponse bytes: [UInt8]) -> UInt64? {
+    guard bytes.count == Wire.incompatibleResponseSize else { return nil }
     return bytes.integer(at: Wire.headerSize)
   }
 }

@@ -2,8 +2,8 @@
 
 extension Message {
   /// One line with the sender's stamp, the request or response, and the rumours.
-  package var inWords: String {
-    var parts = ["\(sender.address) holds \(stamp.inWords)"]
+  package var description: String {
+    var parts = ["\(sender.address) holds \(stamp.description)"]
     switch body {
     case .ping(let target): parts.append("for \(target)")
     case .pingRequest(let target, _): parts.append("asks to ping \(target)")
@@ -12,7 +12,7 @@ extension Message {
     case .notice(.taken): parts.append("another process answers at your address")
     case .page(more: true): parts.append("more follows")
     case .page(more: false): parts.append("that is all")
-    case .consensus(let message): parts.append(message.inWords)
+    case .consensus(let message): parts.append(message.description)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail, .pull: break
     }
     if alarms != [] {

@@ -37,7 +37,7 @@ package struct Message: Equatable, Sendable {
 
   /// Whether the sender left out its stamp. Datagrams to unverified peers have no room for a timer, so they leave out a
   /// timed stamp, which would never expire without its timer.
-  package var withholdsStamp: Bool { stamp == .least && !sender.isAuthoritative }
+  package var withholdsStamp: Bool { stamp == .minimum && !sender.isAuthoritative }
 
   /// The sender of a datagram, as it describes itself.
   package struct Sender: Equatable, Sendable {
@@ -48,7 +48,7 @@ package struct Message: Equatable, Sendable {
     /// Whether the sender asks for the receiver's own record in the response.
     package var wantsIntroduction: Bool
     /// Whether the sender lacks the value, because it cannot understand a seed that may hold it.
-    package var isHeldBack: Bool
+    package var isBlockedBySeed: Bool
     /// Whether the sender's datagrams often get lost, so that it needs several copies of a push (see `Probe.isLossy`).
     package var isLossy = false
     package var durability = DurabilityState.inMemory
@@ -61,13 +61,13 @@ package struct Message: Equatable, Sendable {
 
     package init(
       address: Address, incarnation: UInt64, isAuthoritative: Bool = true, wantsIntroduction: Bool = false,
-      isHeldBack isBlockedBySeed: Bool = false
+      isBlockedBySeed: Bool = false
     ) {
       self.address = address
       self.incarnation = incarnation
       self.isAuthoritative = isAuthoritative
       self.wantsIntroduction = wantsIntroduction
-      self.isHeldBack = isBlockedBySeed
+      self.isBlockedBySeed = isBlockedBySeed
     }
   }
 
@@ -166,7 +166,7 @@ package enum AdvertisedAddressProblem: UInt8, Equatable, Sendable, CaseIterable 
 
 extension Message.Body {
   /// Whether this message only makes sense as a response to a request.
-  var isAnswer: Bool {
+  var isResponse: Bool {
     switch self {
     case .ack, .misdirected, .indirectAck, .nack, .page, .notice: true
     case .ping, .join, .pingRequest, .gossip, .directMail, .pull, .consensus: false

@@ -94,7 +94,7 @@ private enum FieldSize {
 extension Wire {
   /// The most bytes for the operations of one batch: 165 additions of 1, or 30 of the largest numbers. This keeps all
   /// consensus datagrams within `safePlainSize`, so that consensus works over a path that drops large ones.
-  package static let batchRoom = 330
+  package static let maximumBatchSize = 330
 
   static func size(of operation: ConsensusOperation) -> Int {
     let argumentsSize =
@@ -142,7 +142,7 @@ extension Wire {
       case .submit(_, let batch): 3 * FieldSize.word + FieldSize.operationCount + size(of: batch.operations)
       case .forwardingTokenWanted: FieldSize.time
       case .poll: FieldSize.word + FieldSize.time
-      case .pollAnswer:
+      case .pollResponse:
         3 * FieldSize.word + 2 * FieldSize.ballot + FieldSize.voterStatus + FieldSize.time + durationSize
       case .forwardingToken(_, let view, _):
         FieldSize.token + FieldSize.seatCount + view.states.count + FieldSize.proposerSeat + FieldSize.time
@@ -192,23 +192,23 @@ extension WireEncoder {
     case .poll(let nonce, let sentAt):
       begin(.poll, nonce)
       put(sentAt.microseconds)
-    case .pollAnswer(let response): put(response)
+    case .pollResponse(let response): put(response)
     }
   }
 
-  private mutating func put(_ response: PollAnswer) {
+  private mutating func put(_ response: PollResponse) {
     begin(
       .pollResponse, response.nonce, response.identity, response.round, response.accepted.counter,
       response.accepted.proposer,
-      response.highest.counter, response.highest.proposer)
+      response.highestBallot.counter, response.highestBallot.proposer)
     put(response.disk.rawValue)
     var flags: UInt8 = 0
     if response.holdsSeat { flags |= PollFlag.holdsSeat }
     if response.isProposing { flags |= PollFlag.isProposing }
     put(flags)
-    put(response.heard.bits)
+    put(response.responsiveSeats.bits)
     put(response.impasse?.rawValue ?? 0)
-    put(response.askedAt.microseconds)
+    put(response.pollSentAt.microseconds)
     put(UInt32(clamping: response.quorumDistance?.microseconds ?? .max))
   }
 
@@ -315,11 +315,11 @@ extension WireDecoder {
     case .commit: .commit(try state())
     case .submit: .submit(identity: try identifier(), try batch())
     case .forwardingTokenWanted: .forwardingTokenWanted(sentAt: try instant())
-    case .forwardingToken: .forwardingToken(try forwardingToken(), try voterView(), askedAt: try instant())
+    case .forwardingToken: .forwardingToken(try forwardingToken(), try voterView(), requestSentAt: try instant())
     case .forward: .forward(try forwardedBatch())
     case .verdict: .verdict(try forwardID(), try verdict(), try forwardingToken())
     case .poll: .poll(nonce: try integer(), sentAt: try instant())
-    case .pollResponse: .pollAnswer(try pollResponse())
+    case .pollResponse: .pollResponse(try pollResponse())
     case nil: throw DecodeError(.unsupported)
     }
   }
@@ -381,11 +381,11 @@ extension WireDecoder {
   }
 
   private mutating func timeout() throws(DecodeError) -> Duration {
-    min(.milliseconds(try integer(UInt32.self)), Settings.longestConsensusTimeout)
+    min(.milliseconds(try integer(UInt32.self)), Settings.maximumConsensusTimeout)
   }
 
   /// Reads a poll response. An unknown disk health, from a later version, counts as failed.
-  private mutating func pollResponse() throws(DecodeError) -> PollAnswer {
+  private mutating func pollResponse() throws(DecodeError) -> PollResponse {
     let nonce = try integer(UInt64.self)
     let identity = try identifier()
     let round = try integer(UInt64.self)
@@ -393,13 +393,13 @@ extension WireDecoder {
     let highest = try ballot()
     let disk = DiskHealth(rawValue: try integer()) ?? .failed
     let flags = try integer(UInt8.self)
-    var response = PollAnswer(
-      nonce: nonce, identity: identity, accepted: accepted, round: round, highest: highest, disk: disk,
+    var response = PollResponse(
+      nonce: nonce, identity: identity, accepted: accepted, round: round, highestBallot: highest, disk: disk,
       holdsSeat: flags & PollFlag.holdsSeat != 0,
       isProposing: flags & PollFlag.isProposing != 0,
-      heard: SeatSet(bits: try integer()),
+      responsiveSeats: SeatSet(bits: try integer()),
       impasse: try problem())
-    response.askedAt = try instant()
+    response.pollSentAt = try instant()
     let distance = try integer(UInt32.self)
     if distance != .max { response.quorumDistance = .microseconds(distance) }
     return response
@@ -453,7 +453,7 @@ extension WireDecoder {
       if tagAndFlag & OperationTag.conditionFlag != 0 { operation.condition = try stamp() }
       operations.append(operation)
     }
-    guard Wire.size(of: operations) <= Wire.batchRoom else { throw DecodeError(.malformed) }
+    guard Wire.size(of: operations) <= Wire.maximumBatchSize else { throw DecodeError(.malformed) }
     return operations
   }
 

@@ -75,7 +75,7 @@ package enum Wire {
   /// section 3.3.2), less the headers of IPv4 and UDP and the encryption. See `PathMTU`.
   package static let safePlainSize = 576 - 28 - encryptionOverhead
   /// The longest name of a member, in bytes of UTF-8: the longest DNS label is 63.
-  package static let maximumName = 64
+  package static let maximumNameLength = 64
   /// How many digests an unfolded pull has.
   package static let buckets = Membership.bucketCount
   /// How many times a pull's buckets may be folded, each time the upper half onto the lower.
@@ -85,7 +85,7 @@ package enum Wire {
   /// Where the body begins.
   package static let headerSize = 10
   /// The size of the response to a node of another version or cluster: see `Header.response(to:)`.
-  package static let foreignAnswerSize = headerSize + 8
+  package static let incompatibleResponseSize = headerSize + 8
   /// The offsets of the fields in the table above.
   package static let highestVersionOffset = headerSize
   package static let kindOffset = headerSize + 1
@@ -155,12 +155,12 @@ package enum Wire {
   /// notice if that address is wrong. With names of the usual length it covers a second ping as well.
   package static let introductionSize = safePlainSize
   /// The size of a record with the longest name at an IPv6 address, without an accuser.
-  package static let largestRecord = 99
+  package static let maximumRecordSize = 99
 
   /// The name cut to at most `maximumNameLength` bytes, between characters.
   package static func truncated(_ name: String) -> String {
     var name = name
-    while name.utf8.count > maximumName { name.removeLast() }
+    while name.utf8.count > maximumNameLength { name.removeLast() }
     return name
   }
 }

@@ -15,7 +15,7 @@ extension Wire {
     guard bytes.count >= headerSize else { throw DecodeError(.malformed) }
     guard bytes[Header.versionOffset] == version else { throw DecodeError(.version) }
     // A node of another cluster responds with its header, and perhaps a hash, but without a checksum.
-    let isHeaderResponse = bytes.count == headerSize || bytes.count == foreignAnswerSize
+    let isHeaderResponse = bytes.count == headerSize || bytes.count == incompatibleResponseSize
     if isHeaderResponse, Header(bytes)?.cluster != cluster { throw DecodeError(.cluster) }
     guard bytes.count >= headerSize + checksumSize else { throw DecodeError(.malformed) }
     guard bytes[Header.flagsOffset] & encryptedFlag == 0 else { throw DecodeError(.encrypted) }
@@ -65,7 +65,7 @@ struct WireDecoder {
       incarnation: incarnation,
       isAuthoritative: flags & Wire.authoritativeFlag != 0,
       wantsIntroduction: flags & Wire.introductionFlag != 0,
-      isHeldBack: flags & Wire.blockedBySeedFlag != 0)
+      isBlockedBySeed: flags & Wire.blockedBySeedFlag != 0)
     sender.isLossy = flags & Wire.lossyFlag != 0
     let durability = (flags >> Wire.durabilityShift) & Wire.durabilityMask
     sender.durability = DurabilityState(rawValue: durability) ?? .storing
@@ -185,7 +185,7 @@ struct WireDecoder {
     var accuser: Address?
     if stateAndFlags & Wire.accuserFlag != 0 { accuser = try self.address() }
     let httpPort = try integer(UInt16.self)
-    let name = try text(limit: Wire.maximumName)
+    let name = try text(limit: Wire.maximumNameLength)
     let version = SoftwareVersion(try integer(), try integer(), try integer())
     var record = Record(
       address: address, incarnation: incarnation, state: state, name: name, httpPort: httpPort, version: version,

@@ -92,7 +92,7 @@ package enum StatusText {
       }
     let allVoters = UntrustedText.list(status.voters.map(\.name))
     var clauses = ["The voters are \(allVoters)", "\(whoCanVote) can vote"]
-    clauses += status.voters.compactMap(\.obstacle)
+    clauses += status.voters.compactMap(\.reasonForNotVoting)
     if let proposer = status.proposer { clauses.append("\(UntrustedText.name(proposer)) proposes") }
     return clauses.joined(separator: "; ")
   }
@@ -126,5 +126,5 @@ package enum StatusText {
 }
 
 extension VoterState {
-  package var inWords: String { rawValue.replacing("_", with: " ") }
+  package var description: String { rawValue.replacing("_", with: " ") }
 }

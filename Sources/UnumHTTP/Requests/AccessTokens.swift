@@ -22,7 +22,7 @@ package struct AccessToken: Equatable, Sendable {
   /// The shortest secret, in bytes: 128 bits. At a million guesses a second, finding it takes 10^25 years.
   static let minimumSecretSize = 16
   /// The length of the shortest secret in base64.
-  package static let shortest = 22
+  package static let minimumLength = 22
   /// The length of the longest token. Longer ones would only make requests longer.
   package static let maximumLength = 256
 }
@@ -37,7 +37,7 @@ public struct AccessTokens: Sendable {
   package let all: [AccessToken]
 
   /// The length of the shortest token. A shorter text cannot be a token, so an error may quote it.
-  package static let minimumLength = AccessToken.shortest
+  package static let minimumLength = AccessToken.minimumLength
 
   /// Reads the text of a token file.
   /// - Parameter text: on each line a scope (`read`, `write` or `admin`), a space, and a token of 22 to 256 characters.
@@ -77,11 +77,12 @@ public struct AccessTokens: Sendable {
           problem: "the token in line \(number) has a character that no request may carry",
           remedy: "use letters, digits and - . _ ~ + / =")
       }
-      guard (AccessToken.shortest...AccessToken.maximumLength).contains(token.count) else {
+      guard (AccessToken.minimumLength...AccessToken.maximumLength).contains(token.count) else {
         throw SecretError(
           problem: "the token in line \(number) has \(token.count) characters",
           remedy:
-            "use \(AccessToken.shortest) to \(AccessToken.maximumLength), as from head -c 24 /dev/urandom | base64")
+            "use \(AccessToken.minimumLength) to \(AccessToken.maximumLength), as from head -c 24 /dev/urandom | base64"
+        )
       }
       let isHexadecimal = token.allSatisfy { Character(Unicode.Scalar($0)).isHexDigit }
       let minimumHexadecimalDigits = 2 * AccessToken.minimumSecretSize
@@ -100,10 +101,10 @@ public struct AccessTokens: Sendable {
   /// Parses a token's name. It must be shorter than any token, so that a second token in its place is never shown.
   private static func name(_ word: ArraySlice<UInt8>, in line: Int) throws(SecretError) -> String {
     let hasValidCharacters = word.allSatisfy { isTokenCharacter($0) || $0 == UInt8(ascii: "@") }
-    guard hasValidCharacters, word.count < AccessToken.shortest else {
+    guard hasValidCharacters, word.count < AccessToken.minimumLength else {
       throw SecretError(
         problem: "the word after the token in line \(line) is not a name",
-        remedy: "use up to \(AccessToken.shortest - 1) letters, digits and - . _ @")
+        remedy: "use up to \(AccessToken.minimumLength - 1) letters, digits and - . _ @")
     }
     return String(decoding: word, as: UTF8.self)
   }

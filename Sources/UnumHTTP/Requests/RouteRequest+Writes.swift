@@ -163,7 +163,7 @@ extension RouteRequest {
     // People and the Go tutorial send no lineage.
     let lineage = try parameter("lineage", is: "32 hexadecimal digits") { Lineage(text: $0) } ?? .unknown
     // Truncate a long name instead of refusing it, so that the value that comes with it is not lost.
-    let notifier = UntrustedText.prefix(self["notifier"] ?? "", bytes: Wire.maximumName)
+    let notifier = UntrustedText.prefix(self["notifier"] ?? "", bytes: Wire.maximumNameLength)
     return (Stamp(generation: generation, value: value, timer: try notifiedTimer()), lineage, notifier)
   }
 

@@ -132,7 +132,7 @@ final class RouteRequest: Sendable {
 
   private func unknownParameterError(_ name: String) -> RouteError {
     // A long name may be a token that somebody put in the wrong place.
-    let mayBeToken = name.utf8.count >= AccessToken.shortest
+    let mayBeToken = name.utf8.count >= AccessToken.minimumLength
     let subject = mayBeToken ? "such parameter" : "parameter \(quoted(name))"
     let validNames = specification.parameters.joined(separator: ", ")
     return RouteError(
@@ -165,7 +165,7 @@ final class RouteRequest: Sendable {
   }
 
   func time(_ name: String, in range: ClosedRange<Duration>) throws(RouteError) -> Duration? {
-    try parameter(name, is: "\(range.inWords), as in 1500ms, 30s or 1.5m") { Duration(text: $0, in: range) }
+    try parameter(name, is: "\(range.formatted), as in 1500ms, 30s or 1.5m") { Duration(text: $0, in: range) }
   }
 
   /// Parses a switch. Its name alone turns it on.

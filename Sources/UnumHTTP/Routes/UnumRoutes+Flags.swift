@@ -32,7 +32,7 @@ extension UnumRoutes {
     guard node.knowsValue else {
       let readiness = node.detailedReadiness
       let details = node.configuration.message(
-        "This node is not ready: \(readiness.inWords).", about: readiness.settings)
+        "This node is not ready: \(readiness.description).", about: readiness.settings)
       return failure(.serviceUnavailable, "GENERAL", details)
     }
     let stamp = node.heldStamp
@@ -47,7 +47,7 @@ extension UnumRoutes {
 
   /// Hides a long key, which may be a token that somebody put in the wrong place.
   private static func redactedKey(_ key: String) -> String {
-    key.utf8.count < AccessToken.shortest ? key : "…"
+    key.utf8.count < AccessToken.minimumLength ? key : "…"
   }
 
   private func allFlags(_ request: RouteRequest, of stamp: Stamp, _ metadata: FeatureFlagMetadata) -> RouteResponse {

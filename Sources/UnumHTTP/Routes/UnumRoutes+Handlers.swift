@@ -115,7 +115,7 @@ extension UnumRoutes {
   private func readiness(_ request: RouteRequest) -> RouteResponse {
     let state = node.detailedReadiness
     let format = request.format
-    var reason = node.configuration.message(state.inWords, about: state.settings)
+    var reason = node.configuration.message(state.description, about: state.settings)
     if let sendingProblem = node.sendingProblem { reason += "; \(sendingProblem)" }
 
     var response: RouteResponse

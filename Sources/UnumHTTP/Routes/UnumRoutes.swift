@@ -296,7 +296,7 @@ extension UnumRoutes {
   private func isSignedByMember(_ request: RouteRequest) -> Bool {
     guard let signature = request.fields["unum-signature"], let notify = try? request.notify() else { return false }
     guard let keys = node.notifyKeys else { return false }
-    return keys.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier)
+    return keys.isValidSignature(signature, for: notify.stamp, notify.lineage, by: notify.notifier)
   }
 
   /// The client's address and the name of its token, for the history.

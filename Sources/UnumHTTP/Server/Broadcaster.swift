@@ -26,7 +26,7 @@ final class Broadcaster {
   static let maximumSliceTime: TimeAmount = .milliseconds(20)
   /// The minimum time between two slices. NIO runs all timers that are due before it reads any socket, so the next
   /// slice must not be due when NIO looks again.
-  static let shortestPause: TimeAmount = .microseconds(40)
+  static let minimumPause: TimeAmount = .microseconds(40)
 
   private let loop: any EventLoop
   private let clock: () -> NIODeadline
@@ -43,7 +43,7 @@ final class Broadcaster {
   /// Whether a slice runs or is scheduled. If two were scheduled, one would always be due, and NIO would never read.
   private var isRunning = false
   /// The time between two slices. On a slow processor it is four times what setting the last timer took.
-  private var pause = Broadcaster.shortestPause
+  private var pause = Broadcaster.minimumPause
   private var endOfPause = NIODeadline.distantPast
 
   init(node: UnumNode, loop: any EventLoop, clock: @escaping () -> NIODeadline) {
@@ -100,7 +100,7 @@ final class Broadcaster {
     endOfPause = now + time
     loop.assumeIsolated().scheduleTask(in: time) { self.runSlice() }
     let schedulingTime = clock() - now
-    let safePause = max(schedulingTime * 4, Self.shortestPause)
+    let safePause = max(schedulingTime * 4, Self.minimumPause)
     pause = min(safePause, Self.sliceTime)
   }
 

@@ -33,7 +33,7 @@ struct ConnectionStateMachine {
     /// A write waits for the end of the loop's turn, and longer after a stall. Can move to: responding, responded.
     case held(RequestSummary)
     /// The routes have the request. Can move to: idle, polling, watching, streaming, responded.
-    case answering(RequestSummary)
+    case responding(RequestSummary)
     /// A long poll waits for a change. Can move to: responding.
     case polling(RequestSummary)
     /// The head of a stream of events is sent. A heartbeat is due at this sweep. Can move to: idle, responded.
@@ -41,7 +41,7 @@ struct ConnectionStateMachine {
     /// The head of a long report is sent, and a task writes the rest. Can move to: idle, responded.
     case streaming(ResponseFraming)
     /// The last response is written, and further input is thrown away. Can move to: flushing.
-    case answered
+    case responded
     /// The last response is on its way to the kernel. Can move to: lingering.
     case flushing
     /// Our side is closed, and the client has time to read and to close its own. Can move to: closed.
@@ -106,7 +106,7 @@ struct ConnectionStateMachine {
     /// Make sure that the poll is visited at its deadline.
     case setTimer
     /// Leave the broadcaster, let the routes respond to the poll, and pass in `responseReady`.
-    case answerPoll
+    case respondToPoll
     case sendEvents(isChunked: Bool, isHeartbeatDue: Bool)
     /// End the body. A stream of events first sends what it still has, and leaves the broadcaster.
     case endStream(isChunked: Bool)
@@ -121,7 +121,7 @@ struct ConnectionStateMachine {
   /// What a connection is doing, and since which sweep. The lowest is evicted first.
   enum Activity: Comparable {
     /// The last response is written, and the client has not closed the connection yet.
-    case answered(since: Int)
+    case responded(since: Int)
     /// The connection is between two requests.
     case idle(since: Int)
     /// A request has begun to arrive, or the first one is on its way.
@@ -211,8 +211,8 @@ struct ConnectionStateMachine {
 
   private var takesRequests: Bool {
     switch state {
-    case .idle, .receiving, .held, .answering, .polling, .watching, .streaming: true
-    case .answered, .flushing, .lingering, .aborted, .closed: false
+    case .idle, .receiving, .held, .responding, .polling, .watching, .streaming: true
+    case .responded, .flushing, .lingering, .aborted, .closed: false
     }
   }
 
@@ -239,12 +239,12 @@ struct ConnectionStateMachine {
   }
 
   private mutating func start(_ request: RequestSummary, at sweep: Int) -> Action {
-    enter(.answering(request), at: sweep)
+    enter(.responding(request), at: sweep)
     return .start
   }
 
   private mutating func respond(with body: Body, at sweep: Int) -> Action? {
-    guard case .answering(let request) = state else { return nil }
+    guard case .responding(let request) = state else { return nil }
     // The response to HEAD is complete with its head, even if it describes a stream.
     let sentBody = request.isHead ? Body.whole : body
     // HTTP/1.0 has no chunks, so there a stream ends with its connection.
@@ -263,7 +263,7 @@ struct ConnectionStateMachine {
 
   private mutating func endResponse(_ framing: ResponseFraming, at sweep: Int) {
     if framing.isLast || serverPhase >= .draining {
-      enter(.answered, at: sweep)
+      enter(.responded, at: sweep)
     } else {
       enter(.idle(isNew: false), at: sweep)
     }
@@ -275,7 +275,7 @@ struct ConnectionStateMachine {
   }
 
   private mutating func beginPoll(at sweep: Int) -> Action? {
-    guard case .answering(let request) = state else { return nil }
+    guard case .responding(let request) = state else { return nil }
     enter(.polling(request), at: sweep)
     return .subscribe
   }
@@ -283,8 +283,8 @@ struct ConnectionStateMachine {
   private mutating func visit(isOver: Bool, at sweep: Int) -> Action? {
     switch state {
     case .polling(let request) where isOver:
-      enter(.answering(request), at: sweep)
-      return .answerPoll
+      enter(.responding(request), at: sweep)
+      return .respondToPoll
     case .polling: return enforceTimeouts(at: sweep) ?? .setTimer
     case .watching(let framing, _) where isOver: return endStream(framing, at: sweep)
     // A client that does not read skips values, and gets the newest one once it has room.
@@ -295,14 +295,14 @@ struct ConnectionStateMachine {
       let isHeartbeatDue = sweep >= heartbeat
       if isHeartbeatDue { state = .watching(framing, heartbeat: sweep + HTTPLimits.heartbeatSeconds) }
       return .sendEvents(isChunked: framing.isChunked, isHeartbeatDue: isHeartbeatDue)
-    case .idle, .receiving, .held, .answering, .streaming, .answered, .flushing, .lingering, .aborted, .closed:
+    case .idle, .receiving, .held, .responding, .streaming, .responded, .flushing, .lingering, .aborted, .closed:
       return nil
     }
   }
 
   /// Ends the connection with an error, because we cannot tell where the next request would begin.
   private mutating func refuse(_ problem: RouteError, isHead: Bool, at sweep: Int) -> Action {
-    enter(.answered, at: sweep)
+    enter(.responded, at: sweep)
     return .refuse(problem, ResponseFraming(hasBody: !isHead, isLast: true))
   }
 
@@ -311,10 +311,10 @@ struct ConnectionStateMachine {
     switch state {
     case .receiving(let framer): refusal = refuse(problem, isHead: framer.isHead, at: sweep)
     case .held(let request), .polling(let request): refusal = refuse(problem, isHead: request.isHead, at: sweep)
-    case .answering(let request):
+    case .responding(let request):
       let error = request.isWrite ? RouteError.interrupted(by: problem) : problem
       refusal = refuse(error, isHead: request.isHead, at: sweep)
-    case .idle, .watching, .streaming, .answered, .flushing, .lingering, .aborted: refusal = nil
+    case .idle, .watching, .streaming, .responded, .flushing, .lingering, .aborted: refusal = nil
     case .closed: return nil
     }
     enter(.aborted, at: sweep)
@@ -347,9 +347,9 @@ struct ConnectionStateMachine {
       if serverPhase == .finishing, !isNew { return flush(at: sweep) }
       return read()
     case .receiving(let framer): return receive(framer, at: sweep)
-    case .answered: return flush(at: sweep)
+    case .responded: return flush(at: sweep)
     // While a response is pending we read only to notice that the client has gone.
-    case .held, .answering, .polling, .watching, .streaming, .flushing: return read()
+    case .held, .responding, .polling, .watching, .streaming, .flushing: return read()
     case .lingering where input != .closed: return read()
     case .lingering, .aborted:
       enter(.closed, at: sweep)
@@ -393,14 +393,14 @@ struct ConnectionStateMachine {
 
   func activity(at sweep: Int) -> Activity {
     switch state {
-    case .lingering, .aborted, .closed: .answered(since: since)
-    case .answered, .flushing: .blocked(since: since)
+    case .lingering, .aborted, .closed: .responded(since: since)
+    case .responded, .flushing: .blocked(since: since)
     case _ where !isWritable: .blocked(since: since)
     // The first request of a connection that has just opened is probably on its way.
     case .idle(isNew: true) where sweep - since <= 1: .unfinished(since: since)
     case .idle: .idle(since: since)
     case .receiving: .unfinished(since: since)
-    case .held, .answering, .polling, .watching, .streaming: .busy(since: since)
+    case .held, .responding, .polling, .watching, .streaming: .busy(since: since)
     }
   }
 
@@ -411,7 +411,7 @@ struct ConnectionStateMachine {
     case .busy: break
     case .unfinished:
       if elapsedSeconds >= HTTPLimits.requestSeconds { return handle(.requestFailed(.tooSlow), at: sweep) }
-    case .answered:
+    case .responded:
       if elapsedSeconds >= HTTPLimits.lingerSeconds { enter(.aborted, at: sweep) }
     case .blocked:
       if elapsedSeconds >= HTTPLimits.blockedSeconds { enter(.aborted, at: sweep) }

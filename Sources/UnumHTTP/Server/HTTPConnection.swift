@@ -136,7 +136,7 @@ final class HTTPConnection: ChannelInboundHandler {
   }
 
   /// Takes the routes' response to the present request.
-  func answer(_ response: consuming RouteResponse) {
+  func responseReady(_ response: consuming RouteResponse) {
     let body: ConnectionStateMachine.Body =
       if response.stream == nil {
         .whole
@@ -167,7 +167,7 @@ final class HTTPConnection: ChannelInboundHandler {
     case .subscribe: subscribe()
     case .requestVisit: table.broadcaster.visitSoon(self)
     case .setTimer: setTimer()
-    case .answerPoll: respondToPoll()
+    case .respondToPoll: respondToPoll()
     case .sendEvents(let isChunked, let isHeartbeatDue):
       sendEvents(isChunked: isChunked, isHeartbeatDue: isHeartbeatDue)
     case .endStream(let isChunked):
@@ -198,7 +198,7 @@ final class HTTPConnection: ChannelInboundHandler {
   private func start(_ request: IncomingRequest) {
     guard let route = request.route else {
       let response = RouteResponse(.noSuchPath, ResponseFormat(of: request.target, request.fields))
-      return answer(table.routes.finished(response, of: nil, after: .zero))
+      return responseReady(table.routes.finished(response, of: nil, after: .zero))
     }
     let request = RouteRequest(
       route, request.method, request.target, argumentCount: request.argumentCount, fields: request.fields,
@@ -209,7 +209,7 @@ final class HTTPConnection: ChannelInboundHandler {
   /// Sends a handler's response, or starts what the handler waits for and comes back here afterwards.
   private func proceed(_ request: RouteRequest, with result: ResponseOrWait) {
     switch result {
-    case .ready(let response): answer(table.routes.finished(response, to: request))
+    case .ready(let response): responseReady(table.routes.finished(response, to: request))
     case .operation(let start, let next):
       start { [loopBoundSelf, routes = table.routes] outcome in
         loopBoundSelf.run { connection in
@@ -227,7 +227,7 @@ final class HTTPConnection: ChannelInboundHandler {
       handle(.pollBegan)
     case .events(let head, let stream):
       events = stream
-      answer(table.routes.finished(head, to: request))
+      responseReady(table.routes.finished(head, to: request))
     }
   }
 

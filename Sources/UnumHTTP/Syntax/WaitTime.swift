@@ -3,11 +3,11 @@ import UnumCore
 /// The times that the routes take in `?wait=`, `?timeout=` and `?last=`.
 package enum WaitTime {
   /// The longest wait: more than proxies allow by default (a minute), but short enough that abandoned waits end.
-  package static let longest: Duration = .seconds(300)
+  package static let maximumWait: Duration = .seconds(300)
   /// The times of a long poll, and of a wait for copies.
-  package static let withoutVoters = Duration.zero...longest
+  package static let withoutVoters = Duration.zero...maximumWait
   /// The times of `?timeout=` in a cluster with voters.
-  package static let forVoters = Duration.milliseconds(1)...Settings.longestConsensusTimeout
+  package static let forVoters = Duration.milliseconds(1)...Settings.maximumConsensusTimeout
   /// How long a node waits for the stamp of `?seen=`. It is far longer than gossip takes, and yet short, because a
   /// proxy may try every node in turn.
   static let forSeen: Duration = .milliseconds(500)

@@ -367,7 +367,7 @@ extension Cluster {
 
   private mutating func transmit(_ datagram: Adversary.Datagram, to host: Int) {
     if let claim = datagram.claim { invariants.allowClaim(claim) }
-    transmit(datagram.bytes, from: datagram.source, nil, to: hosts[host].address)
+    transmit(datagram.bytes, from: datagram.source, sender: nil, to: hosts[host].address)
   }
 
   /// Sends the next datagram of a flood, unless the flood has ended.

@@ -23,11 +23,11 @@ extension Cluster {
       membershipLog.append(
         MembershipLog.Change(
           time: time, observer: host, address: address, from: from, to: to, reason: reason, wasRunning: wasRunning))
-    case .answer(_, .copied(let receipt)):
+    case .complete(_, .copied(let receipt)):
       lastReceipt = receipt
       if receipt.outcome == .copied { confirmedWaits += 1 }
     case .publishStatus(let round): statusRounds[host] = round
-    case .publish, .retract, .answer, .readiness, .report, .publishMembers, .confirmFresh: break
+    case .publish, .retract, .complete, .readiness, .report, .publishMembers, .confirmFresh: break
     }
   }
 
@@ -36,7 +36,7 @@ extension Cluster {
     let bytes = encrypted(plain, by: host)
     hosts[host].sent.add(bytes: bytes.count)
     let source = mappings.source(of: host, at: hosts[host].address, to: destination)
-    transmit(bytes, from: source, host, to: destination)
+    transmit(bytes, from: source, sender: host, to: destination)
   }
 
   /// The host that has this address now.
@@ -56,7 +56,7 @@ extension Cluster {
   }
 
   /// Puts a datagram on the network. `sender` is the sending host, or nil for the adversary.
-  mutating func transmit(_ bytes: [UInt8], from: Address, _ sender: Int?, to: Address) {
+  mutating func transmit(_ bytes: [UInt8], from: Address, sender: Int?, to: Address) {
     network.carry(bytes, from: from, sender: sender, to: to, receiver: receiver(at: to), at: time, into: &arrivals)
     for arrival in arrivals {
       lastArrival = max(lastArrival, time + arrival.delay)
@@ -80,7 +80,7 @@ extension Cluster {
   /// Lets the process read a datagram, or queues the datagram in its socket until the process runs again.
   mutating func read(_ bytes: [UInt8], from: Address, on host: Int) {
     switch hosts[host].activity {
-    case .running where hosts[host].processor == nil: take(bytes, from: from, on: host)
+    case .running where hosts[host].processor == nil: receive(bytes, from: from, on: host)
     case .running, .paused:
       if hosts[host].socket.count < Host.socketCapacity { hosts[host].socket.append((bytes, from, time)) }
       waitForCore(host)
@@ -96,9 +96,11 @@ extension Cluster {
   }
 
   /// Decrypts a datagram and hands it to the host's node, as `Agent.received` does.
-  mutating func take(_ bytes: [UInt8], from source: Address, on host: Int, moreFollow: Bool = false) {
+  mutating func receive(_ bytes: [UInt8], from source: Address, on host: Int, moreFollow: Bool = false) {
     let effects = handle(decrypted(bytes, from: source, on: host), on: host, moreFollow: moreFollow)
-    if hosts[host].encryption != nil, effects.contains(.confirmFresh) { hosts[host].encryption?.prove(bytes, at: time) }
+    if hosts[host].encryption != nil, effects.contains(.confirmFresh) {
+      hosts[host].encryption?.markFresh(bytes, at: time)
+    }
   }
 
   /// The event that the process gives its node for this datagram.
@@ -107,18 +109,19 @@ extension Cluster {
     do throws(DecodeError) {
       let plain = try hosts[host].encryption?.decrypt(bytes, isFromHere: isFromHere, at: time) ?? bytes
       if hosts[host].encryption?.ring.mode == .require, !EncryptedDatagram.isEncrypted(bytes) {
-        breaks(.encryptionHolds, host, "requires encryption, and accepted an unencrypted datagram")
+        recordViolation(.encryptionHolds, on: host, "requires encryption, and accepted an unencrypted datagram")
       }
       return .received(plain, from: source)
     } catch {
-      return .dropped(error.reason, from: source)
+      return .datagramDropped(error.reason, from: source)
     }
   }
 
   /// Checks that a dropped datagram changed nothing. `before` is the node's state before the drop.
   mutating func check(_ before: NodeSnapshot, of host: Int, after reason: DropReason) {
     guard NodeSnapshot(of: nodes[host]).hasLearnt(since: before) else { return }
-    breaks(.encryptionHolds, host, "a datagram that was refused as \(reason.rawValue) changed the value or the members")
+    recordViolation(
+      .encryptionHolds, on: host, "a datagram that was refused as \(reason.rawValue) changed the value or the members")
   }
 
   // MARK: HTTP
@@ -166,7 +169,7 @@ extension Cluster {
     let isListening = hosts[peer].activity != .down && !hosts[peer].refusesHTTP
     let isOpen = isListening || hosts[peer].isBehindProxy
     queue.add(
-      .event(.portAnswered(member, isOpen: isOpen), host: host, process: hosts[host].process), at: time + wait)
+      .event(.dialCompleted(member, isOpen: isOpen), host: host, process: hosts[host].process), at: time + wait)
   }
 
   /// Performs an action on the connections to a host: a reset, a firewall or a proxy.
@@ -251,11 +254,11 @@ extension Cluster {
     if let content = disk.content {
       let file = mutation?.file(host, content) ?? content
       guard let (existingStore, _) = try? DiskFormat.reading(file, cluster: cluster) else {
-        breaks(.writesAreStored, host, "the disk's file cannot be read")
+        recordViolation(.writesAreStored, on: host, "the disk's file cannot be read")
         return nil
       }
       store = existingStore
-      writes = DiskCall.writes(store.again(identityLow: identity, identityHigh: 0))
+      writes = DiskCall.writes(store.repeatLast(identityLow: identity, identityHigh: 0))
     }
     for call in writes + [.sync, .syncDirectory] {
       let failure = callDisk(call, on: host)

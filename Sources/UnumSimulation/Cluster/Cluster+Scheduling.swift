@@ -66,9 +66,9 @@ extension Cluster {
     let isStale = hosts[host].backlog.isStale(count: batch.count, age: age, at: now)
     for (number, datagram) in batch.enumerated() where hosts[host].activity == .running {
       if isStale {
-        handle(.dropped(.stale, from: datagram.from), on: host, moreFollow: true)
+        handle(.datagramDropped(.stale, from: datagram.from), on: host, moreFollow: true)
       } else {
-        take(datagram.bytes, from: datagram.from, on: host, moreFollow: number < batch.count - 1)
+        receive(datagram.bytes, from: datagram.from, on: host, moreFollow: number < batch.count - 1)
       }
     }
     if isStale, hosts[host].activity == .running { handle(.timePassed, on: host) }

@@ -114,8 +114,8 @@ extension Cluster {
     let effects = handle(.received(forgery.bytes, from: forgery.source), on: host, moreFollow: true)
     let after = (nodes[host].votes, nodes[host].consensusStatus)
     if after != before || effects.contains(where: \.takesPartInConsensus) {
-      breaks(
-        .unverifiedPeersHaveNoVote, host, "acts on a consensus message from \(forgery.source), without a cookie")
+      recordViolation(
+        .unverifiedPeersHaveNoVote, on: host, "acts on a consensus message from \(forgery.source), without a cookie")
     }
     if hosts[host].activity == .running { handle(.timePassed, on: host) }
   }
@@ -124,7 +124,7 @@ extension Cluster {
 extension Effect {
   fileprivate var takesPartInConsensus: Bool {
     switch self {
-    case .storeVotes, .publish, .answer: true
+    case .storeVotes, .publish, .complete: true
     case .send(let bytes, _): DatagramPreview(bytes)?.kind == .consensus
     default: false
     }

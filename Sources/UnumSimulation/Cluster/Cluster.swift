@@ -142,10 +142,10 @@ package struct Cluster {
     let now = readClock(of: host)
     var previousSenderRecord: RecordSnapshot?
     if invariants.checksPairwiseRules {
-      previousSenderRecord = nodes.read(host) { node in IncarnationRules.claimInQuestion(event, node) }
+      previousSenderRecord = nodes.read(host) { node in IncarnationRules.outdatedSenderRecord(for: event, in: node) }
     }
     var stateBeforeDrop: NodeSnapshot?
-    if case .dropped = event { stateBeforeDrop = nodes.read(host, NodeSnapshot.init) }
+    if case .datagramDropped = event { stateBeforeDrop = nodes.read(host, NodeSnapshot.init) }
     var effects: [Effect] = []
     if let delivered = mutated(event, for: host) {
       record(delivered, on: host, at: now, moreFollow: moreFollow)
@@ -162,7 +162,9 @@ package struct Cluster {
     violation = nodes.read(host) { [hostsSnapshot] node in
       invariants.check(step, node, slots: owners.count, hostsSnapshot)
     }
-    if let stateBeforeDrop, case .dropped(let reason, _) = event { check(stateBeforeDrop, of: host, after: reason) }
+    if let stateBeforeDrop, case .datagramDropped(let reason, _) = event {
+      check(stateBeforeDrop, of: host, after: reason)
+    }
     trace.append(step, seeds: hosts[host].settings.seeds)
     if invariants.published(host) != publishedBefore {
       hosts[host].stampSince = time
@@ -234,7 +236,7 @@ package struct Cluster {
     let views = running.map { host in
       NodeView(
         host: host, address: hosts[host].address, isLeaving: hosts[host].isLeaving,
-        hasPendingRequest: invariants.owesAnswer(host), status: status(of: host))
+        hasPendingRequest: invariants.hasPendingRequest(on: host), status: status(of: host))
     }
     return ConvergenceRules.difference(of: views, ignoring: invariants.ignored)
   }
@@ -260,7 +262,7 @@ package struct Cluster {
     while violation == nil {
       guard let (host, finding) = disagreement() else { return time - start }
       if time - start >= bound {
-        breaks(finding.rule, host, finding.detail)
+        recordViolation(finding.rule, on: host, finding.detail)
       } else {
         run(for: Cluster.checkInterval)
       }
@@ -321,7 +323,7 @@ package struct Cluster {
   // MARK: Rules
 
   /// Records a broken rule, unless the rule is ignored.
-  mutating func breaks(_ rule: ViolationError.Rule, _ host: Int, _ detail: String) {
+  mutating func recordViolation(_ rule: ViolationError.Rule, on host: Int, _ detail: String) {
     violation = violation ?? invariants.violation(rule, host, detail, at: time)
   }
 

@@ -69,10 +69,11 @@ enum ConvergedVotersCheck {
     guard let decided = cluster.invariants.voting?.ledger.newest(on: disks).stamp else { return }
     for host in cluster.running {
       if cluster.stamp(of: host) != decided {
-        cluster.breaks(.consensusResumes, host, "shows \(cluster.stamp(of: host)), and the disks have \(decided)")
+        cluster.recordViolation(
+          .consensusResumes, on: host, "shows \(cluster.stamp(of: host)), and the disks have \(decided)")
       }
       if case .ready = cluster.nodes[host].readinessState { continue }
-      cluster.breaks(.readyInTheEnd, host, "serves writes, and is not ready")
+      cluster.recordViolation(.readyInTheEnd, on: host, "serves writes, and is not ready")
     }
     checkReads(&cluster)
   }
@@ -93,8 +94,8 @@ enum ConvergedVotersCheck {
         }
         let hasTriedEnough = tries >= minimumTries || timeout != nil
         if cluster.time >= deadline, hasTriedEnough {
-          let reason = outcome?.inWords ?? "no answer"
-          return cluster.breaks(.consensusResumes, host, "an add on a quiet network fails: \(reason)")
+          let reason = outcome?.description ?? "no answer"
+          return cluster.recordViolation(.consensusResumes, on: host, "an add on a quiet network fails: \(reason)")
         }
         cluster.run(for: .milliseconds(100))
       }
@@ -110,7 +111,8 @@ enum ConvergedVotersCheck {
       let deadline = cluster.time + timeLeft + cluster.hosts[host].settings.consensusTimeout + recoveryTime
       while cluster.violation == nil, cluster.stamp(of: host) == stamp, canDecide(cluster, among: hosts) {
         guard cluster.time < deadline else {
-          return cluster.breaks(.timersEndWithQuorum, host, "shows \(stamp.inWords) long after its time")
+          return cluster.recordViolation(
+            .timersEndWithQuorum, on: host, "shows \(stamp.description) long after its time")
         }
         cluster.run(for: .milliseconds(100))
       }
@@ -126,10 +128,12 @@ enum ConvergedVotersCheck {
     for host in cluster.running {
       let outcome = request(.read, on: host, &cluster)
       if outcome != .done(cluster.stamp(of: host)) {
-        let reason = outcome?.inWords ?? "no answer"
-        cluster.breaks(.consensusResumes, host, "a read on a quiet network fails: \(reason)")
+        let reason = outcome?.description ?? "no answer"
+        cluster.recordViolation(.consensusResumes, on: host, "a read on a quiet network fails: \(reason)")
       }
-      if cluster.lastSync != lastSync { cluster.breaks(.readsNeedNoSync, host, "a read makes a disk sync") }
+      if cluster.lastSync != lastSync {
+        cluster.recordViolation(.readsNeedNoSync, on: host, "a read makes a disk sync")
+      }
     }
   }
 
@@ -141,7 +145,7 @@ enum ConvergedVotersCheck {
   /// Requests an operation, and waits until its result comes or is overdue.
   private static func request(
     _ change: ConsensusOperation.Change, on host: Int, within timeout: Duration? = nil, _ cluster: inout Cluster
-  ) -> Answer? {
+  ) -> RequestResult? {
     guard cluster.violation == nil, let entryIndex = cluster.invariants.voting?.history.entries.count else {
       return nil
     }
@@ -150,7 +154,7 @@ enum ConvergedVotersCheck {
     let operationTimeout = timeout ?? cluster.hosts[host].settings.consensusTimeout
     let deadline = cluster.time + operationTimeout * 2 + .seconds(2)
     // `run(for:)` does not stop early when the result comes, so we take short steps.
-    while cluster.violation == nil, cluster.time < deadline, cluster.invariants.owesAnswer(host) {
+    while cluster.violation == nil, cluster.time < deadline, cluster.invariants.hasPendingRequest(on: host) {
       cluster.run(for: .milliseconds(5))
     }
     return cluster.invariants.voting?.history.entries.dropFirst(entryIndex).first?.outcome

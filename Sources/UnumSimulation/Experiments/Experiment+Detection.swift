@@ -4,7 +4,7 @@ internal import UnumCore
 
 extension Experiment {
   /// The kind of failure.
-  package enum End: Sendable {
+  package enum FailureKind: Sendable {
     /// A process. Its machine closes its connections and refuses new ones.
     case process
     /// A machine, or the path to it. Its peers get no signal.
@@ -12,7 +12,7 @@ extension Experiment {
   }
 
   /// The time from the end of a process or a machine until all nodes list it as dead, measured this many times.
-  package func ends(of end: End, _ times: Int) throws(ViolationError) -> Distribution {
+  package func detectionTimes(of end: FailureKind, count times: Int) throws(ViolationError) -> Distribution {
     try repeated(times, gapInMilliseconds: 5000..<7000) { cluster, host, _ in
       let duration = detectionTime(of: host, end, in: &cluster, within: Experiment.timeLimit)
       cluster.run(for: .seconds(1))
@@ -24,7 +24,8 @@ extension Experiment {
   }
 
   /// Pauses a process, and later lets its machine vanish. Returns how long all others take to mark it dead.
-  package func crashAfter(stopOf stop: Duration, quietFor quiet: Duration) throws(ViolationError) -> Duration? {
+  package func detectionTime(afterPauseOf stop: Duration, quietFor quiet: Duration) throws(ViolationError) -> Duration?
+  {
     try measure { cluster in
       cluster.perform(.pause(1))
       cluster.run(for: stop)
@@ -37,7 +38,7 @@ extension Experiment {
 
   /// Ends a process or a machine. Returns how long all others take to mark it dead; nil if the bound passes first.
   private func detectionTime(
-    of host: Int, _ end: End, in cluster: inout Cluster, within bound: Duration
+    of host: Int, _ end: FailureKind, in cluster: inout Cluster, within bound: Duration
   ) -> Duration? {
     let start = cluster.time
     let expectedDeaths = cluster.membershipLog.trueDeaths + hosts - 1
@@ -71,11 +72,11 @@ extension Experiment {
   }
 
   /// The effects of pausing one process.
-  package struct StopOutcome: Sendable {
+  package struct PauseOutcome: Sendable {
     /// How many of the others marked the paused process dead.
     package var calledDead = 0
     /// The time from the end of the pause until the cluster has converged.
-    package var back = Duration.zero
+    package var recoveryTime = Duration.zero
     /// How often the other members were marked suspect, and dead, from the pause until 15 s after convergence.
     package var othersSuspected = 0
     package var othersCalledDead = 0
@@ -84,15 +85,15 @@ extension Experiment {
   }
 
   /// Pauses one process for this long.
-  package func stop(for duration: Duration) throws(ViolationError) -> StopOutcome {
+  package func pause(for duration: Duration) throws(ViolationError) -> PauseOutcome {
     try measure { cluster in
       let address = cluster.hosts[1].address
       let changesBefore = cluster.membershipLog.changes.count
       cluster.perform(.pause(1))
       cluster.run(for: duration)
       cluster.perform(.resume(1))
-      var outcome = StopOutcome()
-      outcome.back = cluster.settle(within: .seconds(600)) ?? .zero
+      var outcome = PauseOutcome()
+      outcome.recoveryTime = cluster.settle(within: .seconds(600)) ?? .zero
       cluster.run(for: .seconds(15))
       for change in cluster.membershipLog.changes[changesBefore...] {
         let isAboutPausedHost = change.address == address

@@ -34,11 +34,11 @@ package struct Fleet: Sendable {
     /// The datagrams that a node has sent on average, idle traffic included.
     package var datagrams: Double
     /// The datagrams to and from the busiest host, divided by the mean.
-    package var busiest: Double
+    package var busiestOverMean: Double
     /// The most datagrams that reached a host without a process within one second.
-    package var toDead: Int
+    package var peakToDeadHost: Int
     /// The most requests that members sent one address within a second (see `LoadRule`).
-    package var mostRequests: Int
+    package var peakRequests: Int
     /// How often a node has suspected a running member, on average.
     package var falseSuspicions: Double
     /// The longest wait for a majority, before the joins and during them; only for `churn`.
@@ -53,7 +53,7 @@ package struct Fleet: Sendable {
 
   /// The maximum number of nodes in `heal`. Its work grows with the square of the nodes, and takes minutes at this
   /// size.
-  package static let mostPartitioned = 1000
+  package static let maximumPartitionedNodes = 1000
   /// The longest that a situation may last: several times what a death takes to reach ten thousand members.
   private static let timeLimit: Duration = .seconds(120)
   /// How long members run before they are measured, so that they no longer count as new.
@@ -95,7 +95,7 @@ package struct Fleet: Sendable {
       // Members list a newcomer before they verify it, which takes up to three times `Context.spreadWindow`.
       cluster.run(for: settings.turnSpacing * nodes * 3 + .seconds(3))
       let later = meter.result(of: situation, cluster)
-      result.mostRequests = later.mostRequests
+      result.peakRequests = later.peakRequests
       result.falseSuspicions = later.falseSuspicions
     }
     try cluster.check()
@@ -114,7 +114,7 @@ package struct Fleet: Sendable {
       progress(agreedShare)
       guard agreedShare < 1 else { return }
       if cluster.time - meter.start > Fleet.timeLimit {
-        cluster.breaks(.stormsEnd, 0, "the nodes still differ \(Fleet.timeLimit) after the \(situation)")
+        cluster.recordViolation(.stormsEnd, on: 0, "the nodes still differ \(Fleet.timeLimit) after the \(situation)")
       }
       cluster.run(for: sampleInterval)
     }
@@ -127,7 +127,7 @@ package struct Fleet: Sendable {
       cluster.perform(.start(0))
       return cluster.run(for: .seconds(2))
     }
-    let count = situation == .heal ? min(nodes, Fleet.mostPartitioned) : nodes
+    let count = situation == .heal ? min(nodes, Fleet.maximumPartitionedNodes) : nodes
     var nodeSettings = settings
     if situation == .churn { nodeSettings.size = nodes }
     cluster.startAcquainted(count, settings: nodeSettings)
@@ -139,7 +139,9 @@ package struct Fleet: Sendable {
     // Each node declares every node of the other half dead.
     let deaths = cluster.membershipLog.falseAlarms.deaths + 2 * firstHalf.count * secondHalf.count
     let isSplit = cluster.run(until: cluster.time + Fleet.timeLimit) { $0.membershipLog.falseAlarms.deaths >= deaths }
-    if !isSplit { cluster.breaks(.deadIsDead, 0, "the halves still list each other \(Fleet.timeLimit) after the cut") }
+    if !isSplit {
+      cluster.recordViolation(.deadIsDead, on: 0, "the halves still list each other \(Fleet.timeLimit) after the cut")
+    }
   }
 
   private func begin(_ situation: Situation, in cluster: inout Cluster) {
@@ -215,9 +217,9 @@ private struct Meter {
       nodes: loadsAtStart.count,
       duration: cluster.time - start,
       datagrams: Double(sent) / count,
-      busiest: peakLoad * count / totalLoad,
-      toDead: peakToDeadHost,
-      mostRequests: cluster.invariants.load.peak,
+      busiestOverMean: peakLoad * count / totalLoad,
+      peakToDeadHost: peakToDeadHost,
+      peakRequests: cluster.invariants.load.peak,
       falseSuspicions: Double(suspicions) / count)
   }
 }

@@ -21,7 +21,8 @@ enum MajorityWaits {
   static func maximumWaitDuringJoins(in cluster: inout Cluster, usual: Duration) -> Duration {
     let waited = maximumWait(in: &cluster, firstJoin: cluster.time)
     if waited > max(usual * 2, negligibleWait) {
-      cluster.breaks(.majorityIsReached, writer, "waits \(waited) while nodes join, and otherwise \(usual)")
+      cluster.recordViolation(
+        .majorityIsReached, on: writer, "waits \(waited) while nodes join, and otherwise \(usual)")
     }
     return waited
   }
@@ -45,7 +46,9 @@ enum MajorityWaits {
         }
         cluster.run(for: .milliseconds(10))
       }
-      if cluster.lastReceipt?.outcome != .copied { cluster.breaks(.majorityIsReached, writer, "gets no majority") }
+      if cluster.lastReceipt?.outcome != .copied {
+        cluster.recordViolation(.majorityIsReached, on: writer, "gets no majority")
+      }
       maximum = max(maximum, cluster.lastReceipt?.waited ?? timeout)
     }
     return maximum

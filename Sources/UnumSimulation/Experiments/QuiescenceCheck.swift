@@ -19,7 +19,7 @@ package enum QuiescenceCheck {
       if let host = cluster.running.last { checkMajority(on: host, &cluster) }
     }
     if cluster.violation == nil, cluster.membershipLog.falseAlarms.suspicions > suspicionsBefore {
-      cluster.breaks(.quiescent, 0, "somebody was accused on a quiet network")
+      cluster.recordViolation(.quiescent, on: 0, "somebody was accused on a quiet network")
     }
     if cluster.violation == nil { checkAwareness(&cluster) }
     if cluster.violation == nil { StatusCheck.run(on: &cluster) }
@@ -35,12 +35,14 @@ package enum QuiescenceCheck {
       let counted = Int(status.overwrittenWrites)
       let reported = cluster.invariants.overwritten(host)
       if counted > reported {
-        cluster.breaks(.lossesAreReal, host, "counts \(counted) overwritten writes, and reported \(reported)")
+        cluster.recordViolation(
+          .lossesAreReal, on: host, "counts \(counted) overwritten writes, and reported \(reported)")
       }
       let possibleLosses = counted + Int(status.unknownWrites)
       if counted < reported || possibleLosses < actualLosses {
         let counts = "\(counted) overwritten writes and \(status.unknownWrites) unknown ones"
-        cluster.breaks(.lossesAreCounted, host, "counts \(counts), reported \(reported), and lost \(actualLosses)")
+        cluster.recordViolation(
+          .lossesAreCounted, on: host, "counts \(counts), reported \(reported), and lost \(actualLosses)")
       }
     }
   }
@@ -59,7 +61,7 @@ package enum QuiescenceCheck {
       let sent = sentWithoutJoins(cluster) - before
       guard sent > idleLimit else { return }
       if cluster.time >= deadline {
-        return cluster.breaks(.stormsEnd, 0, "\(sent) datagrams in a second, and \(idleLimit) are idle")
+        return cluster.recordViolation(.stormsEnd, on: 0, "\(sent) datagrams in a second, and \(idleLimit) are idle")
       }
     }
   }
@@ -89,10 +91,10 @@ package enum QuiescenceCheck {
     cluster.run(for: .milliseconds(400))
     checkMajority(on: host, &cluster)
     if cluster.violation == nil, cluster.nodes[host].stamp.value != value {
-      cluster.breaks(.writable, host, "a write was refused or lost on a quiet network")
+      cluster.recordViolation(.writable, on: host, "a write was refused or lost on a quiet network")
     }
     if cluster.violation == nil, let (host, finding) = cluster.disagreement() {
-      cluster.breaks(.quiescent, host, finding.detail)
+      cluster.recordViolation(.quiescent, on: host, finding.detail)
     }
   }
 
@@ -104,8 +106,8 @@ package enum QuiescenceCheck {
     guard let size = cluster.hosts[host].settings.size, let receipt = cluster.lastReceipt else { return }
     let isMajorityRunning = 2 * cluster.running.count > size
     guard isMajorityRunning, receipt.outcome != .copied else { return }
-    cluster.breaks(
-      .majorityIsReached, host,
+    cluster.recordViolation(
+      .majorityIsReached, on: host,
       "has \(receipt.copies) of \(receipt.needed) copies, and \(cluster.running.count) nodes run")
   }
 
@@ -132,7 +134,8 @@ package enum QuiescenceCheck {
       guard let (host, member) = unaware else { return }
       let shown = member.convergence?.rawValue ?? ""
       if cluster.time >= deadline {
-        return cluster.breaks(.allAreCurrent, host, "shows \(member.address) as \(shown), long after a write")
+        return cluster.recordViolation(
+          .allAreCurrent, on: host, "shows \(member.address) as \(shown), long after a write")
       }
       cluster.run(for: checkInterval)
     }
@@ -150,7 +153,7 @@ package enum QuiescenceCheck {
     cluster.run(for: cluster.hosts[leaver].settings.leaveTimeout + .milliseconds(200))
     guard cluster.violation == nil else { return }
     if cluster.hosts[leaver].activity == .running {
-      return cluster.breaks(.leaveEnds, leaver, "was asked to leave and has not")
+      return cluster.recordViolation(.leaveEnds, on: leaver, "was asked to leave and has not")
     }
     let statusChanges = cluster.membershipLog.changes[changesBefore...].filter { $0.address == address }
     let uninformedHosts = cluster.running.filter { host in
@@ -162,8 +165,8 @@ package enum QuiescenceCheck {
     // instead. It is a bug only if most nodes miss it.
     let didMostMiss = 2 * uninformedHosts.count > cluster.running.count
     guard didMostMiss, let firstHost = uninformedHosts.first else { return }
-    cluster.breaks(
-      .goodbyeIsHeard, firstHost,
+    cluster.recordViolation(
+      .goodbyeIsHeard, on: firstHost,
       "and \(uninformedHosts.count - 1) more did not hear that n\(leaver) left, or found it dead before")
   }
 }

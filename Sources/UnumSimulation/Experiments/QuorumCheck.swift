@@ -71,9 +71,9 @@ struct QuorumCheck {
     for voter in voters {
       cluster.perform(.slowDisk(voter, .seconds(3)))
       // Only voters that wait at the same time can preempt each other's ballots.
-      cluster.perform(.operate(voter, .add(1), if: nil, within: Settings.longestConsensusTimeout))
+      cluster.perform(.operate(voter, .add(1), if: nil, within: Settings.maximumConsensusTimeout))
     }
-    ConvergedVotersCheck.checkAdds(on: voters, timeout: Settings.longestConsensusTimeout, &cluster)
+    ConvergedVotersCheck.checkAdds(on: voters, timeout: Settings.maximumConsensusTimeout, &cluster)
   }
 
   private static func checkProblemIsShown(_ cluster: inout Cluster) {
@@ -90,7 +90,9 @@ struct QuorumCheck {
         let view = cluster.status(of: host)
         guard let status = view.consensus else { break }
         if isExpected(host, status, view.members) { break }
-        if cluster.time >= deadline { return cluster.breaks(.votersAreShownTruly, host, "shows \(status.description)") }
+        if cluster.time >= deadline {
+          return cluster.recordViolation(.votersAreShownTruly, on: host, "shows \(status.description)")
+        }
         cluster.run(for: .milliseconds(250))
       }
     }

@@ -9,7 +9,7 @@ enum StatusCheck {
     guard let queriedHost = cluster.running.first else { return }
     for host in cluster.running { cluster.perform(.setAlarms(host, alarms(of: host))) }
     guard let status = status(of: queriedHost, &cluster) else {
-      return cluster.breaks(.allAreCurrent, queriedHost, "has no status after \(timeLimit)")
+      return cluster.recordViolation(.allAreCurrent, on: queriedHost, "has no status after \(timeLimit)")
     }
     for member in status.members where member.isActive && !member.isSelf {
       guard let host = cluster.owner(of: member.address), cluster.hosts[host].activity == .running else { continue }
@@ -17,8 +17,8 @@ enum StatusCheck {
       if isCorrect { continue }
       if allowsUnheard, member.convergence == .unheard { continue }
       let shown = member.convergence?.rawValue ?? ""
-      cluster.breaks(
-        .allAreCurrent, queriedHost, "has a status with n\(host) as \(shown), and its alarms as \(member.alarms)")
+      cluster.recordViolation(
+        .allAreCurrent, on: queriedHost, "has a status with n\(host) as \(shown), and its alarms as \(member.alarms)")
     }
   }
 

@@ -20,7 +20,7 @@ enum TombstoneCheck {
     }
     if let hostWithTombstone {
       let detail = "still lists a member that has been gone for over \(lifetime.inSeconds) s"
-      return cluster.breaks(.deadAreForgotten, hostWithTombstone, detail)
+      return cluster.recordViolation(.deadAreForgotten, on: hostWithTombstone, detail)
     }
     // Nobody knows the hosts that return now, and they know nobody.
     for host in returning { cluster.perform(.start(host)) }
@@ -53,7 +53,7 @@ enum TombstoneCheck {
     }
     if cluster.violation == nil, let resurrection {
       let detail = "lists \(resurrection.address) again, because a paused node remembered it"
-      return cluster.breaks(.deadAreForgotten, resurrection.observer, detail)
+      return cluster.recordViolation(.deadAreForgotten, on: resurrection.observer, detail)
     }
     cluster.settle(within: bound)
     if let victim { cluster.perform(.start(victim)) }

@@ -8,7 +8,7 @@ enum TraceReplayCheck {
     for host in cluster.running where cluster.violation == nil {
       let now = cluster.readClock(of: host).monotonic
       guard let isExact = cluster.replays?.endsIn(cluster.nodes[host], on: host, at: now) else { continue }
-      if !isExact { cluster.breaks(.replaysAreExact, host, "the same events made another node") }
+      if !isExact { cluster.recordViolation(.replaysAreExact, on: host, "the same events made another node") }
     }
   }
 }

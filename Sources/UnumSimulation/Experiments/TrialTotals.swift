@@ -150,9 +150,9 @@ package struct TrialTotals: Sendable {
     guard settling.count >= TrialTotals.minimumTrialsToJudge else { return nil }
     let limits = settlingLimits(after: faults)
     let median = settling.median
-    if median > limits.median { return "median \(Distribution.short(median)) s, above \(limits.median)" }
+    if median > limits.median { return "median \(Distribution.formatted(median)) s, above \(limits.median)" }
     let p99 = settling.percentile(99)
-    if p99 > limits.p99 { return "99 % \(Distribution.short(p99)) s, above \(limits.p99)" }
+    if p99 > limits.p99 { return "99 % \(Distribution.formatted(p99)) s, above \(limits.p99)" }
     return nil
   }
 

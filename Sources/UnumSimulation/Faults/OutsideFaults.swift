@@ -53,7 +53,7 @@ enum OutsideFaults {
     let listsEveryAddress = generator.chance(0.5)
     if listsEveryAddress { return NameServerBehaviour(strays: strays) }
     // A server that omits addresses changes their order, so that it lists them later. It adds few unused ones.
-    return NameServerBehaviour(order: order, most: generator.number(in: 1...8), strays: strays % 6)
+    return NameServerBehaviour(order: order, maximumAddresses: generator.number(in: 1...8), strays: strays % 6)
   }
 
   /// Adds a write whose client waits for copies, sometimes with a concurrent write or a status request.

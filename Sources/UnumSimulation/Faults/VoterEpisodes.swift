@@ -117,8 +117,8 @@ extension EpisodeGenerator {
 
   /// Adds more writes at one host than a batch holds: of small numbers, of large ones, or of both.
   fileprivate mutating func addFullBatch(at time: Instant) {
-    let onlySmall = (count: Wire.batchRoom / 2 + 5, shareOfLarge: 0.0)
-    let onlyLarge = (count: Wire.batchRoom / 9, shareOfLarge: 1.0)
+    let onlySmall = (count: Wire.maximumBatchSize / 2 + 5, shareOfLarge: 0.0)
+    let onlyLarge = (count: Wire.maximumBatchSize / 9, shareOfLarge: 1.0)
     let mixed = (count: 80, shareOfLarge: 0.5)
     let batch = generator.pick([onlySmall, onlyLarge, mixed])
     let changes = (0..<batch.count).map { _ -> Write.Change in

@@ -20,7 +20,7 @@ package struct Distribution: Sendable, CustomStringConvertible {
   }
 
   package var median: Double { percentile(50) }
-  package var greatest: Double { values.max() ?? 0 }
+  package var maximum: Double { values.max() ?? 0 }
   package var mean: Double {
     guard !values.isEmpty else { return 0 }
     return values.reduce(0, +) / Double(values.count)
@@ -28,12 +28,12 @@ package struct Distribution: Sendable, CustomStringConvertible {
 
   /// A summary such as `median 1.29, 99 % 1.93, most 2.04 (n = 200)`.
   package var description: String {
-    "median \(Distribution.short(median)), 99 % \(Distribution.short(percentile(99))), "
-      + "most \(Distribution.short(greatest)) (n = \(count))"
+    "median \(Distribution.formatted(median)), 99 % \(Distribution.formatted(percentile(99))), "
+      + "most \(Distribution.formatted(maximum)) (n = \(count))"
   }
 
   /// Rounds to three decimals, or to five below 0.1. No exponent.
-  package static func short(_ value: Double) -> String {
+  package static func formatted(_ value: Double) -> String {
     let scale = abs(value) < 0.1 ? 100_000.0 : 1000
     return String((value * scale).rounded() / scale)
   }

@@ -4,7 +4,7 @@ internal import UnumCore
 
 extension Instant {
   /// The seconds since the run began, such as `12.345678`.
-  var inWords: String {
+  var description: String {
     let fraction = String(microseconds % 1_000_000)
     return "\(microseconds / 1_000_000)." + String(repeating: "0", count: 6 - fraction.count) + fraction
   }
@@ -12,7 +12,7 @@ extension Instant {
 
 extension Duration {
   /// The duration in seconds, such as `0.3 s`.
-  var inWords: String { "\(inSeconds.withoutTrailingZero) s" }
+  var formatted: String { "\(inSeconds.withoutTrailingZero) s" }
 }
 
 extension Double {

@@ -17,7 +17,7 @@ struct Invariants {
     var votingDisk: UInt64?
     /// The number of voters in a cluster without a size, where a majority of copies means a majority of voters.
     var countedVoters: Int?
-    var results = AnswerRules()
+    var results = ResultRules()
     var stamps: StampRules
     var readiness = ReadinessRule()
     var datagrams = DatagramRules()
@@ -157,7 +157,7 @@ struct Invariants {
   /// How many writes the host's process has reported as overwritten.
   func overwritten(_ host: Int) -> Int { processes[host].stamps.overwritten.count }
 
-  func owesAnswer(_ host: Int) -> Bool { processes[host].results.hasPendingRequest }
+  func hasPendingRequest(on host: Int) -> Bool { processes[host].results.hasPendingRequest }
 
   // MARK: Checks
 

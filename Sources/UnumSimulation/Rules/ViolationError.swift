@@ -184,6 +184,6 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
   package var detail: String
 
   package var description: String {
-    "\(rule.rawValue) broken by n\(host) at \(time.inWords): \(detail)"
+    "\(rule.rawValue) broken by n\(host) at \(time.description): \(detail)"
   }
 }

@@ -11,7 +11,7 @@ struct FleetCommand: ParsableCommand {
     abstract: "Measure a large cluster in a mass start, a mass failure and more.",
     discussion: """
       Time and memory grow with the square of --nodes: 1000 take three minutes, and 5000 take half an hour and 10 GB. \
-      The partition has \(Fleet.mostPartitioned) nodes at most. The exit status is 1 when the nodes did not agree in the end, or \
+      The partition has \(Fleet.maximumPartitionedNodes) nodes at most. The exit status is 1 when the nodes did not agree in the end, or \
       broke a rule.
       """)
 
@@ -69,14 +69,14 @@ struct FleetCommand: ParsableCommand {
       [
         result.situation.label, "\(result.nodes)",
         text(of: result.duration),
-        result.datagrams.inThreeDigits, result.busiest.inThreeDigits, "\(result.toDead)",
+        result.datagrams.inThreeDigits, result.busiestOverMean.inThreeDigits, "\(result.peakToDeadHost)",
         result.falseSuspicions.inThreeDigits,
       ]
     }
     let waits = results.compactMap(\.waits).map {
       "A wait for a majority took up to \(text(of: $0.quiet)), and \(text(of: $0.busy)) while nodes joined.\n"
     }
-    let peakRequests = results.map(\.mostRequests).max() ?? 0
+    let peakRequests = results.map(\.peakRequests).max() ?? 0
     return "\(nodes) simulated nodes, \(loss) % loss, seed \(seed)\n\n" + Table.aligned(headerRows + rows)
       + "\nMembers sent one address at most \(peakRequests) requests in a second.\n"
       + waits.joined()
@@ -92,8 +92,8 @@ struct FleetCommand: ParsableCommand {
     let situations = results.map { result -> (String, JSONObject) in
       let figures: JSONObject = [
         "nodes": result.nodes, "seconds": result.duration.inSeconds.printable,
-        "datagrams_per_node": result.datagrams.printable, "busiest_over_mean": result.busiest.printable,
-        "to_dead_host_per_second": result.toDead, "most_requests_per_second": result.mostRequests,
+        "datagrams_per_node": result.datagrams.printable, "busiest_over_mean": result.busiestOverMean.printable,
+        "to_dead_host_per_second": result.peakToDeadHost, "most_requests_per_second": result.peakRequests,
         "false_suspicions_per_node": result.falseSuspicions.printable,
       ]
       return (result.situation.rawValue, figures)

@@ -10,7 +10,7 @@ import UnumSimulation
 /// The trials to run. Their seeds count up from the first.
 struct TrialPlan: Equatable, Sendable {
   var count = 1
-  var first: UInt64 = 1
+  var firstSeed: UInt64 = 1
   /// The size of each cluster; if nil, the seed decides (`TrialTotals.hosts`).
   var nodes: Int?
   var faults: Duration = TrialPlan.defaultFaultDuration
@@ -20,7 +20,7 @@ struct TrialPlan: Equatable, Sendable {
   static let defaultFaultDuration: Duration = .seconds(60)
 
   func trial(_ number: Int) -> Trial {
-    let seed = first + UInt64(number)
+    let seed = firstSeed + UInt64(number)
     if hasVoters { return TrialTotals.trialWithVoters(seed, hosts: nodes, faults: faults) }
     return TrialTotals.trial(seed, hosts: nodes, faults: faults)
   }

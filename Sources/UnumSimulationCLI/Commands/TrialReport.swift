@@ -6,37 +6,37 @@ import UnumSimulation
 /// The result of trials, for people and for programs.
 struct TrialReport {
   var plan: TrialPlan
-  var sweep: TrialTotals
+  var totals: TrialTotals
   /// How long the trials took in real time.
   var elapsed: Duration
 
   /// The report for people, in eighty columns.
   var text: String {
     var lines = [headline, ""]
-    lines.append(row("Held", "\(sweep.trials - sweep.broken.count) of \(sweep.trials)"))
-    if sweep.settling.count > 0 { lines.append(settlingLine) }
+    lines.append(row("Held", "\(totals.trials - totals.broken.count) of \(totals.trials)"))
+    if totals.settling.count > 0 { lines.append(settlingLine) }
     if plan.hasVoters { lines += votingLines }
     if let slowness { lines.append(row("TOO SLOW", slowness)) }
     lines.append(
-      row("Simulated", "\(nodeHours.inThreeDigits) node-hours, \(sweep.steps) steps, rules checked after each"))
-    lines.append(row("Hash", "\(String(sweep.hash, radix: 16)) of everything that happened"))
+      row("Simulated", "\(nodeHours.inThreeDigits) node-hours, \(totals.steps) steps, rules checked after each"))
+    lines.append(row("Hash", "\(String(totals.hash, radix: 16)) of everything that happened"))
     lines.append(row("Speed", "\(speed.inThreeDigits) simulated seconds per second"))
     lines += faultLines
-    for broken in sweep.broken.prefix(TrialReport.maximumListedFailures) {
+    for broken in totals.broken.prefix(TrialReport.maximumListedFailures) {
       lines += ["", "BROKEN seed \(broken.seed): \(broken.violation)", "  \(plan.replay(of: broken.seed))"]
     }
-    let unlistedCount = sweep.broken.count - TrialReport.maximumListedFailures
+    let unlistedCount = totals.broken.count - TrialReport.maximumListedFailures
     if unlistedCount > 0 { lines += ["", "and \(unlistedCount) more"] }
     return lines.joined(separator: "\n")
   }
 
   private var headline: String {
     var trials = "1 trial"
-    var seeds = "seed \(plan.first)"
+    var seeds = "seed \(plan.firstSeed)"
     if plan.count != 1 {
-      let lastSeed = plan.first + UInt64(plan.count) - 1
+      let lastSeed = plan.firstSeed + UInt64(plan.count) - 1
       trials = "\(plan.count) trials"
-      seeds = "seeds \(plan.first) to \(lastSeed)"
+      seeds = "seeds \(plan.firstSeed) to \(lastSeed)"
     }
     var cluster = "\(TrialTotals.sizes.lowerBound) to \(TrialTotals.sizes.upperBound) nodes"
     if let nodes = plan.nodes { cluster = "\(nodes) nodes" }
@@ -45,32 +45,32 @@ struct TrialReport {
   }
 
   private var settlingLine: String {
-    let median = sweep.settling.median.inThreeDigits
-    let p99 = sweep.settling.percentile(99).inThreeDigits
-    let worst = sweep.settling.greatest.inThreeDigits
+    let median = totals.settling.median.inThreeDigits
+    let p99 = totals.settling.percentile(99).inThreeDigits
+    let worst = totals.settling.maximum.inThreeDigits
     return row("Settled", "\(median) s after the faults (median), \(p99) (99 %), \(worst) (worst)")
   }
 
   /// How the trials exceeded their settling limits, or nil. No limits are known for a chosen size or for voters.
   var slowness: String? {
     guard plan.nodes == nil, !plan.hasVoters else { return nil }
-    return sweep.slowness(after: plan.faults)
+    return totals.slowness(after: plan.faults)
   }
 
   /// How many broken trials to list. Further ones usually show the same bug again.
   private static let maximumListedFailures = 10
 
-  private var nodeHours: Double { sweep.nodeTime.inSeconds / 3600 }
-  private var speed: Double { sweep.time.inSeconds / max(elapsed.inSeconds, 0.000_001) }
+  private var nodeHours: Double { totals.nodeTime.inSeconds / 3600 }
+  private var speed: Double { totals.time.inSeconds / max(elapsed.inSeconds, 0.000_001) }
 
   /// How often each kind of fault occurred, for the kinds that apply to these clusters.
   private var faults: [(name: String, count: Int)] {
     let kinds = plan.hasVoters ? FaultKind.allCases : FaultKind.plain
-    return zip(kinds, sweep.faults).map { kind, count in (kind.rawValue, count) }
+    return zip(kinds, totals.faults).map { kind, count in (kind.rawValue, count) }
   }
 
   private var votingLines: [String] {
-    let tally = sweep.tally
+    let tally = totals.tally
     return [
       row(
         "Operations",
@@ -83,7 +83,7 @@ struct TrialReport {
 
   private var votingObject: JSONObject? {
     guard plan.hasVoters else { return nil }
-    let tally = sweep.tally
+    let tally = totals.tally
     return [
       "done": tally.done, "refused": tally.refused, "not_applied": tally.notApplied, "unknown": tally.unknown,
       "takeovers": tally.takeovers, "seat_changes": tally.reconfigurations, "majorities_lost": tally.lost,
@@ -122,7 +122,7 @@ struct TrialReport {
 
   /// The report for programs, as one JSON object.
   var json: String {
-    let broken = sweep.broken.map { broken -> JSONObject in
+    let broken = totals.broken.map { broken -> JSONObject in
       [
         "seed": broken.seed, "rule": broken.violation.rule.rawValue, "detail": broken.violation.description,
         "replay": plan.replay(of: broken.seed),
@@ -130,21 +130,22 @@ struct TrialReport {
     }
     let faults = Dictionary(uniqueKeysWithValues: self.faults)
     let object: JSONObject = [
-      "trials": sweep.trials, "first_seed": plan.first, "nodes": plan.nodes, "fault_seconds": plan.faults.inSeconds,
-      "held": sweep.trials - sweep.broken.count, "broken": broken, "faults": faults,
+      "trials": totals.trials, "first_seed": plan.firstSeed, "nodes": plan.nodes,
+      "fault_seconds": plan.faults.inSeconds,
+      "held": totals.trials - totals.broken.count, "broken": broken, "faults": faults,
       "node_hours": nodeHours.printable,
-      "steps": sweep.steps, "hash": String(sweep.hash, radix: 16),
-      "settling_median_ms": settlingMilliseconds(sweep.settling.median),
-      "settling_99_ms": settlingMilliseconds(sweep.settling.percentile(99)),
-      "settling_worst_ms": settlingMilliseconds(sweep.settling.greatest),
-      "too_slow": slowness, "simulated_seconds": sweep.time.inSeconds, "seconds": elapsed.inSeconds,
+      "steps": totals.steps, "hash": String(totals.hash, radix: 16),
+      "settling_median_ms": settlingMilliseconds(totals.settling.median),
+      "settling_99_ms": settlingMilliseconds(totals.settling.percentile(99)),
+      "settling_worst_ms": settlingMilliseconds(totals.settling.maximum),
+      "too_slow": slowness, "simulated_seconds": totals.time.inSeconds, "seconds": elapsed.inSeconds,
       "voters": votingObject,
     ]
     return object.text
   }
 
   private func settlingMilliseconds(_ seconds: Double) -> Double? {
-    guard sweep.settling.count > 0 else { return nil }
+    guard totals.settling.count > 0 else { return nil }
     return (seconds * 1000).printable
   }
 }

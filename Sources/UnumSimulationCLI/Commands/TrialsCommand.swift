@@ -42,7 +42,7 @@ struct TrialsCommand: AsyncParsableCommand {
   private static let maximumSeconds = 3600
 
   var plan: TrialPlan {
-    TrialPlan(count: count, first: seed, nodes: nodes, faults: .seconds(seconds), hasVoters: voters)
+    TrialPlan(count: count, firstSeed: seed, nodes: nodes, faults: .seconds(seconds), hasVoters: voters)
   }
 
   func validate() throws {
@@ -64,7 +64,7 @@ struct TrialsCommand: AsyncParsableCommand {
     let report = await report()
     let output = format == .json ? report.json : report.text
     try Output.write(output + "\n")
-    if !report.sweep.broken.isEmpty || report.slowness != nil { throw ExitCode.failure }
+    if !report.totals.broken.isEmpty || report.slowness != nil { throw ExitCode.failure }
   }
 
   func report() async -> TrialReport {
@@ -72,6 +72,6 @@ struct TrialsCommand: AsyncParsableCommand {
     var bar = ProgressBar(isShown: Output.showsProgress, startedAt: start)
     let sweep = await plan.run { done in Output.show(bar.update(to: done, at: .now)) }
     Output.show(bar.end())
-    return TrialReport(plan: plan, sweep: sweep, elapsed: ContinuousClock.now - start)
+    return TrialReport(plan: plan, totals: sweep, elapsed: ContinuousClock.now - start)
   }
 }

@@ -35,7 +35,7 @@ extension Duration {
 
 extension ClosedRange<Duration> {
   /// The range as errors describe it, as in `a time from 1s to 30d`.
-  package var inWords: String {
+  package var formatted: String {
     let minimum = lowerBound == .zero ? "0" : lowerBound.inLargestUnit
     return "a time from \(minimum) to \(upperBound.inLargestUnit)"
   }

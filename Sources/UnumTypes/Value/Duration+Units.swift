@@ -59,7 +59,7 @@ extension Duration {
   }
 
   /// The duration for people to read, to a tenth of a second.
-  package var inWords: String {
+  package var formatted: String {
     let microsecondsPerTenth: Int64 = 100_000
     let roundedTenths = (microseconds + microsecondsPerTenth / 2) / microsecondsPerTenth
     let (seconds, tenths) = roundedTenths.quotientAndRemainder(dividingBy: 10)

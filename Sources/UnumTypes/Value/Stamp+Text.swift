@@ -47,15 +47,13 @@ extension Stamp {
 
 extension Stamp: CustomStringConvertible {
   /// The stamp for people: `5 of generation 7 (for 30m, then 0)`. Programs should use ``text``.
-  public var description: String { inWords }
-
-  package var inWords: String { "\(value) of generation \(generation)\(timerInWords)" }
+  public var description: String { "\(value) of generation \(generation)\(timerDescription)" }
 
   /// The value for people, with its timer if it has one.
-  package var valueInWords: String { String(value) + timerInWords }
+  package var valueDescription: String { String(value) + timerDescription }
 
   /// What follows a value in a text: ` (for 30m, then 0)`, or nothing without a timer.
-  package var timerInWords: String {
+  package var timerDescription: String {
     guard let timer else { return "" }
     return " (for \(timer.duration.inLargestUnit), then \(timer.then))"
   }

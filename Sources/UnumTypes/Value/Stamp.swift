@@ -28,7 +28,7 @@ public struct Stamp: Comparable, Hashable, Sendable {
   public static let initial = Stamp(generation: 0, value: 42)
 
   /// The stamp below all others, so that merging it changes nothing.
-  @inlinable package static var least: Stamp { Stamp(generation: 0, value: .min) }
+  @inlinable package static var minimum: Stamp { Stamp(generation: 0, value: .min) }
 
   /// The highest generation of any stamp: a double holds integers exactly up to here. Nodes enforce a lower limit (see
   /// `GenerationCeiling`).

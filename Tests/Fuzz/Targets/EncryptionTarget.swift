@@ -60,7 +60,7 @@ enum EncryptionTarget {
     var receiver = try node(2)
     let plain = Wire.framed(body.prefix(Wire.maximumPlainSize - Wire.headerSize - Wire.checksumSize))
     // Shorter ones are headers, without a checksum.
-    guard plain.count > Wire.foreignAnswerSize + Wire.checksumSize else { return }
+    guard plain.count > Wire.incompatibleResponseSize + Wire.checksumSize else { return }
     let encrypted = sender.encrypt(plain, salt: 3) ?? []
     try expect(
       encrypted.count == plain.count + Wire.encryptionOverhead, "\(plain.count) bytes became \(encrypted.count)")
@@ -71,7 +71,7 @@ enum EncryptionTarget {
 
   /// The value of an Authorization field: only the token itself allows anything.
   private static func checkAuthorization(_ bytes: [UInt8]) throws(BrokenRule) {
-    let token = String(repeating: "t", count: AccessToken.shortest)
+    let token = String(repeating: "t", count: AccessToken.minimumLength)
     let rules = AccessRules(tokens: try? AccessTokens(text: "write \(token)\nread r\(token)"), opensNotify: false)
     let field = String(decoding: bytes, as: UTF8.self)
     for field in [field, "Bearer " + field] {

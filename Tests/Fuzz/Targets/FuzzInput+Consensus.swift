@@ -22,10 +22,10 @@ extension FuzzInput {
       let batch = Batch(id: UInt64(byte()) + 1, after: count(near: clock), operations: operations(near: clock))
       return .submit(identity: FuzzInput.disk(below(8)), batch)
     case 5: return .forwardingTokenWanted(sentAt: .distantFuture)
-    case 6: return .forwardingToken(forwardingToken(), view(seats: seats), askedAt: .distantFuture)
+    case 6: return .forwardingToken(forwardingToken(), view(seats: seats), requestSentAt: .distantFuture)
     case 7: return .forward(forward(forwardingToken(), near: clock))
     case 9: return .poll(nonce: UInt64(byte()), sentAt: .distantFuture)
-    case 10: return .pollAnswer(pollAnswer(near: clock))
+    case 10: return .pollResponse(pollAnswer(near: clock))
     default: return .verdict(forwardID(), verdict(near: clock), forwardingToken())
     }
   }
@@ -67,7 +67,7 @@ extension FuzzInput {
   mutating func operations(near clock: UInt64) -> [ConsensusOperation] {
     let (choice, first) = (below(14), operation(near: clock))
     let second = choice == 13 ? ConsensusOperation(.add((integer() as Int64) >> below(64))) : first
-    var room = Wire.batchRoom
+    var room = Wire.maximumBatchSize
     return (0..<(choice < 12 ? choice : room)).map { $0.isMultiple(of: 2) ? first : second }.prefix { operation in
       room -= Wire.size(of: operation)
       return room >= 0
@@ -86,12 +86,13 @@ extension FuzzInput {
     return VoterView(states: states, proposer: flag() ? below(size) : nil)
   }
 
-  mutating func pollAnswer(near clock: UInt64) -> PollAnswer {
-    PollAnswer(
+  mutating func pollAnswer(near clock: UInt64) -> PollResponse {
+    PollResponse(
       nonce: UInt64(byte()), identity: FuzzInput.disk(below(8)), accepted: ballot(near: clock),
       round: count(near: clock),
-      highest: ballot(near: clock), disk: DiskHealth.allCases[below(DiskHealth.allCases.count)], holdsSeat: flag(),
-      isProposing: flag(), heard: SeatSet(bits: byte()))
+      highestBallot: ballot(near: clock), disk: DiskHealth.allCases[below(DiskHealth.allCases.count)],
+      holdsSeat: flag(),
+      isProposing: flag(), responsiveSeats: SeatSet(bits: byte()))
   }
 
   mutating func forwardID() -> ForwardID { ForwardID(process: UInt64(below(4)), number: UInt64(byte())) }

@@ -84,7 +84,7 @@ struct FuzzInput {
   mutating func lineage() -> Lineage { flag() ? Lineage(recent: integer(), older: integer()) : .unknown }
 
   mutating func name() -> String {
-    String(decoding: take(below(80)).prefix(Wire.maximumName), as: UTF8.self)
+    String(decoding: take(below(80)).prefix(Wire.maximumNameLength), as: UTF8.self)
   }
 
   mutating func record(near clock: UInt64) -> Record {

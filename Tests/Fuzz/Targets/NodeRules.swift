@@ -68,8 +68,8 @@ struct NodeRules {
       .copiesWanted(_, _, _, let request, _):
       unanswered.insert(request)
     case .leaveRequested: isAskedToLeave = true
-    case .timePassed, .received, .dropped, .resolved, .notifyDelivered, .connectionEnded,
-      .portAnswered,
+    case .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered, .connectionEnded,
+      .dialCompleted,
       .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed, .moved, .drainRequested:
       break
     }
@@ -86,7 +86,7 @@ struct NodeRules {
         published.generation > node.context.ceiling.forMembers && stamp.generation <= node.context.ceiling.forMembers,
         "\(published) was given up for \(stamp)")
       published = stamp
-    case .answer(let request, let answer):
+    case .complete(let request, let answer):
       try expect(unanswered.remove(request) != nil, "an answer to \(request) that nobody waits for")
       // A notify of generation 0 is answered like any other that brings nothing.
       guard case .done(let stamp, _) = answer, stamp.generation > 0 else { break }
@@ -114,7 +114,9 @@ struct NodeRules {
 
   /// Every node can read what a node sends.
   private mutating func checkDatagram(_ bytes: [UInt8], _ to: Address) throws(BrokenRule) {
-    if bytes.count == Wire.foreignAnswerSize, bytes.starts(with: Header(cluster: FuzzInput.cluster).bytes) { return }
+    if bytes.count == Wire.incompatibleResponseSize, bytes.starts(with: Header(cluster: FuzzInput.cluster).bytes) {
+      return
+    }
     try expect(bytes.count > Wire.kindOffset, "a datagram of \(bytes.count) bytes")
     let kind = Message.Kind(rawValue: bytes[Wire.kindOffset])
     let mayBeLarge = kind == .pull || kind == .page || kind == .gossip
@@ -123,7 +125,7 @@ struct NodeRules {
     try expect(to.isReachable, "a datagram to \(to)")
     do {
       let message = try Wire.decode(bytes, cluster: FuzzInput.cluster)
-      guard message.nonce != 0, !message.body.isAnswer else { return }
+      guard message.nonce != 0, !message.body.isResponse else { return }
       nonces.insert(message.nonce)
       asked.append(Request(to: to, nonce: message.nonce, body: message.body))
       if asked.count > 32 { asked.removeFirst() }
@@ -165,8 +167,8 @@ extension Event {
     switch self {
     case .received(let bytes, _): bytes.count / 19
     case .resolved(_, let addresses, _): addresses.count
-    case .timePassed, .dropped, .writeRequested, .notified, .notifyDelivered, .connectionEnded,
-      .portAnswered,
+    case .timePassed, .datagramDropped, .writeRequested, .notified, .notifyDelivered, .connectionEnded,
+      .dialCompleted,
       .drainRequested, .leaveRequested, .copiesWanted, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored,
       .storeFailed, .moved,
       .operationRequested:

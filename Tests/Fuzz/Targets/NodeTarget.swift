@@ -118,7 +118,7 @@ struct History {
     case 2: .statusRequested
     case 3: .alarmsChanged(AlarmSet(rawValue: UInt32(input.byte()) << 8))
     case 4: .notifyDelivered(input.address())
-    case 5: .portAnswered(input.address(), isOpen: input.flag())
+    case 5: .dialCompleted(input.address(), isOpen: input.flag())
     case 6: .leaveRequested
     default: .moved(to: Identity(address: input.address(), name: "n", httpPort: 8080))
     }

@@ -21,7 +21,7 @@ enum OptionsTarget {
     for line in text.split(separator: "\n") {
       try fuzzAddress(String(line))
       guard let equals = line.firstIndex(of: "=") else {
-        try checkLabel(AgentConfiguration.cut(String(line)))
+        try checkLabel(AgentConfiguration.nodeName(from: String(line)))
         continue
       }
       let (name, value) = (String(line[..<equals]), String(line[line.index(after: equals)...]))
@@ -92,7 +92,7 @@ enum OptionsTarget {
   }
 
   private static func checkLabel(_ label: String) throws(BrokenRule) {
-    try expect((1...Wire.maximumName).contains(label.utf8.count), "a label of \(label.utf8.count) bytes")
+    try expect((1...Wire.maximumNameLength).contains(label.utf8.count), "a label of \(label.utf8.count) bytes")
     try expect(UntrustedText.isVisible(label), "control characters in \(label)")
   }
 

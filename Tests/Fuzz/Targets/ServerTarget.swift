@@ -53,7 +53,7 @@ enum ServerTarget {
   ) {
     switch step {
     case .read(let bytes): _ = try? channel.writeInbound(ByteBuffer(bytes: bytes))
-    case .answer: connection.answer(table.routes.finished(RouteResponse(), of: nil, after: nil))
+    case .answer: connection.responseReady(table.routes.finished(RouteResponse(), of: nil, after: nil))
     case .halfClose: channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
     case .flood: _ = try? channel.writeInbound(ByteBuffer(repeating: 0x20, count: 2 * HTTPLimits.receiveBuffer))
     case .enter(let phase): table.enter(max(phase, table.phase))
@@ -104,7 +104,7 @@ enum ServerTarget {
       let before = output.count
       let wasAnswering =
         switch connection.machine.state {
-        case .answering, .polling: true
+        case .responding, .polling: true
         default: false
         }
       let wasDraining = table.phase >= .draining

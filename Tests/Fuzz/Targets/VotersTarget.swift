@@ -142,16 +142,17 @@ private struct VoterHistory {
         holder: identity, round: state.round, batch: [batch.id, 0, 2][input.below(3)], before: state.stamp)
       return .commit(state)
     case .poll(let nonce, let sentAt):
-      var answer = PollAnswer(
+      var answer = PollResponse(
         nonce: nonce, identity: disk, accepted: record.accepted, round: state.round + UInt64(input.below(2)),
-        highest: record.promised, disk: .working, holdsSeat: true, isProposing: input.flag(), heard: SeatSet(bits: .max)
+        highestBallot: record.promised, disk: .working, holdsSeat: true, isProposing: input.flag(),
+        responsiveSeats: SeatSet(bits: .max)
       )
-      answer.askedAt = input.flag() ? sentAt : Instant(microseconds: input.integer())
+      answer.pollSentAt = input.flag() ? sentAt : Instant(microseconds: input.integer())
       answer.quorumDistance = [nil, .zero, .milliseconds(80), .microseconds(UInt32.max - 1)][input.below(4)]
-      return .pollAnswer(answer)
-    case .pollAnswer: return .poll(nonce: 1, sentAt: .distantFuture)
+      return .pollResponse(answer)
+    case .pollResponse: return .poll(nonce: 1, sentAt: .distantFuture)
     case .forwardingTokenWanted(let sentAt):
-      return .forwardingToken(input.forwardingToken(), input.view(seats: voters.names.count), askedAt: sentAt)
+      return .forwardingToken(input.forwardingToken(), input.view(seats: voters.names.count), requestSentAt: sentAt)
     case .forwardingToken(let forwardingToken, _, _), .verdict(_, _, let forwardingToken):
       return .forward(input.forward(forwardingToken, near: now.wall))
     case .forward(let forward): return .verdict(forward.id, input.verdict(near: now.wall), input.forwardingToken())
@@ -167,7 +168,7 @@ private struct VoterHistory {
     try expect(
       voters.seat(of: member.name) != nil
         || (after?.acceptor == before?.acceptor && after?.proposer == before?.proposer
-          && after?.highest == before?.highest),
+          && after?.highestBallot == before?.highestBallot),
       "\(member.name) does not vote, and has changed a vote with \(message)")
     try handle(.timePassed)
   }
@@ -209,7 +210,7 @@ private struct VoterHistory {
     var acks: [Event] = []
     for effect in node.handle(event, at: now, moreFollow: moreFollow) {
       if case .storeVotes(let record, _, _) = effect { try checkStoring(record) }
-      if case .answer(let request, _) = effect {
+      if case .complete(let request, _) = effect {
         try expect(unanswered.remove(request) != nil, "an answer to \(request) that nobody waits for")
       }
       guard case .send(let bytes, let to) = effect else { continue }
@@ -242,7 +243,7 @@ private struct VoterHistory {
     if case .vote(let record) = message {
       try expect(record == synced, "a vote of \(record), and the disk has \(synced)")
     }
-    if case .pollAnswer(let answer) = message {
+    if case .pollResponse(let answer) = message {
       try expect(
         answer.accepted == synced.accepted && answer.round == synced.state.round,
         "an answer of \(answer), and the disk has \(synced)")

@@ -35,7 +35,7 @@ enum WireTarget {
       try checkAddress(record.address)
       try checkIncarnation(record.incarnation)
       if let accuser = record.accuser { try checkAddress(accuser) }
-      try expect(record.name.utf8.count <= Wire.maximumName, "a name of \(record.name.utf8.count) bytes")
+      try expect(record.name.utf8.count <= Wire.maximumNameLength, "a name of \(record.name.utf8.count) bytes")
     }
   }
 
@@ -50,7 +50,7 @@ enum WireTarget {
       try checkLimits(batch.operations)
     case .forward(let forward): try checkLimits(forward.operations)
     case .forwardingToken(_, let view, _): try expect(view.proposer ?? 0 < view.states.count, "\(view) was decoded")
-    case .prepare, .poll, .pollAnswer, .forwardingTokenWanted, .verdict: break
+    case .prepare, .poll, .pollResponse, .forwardingTokenWanted, .verdict: break
     }
   }
 
@@ -62,7 +62,7 @@ enum WireTarget {
 
   /// More would never fit into a voter's batch.
   private static func checkLimits(_ operations: [ConsensusOperation]) throws(BrokenRule) {
-    try expect(Wire.size(of: operations) <= Wire.batchRoom, "\(operations.count) operations were decoded")
+    try expect(Wire.size(of: operations) <= Wire.maximumBatchSize, "\(operations.count) operations were decoded")
   }
 
   private static func checkAddress(_ address: Address) throws(BrokenRule) {

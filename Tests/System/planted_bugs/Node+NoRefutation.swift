@@ -7,8 +7,8 @@ extension Node {
     var event = event
     if case .received(let bytes, let source) = event, var message = try? Wire.decode(bytes, cluster: admission.cluster)
     {
-      let ourselves = identity.address
-      message.rumours.removeAll { $0.address == ourselves }
+      let localAddress = identity.address
+      message.rumours.removeAll { $0.address == localAddress }
       message.paddedSize = bytes.count
       event = .received(Wire.encode(message, cluster: admission.cluster), from: source)
     }

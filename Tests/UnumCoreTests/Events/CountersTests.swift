@@ -24,7 +24,7 @@ struct CountersTests {
     var fixture = NodeFixture()
     #expect(Message.Kind.allCases.allSatisfy { fixture.status.counters.datagrams($0, .received) == 0 })
     fixture.receive(from: Peer(1), source: Peer(1).address.with(port: 0))
-    #expect(fixture.status.counters.dropped(.address) == 1)
+    #expect(fixture.status.counters.dropCount(.address) == 1)
     #expect(fixture.status.counters.datagrams(.gossip, .received) == 1)
   }
 }

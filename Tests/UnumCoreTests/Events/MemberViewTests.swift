@@ -10,15 +10,15 @@ struct MemberViewTests {
   /// This node has held its stamp since the tenth second, and it is the twentieth now.
   private static func views(_ members: Membership) -> [Member] {
     Member.all(
-      in: members, ourselves: Peer(0).address, stamp: stamp, since: start + .seconds(10), at: start + .seconds(20))
+      in: members, localAddress: Peer(0).address, stamp: stamp, since: start + .seconds(10), at: start + .seconds(20))
   }
 
   @Test func `a member is behind only if we heard its older stamp after we got ours`() {
     var members = Context.withPeers(5).members
     for (index, stamp, second) in [(1, Self.stamp, 5), (2, .initial, 11), (3, .initial, 10), (5, Self.stamp, 21)] {
       members.observe(at: index) {
-        $0.showed(stamp)
-        $0.spoke(at: start + .seconds(second), durability: .inMemory)
+        $0.recordStamp(stamp)
+        $0.recordContact(at: start + .seconds(second), durability: .inMemory)
       }
     }
     members.update(at: 5, to: Peer(5).record(.dead), since: start)
@@ -59,8 +59,8 @@ struct MemberViewTests {
   @Test func `a member with the losing value of our generation is behind`() {
     var members = Context.withPeers(1).members
     members.observe(at: 1) {
-      $0.showed(Stamp(generation: Self.stamp.generation, value: Self.stamp.value - 1))
-      $0.spoke(at: start + .seconds(11), durability: .inMemory)
+      $0.recordStamp(Stamp(generation: Self.stamp.generation, value: Self.stamp.value - 1))
+      $0.recordContact(at: start + .seconds(11), durability: .inMemory)
     }
     #expect(Self.views(members)[1].convergence == .behind)
   }
@@ -78,7 +78,7 @@ struct MemberViewTests {
 
   @Test func `a namesake that refutes a suspicion does not replace a member that ran beside it`() {
     var members = Context.withPeers(2).members
-    members.observe(at: 1) { $0.ran(after: start + .seconds(5)) }
+    members.observe(at: 1) { $0.extendLifespan(to: start + .seconds(5)) }
     members.update(at: 1, to: Peer(1).record(.dead), since: start + .seconds(6))
     for (state, later) in [(Record.State.suspect, 10), (.alive, 11)] {
       var namesake = Peer(2).record(state, incarnation: Peer(1).incarnation + UInt64(later))

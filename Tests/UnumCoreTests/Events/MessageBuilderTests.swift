@@ -23,7 +23,7 @@ struct MessageBuilderTests {
 
   @Test func `the accusation comes first and only once, then our introduction, then the other records`() throws {
     var builder = try #require(
-      Self.builder(.join) { ($0.introducesUs, $0.first) = (true, [Peer(3).record(), Self.accusation]) })
+      Self.builder(.join) { ($0.introducesUs, $0.priorityRecords) = (true, [Peer(3).record(), Self.accusation]) })
     builder.addNews([Peer(4).record()])
     #expect(builder.message.rumours == [Self.accusation, Self.own, Peer(3).record(), Peer(4).record()])
     #expect(builder.room == 0)
@@ -44,8 +44,9 @@ struct MessageBuilderTests {
   @Test func `a record that is one byte too large is left out, and a smaller one after it still goes in`() throws {
     let small = Peer(3).record()
     let exact = Wire.size(of: Self.envelope(.ack)) + Wire.size(of: Self.accusation)
-    #expect(Self.builder(.ack) { ($0.limit, $0.first) = (exact, [small]) }?.message.rumours == [Self.accusation])
-    #expect(Self.builder(.ack) { ($0.limit, $0.first) = (exact - 1, [small]) }?.message.rumours == [small])
+    #expect(
+      Self.builder(.ack) { ($0.limit, $0.priorityRecords) = (exact, [small]) }?.message.rumours == [Self.accusation])
+    #expect(Self.builder(.ack) { ($0.limit, $0.priorityRecords) = (exact - 1, [small]) }?.message.rumours == [small])
   }
 
   @Test func `there is no datagram if its limit is below the envelope`() {
@@ -59,13 +60,13 @@ struct MessageBuilderTests {
     let pull = Message.Body.pull(after: nil, buckets: .init(repeating: 1, count: 16))
     #expect(Self.size(try #require(Self.builder(pull) { $0.limit = 700 })) == 700)
     #expect(Self.size(try #require(Self.builder(.join) { $0.introducesUs = true })) == Wire.introductionSize)
-    let asking = try #require(Self.builder(ping) { $0.expectedRecord = 96 })
-    #expect(Self.size(asking) == Wire.answerSize(from: Self.receiver.address) + 96)
+    let asking = try #require(Self.builder(ping) { $0.expectedRecordSize = 96 })
+    #expect(Self.size(asking) == Wire.emptyMessageSize(from: Self.receiver.address) + 96)
   }
 
   @Test func `a notice carries no records, and neither does a ping that asks for none`() {
     #expect(Self.builder(.notice(.taken))?.message.rumours == [])
-    let builder = Self.builder(.ping(target: Self.receiver.address)) { $0.expectedRecord = 0 }
+    let builder = Self.builder(.ping(target: Self.receiver.address)) { $0.expectedRecordSize = 0 }
     #expect(builder?.message.rumours == [])
   }
 }

@@ -7,23 +7,23 @@ struct PendingRequestsTests {
 
   @Test func `a request is answered once`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
-    let nonce = pending.ask(Peer(1).address, for: .probe, at: at(0))
+    let nonce = pending.addRequest(to: Peer(1).address, for: .probe, at: at(0))
     #expect(pending.find(nonce)?.target == Peer(1).address)
-    #expect(pending.answered(nonce) == true)
-    #expect(pending.answered(nonce) == false)
+    #expect(pending.recordResponse(nonce) == true)
+    #expect(pending.recordResponse(nonce) == false)
     pending.reopen(nonce)
-    #expect(pending.answered(nonce) == true)
-    #expect(pending.answered(nonce &+ 1) == false)
+    #expect(pending.recordResponse(nonce) == true)
+    #expect(pending.recordResponse(nonce &+ 1) == false)
   }
 
   /// There are thousands a second while clients wait, and probes need the room.
   @Test func `an answered ping for a copy takes no room`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
-    let probe = pending.ask(Peer(1).address, for: .probe, at: at(0))
+    let probe = pending.addRequest(to: Peer(1).address, for: .probe, at: at(0))
     for number in 0..<10_000 as Range<Int64> {
-      let nonce = pending.ask(Peer(2).address, for: .copy, at: Instant(microseconds: 250 * number))
+      let nonce = pending.addRequest(to: Peer(2).address, for: .copy, at: Instant(microseconds: 250 * number))
       // The network may bring the answer twice.
-      let counted = (0..<2).map { _ in pending.answered(nonce) }
+      let counted = (0..<2).map { _ in pending.recordResponse(nonce) }
       #expect(counted == [true, false])
       #expect(pending.find(nonce) != nil)
     }
@@ -32,10 +32,10 @@ struct PendingRequestsTests {
 
   @Test func `an answer after five seconds matches no request`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
-    let old = pending.ask(Peer(1).address, for: .probe, at: at(0))
-    let young = pending.ask(Peer(1).address, for: .probe, at: at(5))
+    let old = pending.addRequest(to: Peer(1).address, for: .probe, at: at(0))
+    let young = pending.addRequest(to: Peer(1).address, for: .probe, at: at(5))
     #expect(pending.find(old) != nil)
-    _ = pending.ask(Peer(1).address, for: .probe, at: at(6))
+    _ = pending.addRequest(to: Peer(1).address, for: .probe, at: at(6))
     #expect(pending.find(old) == nil)
     #expect(pending.find(young) != nil)
   }
@@ -43,7 +43,7 @@ struct PendingRequestsTests {
   @Test func `a flood of requests evicts the oldest, so the list stays short`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let nonces = (0..<5_000).map { _ in
-      pending.ask(Peer(1).address, for: .probe, at: at(0))
+      pending.addRequest(to: Peer(1).address, for: .probe, at: at(0))
     }
     #expect(nonces.count { pending.find($0) != nil } == 4_096)
     #expect(pending.find(nonces[4_999]) != nil)
@@ -52,7 +52,7 @@ struct PendingRequestsTests {
   @Test func `no nonce is zero, which means that no answer is wanted, and none repeats`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let nonces = (0..<1_000).map { _ in
-      pending.ask(Peer(1).address, for: .probe, at: at(0))
+      pending.addRequest(to: Peer(1).address, for: .probe, at: at(0))
     }
     #expect(Set(nonces).count == 1_000)
     #expect(!nonces.contains(0))
@@ -61,26 +61,26 @@ struct PendingRequestsTests {
   @Test func `an answer with a guessed nonce, or from the wrong sender, is refused`() throws {
     var fixture = NodeFixture()
     fixture.join([Peer(1), Peer(2)], answering: false)
-    let before = fixture.node.outbox.counters.dropped(.unsolicited)
+    let before = fixture.node.outbox.counters.dropCount(.unsolicited)
     let ping = try #require(fixture.pass(.seconds(1)).sent(.ping, to: Peer(1).address).last)
     let trip = fixture.member(Peer(1))?.roundTrip
     fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce &+ 1)
     fixture.receive(.ack, from: Peer(2), nonce: ping.message.nonce)
     fixture.receive(.page(more: false), from: Peer(1), nonce: ping.message.nonce)
-    #expect(fixture.node.outbox.counters.dropped(.unsolicited) == before + 3)
+    #expect(fixture.node.outbox.counters.dropCount(.unsolicited) == before + 3)
     #expect(fixture.member(Peer(1))?.roundTrip == trip)
     fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce)
-    #expect(fixture.node.outbox.counters.dropped(.unsolicited) == before + 3)
+    #expect(fixture.node.outbox.counters.dropCount(.unsolicited) == before + 3)
     #expect(fixture.member(Peer(1))?.roundTrip != trip)
   }
 
   @Test func `a foreign answer is matched to its join by hash, and a bare header by its source`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let (contact, header) = ([1, 2, 3] as [UInt8], Header(cluster: 7))
-    pending.sent(contact, nonce: pending.ask(Peer(1).address, for: .join, at: at(0)))
-    #expect(pending.join(answeredBy: header.answer(to: contact), from: Peer(2).address) == Peer(1).address)
-    #expect(pending.join(answeredBy: header.answer(to: [1, 2]), from: Peer(1).address) == nil)
-    #expect(pending.join(answeredBy: header.bytes, from: Peer(2).address) == Peer(2).address)
-    #expect(pending.join(answeredBy: header.bytes + [0], from: Peer(2).address) == nil)
+    pending.joinSent(contact, nonce: pending.addRequest(to: Peer(1).address, for: .join, at: at(0)))
+    #expect(pending.joinTarget(forResponse: header.response(to: contact), from: Peer(2).address) == Peer(1).address)
+    #expect(pending.joinTarget(forResponse: header.response(to: [1, 2]), from: Peer(1).address) == nil)
+    #expect(pending.joinTarget(forResponse: header.bytes, from: Peer(2).address) == Peer(2).address)
+    #expect(pending.joinTarget(forResponse: header.bytes + [0], from: Peer(2).address) == nil)
   }
 }

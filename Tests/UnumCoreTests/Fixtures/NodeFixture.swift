@@ -39,7 +39,7 @@ struct Peer: Equatable {
 
   func message(_ body: Message.Body, nonce: UInt64 = 0, digest: UInt64 = 0, rumours: [Record] = []) -> Message {
     var sender = Message.Sender(
-      address: address, incarnation: incarnation, isAuthoritative: isAuthoritative, isHeldBack: isHeldBack)
+      address: address, incarnation: incarnation, isAuthoritative: isAuthoritative, isBlockedBySeed: isHeldBack)
     (sender.cookie, sender.isLossy) = (cookie, isLossy)
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body, rumours: rumours)
     message.lineage = lineage
@@ -73,7 +73,7 @@ struct NodeFixture {
   /// Digests of peers that answer by themselves, if they differ from ours.
   var digests: [Address: UInt64] = [:]
   /// What answering peers say to polls, apart from the nonce. The others ignore polls.
-  var pollAnswers: [Address: PollAnswer] = [:]
+  var pollAnswers: [Address: PollResponse] = [:]
   /// Whether a voter's disk takes no time; otherwise the test says when it has synced.
   var syncsAtOnce = true
   /// The node was busy without end, so the test asks nothing more of it, or each millisecond would take as long again.
@@ -162,9 +162,9 @@ struct NodeFixture {
     case .consensus(.poll(let nonce, let sentAt)):
       guard var answer = pollAnswers[peer.address] else { return }
       answer.nonce = nonce
-      answer.askedAt = sentAt
+      answer.pollSentAt = sentAt
       pending.append(
-        (time + 2 * NodeFixture.delay, peer.message(.consensus(.pollAnswer(answer)), digest: digest), peer.address))
+        (time + 2 * NodeFixture.delay, peer.message(.consensus(.pollResponse(answer)), digest: digest), peer.address))
     default: break
     }
   }
@@ -287,7 +287,7 @@ extension [Effect] {
   /// The datagrams, decoded; whatever a node sends must be valid. A header alone is for nodes that cannot read more.
   var sent: [Sent] {
     compactMap { effect in
-      guard case .send(let bytes, let to) = effect, bytes.count > Wire.foreignAnswerSize else { return nil }
+      guard case .send(let bytes, let to) = effect, bytes.count > Wire.incompatibleResponseSize else { return nil }
       let cluster = bytes[2..<Wire.headerSize].reduce(0 as UInt64) { $0 << 8 | UInt64($1) }
       guard let message = try? Wire.decode(bytes, cluster: cluster) else {
         Issue.record("a node sent what no node accepts: \(bytes)")
@@ -302,7 +302,7 @@ extension [Effect] {
   }
 
   var reports: [Report] { compactMap { if case .report(let report) = $0 { report } else { nil } } }
-  var answers: [Answer] { compactMap { if case .answer(_, let answer) = $0 { answer } else { nil } } }
+  var answers: [RequestResult] { compactMap { if case .complete(_, let answer) = $0 { answer } else { nil } } }
   var storedVotes: [VoterRecord] { compactMap { if case .storeVotes(let votes, _, _) = $0 { votes } else { nil } } }
   var published: [Stamp] { compactMap { if case .publish(let stamp) = $0 { stamp } else { nil } } }
   var notifiedMembers: [Address] {
@@ -323,15 +323,15 @@ extension [Effect] {
 extension RoundTrip {
   /// Adds a measurement long after the one before.
   mutating func measured(_ duration: Duration) {
-    interrupted(at: Instant(microseconds: 0))
-    measured(duration, at: .distantFuture)
+    recordInterruption(at: Instant(microseconds: 0))
+    addMeasurement(duration, at: .distantFuture)
   }
 }
 
 extension MemberEntry {
   /// An answer to us, long after the one before.
   mutating func answered(after elapsed: Duration) {
-    answered(after: elapsed, at: Instant(microseconds: 0) + .seconds(100 * (Int(answers) + 1)))
+    recordRoundTrip(elapsed, at: Instant(microseconds: 0) + .seconds(100 * (Int(ackCount) + 1)))
   }
 }
 

@@ -114,7 +114,7 @@ struct Transcript {
       return "\(text(message.body)) to \(name(to)), \(text(message.stamp))\(records.isEmpty ? "" : ": ")\(records)"
     case .publish(let stamp): return shown.contains("publish") ? "publishes \(text(stamp))" : nil
     case .retract(let stamp): return shown.contains("publish") ? "retracts to \(text(stamp))" : nil
-    case .answer(_, let answer): return shown.contains("answer") ? "answers \(text(answer))" : nil
+    case .complete(_, let answer): return shown.contains("answer") ? "answers \(text(answer))" : nil
     case .notify(let target, let stamp, _):
       return shown.contains("notify") ? "notifies \(text(target)) \(text(stamp))" : nil
     case .publishMembers, .publishStatus, .confirmFresh: return nil
@@ -160,9 +160,9 @@ struct Transcript {
 
   private func text(_ reason: StatusChangeReason) -> String {
     switch reason {
-    case .ourselves: "itself"
+    case .localNode: "itself"
     case .joined: "joined"
-    case .told(let by), .presumed(let by): "told by \(name(by))"
+    case .reported(let by), .presumed(let by): "told by \(name(by))"
     case .refuted: "refuted"
     case .probeFailed: "probe failed"
     case .suspicionExpired(let pings): "suspicion expired, \(pings) pings unanswered"
@@ -195,8 +195,8 @@ struct Transcript {
     case .vote(let record): "vote, \(text(record))"
     case .commit(let state): "commit round \(state.round)"
     case .submit(_, let batch) where batch.after == 0: "submit a claim to its seat"
-    case .submit(_, let batch): "submit \(batch.operations.map(\.inWords)) after round \(batch.after)"
-    default: message.inWords
+    case .submit(_, let batch): "submit \(batch.operations.map(\.description)) after round \(batch.after)"
+    default: message.description
     }
   }
 
@@ -221,8 +221,8 @@ struct Transcript {
     return "\(name(record.address))#\(text(record.incarnation)) \(record.state)\(accuser)"
   }
 
-  private func text(_ answer: Answer) -> String {
-    if case .done(let stamp, nil) = answer { text(stamp) } else { answer.inWords }
+  private func text(_ answer: RequestResult) -> String {
+    if case .done(let stamp, nil) = answer { text(stamp) } else { answer.description }
   }
 
   private func text(_ target: NotifyTarget) -> String {

@@ -28,11 +28,11 @@ struct VoterFixture {
 
   /// A working voter's answer to a poll. p1 proposes.
   /// - Parameter state: what it has synced. With a blank one it confirms no poll.
-  static func answer(_ seat: Int, nonce: UInt64 = 0, _ state: ConsensusState = .blank) -> PollAnswer {
-    PollAnswer(
+  static func answer(_ seat: Int, nonce: UInt64 = 0, _ state: ConsensusState = .blank) -> PollResponse {
+    PollResponse(
       nonce: nonce, identity: disk(seat), accepted: state.round == 0 ? .zero : ballot, round: state.round,
-      highest: .zero,
-      disk: .working, holdsSeat: true, isProposing: seat == 1, heard: SeatSet(bits: 0b11111))
+      highestBallot: .zero,
+      disk: .working, holdsSeat: true, isProposing: seat == 1, responsiveSeats: SeatSet(bits: 0b11111))
   }
 
   var fixture: NodeFixture
@@ -101,9 +101,9 @@ struct VoterFixture {
 
   /// A voter answers a poll like this, now and from now on.
   @discardableResult
-  mutating func report(_ answer: PollAnswer, from peer: Peer) -> [Effect] {
+  mutating func report(_ answer: PollResponse, from peer: Peer) -> [Effect] {
     fixture.pollAnswers[peer.address] = answer
-    return hear(.pollAnswer(answer), from: peer)
+    return hear(.pollResponse(answer), from: peer)
   }
 
   /// A member gossips this stamp.
@@ -168,7 +168,7 @@ extension ConsensusMessage {
   static func poll(nonce: UInt64) -> Self { .poll(nonce: nonce, sentAt: .distantFuture) }
 
   static func token(_ token: ForwardingToken, _ view: VoterView) -> Self {
-    .forwardingToken(token, view, askedAt: Instant(microseconds: 1 << 60))
+    .forwardingToken(token, view, requestSentAt: Instant(microseconds: 1 << 60))
   }
 }
 
@@ -214,7 +214,7 @@ extension [Effect] {
   var commits: [ConsensusState] { distinct { if case .commit(let state) = $0 { state } else { nil } } }
   var batches: [Batch] { distinct { if case .submit(_, let batch) = $0 { batch } else { nil } } }
   var polls: [UInt64] { distinct { if case .poll(let nonce, _) = $0 { nonce } else { nil } } }
-  var pollAnswers: [PollAnswer] { distinct { if case .pollAnswer(let answer) = $0 { answer } else { nil } } }
+  var pollAnswers: [PollResponse] { distinct { if case .pollResponse(let answer) = $0 { answer } else { nil } } }
   /// The time in each question for a forwarding token.
   var tokenQuestions: [Instant] {
     messages.compactMap { if case .forwardingTokenWanted(let sentAt) = $0.message { sentAt } else { nil } }

@@ -42,7 +42,7 @@ struct EventRecorderTests {
         recorder.replay(since: since) { entry, effects in
           #expect(entry.now.monotonic >= since)
           events += 1
-          writes += effects.count { if case .answer(_, .done) = $0 { true } else { false } }
+          writes += effects.count { if case .complete(_, .done) = $0 { true } else { false } }
         })
       #expect(String(describing: end) == String(describing: fixture.node))
       #expect(events > 0)

@@ -45,17 +45,17 @@ struct HealthTests {
 
   @Test func `a write cannot be forced until the clock is within a second of the stamp`() {
     var fixture = NodeFixture(restored: Stamp(generation: NodeFixture.wall / 1000 + 5_000, value: 1))
-    #expect(fixture.node.health.forceObstacle == .stampAhead(milliseconds: 5_000))
+    #expect(fixture.node.health.cannotForceReason == .stampAhead(milliseconds: 5_000))
     fixture.pass(.seconds(4))
     _ = fixture.handle(.timePassed)
-    #expect(fixture.node.health.forceObstacle == nil)
+    #expect(fixture.node.health.cannotForceReason == nil)
   }
 
   @Test func `an unset clock is a fault only without voters`() {
     let plain = NodeFixture { $0.released = NodeFixture.wall + 60_000_000 }
     let voting = VoterFixture.seated { $0.released = NodeFixture.wall + 60_000_000 }
-    #expect(plain.node.health.forceObstacle == .beforeRelease)
-    #expect(voting.fixture.node.health.forceObstacle == nil)
+    #expect(plain.node.health.cannotForceReason == .beforeRelease)
+    #expect(voting.fixture.node.health.cannotForceReason == nil)
   }
 
   @Test func `a write is unreplicated until a member is seen to hold it`() {

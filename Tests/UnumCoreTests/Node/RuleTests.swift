@@ -52,7 +52,7 @@ struct RuleTests {
       #expect(fixture.member(Peer(1))?.incarnation == Peer(1).incarnation)
       #expect(fixture.member(Peer(1))?.status == .alive)
       #expect(effects.sent(.ping, to: Peer(1).address).count == 1)
-      #expect(fixture.node.outbox.counters.dropped(.incarnation) == 1)
+      #expect(fixture.node.outbox.counters.dropCount(.incarnation) == 1)
       #expect(effects.told(of: Peer(1).address).allSatisfy { $0.incarnation == Peer(1).incarnation })
     }
     // A little ahead only means that a clock runs fast.
@@ -106,7 +106,7 @@ struct RuleTests {
       #expect(written == [.done(fixture.node.stamp)])
       #expect(fixture.node.stamp.value == 1)
     }
-    #expect(fixture.node.outbox.counters.dropped(.notify) > 10)
+    #expect(fixture.node.outbox.counters.dropCount(.notify) > 10)
   }
 
   @Test func `a member's stamp above the ceiling is ignored`() {
@@ -114,7 +114,7 @@ struct RuleTests {
     var liar = Peer(1)
     liar.stamp = Stamp(generation: fixture.node.context.ceiling.forMembers + 1, value: 1)
     #expect(fixture.receive(from: liar).published == [])
-    #expect(fixture.node.outbox.counters.dropped(.stamp) == 1)
+    #expect(fixture.node.outbox.counters.dropCount(.stamp) == 1)
     liar.stamp.generation -= 1
     #expect(fixture.receive(from: liar).published == [liar.stamp])
     // Here our own sets end until the clock has moved on: with a clear answer, and no trap.
@@ -130,11 +130,11 @@ struct RuleTests {
     for length in 0..<1_300 {
       let bytes = (0..<length).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
       let effects = fixture.handle(.received(bytes, from: Peer(1).address))
-      let answer = Header(cluster: NodeFixture.cluster).answer(to: bytes)
+      let answer = Header(cluster: NodeFixture.cluster).response(to: bytes)
       #expect(effects.isEmpty || effects == [.send(answer, to: Peer(1).address)])
     }
     #expect(fixture.status.members.map(\.address) == before.members.map(\.address))
-    #expect(DropReason.allCases.reduce(0) { $0 + fixture.node.outbox.counters.dropped($1) } == 1_300)
+    #expect(DropReason.allCases.reduce(0) { $0 + fixture.node.outbox.counters.dropCount($1) } == 1_300)
   }
 
   @Test func `a node reports its own write within a second, as it does those of peers`() {

@@ -44,7 +44,7 @@ struct TokenBucketTests {
       for elapsed in stride(from: Int64(0), to: 60_000, by: 1_111) {
         var bucket = TokenBucket(perSecond: 70, burst: 4, at: at(0))
         #expect(bucket.take(4, at: at(0)) == true)
-        let ready = bucket.ready(count, at: at(elapsed))
+        let ready = bucket.whenAvailable(count, at: at(elapsed))
         #expect(ready >= at(elapsed))
         var early = bucket
         #expect(bucket.take(count, at: ready) == true)

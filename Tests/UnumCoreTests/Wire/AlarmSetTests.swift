@@ -31,7 +31,7 @@ struct AlarmSetTests {
     _ = fixture.handle(.alarmsChanged([]))
     let ended = try ack(to: Peer(1), &fixture)
     #expect(raised.message.alarms == Self.alarms)
-    #expect(raised.message.inWords.hasSuffix("; alarms: no_quorum"))
+    #expect(raised.message.description.hasSuffix("; alarms: no_quorum"))
     #expect(ended.message.alarms?.isEmpty == true)
     #expect(ended.size == raised.size - 4)
   }

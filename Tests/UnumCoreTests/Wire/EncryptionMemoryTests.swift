@@ -71,12 +71,12 @@ struct EncryptionMemoryTests {
   }
 
   @Test func `once a process has answered, what it sent before is refused`() throws {
-    for hasAnswered in [false, true] {
+    for hasAcknowledged in [false, true] {
       var (sender, receiver) = (Self.makeEncryption(1, try Self.ring(1)), Self.makeEncryption(2, try Self.ring(1)))
       let (first, second) = (try Self.datagram(of: &sender), try Self.datagram(of: &sender))
       #expect(Self.refusal(of: second, by: &receiver) == nil)
-      if hasAnswered { receiver.prove(second, at: Instant(microseconds: 0)) }
-      #expect(Self.refusal(of: first, by: &receiver, after: 1) == (hasAnswered ? .replayed : nil))
+      if hasAcknowledged { receiver.markFresh(second, at: Instant(microseconds: 0)) }
+      #expect(Self.refusal(of: first, by: &receiver, after: 1) == (hasAcknowledged ? .replayed : nil))
     }
   }
 

@@ -55,7 +55,9 @@ struct GoldenDatagramsTests {
       ($0.sender.durability, $0.sender.stored) = (.storing, .init(generation: 0x71, hash: 0x7273))
     }
     let starting = changed(.gossip) {
-      ($0.sender.address, $0.sender.isAuthoritative, $0.sender.isHeldBack, $0.sender.isLossy) = (v6, false, true, true)
+      ($0.sender.address, $0.sender.isAuthoritative, $0.sender.isBlockedBySeed, $0.sender.isLossy) = (
+        v6, false, true, true
+      )
     }
     return [
       ("timed", changed(.gossip) { ($0.stamp, $0.timeLeft) = (timed, .milliseconds(61_500)) }),
@@ -84,10 +86,10 @@ struct GoldenDatagramsTests {
     ]
     let token = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .noSeat)
     let id = ForwardID(process: 6, number: 1)
-    var answer = PollAnswer(
-      nonce: 12, identity: 0x1111, accepted: earlier, round: 30, highest: ballot, disk: .hung, holdsSeat: true,
-      isProposing: false, heard: SeatSet(bits: 6), impasse: .belowKnown)
-    answer.askedAt = Instant(microseconds: 13)
+    var answer = PollResponse(
+      nonce: 12, identity: 0x1111, accepted: earlier, round: 30, highestBallot: ballot, disk: .hung, holdsSeat: true,
+      isProposing: false, responsiveSeats: SeatSet(bits: 6), impasse: .belowKnown)
+    answer.pollSentAt = Instant(microseconds: 13)
     answer.quorumDistance = .milliseconds(80)
     let all: [(String, ConsensusMessage)] = [
       ("prepare", .prepare(ballot)), ("accept", .accept(ballot, state)), ("commit", .commit(state)),
@@ -98,8 +100,8 @@ struct GoldenDatagramsTests {
         "forward",
         .forward(ForwardedBatch(id: id, forwardingToken: token, timeout: .seconds(2), operations: operations))
       ),
-      ("verdict", .verdict(id, .applied(before: timed), token)), ("poll", .poll(nonce: 12, sentAt: answer.askedAt)),
-      ("poll_answer", .pollAnswer(answer)),
+      ("verdict", .verdict(id, .applied(before: timed), token)), ("poll", .poll(nonce: 12, sentAt: answer.pollSentAt)),
+      ("poll_answer", .pollResponse(answer)),
     ]
     return all.map { ($0, message(.consensus($1))) }
   }()
@@ -162,7 +164,7 @@ struct GoldenDatagramsTests {
   }
 
   @Test func `the answer to another version encodes to its golden bytes`() {
-    let answer = Header(cluster: Hash.of("unum")).answer(to: [3, 0] + Hash.of("unum").bigEndianBytes + [1, 2, 3])
+    let answer = Header(cluster: Hash.of("unum")).response(to: [3, 0] + Hash.of("unum").bigEndianBytes + [1, 2, 3])
     #expect(Self.hex(answer) == "0200f13d9f0db8d079f7a5ce8ea7cbf7d1d4")
   }
 

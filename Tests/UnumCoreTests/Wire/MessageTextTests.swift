@@ -14,6 +14,6 @@ struct MessageTextTests {
     (.page(more: true), "more follows"), (.page(more: false), "that is all"),
   ])
   func `a trace says what a datagram is about`(body: Message.Body, words: String) {
-    #expect(Peer(1).message(body).inWords == "10.0.0.1:7946 holds 42 of generation 0; " + words)
+    #expect(Peer(1).message(body).description == "10.0.0.1:7946 holds 42 of generation 0; " + words)
   }
 }

@@ -36,7 +36,7 @@ struct ReplayWindowTests {
         let (isTaken, isNew) = (window.take(number, at: Self.time(step)), model.take(number))
         #expect(isTaken == isNew, "step \(step), number \(number)")
         guard step == 1000 else { continue }
-        window.prove(number, at: Self.time(step))
+        window.markFresh(number, at: Self.time(step))
         model.floor = number
       }
     }
@@ -50,7 +50,7 @@ struct ReplayWindowTests {
     var window = ReplayWindow(at: 500)
     let proof = Self.time(100)
     #expect([499, 0].map { window.take($0, at: proof) } == [true, false])
-    window.prove(500, at: proof)
+    window.markFresh(500, at: proof)
     #expect(
       [498, 499, 373, 372, 500].map { window.take($0, at: Self.time(199)) } == [true, false, true, false, false])
     #expect([497, 501, 501].map { window.take($0, at: Self.time(200)) } == [false, true, false])

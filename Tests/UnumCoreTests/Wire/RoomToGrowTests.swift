@@ -199,11 +199,11 @@ struct RoomToGrowTests {
     let effects = fixture.handle(.received(bytes, from: Peer(1).address))
     #expect(fixture.node.stamp == Stamp(generation: 9, value: 99))
     #expect(effects.sent(.ping, to: Peer(2).address).count == 1)
-    #expect(DropReason.allCases.allSatisfy { fixture.node.outbox.counters.dropped($0) == 0 })
+    #expect(DropReason.allCases.allSatisfy { fixture.node.outbox.counters.dropCount($0) == 0 })
     // Marked as critical it brings nothing.
     bytes[Wire.kindOffset] = 200
     bytes.replaceSubrange(bytes.count - 4..<bytes.count, with: Checksum.crc32c(bytes.dropLast(4)).bigEndianBytes)
     _ = fixture.handle(.received(bytes, from: Peer(1).address))
-    #expect(fixture.node.outbox.counters.dropped(.unsupported) == 1)
+    #expect(fixture.node.outbox.counters.dropCount(.unsupported) == 1)
   }
 }

@@ -53,7 +53,7 @@ struct WireTests {
         var message = Message(
           sender: .init(
             address: address, incarnation: number, isAuthoritative: generation == 0, wantsIntroduction: number != 1,
-            isHeldBack: number == 1),
+            isBlockedBySeed: number == 1),
           stamp: Stamp(generation: generation, value: value), digest: number &- 1, nonce: .max &* generation,
           body: body,
           rumours: rumours)

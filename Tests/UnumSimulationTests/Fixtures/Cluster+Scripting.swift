@@ -34,7 +34,7 @@ extension Cluster {
     var record = ownRecord(of: host)
     record.state = .suspect
     record.accuser = hosts[accuser].address
-    take(gossip(record, stamp: stamp(of: accuser), from: accuser, to: host), from: hosts[accuser].address, on: host)
+    receive(gossip(record, stamp: stamp(of: accuser), from: accuser, to: host), from: hosts[accuser].address, on: host)
   }
 
   /// Drops all traffic between the groups, until `heal`.

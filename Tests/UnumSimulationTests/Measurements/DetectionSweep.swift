@@ -59,7 +59,8 @@ struct DetectionSweep {
       var detection = Distribution()
       for seed in 1...runs {
         detection.add(
-          try Experiment(hosts: hosts, settings: variant.settings, seed: UInt64(seed)).ends(of: .machine, crashes))
+          try Experiment(hosts: hosts, settings: variant.settings, seed: UInt64(seed)).detectionTimes(
+            of: .machine, count: crashes))
       }
       let alarms = try Experiment(hosts: hosts, conditions: lossy, settings: variant.settings)
         .falseAlarms(for: .seconds(seconds))
@@ -69,7 +70,7 @@ struct DetectionSweep {
         detection.median, detection.percentile(99), Double(alarms.suspicions) / hours, Double(alarms.deaths) / hours,
         idle.packets, idle.bytes,
       ]
-      print("csv: \(variant.name),\(variant.value)," + figures.map(Distribution.short).joined(separator: ","))
+      print("csv: \(variant.name),\(variant.value)," + figures.map(Distribution.formatted).joined(separator: ","))
     }
   }
 }

@@ -13,11 +13,12 @@ private func lossy(_ loss: Double) -> NetworkConditions {
 }
 
 @Suite(.simulationThreads) struct FiguresTests {
-  private static func ends(of end: Experiment.End, hosts: Int, loss: Double) throws -> Distribution {
+  private static func ends(of end: Experiment.FailureKind, hosts: Int, loss: Double) throws -> Distribution {
     var found = Distribution()
     for seed in 1...(isFull ? 10 : 2) {
       found.add(
-        try Experiment(hosts: hosts, conditions: lossy(loss), seed: UInt64(seed)).ends(of: end, isFull ? 20 : 5))
+        try Experiment(hosts: hosts, conditions: lossy(loss), seed: UInt64(seed)).detectionTimes(
+          of: end, count: isFull ? 20 : 5))
     }
     return found
   }
@@ -84,16 +85,16 @@ private func lossy(_ loss: Double) -> NetworkConditions {
       found.add(try experiment.heal(after: .seconds(120)).inSeconds)
     }
     print("heal of \(hosts) hosts after the dead were forgotten: \(found)")
-    #expect(found.greatest < 10)
+    #expect(found.maximum < 10)
   }
 
   @Test(arguments: [1, 3, 30], isFull ? [5, 20] : [5])
   func `a stopped process comes back, and accuses nobody`(seconds: Int, hosts: Int) throws {
     var back = Distribution()
-    var outcomes = Experiment.StopOutcome()
+    var outcomes = Experiment.PauseOutcome()
     for seed in 1...(isFull ? 20 : 3) {
-      let outcome = try Experiment(hosts: hosts, seed: UInt64(seed)).stop(for: .seconds(seconds))
-      back.add(outcome.back.inSeconds)
+      let outcome = try Experiment(hosts: hosts, seed: UInt64(seed)).pause(for: .seconds(seconds))
+      back.add(outcome.recoveryTime.inSeconds)
       outcomes.calledDead += outcome.calledDead
       outcomes.othersSuspected += outcome.othersSuspected
       outcomes.othersCalledDead += outcome.othersCalledDead
@@ -120,7 +121,7 @@ private func lossy(_ loss: Double) -> NetworkConditions {
       found.add(try Experiment(hosts: hosts, seed: UInt64(seed)).isolation()?.inSeconds ?? 300)
     }
     print("cut off from all, n = \(hosts): \(found)")
-    #expect(found.greatest < 30)
+    #expect(found.maximum < 30)
   }
 
   @Test(arguments: [2, 10, 60])
@@ -128,11 +129,11 @@ private func lossy(_ loss: Double) -> NetworkConditions {
     var found = Distribution()
     for seed in 1...(isFull ? 20 : 5) {
       let experiment = Experiment(hosts: 5, seed: UInt64(seed))
-      let time = try experiment.crashAfter(stopOf: .milliseconds(1200 + 100 * seed), quietFor: .seconds(quiet))
+      let time = try experiment.detectionTime(afterPauseOf: .milliseconds(1200 + 100 * seed), quietFor: .seconds(quiet))
       found.add(time?.inSeconds ?? 300)
     }
     print("crash \(quiet) s after a stop of 1.3 s and more: \(found)")
     // Right after a stall the others still give it more time, and trust themselves less; a minute later they do not.
-    #expect(found.greatest < (quiet < 60 ? 15 : 3))
+    #expect(found.maximum < (quiet < 60 ? 15 : 3))
   }
 }

@@ -9,7 +9,7 @@ import UnumCore
   @Test func `all start together, and the seed's load is a few datagrams for each`() throws {
     let result = try Fleet(nodes: 600).play(.start)
     #expect(result.duration < .seconds(5))
-    #expect(result.busiest * result.datagrams * 2 < 13 * 600)
+    #expect(result.busiestOverMean * result.datagrams * 2 < 13 * 600)
   }
 
   @Test func `all list a newcomer long before each has had its turn to ping it`() throws {
@@ -43,7 +43,7 @@ import UnumCore
 
   @Test func `a dead host gets 500 pings a second from members in their turns, and a few from witnesses`() throws {
     let result = try Fleet(nodes: 1000).play(.kill)
-    #expect((450...700).contains(result.toDead))
+    #expect((450...700).contains(result.peakToDeadHost))
   }
 
   @Test func `a newcomer that dies at once is not sent both kinds of ping by all`() throws {
@@ -89,7 +89,7 @@ import UnumCore
       for fake in fakes {
         let record = Record(address: fake, incarnation: sender.incarnation, state: .alive, name: "fake", httpPort: 6379)
         let message = Message(sender: sender, stamp: .initial, digest: 0, body: .gossip, rumours: [record])
-        cluster.transmit(Wire.encode(message, cluster: Hash.of("unum")), from: source, nil, to: destination)
+        cluster.transmit(Wire.encode(message, cluster: Hash.of("unum")), from: source, sender: nil, to: destination)
       }
     }
   }

@@ -53,7 +53,7 @@ final class Table {
   deinit { print(lines.joined(separator: "\n")) }
 }
 
-func short(_ value: Double) -> String { Distribution.short(value) }
+func short(_ value: Double) -> String { Distribution.formatted(value) }
 
 @Suite(.simulationThreads) struct SwimTests {
   /// Periods from a crash until the first probe of the crashed member begins, rounded up.
@@ -96,13 +96,13 @@ func short(_ value: Double) -> String { Distribution.short(value) }
       let mean = 1.582
       // A geometric distribution of this mean has the variance mean · (mean - 1) = 0.92.
       let allowed = 4 * (0.92 / Double(crashes)).squareRoot()
-      table.row("SWIM", "\(hosts)", short(mean), short(swim.mean), short(swim.greatest))
+      table.row("SWIM", "\(hosts)", short(mean), short(swim.mean), short(swim.maximum))
       #expect(abs(swim.mean - mean) < allowed)
       let walk = try SwimTests.periods(crashes, hosts: hosts, ours)
       // It takes one or two periods, rarely three: a standard deviation of 0.5.
-      table.row("in order", "\(hosts)", "1.3", short(walk.mean), short(walk.greatest))
+      table.row("in order", "\(hosts)", "1.3", short(walk.mean), short(walk.maximum))
       #expect(abs(walk.mean - 1.3) < 4 * 0.5 / Double(crashes).squareRoot())
-      #expect(walk.greatest <= 4)
+      #expect(walk.maximum <= 4)
     }
   }
 

@@ -47,7 +47,7 @@ enum DatagramBugs {
         }
         guard host == PlantedBug.place, var told = newest else { return event }
         told.sender.cookie = cookies.cookie(of: told.sender.address, after: event)
-        guard case .dropped = event, told.sender.cookie != 0 else { return event }
+        guard case .datagramDropped = event, told.sender.cookie != 0 else { return event }
         (told.body, told.rumours, told.nonce, told.paddedSize) = (.gossip, [], 0, 0)
         return .received(Wire.encode(told, cluster: Hash.of(Settings().cluster)), from: told.sender.address)
       }

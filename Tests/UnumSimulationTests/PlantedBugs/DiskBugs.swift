@@ -12,13 +12,13 @@ enum DiskBugs {
       var answered: [RequestID] = []
       bug.plant { event, effects in
         let late = effects.filter { effect in
-          guard case .answer(let request, _) = effect else { return true }
+          guard case .complete(let request, _) = effect else { return true }
           return !answered.contains(request)
         }
         guard case .writeRequested(_, let request, _) = event, !effects.contains(where: \.isAnswer) else { return late }
         for case .store(let stamp, _, _) in effects {
           answered.append(request)
-          return late + [.answer(request, .done(stamp))]
+          return late + [.complete(request, .done(stamp))]
         }
         return late
       }

@@ -104,7 +104,7 @@ enum MemberBugs {
           guard
             case .report(.memberChanged(let name, let address, let from, .dead, .suspicionExpired(let pings))) = effect
           else { return effect }
-          let reason = StatusChangeReason.portRefused(unansweredPings: pings)
+          let reason = StatusChangeReason.portRefused(missedPings: pings)
           return .report(.memberChanged(name: name, address, from: from, to: .dead, because: reason))
         }
       }
@@ -113,12 +113,12 @@ enum MemberBugs {
       bug in
       var refused: Set<Address> = []
       bug.plant { event, effects in
-        if case .portAnswered(let address, isOpen: false) = event { refused.insert(address) }
+        if case .dialCompleted(let address, isOpen: false) = event { refused.insert(address) }
         let returned = effects.lazy.compactMap { effect in
           if case .report(.memberChanged(_, let address, _, to: .alive, _)) = effect { address } else { nil }
         }
         guard let address = returned.first(where: refused.contains) else { return effects }
-        let reason = StatusChangeReason.portRefused(unansweredPings: 4)
+        let reason = StatusChangeReason.portRefused(missedPings: 4)
         return effects + [.report(.memberChanged(name: "", address, from: .suspect, to: .dead, because: reason))]
       }
     },
@@ -146,7 +146,7 @@ enum MemberBugs {
             $0.state == .dead && $0.address != Host.address(inSlot: PlantedBug.place)
           })
         else { return effects }
-        let reason = StatusChangeReason.told(by: from)
+        let reason = StatusChangeReason.reported(by: from)
         return effects + [.report(.memberChanged(name: "", record.address, from: .alive, to: .dead, because: reason))]
       }
     },
@@ -184,7 +184,7 @@ enum MemberBugs {
     },
     PlantedBug("what a later version adds is refused", .neverIsolated, under: [.upgrade]) { bug in
       bug.event = { _, event in
-        guard case .received(let bytes, _) = event, bytes.count > Wire.foreignAnswerSize else { return event }
+        guard case .received(let bytes, _) = event, bytes.count > Wire.incompatibleResponseSize else { return event }
         return bytes[Wire.highestVersionOffset] > Wire.version ? nil : event
       }
     },

@@ -98,7 +98,7 @@ struct SeenCookies {
 
 extension Effect {
   var isPublish: Bool { if case .publish = self { true } else { false } }
-  var isAnswer: Bool { if case .answer = self { true } else { false } }
+  var isAnswer: Bool { if case .complete = self { true } else { false } }
   var isSend: Bool { if case .send = self { true } else { false } }
 }
 
@@ -162,9 +162,9 @@ extension Mutation {
   mutating func plant(receipt change: @escaping (inout Receipt) -> Void) {
     plant { _, effects in
       effects.map { effect in
-        guard case .answer(let request, .copied(var receipt)) = effect else { return effect }
+        guard case .complete(let request, .copied(var receipt)) = effect else { return effect }
         change(&receipt)
-        return .answer(request, .copied(receipt))
+        return .complete(request, .copied(receipt))
       }
     }
   }

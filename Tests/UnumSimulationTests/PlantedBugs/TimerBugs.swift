@@ -66,13 +66,13 @@ enum TimerBugs {
       bug.plant { _, effects in
         defer { for case .publish(let stamp) in effects { held = stamp } }
         return effects.map { effect in
-          guard case .answer(let request, .done(var stamp, let obstacle)) = effect,
+          guard case .complete(let request, .done(var stamp, let obstacle)) = effect,
             stamp.generation == held.generation + 2
           else {
             return effect
           }
           stamp.generation -= 1
-          return .answer(request, .done(stamp, notForced: obstacle))
+          return .complete(request, .done(stamp, notForced: obstacle))
         }
       }
     },

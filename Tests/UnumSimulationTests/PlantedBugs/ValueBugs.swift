@@ -148,7 +148,7 @@ enum ValueBugs {
       bug.plant(hearing: { event in if case .writeRequested = event { nil } else { event } })
       bug.plant { event, effects in
         guard case .writeRequested(_, let request, _) = event else { return effects }
-        return [.answer(request, .aboveCeiling(0))]
+        return [.complete(request, .aboveCeiling(0))]
       }
     },
   ]
@@ -159,9 +159,9 @@ enum ValueBugs {
   ) -> [Effect] {
     guard case .writeRequested = event else { return effects }
     return effects.map { effect in
-      guard case .answer(let request, .done(var stamp, let obstacle)) = effect else { return effect }
+      guard case .complete(let request, .done(var stamp, let obstacle)) = effect else { return effect }
       change(&stamp)
-      return .answer(request, .done(stamp, notForced: obstacle))
+      return .complete(request, .done(stamp, notForced: obstacle))
     }
   }
 }
@@ -198,7 +198,7 @@ extension Mutation {
         lies = [.report(.writeOverwritten(write, by: heard.message.stamp))]
         told[host] = write
       }
-      let isAccepted = effects.contains { if case .answer(_, .done) = $0 { true } else { false } }
+      let isAccepted = effects.contains { if case .complete(_, .done) = $0 { true } else { false } }
       for case .publish(let stamp) in effects { own[host] = isAccepted ? stamp : nil }
       return lies
         + effects.filter { effect in

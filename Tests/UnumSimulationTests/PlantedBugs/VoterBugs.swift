@@ -107,7 +107,7 @@ enum VoterBugs {
       var waiting: Set<[UInt64]> = []
       bug.effects = { host, event, effects in
         if case .operationRequested(_, let request, _) = event { waiting.insert([UInt64(host), request.number]) }
-        for case .answer(let request, _) in effects { waiting.remove([UInt64(host), request.number]) }
+        for case .complete(let request, _) in effects { waiting.remove([UInt64(host), request.number]) }
         return effects
       }
       bug.event = { _, event in
@@ -180,10 +180,10 @@ extension [Effect] {
   }
 
   /// The same with other outcomes for clients.
-  fileprivate func answering(_ change: (RequestID, Answer) -> Answer) -> [Effect] {
+  fileprivate func answering(_ change: (RequestID, RequestResult) -> RequestResult) -> [Effect] {
     map { effect in
-      guard case .answer(let request, let outcome) = effect else { return effect }
-      return .answer(request, change(request, outcome))
+      guard case .complete(let request, let outcome) = effect else { return effect }
+      return .complete(request, change(request, outcome))
     }
   }
 }

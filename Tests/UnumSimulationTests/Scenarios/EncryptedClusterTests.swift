@@ -24,7 +24,7 @@ import UnumSimulation
   private static func refused(_ cluster: Cluster, as reasons: DropReason...) -> UInt64 {
     cluster.running.map { host in
       let counters = cluster.status(of: host).counters
-      return reasons.reduce(0) { $0 + counters.dropped($1) }
+      return reasons.reduce(0) { $0 + counters.dropCount($1) }
     }.reduce(0, +)
   }
 

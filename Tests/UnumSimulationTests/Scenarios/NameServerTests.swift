@@ -43,9 +43,11 @@ import UnumSimulation
   }
 
   @Test(arguments: [
-    NameServerBehaviour(strays: 40), NameServerBehaviour(strays: 200), NameServerBehaviour(order: .rotated, most: 1),
-    NameServerBehaviour(order: .rotated, most: 8, strays: 20),
-    NameServerBehaviour(order: .shuffled, most: 3, strays: 20), NameServerBehaviour(order: .shuffled, strays: 500),
+    NameServerBehaviour(strays: 40), NameServerBehaviour(strays: 200),
+    NameServerBehaviour(order: .rotated, maximumAddresses: 1),
+    NameServerBehaviour(order: .rotated, maximumAddresses: 8, strays: 20),
+    NameServerBehaviour(order: .shuffled, maximumAddresses: 3, strays: 20),
+    NameServerBehaviour(order: .shuffled, strays: 500),
   ])
   func `twelve nodes find each other whatever else a name stands for, and in whatever order`(
     naming: NameServerBehaviour

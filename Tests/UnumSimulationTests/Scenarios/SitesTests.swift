@@ -31,11 +31,11 @@ private struct Sites {
     var writes = 0
     proposers = []
     while cluster.time < end {
-      for host in hosts where !cluster.invariants.owesAnswer(host) {
+      for host in hosts where !cluster.invariants.hasPendingRequest(on: host) {
         cluster.perform(.operate(host, .add(1), if: nil, within: .seconds(60)))
         if host == hosts[0] { writes += 1 }
       }
-      cluster.run(until: end) { cluster in hosts.contains { !cluster.invariants.owesAnswer($0) } }
+      cluster.run(until: end) { cluster in hosts.contains { !cluster.invariants.hasPendingRequest(on: $0) } }
       try cluster.check()
       if let ballot = cluster.votes(on: 2)?.accepted { proposers.insert(ballot.seat) }
     }

@@ -33,7 +33,7 @@ import UnumSimulation
       try cluster.check()
     }
     print("join of 50, nothing above \(size) bytes, \(isEverywhere ? "everywhere" : "between halves"): \(found)")
-    #expect(found.greatest < 10)
+    #expect(found.maximum < 10)
   }
 
   @Test(arguments: [true, false])
@@ -52,6 +52,6 @@ import UnumSimulation
       try cluster.check()
     }
     print("heal of 40, nothing above 548 bytes, \(isEverywhere ? "everywhere" : "between halves"): \(found)")
-    #expect(found.greatest < 10)
+    #expect(found.maximum < 10)
   }
 }

@@ -120,7 +120,7 @@ private let size = TestVariable.text("UNUM_STORM").flatMap { Int($0) } ?? 200
     cluster.run(for: .seconds(4))
     let before = cluster.hosts[4].sent.datagrams
     cluster.perform(.resume(4))
-    let (dropped, sent) = (cluster.status(of: 4).counters.dropped(.stale), cluster.hosts[4].sent.datagrams - before)
+    let (dropped, sent) = (cluster.status(of: 4).counters.dropCount(.stale), cluster.hosts[4].sent.datagrams - before)
     #expect(dropped > 150 && sent < dropped / 3, "\(dropped) dropped, \(sent) sent")
     cluster.settle(within: .milliseconds(500))
     try cluster.check()

@@ -6,7 +6,7 @@ import UnumSimulation
 
 extension ConsensusOperation {
   /// What the guide promises. The sweep asks the core, so without this a mistake of the core would be its own judge.
-  fileprivate func outcome(changing stamp: inout Stamp) -> Answer {
+  fileprivate func outcome(changing stamp: inout Stamp) -> RequestResult {
     if let condition, condition != stamp { return .conditionFailed(stamp) }
     let exact: Int128
     var timer: Stamp.Timer?

@@ -68,7 +68,7 @@ import UnumCore
     cluster.perform(.set(0, 1))
     cluster.perform(.set(1, 2))
     cluster.run(for: .milliseconds(100))
-    try #require(cluster.stamp(of: 0).value == 2 && cluster.invariants.owesAnswer(0))
+    try #require(cluster.stamp(of: 0).value == 2 && cluster.invariants.hasPendingRequest(on: 0))
     cluster.perform(.set(0, 3))
     cluster.run(for: .seconds(3))
     #expect(cluster.stamp(of: 1) == Stamp(generation: 2, value: 3))
@@ -179,7 +179,8 @@ import UnumCore
     cluster.accuse(1, by: 2)
     let record = cluster.ownRecord(of: 1)
     let bytes = cluster.gossip(record, stamp: .initial, from: 1, to: 0)
-    try #require(IncarnationRules.claimInQuestion(.received(bytes, from: record.address), cluster.nodes[0]) != nil)
+    try #require(
+      IncarnationRules.outdatedSenderRecord(for: .received(bytes, from: record.address), in: cluster.nodes[0]) != nil)
     cluster.hosts[0].socket = [(bytes, record.address, cluster.time)]
     cluster.perform(.resume(0))
     #expect(cluster.nodes[0].claim(about: record.address) == nil)
@@ -215,7 +216,7 @@ import UnumCore
     lie.incarnation += 1
     cluster.invariants.allowClaim(
       Adversary.Claim(address: lie.address, incarnation: lie.incarnation, source: lie.address))
-    cluster.take(cluster.gossip(lie, stamp: .initial, from: 1, to: 0), from: lie.address, on: 0)
+    cluster.receive(cluster.gossip(lie, stamp: .initial, from: 1, to: 0), from: lie.address, on: 0)
     cluster.accuse(1, by: 2)
     try expectLieIsExcused(&cluster)
   }

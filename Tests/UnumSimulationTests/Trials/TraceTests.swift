@@ -33,7 +33,7 @@ import UnumSimulation
       (.advertise(2, as: nil), "n2 will advertise its own address"),
       (.loseNames(FaultID(7)), "loss 7: no name resolves"), (.end(FaultID(990_001)), "fault 990001 ends"),
       (
-        .name(NameServerBehaviour(order: .rotated, most: 3, strays: 2)),
+        .name(NameServerBehaviour(order: .rotated, maximumAddresses: 3, strays: 2)),
         "the name server lists rotated, 3 at most, 2 addresses that nobody has"
       ),
       (

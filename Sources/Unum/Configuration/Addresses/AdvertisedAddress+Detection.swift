@@ -42,7 +42,7 @@ extension AdvertisedAddress {
       // A container host has hundreds of addresses, and the error is one line.
       let others = machine.filter { !$0.address.isLoopback }.prefix(8)
       throw StartError.nothingToAdvertise(
-        in: scope.words, bound: bound,
+        in: scope.description, bound: bound,
         others: others.map { "\($0.address.host) on \(UntrustedText.host($0.interface))" })
     }
     switch configured {
@@ -113,9 +113,9 @@ extension AdvertisedAddress {
   ) async -> [[Address]] {
     // A promise may be completed twice; the second time does nothing.
     let promises = lookUps.map { _ in loop.makePromise(of: [Address].self) }
-    let giveUp: @Sendable () -> Void = { for promise in promises { promise.succeed([]) } }
+    let retract: @Sendable () -> Void = { for promise in promises { promise.succeed([]) } }
     for (lookUp, promise) in zip(lookUps, promises) { promise.completeWith(lookUp) }
-    let timeout = loop.scheduleTask(in: time, giveUp)
+    let timeout = loop.scheduleTask(in: time, retract)
     defer { timeout.cancel() }
     return await withTaskCancellationOrGracefulShutdownHandler {
       var found: [[Address]] = []
@@ -125,7 +125,7 @@ extension AdvertisedAddress {
       }
       return found
     } onCancelOrGracefulShutdown: {
-      giveUp()
+      retract()
     }
   }
 }

@@ -15,7 +15,7 @@ package struct AdvertisedAddress: Equatable, Sendable {
     case interface(String)
     case network(Subnet)
 
-    var words: String {
+    var description: String {
       switch self {
       case .interface(let name): "interface \(UntrustedText.host(name))"
       case .network(let network): "network \(network)"
@@ -40,10 +40,10 @@ package struct AdvertisedAddress: Equatable, Sendable {
 
     var scope: InterfaceFilter? { if case .within(let scope) = self { scope } else { nil } }
 
-    package var words: String {
+    package var description: String {
       switch self {
       case .configured: "as configured"
-      case .within(let scope): "as configured, from \(scope.words)"
+      case .within(let scope): "as configured, from \(scope.description)"
       case .bound: "the bound address"
       case .route(let seed): "the address used towards seed \(UntrustedText.host(seed))"
       case .member(let member): "the address used towards member \(member)"

@@ -55,7 +55,7 @@ package final class DatagramEncryption: Sendable {
   }
 
   /// Marks a handled datagram as fresh: it responds to one of the node's requests, so it is not a replay.
-  func prove(_ bytes: [UInt8]) { encryption.withLockedValue { $0?.prove(bytes, at: .sinceBoot) } }
+  func confirmFresh(_ bytes: [UInt8]) { encryption.withLockedValue { $0?.markFresh(bytes, at: .sinceBoot) } }
 
   /// Adds the key that encrypted each member's last datagram, and the key that this node encrypts with.
   func addKeys(to members: inout [Member]) {

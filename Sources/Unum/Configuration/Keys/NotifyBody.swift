@@ -66,8 +66,8 @@ package enum NotifyBody {
   }
 
   static func encode(_ notify: NotifyContent) -> [UInt8] {
-    let name = Array(UntrustedText.prefix(notify.notifier, bytes: Wire.maximumName).utf8)
-    let padding = [UInt8](repeating: 0, count: Wire.maximumName - name.count)
+    let name = Array(UntrustedText.prefix(notify.notifier, bytes: Wire.maximumNameLength).utf8)
+    let padding = [UInt8](repeating: 0, count: Wire.maximumNameLength - name.count)
     return numbers(of: notify.stamp, notify.lineage) + [UInt8(name.count)] + name + padding
   }
 
@@ -78,7 +78,7 @@ package enum NotifyBody {
       let (recent, older) = buffer.readMultipleIntegers(as: (UInt64, UInt64).self),
       let (milliseconds, then) = buffer.readMultipleIntegers(as: (Int64, Int64).self),
       let nameLength = buffer.readInteger(as: UInt8.self),
-      let paddedName = buffer.readBytes(length: Wire.maximumName)
+      let paddedName = buffer.readBytes(length: Wire.maximumNameLength)
     else { return nil }
     guard nameLength <= paddedName.count else { return nil }
     guard let name = String(validating: paddedName.prefix(Int(nameLength)), as: UTF8.self) else { return nil }

@@ -50,7 +50,7 @@ package struct NotifyKeys: Equatable, Sendable {
   }
 
   /// Whether `text` is a signature of exactly this notify with one of our keys.
-  package func accept(_ text: String, for stamp: Stamp, _ lineage: Lineage, by notifier: String) -> Bool {
+  package func isValidSignature(_ text: String, for stamp: Stamp, _ lineage: Lineage, by notifier: String) -> Bool {
     guard let code = Base64.bytes(Array(text.utf8.prefix(NotifyKeys.maximumSignatureSize))) else { return false }
     let message = NotifyKeys.message(stamp, lineage, notifier)
     return signingKeys.contains { HMAC<SHA256>.isValidAuthenticationCode(code, authenticating: message, using: $0) }

@@ -225,7 +225,7 @@ extension Notifier {
   /// Sends the request. Extra peers get the plain form, because they may have no key, or run another program.
   private func send(_ notify: Notify, to key: Key, on connection: NotifyConnection) -> EventLoopFuture<HTTPResponseHead>
   {
-    let timeout = state.value.times.answer
+    let timeout = state.value.times.response
     if case .member = key, let keys = state.value.notifyKeys, keys.encrypts {
       guard let body = keys.encrypt((notify.stamp, notify.lineage, name)) else {
         return loop.makeFailedFuture(NotifyError.cipherFailed)

@@ -11,7 +11,7 @@ package struct NotifyTimeouts: Sendable {
   /// The connect timeout. A peer in the same network accepts in milliseconds; a lost SYN is sent again after a second.
   package var connect: TimeAmount = .milliseconds(1500)
   /// The timeout for the whole response. A `/notify` needs no work; a peer that is slower than this is stalled.
-  package var answer: TimeAmount = .seconds(2)
+  package var response: TimeAmount = .seconds(2)
   /// How long to keep an idle connection: less than the 60 s after which servers close one themselves.
   package var idle: TimeAmount = .seconds(10)
 

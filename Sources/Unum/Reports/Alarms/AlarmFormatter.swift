@@ -37,7 +37,7 @@ struct AlarmFormatter {
 
   private func voters(_ health: HealthSnapshot) -> Alarm? {
     guard let status = health.consensus, let problem = status.problem else { return nil }
-    let detail = "writes and linearizable reads fail, because \(problem.inWords(status.voters))"
+    let detail = "writes and linearizable reads fail, because \(problem.description(listing: status.voters))"
     guard problem == .noSeat else { return alarm(.noQuorum, detail, remedy: problem.remedy, about: problem.settings) }
     let hasCopiedDisk = status.voters.contains { $0.state == .diskCopied }
     let remedy = hasCopiedDisk ? "Restart the voter that has the copy on an empty directory" : problem.remedy
@@ -45,8 +45,8 @@ struct AlarmFormatter {
   }
 
   private func address(_ complaint: AddressComplaint) -> Alarm {
-    let address = advertised.map { " \($0.address) (\($0.source.words))" } ?? ""
-    guard complaint.why == .unreachable else {
+    let address = advertised.map { " \($0.address) (\($0.source.description))" } ?? ""
+    guard complaint.problem == .unreachable else {
       return alarm(
         .addressUnreachable, "members find another process at this node's advertised address\(address)",
         remedy: "Advertise an address that leads here", about: [.advertise])
@@ -83,7 +83,7 @@ struct AlarmFormatter {
   private func blocked(_ member: HealthSnapshot.BlockedMember) -> Alarm {
     if let peer = member.unreadable {
       return alarm(
-        .gossipBlocked, peer.inWords(as: "member"), remedy: "Give all nodes the same keys", about: peer.settings)
+        .gossipBlocked, peer.description(as: "member"), remedy: "Give all nodes the same keys", about: peer.settings)
     }
     let detail =
       "TCP answers, UDP does not: member \(UntrustedText.name(member.name)) \(member.address) is listed as dead, but "
@@ -103,7 +103,7 @@ struct AlarmFormatter {
     }
     guard case .withoutMajority = health.readiness else { return nil }
     return alarm(
-      .cutOff, "this node is not ready: \(health.readiness.inWords), and others may hold a later value",
+      .cutOff, "this node is not ready: \(health.readiness.description), and others may hold a later value",
       remedy: "Start more nodes, check the seeds, UDP and the size, or let this node start alone (with a value on disk "
         + "it goes on after a minute)", about: [.seeds, .size, .startsAlone])
   }
@@ -142,16 +142,17 @@ struct AlarmFormatter {
 
   private func seed(_ health: HealthSnapshot) -> Alarm? {
     guard let peer = health.incompatiblePeer else { return nil }
-    guard case .heldBack = health.readiness else {
-      let detail = "\(peer.inWords); this node goes on without it"
+    guard case .blockedByPeer = health.readiness else {
+      let detail = "\(peer.description); this node goes on without it"
       return alarm(.seedIncompatible, detail, remedy: peer.remedy, about: peer.settings)
     }
-    let detail = "\(peer.inWords); this node waits for a member that knows the value, unless it is told to start alone"
+    let detail =
+      "\(peer.description); this node waits for a member that knows the value, unless it is told to start alone"
     return alarm(.seedIncompatible, detail, remedy: peer.remedy, about: peer.settings + [.startsAlone])
   }
 
   private func forcing(_ health: HealthSnapshot) -> Alarm? {
-    guard let reason = health.forceObstacle else { return nil }
+    guard let reason = health.cannotForceReason else { return nil }
     if reason == .beforeRelease {
       return Alarm(.cannotForce, "a write cannot be forced until this node's clock is set", remedy: "Set the clock")
     }

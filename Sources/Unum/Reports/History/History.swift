@@ -92,7 +92,7 @@ package struct History: Sendable {
   private var values = CircularBuffer<Value>()
   /// The lost writes. Those of a run are combined, so that this ring reaches back about as far as `values`.
   private var losses = CircularBuffer<Loss>()
-  private var newest = Stamp.least
+  private var newest = Stamp.minimum
   private var newestSource = Source.initial
   /// The last generation that changed the value, or may have because we did not see the one before it.
   private var lastChange: UInt64 = 0
@@ -189,7 +189,7 @@ package struct History: Sendable {
       return add(stamp, from: .notifier(notifier, via: client), isForced: isForced, at: time())
     case .timerEnded(let timed): if let end = timed.end { add(end, from: .timer, at: time()) }
     case .stampGivenUp(_, let stamp):
-      newest = .least
+      newest = .minimum
       add(stamp, from: .clock, at: time())
     case .writeOverwritten(let write, let winner): add(.overwritten(write, by: winner))
     case .writesUnknown(let count, let stamp): add(.unknown(count: count, before: stamp))

@@ -286,13 +286,13 @@ public struct HistoryEntry: Codable, Sendable {
 
   /// The value. It names the changed bit only if the old or the new value has more than three digits, as the page does.
   private var valueDescription: String {
-    guard let bit = changedBit else { return stamp.valueInWords }
+    guard let bit = changedBit else { return stamp.valueDescription }
     let mask: Int64 = 1 << bit
     let oldValue = stamp.value ^ mask
-    guard stamp.value.magnitude > 999 || oldValue.magnitude > 999 else { return stamp.valueInWords }
+    guard stamp.value.magnitude > 999 || oldValue.magnitude > 999 else { return stamp.valueDescription }
     let isSet = stamp.value & mask != 0
     let bitState = isSet ? "on" : "off"
-    return "\(stamp.valueInWords) (bit \(bit) \(bitState))"
+    return "\(stamp.valueDescription) (bit \(bit) \(bitState))"
   }
 
   private var outcomeDescription: String {

@@ -11,21 +11,21 @@ extension DetailedReadiness {
     switch self {
     case .ready(let connectivity), .withoutSeat(let connectivity): connectivity
     case .notStoring(_, let serving): serving
-    case .starting, .unreachable, .heldBack, .withoutMajority, .leaving: nil
+    case .starting, .unreachable, .blockedByPeer, .withoutMajority, .leaving: nil
     }
   }
 
   var hasDiskFailed: Bool { if case .notStoring = self { true } else { false } }
 
   /// The reason, as a clause without a full stop.
-  package var inWords: String {
+  package var description: String {
     switch self {
     case .starting: "starting, and waiting to hear the cluster's value"
     case .unreachable(.unreachable, let member):
       "member \(member) cannot reach this node at its advertised address"
     case .unreachable(.taken, let member):
       "member \(member) finds another process at this node's advertised address"
-    case .heldBack(let peer): peer.inWords
+    case .blockedByPeer(let peer): peer.description
     case .withoutMajority(let met, let needed):
       "it has met \(met) of the \(needed) nodes that are a majority"
     case .notStoring(let reason, _): "its disk failed (\(reason)), so it takes no writes"
@@ -41,7 +41,7 @@ extension DetailedReadiness {
   package var settings: [ConfigurationKey] {
     switch self {
     case .unreachable: [.advertise]
-    case .heldBack(let peer): peer.settings
+    case .blockedByPeer(let peer): peer.settings
     case .withoutMajority: [.size]
     case .starting, .ready, .notStoring, .withoutSeat, .leaving: []
     }
@@ -50,32 +50,32 @@ extension DetailedReadiness {
 
 extension IncompatiblePeer {
   /// The incompatibility as a sentence, without a full stop.
-  package var inWords: String { inWords(as: "seed") }
+  package var description: String { description(as: "seed") }
 
-  func inWords(as role: String) -> String {
-    switch why {
+  func description(as role: String) -> String {
+    switch reason {
     case .version(let version):
       "\(role) \(node) speaks version \(version) of the protocol, and this node version \(Wire.version)"
     case .cluster:
       "\(role) \(node) belongs to a cluster with another name, other voters, or voters with another initial stamp"
     case .otherKey: "\(role) \(node) encrypts its datagrams with a key that this node does not have"
     case .noKey: "\(role) \(node) does not encrypt its datagrams, and this node takes only encrypted ones"
-    case .heldBack: "member \(node) does not know the value either, and is incompatible with one of its seeds"
+    case .blockedBySeed: "member \(node) does not know the value either, and is incompatible with one of its seeds"
     }
   }
 
   /// The settings in which the two nodes may differ.
   var settings: [ConfigurationKey] {
-    switch why {
+    switch reason {
     case .cluster: [.cluster, .voters, .initialValue]
     case .otherKey, .noKey: [.keys]
-    case .version, .heldBack: []
+    case .version, .blockedBySeed: []
     }
   }
 
   /// What to do; nil for the usual remedy. Adding or changing a key in one step would partition a running cluster.
   var remedy: String? {
-    switch why {
+    switch reason {
     case .noKey:
       Alarm.Kind.afterRecovery
         + " give a running cluster its first key in three steps, each on all nodes: 1. add the line 'accept' to the key "
@@ -85,7 +85,7 @@ extension IncompatiblePeer {
         + " change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. "
         + "make it the first, 3. remove the old one"
     case .version: "Run releases that speak the same version on both nodes, or remove that seed"
-    case .heldBack: "Read that member's log, which names the seed"
+    case .blockedBySeed: "Read that member's log, which names the seed"
     case .cluster: nil
     }
   }

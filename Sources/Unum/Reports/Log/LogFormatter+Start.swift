@@ -10,14 +10,14 @@ extension LogFormatter {
   package static let noAddressYet = LogLine(
     .event(.warning),
     "This machine has no address yet at which others could reach it: waiting up to "
-      + "\(AdvertisedAddress.networkTimeout.inWords) for one. With an advertised address, it starts without waiting",
+      + "\(AdvertisedAddress.networkTimeout.formatted) for one. With an advertised address, it starts without waiting",
     about: [.advertise]
   ).event("no_address")
 
   package static func moved(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) -> LogLine {
     LogLine(
       .event(.warning),
-      "Moving from \(old) to \(new.address) (\(new.source.words)), because \(reason.rawValue); this node keeps its "
+      "Moving from \(old) to \(new.address) (\(new.source.description)), because \(reason.rawValue); this node keeps its "
         + "value and joins as a new member"
     ).event("moved", ["address": new.address, "previous": old])
   }
@@ -71,7 +71,7 @@ extension LogFormatter {
   static func restored(_ disk: Disk) -> [LogLine] {
     var content = "no value yet"
     if let written = disk.written {
-      content = written.stamp.inWords
+      content = written.stamp.description
       if let timeLeft = disk.timeLeft { content += ", with \(timeLeft.asTimeLeft) left" }
     }
     let torn = LogLine(
@@ -80,12 +80,12 @@ extension LogFormatter {
         + "one")
     let forgot = LogLine(
       .notice,
-      "Data: as told, this node ignores the members of its last run (\(disk.forgotten)), and has removed their list",
+      "Data: as told, this node ignores the members of its last run (\(disk.forgottenMemberCount)), and has removed their list",
       about: [.forgetsMembers])
     var lines: [LogLine] = []
     if disk.wasTorn { lines.append(torn) }
     lines.append(LogLine(.info, "Data: \(disk.path) has \(content)"))
-    if disk.forgotten > 0 { lines.append(forgot) }
+    if disk.forgottenMemberCount > 0 { lines.append(forgot) }
     return lines.map { $0.event("data_loaded", ["path": disk.path]) }
   }
 
@@ -108,7 +108,7 @@ extension LogFormatter {
     }
     return LogLine(
       .info,
-      "Unum \(Release.version): \(UntrustedText.name(identity.name)) at \(identity.address) (\(found.words)), "
+      "Unum \(Release.version): \(UntrustedText.name(identity.name)) at \(identity.address) (\(found.description)), "
         + "UDP \(datagrams), \(httpClause), cluster \(UntrustedText.name(settings.cluster)), \(seedsClause)"
         + role(of: identity.name, among: settings.voters)
     ).event("started", ["member": identity.name, "address": identity.address, "cluster": settings.cluster])
@@ -117,10 +117,10 @@ extension LogFormatter {
   /// Sums up the drops between two readings of the counters; nil if there were none. A line for each drop would let any
   /// sender flood the log.
   static func dropped(_ now: Counters, since last: Counters, over interval: Duration) -> LogLine? {
-    let reasons = DropReason.allCases.filter { now.dropped($0) > last.dropped($0) }
+    let reasons = DropReason.allCases.filter { now.dropCount($0) > last.dropCount($0) }
     guard !reasons.isEmpty else { return nil }
-    let list = reasons.map { "\(now.dropped($0) - last.dropped($0)) \($0.rawValue)" }.joined(separator: ", ")
-    return LogLine(.notice, "Dropped in the last \(interval.inWords): \(list)").event("datagrams_dropped")
+    let list = reasons.map { "\(now.dropCount($0) - last.dropCount($0)) \($0.rawValue)" }.joined(separator: ", ")
+    return LogLine(.notice, "Dropped in the last \(interval.formatted): \(list)").event("datagrams_dropped")
   }
 
   package static let encryptionNoLongerRequired = LogLine(

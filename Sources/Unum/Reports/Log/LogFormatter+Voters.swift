@@ -6,7 +6,7 @@ import UnumText
 
 extension VoterStatus {
   /// Why this voter cannot vote, as a clause; nil if it can.
-  package var obstacle: String? {
+  package var reasonForNotVoting: String? {
     let name = UntrustedText.name(name)
     return switch state {
     case .voting: nil
@@ -26,7 +26,7 @@ extension ConsensusStatus {
 
 extension ConsensusProblem {
   /// The problem, as a clause without a full stop.
-  package var inWords: String {
+  package var description: String {
     switch self {
     case .noMajority: "the voters have no quorum"
     case .notBootstrapped: "the voters have not all met yet, which they must do once"
@@ -38,14 +38,14 @@ extension ConsensusProblem {
   }
 
   /// The problem as a clause, followed by the voters that cannot vote, and the proposer.
-  func inWords(_ voters: [VoterStatus], proposer: String? = nil) -> String {
+  func description(listing voters: [VoterStatus], proposer: String? = nil) -> String {
     var voters = voters
     // Before the bootstrap no voter has a seat. Saying so for each would hide which voters are missing.
     if self == .notBootstrapped { voters.removeAll { $0.state == .noSeat } }
-    var details = voters.compactMap { $0.obstacle }
+    var details = voters.compactMap { $0.reasonForNotVoting }
     if let proposer { details.append("\(UntrustedText.name(proposer)) proposes") }
-    if details.isEmpty { return inWords }
-    return "\(inWords) (\(details.joined(separator: ", ")))"
+    if details.isEmpty { return description }
+    return "\(description) (\(details.joined(separator: ", ")))"
   }
 
   var settings: [ConfigurationKey] { self == .notBootstrapped ? [.name, .voters, .seeds] : [] }

@@ -20,7 +20,7 @@ package struct LogFormatter: Sendable {
 
   /// The line for a write accepted here. `isNew` is false if the log has the value already, as it may with voters.
   package static func written(_ stamp: Stamp, isNew: Bool = true) -> LogLine {
-    guard isNew else { return LogLine(.info, "Written here: \(stamp.inWords)").event("write_confirmed", stamp) }
+    guard isNew else { return LogLine(.info, "Written here: \(stamp.description)").event("write_confirmed", stamp) }
     return newValueLine(stamp, notifier: localNotifier).event("value_written", stamp)
   }
 
@@ -29,7 +29,7 @@ package struct LogFormatter: Sendable {
     if case .summary(let members, let active, let stamp) = report {
       return [
         LogFormatter.membersLine(members, active: active),
-        LogLine(.info, "State: Val: \(stamp.value) Gen: \(stamp.generation)\(stamp.timerInWords)"),
+        LogLine(.info, "State: Val: \(stamp.value) Gen: \(stamp.generation)\(stamp.timerDescription)"),
       ].map { $0.describing(report) }
     }
     return [line(for: report).describing(report)]
@@ -44,7 +44,7 @@ package struct LogFormatter: Sendable {
     case .writeOverwritten(let write, let winner): Self.overwrittenLine(write, winner)
     case .writesUnknown(let count, let stamp): Self.unknownLine(count, stamp)
     case .writesReplaced(let last):
-      LogLine(.info, "A forced write replaced the plain writes accepted here, up to \(last.inWords)")
+      LogLine(.info, "A forced write replaced the plain writes accepted here, up to \(last.description)")
     case .stampGivenUp(let stamp, let other): Self.discardedLine(stamp, other)
     case .note(.clocksDiffer(let name, let address, let duration)): Self.clockLine(name, address, duration)
     case .memberChanged(let name, let address, let from, let to, let reason):
@@ -58,7 +58,7 @@ package struct LogFormatter: Sendable {
     case .summary(let members, let active, _): Self.membersLine(members, active: active)
     case .stalled(let duration):
       LogLine(
-        .event(.warning), "This process did not run for \(duration.inWords); no member is suspected because of it")
+        .event(.warning), "This process did not run for \(duration.formatted); no member is suspected because of it")
     case .seedUnresolved(let seed, let failure):
       LogLine(.notice, "Seed \(seedName(seed)) does not resolve (\(UntrustedText.host(failure))); trying again")
     case .unknownGroup(let address, let member): Self.mergeLine(through: address, member: member)
@@ -92,7 +92,7 @@ package struct LogFormatter: Sendable {
   }
 
   private static func newValueLine(_ stamp: Stamp, notifier: String) -> LogLine {
-    LogLine(.info, "NewVal: \(stamp.value) Gen: \(stamp.generation) Notifier: \(notifier)\(stamp.timerInWords)")
+    LogLine(.info, "NewVal: \(stamp.value) Gen: \(stamp.generation) Notifier: \(notifier)\(stamp.timerDescription)")
   }
 
   private func seedName(_ seed: Int) -> String {
@@ -137,7 +137,7 @@ package struct LogFormatter: Sendable {
   private static func overwrittenLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
     LogLine(
       .event(.warning),
-      "Overwritten write: \(write.inWords), accepted here, lost to \(winner.inWords), which was not written on top "
+      "Overwritten write: \(write.description), accepted here, lost to \(winner.description), which was not written on top "
         + "of it")
   }
 
@@ -180,11 +180,11 @@ package struct LogFormatter: Sendable {
 
   private static func description(of reason: StatusChangeReason, newStatus: MemberStatus) -> String {
     switch reason {
-    case .ourselves: "this node"
+    case .localNode: "this node"
     case .joined: "it answered at its advertised address"
     // A new member that we reach directly has the reason `joined` instead.
-    case .told(let member) where newStatus == .alive: "reachable only indirectly, through \(member)"
-    case .told(let member): "reported by \(member)"
+    case .reported(let member) where newStatus == .alive: "reachable only indirectly, through \(member)"
+    case .reported(let member): "reported by \(member)"
     case .presumed(let member): "reported by \(member), and not probed yet"
     case .refuted: "it answered again"
     case .probeFailed: "no ack to direct or indirect pings"
@@ -205,20 +205,20 @@ extension LogFormatter {
       + "report it, with what /trace says"
   ).event("replay_differs")
 
-  static func notForced(_ stamp: Stamp, _ error: ForcedWrite.ObstacleError) -> LogLine {
+  static func notForced(_ stamp: Stamp, _ error: ForcedWrite.CannotForceError) -> LogLine {
     LogLine(.event(.warning), error.warning(about: stamp)).event("write_not_forced", stamp)
   }
 
   static func onlyCopyLost(_ write: Stamp) -> LogLine {
     LogLine(
       .event(.warning),
-      "This node stops, and may have the only copy of \(write.inWords): no disk and no other "
+      "This node stops, and may have the only copy of \(write.description): no disk and no other "
         + "member was seen to hold that write. Write it again on a node that is connected"
     ).event("write_unreplicated", write)
   }
 }
 
-extension ForcedWrite.ObstacleError {
+extension ForcedWrite.CannotForceError {
   /// The warning for the log and for the client.
   func warning(about stamp: Stamp) -> String {
     let cause =
@@ -227,6 +227,6 @@ extension ForcedWrite.ObstacleError {
       case .stampAhead(let milliseconds):
         "the generation is \(milliseconds / 1000) s ahead of this node's clock. Check the clocks of all nodes"
       }
-    return "Could not force \(stamp.inWords), so it is a plain write, which may lose after a partition: \(cause)."
+    return "Could not force \(stamp.description), so it is a plain write, which may lose after a partition: \(cause)."
   }
 }

@@ -73,7 +73,7 @@ struct VoterHealthCheck {
     }
     let state = try state(in: status)
     guard state == .voting else {
-      throw NotVotingError(reason: "\(shownName) reports its own state as \(state.inWords)")
+      throw NotVotingError(reason: "\(shownName) reports its own state as \(state.description)")
     }
   }
 

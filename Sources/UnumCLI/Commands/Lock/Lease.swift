@@ -22,7 +22,7 @@ final class Lease: Sendable {
   typealias Instant = ContinuousClock.Instant
 
   /// What the holder's command may do.
-  enum Standing { case mayRun, mustStop, mustBeKilled }
+  enum Permission { case mayRun, mustStop, mustBeKilled }
 
   private struct State {
     /// The stamps that a release may replace: the one we hold, or the condition and the result of a pending write.
@@ -107,7 +107,7 @@ final class Lease: Sendable {
     repeat {
       attempt += 1
       if attempt == Self.attemptWithWarning {
-        report("writes take too long for a lock of \(duration.inWords); raise --for; still trying")
+        report("writes take too long for a lock of \(duration.formatted); raise --for; still trying")
       }
       stamp = try await claim(value, on: stamp, every: round, retriesAllErrors: false, timeout: { timeout })
     } while isTooLateToStart
@@ -120,8 +120,8 @@ final class Lease: Sendable {
   }
 
   /// Keeps renewing the lease until the lock is lost or the task is cancelled.
-  func keep() async throws {
-    while standing() == .mayRun {
+  func keepRenewing() async throws {
+    while permission() == .mayRun {
       guard let sentAt = state.withLockedValue({ $0.sentAt }) else { return }
       let renewalTime = sentAt + duration * Fraction.renewal
       try await sleep(max(renewalTime - now(), .zero))
@@ -140,7 +140,7 @@ final class Lease: Sendable {
   }
 
   /// What the command may do now. This depends only on the clock and on past responses, and never waits.
-  func standing() -> Standing {
+  func permission() -> Permission {
     let time = now()
     return state.withLockedValue { state in
       guard let sentAt = state.sentAt else { return .mustBeKilled }
@@ -169,7 +169,7 @@ final class Lease: Sendable {
     state.withLockedValue { state in
       if let pause = state.pause {
         let roundedPause = Duration.milliseconds(Int(pause / .milliseconds(1)))
-        return "this machine slept, or this process was stopped, for \(roundedPause.inWords)"
+        return "this machine slept, or this process was stopped, for \(roundedPause.formatted)"
       }
       if let stamp = state.conflictingStamp { return "the value has become \(stamp.value)" }
       let failure = state.lastFailure ?? "no answer"
@@ -192,7 +192,7 @@ final class Lease: Sendable {
 
     guard let response = await sendRelease(change, on: confirmedStamp, orOn: latestStamp) else {
       let failure = timeToHold > .zero ? "could not keep the lock for --at-least" : "could not release the lock"
-      if snapshot.acquiredAt != nil { report("\(failure); its timer of \(duration.inWords) will free it") }
+      if snapshot.acquiredAt != nil { report("\(failure); its timer of \(duration.formatted) will free it") }
       return nil
     }
     let mayHaveReleased = response.appliedCopySentAt != nil || response.hasOtherCopies

@@ -38,7 +38,7 @@ final class LockHolder: Sendable {
 
   /// Runs the command, and returns once all its processes are gone.
   func hold(token: UInt64, forwarding signals: AsyncStream<UnixSignal>) async -> Outcome {
-    guard lease.standing() == .mayRun else {
+    guard lease.permission() == .mayRun else {
       Terminal.printError("lost the lock before \(command.name) could start: \(lease.causeOfLoss)")
       return .failed(status: LockCommand.Status.notAcquired)
     }
@@ -47,7 +47,7 @@ final class LockHolder: Sendable {
     let interval = TimeAmount(checkInterval)
     let timer = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in self.enforceLease() }
     let outcome = await withDiscardingTaskGroup { tasks in
-      tasks.addTask { try? await self.lease.keep() }
+      tasks.addTask { try? await self.lease.keepRenewing() }
       tasks.addTask { try? await self.forward(signals) }
       tasks.addTask { try? await self.keepWatchdogUpdated() }
       tasks.addTask { try? await terminal?.lendWhenNeeded(to: self.run, stoppingFor: self.checkInterval) }
@@ -104,7 +104,7 @@ final class LockHolder: Sendable {
   }
 
   private func enforceLease() {
-    let permission = lease.standing()
+    let permission = lease.permission()
     guard permission != .mayRun else { return }
     let wasAlreadyLost = isLost.exchange(true)
     if !wasAlreadyLost { run.terminate() }

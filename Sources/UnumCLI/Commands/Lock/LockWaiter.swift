@@ -70,7 +70,7 @@ final class LockWaiter: Sendable {
     if reason == nil { Terminal.printError("the voters, or the name servers, have not answered") }
     if isQuiet, reason == .heldByOther { return }
     var failure = "did not get the lock"
-    if waits, let limit { failure += " within \(limit.inWords)" }
+    if waits, let limit { failure += " within \(limit.formatted)" }
     Terminal.printError("\(failure), so the command has not run")
   }
 

@@ -66,7 +66,7 @@ final class ExecRunner: Sendable {
           failure = Failure(value: stamp.value, pause: pause, retryAt: .now + pause)
           let text = "\(command.name) \(problem), for the value \(stamp.value)"
           lastProblem.withLockedValue { $0 = text }
-          Terminal.printError("\(text); trying again within \(pause.inWords)")
+          Terminal.printError("\(text); trying again within \(pause.formatted)")
           timers.addTask {
             guard await Task.sleepUnlessCancelled(for: pause) else { return }
             self.wakeups.continuation.yield()
@@ -103,7 +103,7 @@ final class ExecRunner: Sendable {
     ]
     do {
       let result = try await supervisor.run(command, adding: variables, timeout: timeout)
-      if result.hasTimedOut { return "took longer than \(timeout.inWords) (--timeout)" }
+      if result.hasTimedOut { return "took longer than \(timeout.formatted) (--timeout)" }
       return switch result.termination {
       case .exited(0): nil
       case .exited(let status): "failed with status \(status)"

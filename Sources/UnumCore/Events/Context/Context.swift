@@ -18,10 +18,10 @@ struct Context: Equatable, Sendable {
   /// The monotonic time including stalls, for the timer of a timed write, which keeps running during a stall.
   var uptime: Instant { time + stalled }
 
-  var ourselves: Address { identity.address }
+  var localAddress: Address { identity.address }
 
   /// How many other members are active; one too few while this node leaves, because it is then inactive in its list.
-  var others: Int { members.activeCount - 1 }
+  var activePeerCount: Int { members.activeCount - 1 }
 
   /// How many nodes are a majority; nil if the operator has not stated the cluster's size.
   var majority: Int? {
@@ -33,7 +33,7 @@ struct Context: Equatable, Sendable {
   var isLarge: Bool { members.activeCount > settings.smallCluster }
 
   /// The time over which members spread out the requests that all of them must send to the same member.
-  var window: Duration { settings.turnSpacing * members.activeCount }
+  var spreadWindow: Duration { settings.turnSpacing * members.activeCount }
 
   /// The factor by which a large cluster slows its probes and pulls when all members respond late. If the cause is a
   /// lack of CPU, the usual rate would keep the members overloaded.
@@ -43,14 +43,16 @@ struct Context: Equatable, Sendable {
   }
 
   /// A random delay within `spreadWindow` for a request that all members send; zero in a small cluster.
-  func turn(using generator: inout Generator) -> Duration {
+  func spreadDelay(using generator: inout Generator) -> Duration {
     guard isLarge else { return .zero }
-    return .microseconds(generator.below(Int(window.microseconds)))
+    return .microseconds(generator.below(Int(spreadWindow.microseconds)))
   }
 
   var ceiling: GenerationCeiling { GenerationCeiling(wall: now.wall, released: settings.released) }
 
-  var retention: TombstonePolicy { TombstonePolicy(ourselves: ourselves, settings, ceiling: ceiling.forHearsay) }
+  var retention: TombstonePolicy {
+    TombstonePolicy(localAddress: localAddress, settings, ceiling: ceiling.forSecondHandIncarnations)
+  }
 
   var ownRecord: Record { members[ownIndex].record }
 
@@ -65,7 +67,7 @@ struct Context: Equatable, Sendable {
 
   /// Our record of another member, if it is not listed as alive.
   func accusation(of address: Address) -> Record? {
-    guard address != ourselves, let member = members[address] else { return nil }
+    guard address != localAddress, let member = members[address] else { return nil }
     if member.state == .alive { return nil }
     return member.record
   }
@@ -74,7 +76,7 @@ struct Context: Equatable, Sendable {
 
   /// Up to `count` random members that are alive and have responded to us, except `other`.
   func randomPeers(_ count: Int, except other: Address? = nil, using generator: inout Generator) -> [Address] {
-    let localAddress = self.ourselves
+    let localAddress = self.localAddress
     return members.random(count, using: &generator) { member in
       guard member.state == .alive, member.isReached else { return false }
       return member.address != localAddress && member.address != other
@@ -84,23 +86,23 @@ struct Context: Equatable, Sendable {
   /// The active neighbour with this number, counted from zero in address order, alternately after and before us.
   func ringNeighbour(_ number: Int) -> Address? {
     // A node that leaves does not count itself as active, and so has one neighbour fewer.
-    guard number < others else { return nil }
+    guard number < activePeerCount else { return nil }
     let distance = number / 2
     let isAfterUs = number.isMultiple(of: 2)
     // The ring wraps around, so the last member after us is the first one before us.
-    let offset = isAfterUs ? distance : others - 1 - distance
-    return members.active(UInt64(offset), after: ourselves)
+    let offset = isAfterUs ? distance : activePeerCount - 1 - distance
+    return members.active(UInt64(offset), after: localAddress)
   }
 
   /// Up to `fanout` receivers of a push: our ring neighbours, and then random members (see `StampPush`).
   /// - Parameter omittedCount: how many of the random members to leave out.
   func pushTargets(
-    _ fanout: Int, fewer omittedCount: Int = 0, using generator: inout Generator,
+    _ fanout: Int, omitting omittedCount: Int = 0, using generator: inout Generator,
     where needsPush: (MemberEntry) -> Bool
   ) -> [Address] {
     var peers: [Address] = []
     peers.reserveCapacity(fanout)
-    let localAddress = self.ourselves
+    let localAddress = self.localAddress
     for number in 0..<min(settings.ringNeighbours, fanout) {
       guard let peer = ringNeighbour(number), let member = members[peer] else { continue }
       if member.isReached, needsPush(member) { peers.append(peer) }
@@ -114,7 +116,7 @@ struct Context: Equatable, Sendable {
   }
 
   /// Whether an active member at this address acknowledges the pings of others, but not ours.
-  func isUnreached(_ address: Address) -> Bool { members[address]?.isUnreached == true }
+  func isIndirectOnly(_ address: Address) -> Bool { members[address]?.isIndirectOnly == true }
 
   /// Whether an active member at this address is only presumed (see `MemberEntry.isPresumed`).
   func isPresumed(_ address: Address) -> Bool {
@@ -124,7 +126,7 @@ struct Context: Equatable, Sendable {
 
   /// Whether the member at this address is listed only because two others reported it (see
   /// `MemberEntry.isCorroborated`).
-  func isSeconded(_ address: Address) -> Bool { members[address]?.isSeconded == true }
+  func isCorroborated(_ address: Address) -> Bool { members[address]?.isCorroborated == true }
 
   /// Whether a datagram to this address can reach the right member. A loopback address identifies a member only if all
   /// nodes advertise one; otherwise it leads to whatever process has that port on this machine.
@@ -134,7 +136,7 @@ struct Context: Equatable, Sendable {
     case .ipv6: if address.isIPv4 { return false }
     case .both: break
     }
-    if address.isLoopback { return ourselves.isLoopback }
+    if address.isLoopback { return localAddress.isLoopback }
     return true
   }
 
@@ -155,9 +157,9 @@ struct Context: Equatable, Sendable {
     let memberBound = member.roundTrip.bound
     let clusterBound = members.roundTrip.bound
     let bound =
-      if member.answers >= Context.minimumRoundTripSamples {
+      if member.ackCount >= Context.minimumRoundTripSamples {
         memberBound
-      } else if member.hasAnswered {
+      } else if member.hasAcknowledged {
         min(memberBound, clusterBound)
       } else {
         clusterBound
@@ -182,7 +184,7 @@ struct Context: Equatable, Sendable {
   func evidenceTimeout(for member: MemberEntry) -> Duration {
     let clusterRoundTrip = members.roundTrip.estimate ?? .zero
     var roundTrip = member.roundTrip.estimate ?? clusterRoundTrip
-    if member.answers < Context.minimumRoundTripSamples { roundTrip = min(roundTrip, clusterRoundTrip) }
+    if member.ackCount < Context.minimumRoundTripSamples { roundTrip = min(roundTrip, clusterRoundTrip) }
     let roundTripWithMargin = roundTrip * 5 / 4
     return max(settings.evidenceInterval, roundTripWithMargin)
   }

@@ -7,7 +7,7 @@
 
 package enum ForcedWrite {
   /// Why a node makes a plain write instead.
-  package enum ObstacleError: Error, Equatable, Sendable {
+  package enum CannotForceError: Error, Equatable, Sendable {
     /// The node's clock is before the day of the release.
     case beforeRelease
     /// The node's own stamp is ahead of its clock by this many milliseconds, so other sides may be ahead too.
@@ -17,7 +17,7 @@ package enum ForcedWrite {
   /// How many milliseconds a stamp may be ahead of the clock. This allows for a burst of writes, or normal clock skew.
   static let tolerance: UInt64 = 1000
 
-  static func generation(onTopOf latest: Stamp, _ context: Context) -> Result<UInt64, ObstacleError> {
+  static func generation(onTopOf latest: Stamp, _ context: Context) -> Result<UInt64, CannotForceError> {
     guard context.now.wall >= context.settings.released else { return .failure(.beforeRelease) }
     let generation = latest.lastGeneration
     let clock = context.clockMilliseconds
@@ -27,7 +27,7 @@ package enum ForcedWrite {
 
   /// Whether a starting node may make this write before it has the cluster's stamp, because the write depends on
   /// neither the current generation nor the current value.
-  static func standsAlone(_ write: Write, onTopOf latest: Stamp, _ context: Context) -> Bool {
+  static func isSelfContained(_ write: Write, onTopOf latest: Stamp, _ context: Context) -> Bool {
     guard write.isForced, case .success = generation(onTopOf: latest, context) else { return false }
     return switch write.change {
     case .set: true

@@ -11,7 +11,7 @@ struct Incoming {
   /// Whether the message carries the cookie of the member that it claims to come from.
   let hasCookie: Bool
   /// Whether this is the first response to that request. Networks duplicate datagrams.
-  var isFirstAnswer = false
+  var isFirstResponse = false
   /// Whether this is the first notice about that request, which may follow its ack.
   var isFirstNotice = false
   /// The sender's index in the member list, if `isFirstHand`. After the list changes, call `locate` again.
@@ -23,27 +23,27 @@ struct Incoming {
   var sender: Address { message.sender.address }
 
   /// Whether the message is known to come from that address. A response to a `join` may come from any node.
-  var isOwnWord: Bool { hasCookie || request?.target == sender }
+  var isFirstHand: Bool { hasCookie || request?.target == sender }
 
   /// The request, if this is the first response to it.
-  var answered: PendingRequests.Request? { isFirstAnswer ? request : nil }
+  var completedRequest: PendingRequests.Request? { isFirstResponse ? request : nil }
 
   /// The purpose of the request, if this is the first ack for it.
-  var acknowledged: PendingRequests.Purpose? {
+  var acknowledgedPurpose: PendingRequests.Purpose? {
     guard message.body == .ack else { return nil }
-    return answered?.purpose
+    return completedRequest?.purpose
   }
 
   /// Where to respond: the advertised address if the message is known to come from there, and otherwise its source.
-  var replyAddress: Address { isOwnWord ? sender : source }
+  var replyAddress: Address { isFirstHand ? sender : source }
 
   /// Whether we merge the message's stamp, which we do unless it is above the ceiling.
-  func isStampTaken(_ context: Context) -> Bool { message.stamp.lastGeneration <= context.ceiling.forMembers }
+  func isStampAccepted(_ context: Context) -> Bool { message.stamp.lastGeneration <= context.ceiling.forMembers }
 
   /// Finds the sender in the member list as it is now.
   @inline(__always)
   mutating func locate(in context: Context) {
-    if isOwnWord {
+    if isFirstHand {
       member = context.members.index(of: sender)
     } else {
       member = nil

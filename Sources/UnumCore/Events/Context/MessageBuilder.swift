@@ -18,7 +18,7 @@ struct MessageBuilder {
       case .gossip, .directMail: newsLimit()
       // Anti-amplification: no records in a notice, or in a ping that an unverified peer caused with a short datagram.
       case .notice: envelopeSize
-      case .ping where datagram.expectedRecord == 0: envelopeSize
+      case .ping where datagram.expectedRecordSize == 0: envelopeSize
       case .ping, .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .pull, .page, .consensus:
         Wire.safePlainSize
       }
@@ -30,8 +30,8 @@ struct MessageBuilder {
     // A request is padded to the size of its response, to prevent amplification.
     if case .pull = datagram.body { message.paddedSize = limit }
     if datagram.introducesUs { message.paddedSize = Wire.introductionSize }
-    if let recordSize = datagram.expectedRecord {
-      message.paddedSize = Wire.answerSize(from: datagram.destination) + recordSize
+    if let recordSize = datagram.expectedRecordSize {
+      message.paddedSize = Wire.emptyMessageSize(from: datagram.destination) + recordSize
     }
   }
 
@@ -40,7 +40,7 @@ struct MessageBuilder {
   mutating func addRecords(of datagram: Outgoing, accusation: Record?, own ownRecord: @autoclosure () -> Record) {
     if let accusation { add(accusation, unlessEqualTo: nil) }
     if datagram.introducesUs { add(ownRecord(), unlessEqualTo: accusation) }
-    for record in datagram.first { add(record, unlessEqualTo: accusation) }
+    for record in datagram.priorityRecords { add(record, unlessEqualTo: accusation) }
   }
 
   /// Adds rumours that were chosen to fit into `room`. Nothing can be added after them.

@@ -18,11 +18,11 @@ enum News: Equatable, Sendable {
   /// A random sample of a member's hints has acknowledged our pings, so we may list this hint without verifying it.
   case presumed(Record, by: Address)
   /// A second member has reported this newcomer, so we may list it until our own ping decides.
-  case seconded(Record, by: Address)
+  case corroborated(Record, by: Address)
   /// A corroborated member has missed the pings that were to verify it.
-  case unanswered(Address)
+  case verificationFailed(Address)
   /// A listed member should be verified again, because of another member's claim or by our own choice (nil).
-  case doubt(Address, by: Address?)
+  case verificationNeeded(Address, by: Address?)
   /// A helper reaches a node that does not acknowledge our pings.
   case reachedByHelper(Address, incarnation: UInt64, helper: Address)
   /// This monitored member needs a notify, to open our connection to it or to keep that from going idle.
@@ -37,7 +37,7 @@ enum News: Equatable, Sendable {
   case agreed(Stamp, isOurs: Bool)
   /// The result of a client's operation. It is news, not an effect, so that the stamp is published before the client
   /// gets the result.
-  case decided(RequestID, Answer)
+  case decided(RequestID, RequestResult)
   /// This stamp's timer has expired. The news is repeated until the voters have agreed on its end.
   case timerExpired(Stamp)
   /// The time left on the stamp's timer should be stored again.

@@ -17,13 +17,13 @@ struct Outgoing: Equatable, Sendable {
   /// that it can refute at once (Lifeguard's "buddy system", section IV.C).
   var recipient: Address?
   /// The records to include before any rumours, most important first.
-  var first: [Record] = []
+  var priorityRecords: [Record] = []
   /// A size limit in place of the usual one, so that an unverified peer gets no more bytes than it sent.
   var limit: Int?
   /// Whether the datagram carries our record, asks for the receiver's, and is padded to cover the receiver's requests.
   var introducesUs = false
   /// The maximum size of the receiver's record, if we ask for it. The request is padded to the size of that response.
-  var expectedRecord: Int?
+  var expectedRecordSize: Int?
   /// Whether the datagram goes without piggybacked rumours and without a timed stamp: its size was fixed beforehand, or
   /// its receiver may not have verified us.
   var isBrief = false
@@ -34,7 +34,7 @@ extension Outgoing {
   /// record if the sender asked for it.
   init?(acknowledging message: Message, at destination: Address, with records: [Record] = [], _ context: Context) {
     switch message.body {
-    case .ping(let target) where target == context.ourselves: body = .ack
+    case .ping(let target) where target == context.localAddress: body = .ack
     case .ping: body = .misdirected
     case .join: body = .ack
     default: return nil
@@ -42,14 +42,14 @@ extension Outgoing {
     self.destination = destination
     nonce = message.nonce
     recipient = message.sender.address
-    first = records
-    if message.sender.wantsIntroduction { first += [context.ownRecord] }
+    priorityRecords = records
+    if message.sender.wantsIntroduction { priorityRecords += [context.ownRecord] }
   }
 
   /// Limits this response to `room` bytes, leaving out the records and the challenge that do not fit.
   /// - Returns: the response's size, which is now its `limit`; nil if not even an empty response fits.
   mutating func fit(into room: Int, from localAddress: Address, accusation: Record?) -> Int? {
-    var size = Wire.answerSize(from: localAddress) + Wire.size(of: body)
+    var size = Wire.emptyMessageSize(from: localAddress) + Wire.size(of: body)
     let room = min(room, Wire.maximumPlainSize)
     guard size <= room else { return nil }
     func reserveRoom(for record: Record) {
@@ -57,7 +57,7 @@ extension Outgoing {
       if size + recordSize <= room { size += recordSize }
     }
     if let accusation { reserveRoom(for: accusation) }
-    for record in first { reserveRoom(for: record) }
+    for record in priorityRecords { reserveRoom(for: record) }
     if size + Wire.challengeSize > room { challenge = nil }
     if challenge != nil { size += Wire.challengeSize }
     limit = size
@@ -152,7 +152,7 @@ struct Outbox: Equatable, Sendable {
 
 extension Effect {
   fileprivate var completesRequest: Bool {
-    guard case .answer = self else { return false }
+    guard case .complete = self else { return false }
     return true
   }
 

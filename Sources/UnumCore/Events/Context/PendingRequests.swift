@@ -37,7 +37,7 @@ struct PendingRequests: Equatable, Sendable {
     /// The address of the member that we asked; for a `join`, the address that we sent it to.
     var target: Address
     var purpose: Purpose
-    var asked: Instant
+    var sentAt: Instant
     /// The hash of the datagram, if it is a `join`: a node that does not understand us repeats the hash.
     var hash: UInt64?
     var hasResponse = false
@@ -50,31 +50,31 @@ struct PendingRequests: Equatable, Sendable {
   init(key: SecretKey) { nonces = Nonces(key: key) }
 
   /// Records a request and returns its nonce.
-  mutating func ask(_ target: Address, for purpose: Purpose, at now: Instant) -> UInt64 {
+  mutating func addRequest(to target: Address, for purpose: Purpose, at now: Instant) -> UInt64 {
     forget(before: now - PendingRequests.retention)
     // While clients wait for copies, there are thousands of these pings a second, and probes need the room.
     let isNearlyFull = list.count >= PendingRequests.capacity * 3 / 4
     if purpose == .copy, isNearlyFull {
       list.removeAll { request in
         guard request.purpose == .copy, request.hasResponse else { return false }
-        return now - request.asked > PendingRequests.duplicateWindow
+        return now - request.sentAt > PendingRequests.duplicateWindow
       }
     }
     let nonce = nonces.next()
-    list.append(Request(nonce: nonce, target: target, purpose: purpose, asked: now))
+    list.append(Request(nonce: nonce, target: target, purpose: purpose, sentAt: now))
     return nonce
   }
 
   /// Records the hash of a `join` that was sent.
-  mutating func sent(_ bytes: [UInt8], nonce: UInt64) {
+  mutating func joinSent(_ bytes: [UInt8], nonce: UInt64) {
     if let index = index(of: nonce) { list[index].hash = Hash.of(bytes) }
   }
 
   /// The address that we sent a `join` to, if these bytes are an incompatible peer's response to it. No other datagram
   /// is this short. Another version may respond with a bare header, which identifies no `join`; then we use its source.
-  func join(answeredBy bytes: [UInt8], from source: Address) -> Address? {
+  func joinTarget(forResponse bytes: [UInt8], from source: Address) -> Address? {
     if bytes.count == Wire.headerSize { return source }
-    guard let hash = Header.requestHash(answeredBy: bytes) else { return nil }
+    guard let hash = Header.requestHash(inResponse: bytes) else { return nil }
     return list.last { $0.hash == hash }?.target
   }
 
@@ -82,8 +82,8 @@ struct PendingRequests: Equatable, Sendable {
   func find(_ nonce: UInt64) -> Request? { list.last { $0.nonce == nonce } }
 
   /// The request that this message responds to; nil if it matches none of our requests to its sender.
-  func find(answeredBy message: Message, from source: Address) -> Request? {
-    guard message.body.isAnswer, let request = find(message.nonce) else { return nil }
+  func find(forResponse message: Message, from source: Address) -> Request? {
+    guard message.body.isResponse, let request = find(message.nonce) else { return nil }
     let isFromTarget = message.sender.address == request.target
     let isExpected: Bool
     switch (message.body, request.purpose) {
@@ -108,7 +108,7 @@ struct PendingRequests: Equatable, Sendable {
   }
 
   /// Records a response to the request. Returns false if the response is a duplicate, or the request is unknown.
-  mutating func answered(_ nonce: UInt64) -> Bool {
+  mutating func recordResponse(_ nonce: UInt64) -> Bool {
     guard let index = index(of: nonce), !list[index].hasResponse else { return false }
     list[index].hasResponse = true
     return true
@@ -116,7 +116,7 @@ struct PendingRequests: Equatable, Sendable {
 
   /// Records a notice about the request, which may follow another response. Returns false unless it is the first
   /// notice.
-  mutating func noticed(_ nonce: UInt64) -> Bool {
+  mutating func recordNotice(_ nonce: UInt64) -> Bool {
     guard let index = index(of: nonce), !list[index].hasNotice else { return false }
     list[index].hasNotice = true
     return true
@@ -131,7 +131,7 @@ struct PendingRequests: Equatable, Sendable {
 
   /// Removes the requests that were sent before this instant, and makes room for one more.
   private mutating func forget(before instant: Instant) {
-    let expiredCount = list.firstIndex { $0.asked >= instant } ?? list.count
+    let expiredCount = list.firstIndex { $0.sentAt >= instant } ?? list.count
     let surplusCount = list.count + 1 - PendingRequests.capacity
     let removedCount = max(expiredCount, surplusCount)
     if removedCount > 0 { list.removeFirst(removedCount) }

@@ -38,7 +38,7 @@ package struct OutcomeCounts: Equatable, Sendable {
 
   package init() {}
 
-  mutating func count(_ outcome: Answer) {
+  mutating func count(_ outcome: RequestResult) {
     switch outcome {
     case .done: done += 1
     case .conditionFailed: conditionFailed += 1

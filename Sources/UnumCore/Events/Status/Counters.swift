@@ -34,7 +34,7 @@ package struct Counters: Equatable, Sendable {
     datagrams[Counters.slot(kind, direction)]
   }
 
-  package func dropped(_ reason: DropReason) -> UInt64 { drops[reason.index] }
+  package func dropCount(_ reason: DropReason) -> UInt64 { drops[reason.index] }
 
   mutating func count(_ kind: Message.Kind, _ direction: TrafficDirection, bytes: Int) {
     datagrams[Counters.slot(kind, direction)] += 1
@@ -45,10 +45,10 @@ package struct Counters: Equatable, Sendable {
   }
 
   /// Records the round-trip time of one of our requests.
-  mutating func answered(after time: Duration) { roundTrips.add(time) }
+  mutating func recordRoundTrip(_ time: Duration) { roundTrips.add(time) }
 
   /// Counts the bytes of a header that was sent in response to an incompatible peer.
-  mutating func countHeader() { bytesSent += UInt64(Wire.foreignAnswerSize) }
+  mutating func countHeader() { bytesSent += UInt64(Wire.incompatibleResponseSize) }
 
   mutating func drop(_ reason: DropReason) { drops[reason.index] += 1 }
 

@@ -20,7 +20,7 @@ package enum DetailedReadiness: Equatable, Sendable {
   /// and would ignore our datagrams. Can move to: any other.
   case unreachable(AdvertisedAddressProblem, by: Address)
   /// An incompatible peer may hold the value, and nobody else has sent an authoritative stamp. Can move to: any other.
-  case heldBack(IncompatiblePeer)
+  case blockedByPeer(IncompatiblePeer)
   /// The node has been in contact with too few others to be sure that none holds a later value. Can move to: any other.
   case withoutMajority(met: Int, needed: Int)
   /// The node serves clients, but is a voter whose disk has no seat yet. Can move to: any other.
@@ -35,7 +35,7 @@ package enum DetailedReadiness: Equatable, Sendable {
   /// Whether writes are refused at once. A starting node makes them wait, and a leaving node finishes its requests.
   var refusesWrites: Bool {
     switch self {
-    case .unreachable, .heldBack, .withoutMajority: true
+    case .unreachable, .blockedByPeer, .withoutMajority: true
     case .starting, .ready, .withoutSeat, .notStoring, .leaving: false
     }
   }
@@ -47,7 +47,7 @@ extension Readiness {
     case .starting: self = .starting
     case .ready(let connectivity), .withoutSeat(let connectivity), .notStoring(_, let connectivity?):
       self = connectivity == .alone ? .alone : .ready
-    case .unreachable, .heldBack, .withoutMajority, .notStoring(_, nil): self = .unready
+    case .unreachable, .blockedByPeer, .withoutMajority, .notStoring(_, nil): self = .unready
     case .leaving: self = .leaving
     }
   }

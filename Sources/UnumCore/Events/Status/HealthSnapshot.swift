@@ -13,7 +13,7 @@ package struct HealthSnapshot: Equatable, Sendable {
   package var incompatiblePeer: IncompatiblePeer?
   package var consensus: ConsensusStatus?
   /// Why a write could not be forced now; nil if it could, and with voters.
-  package var forceObstacle: ForcedWrite.ObstacleError?
+  package var cannotForceReason: ForcedWrite.CannotForceError?
   /// The stamp that the next write would be made on.
   package var latest: Stamp
   /// Whether no seed has responded, although all seeds have had enough time.
@@ -41,6 +41,6 @@ package struct HealthSnapshot: Equatable, Sendable {
 
 /// What is wrong with our advertised address, and which member says so.
 package struct AddressComplaint: Equatable, Sendable {
-  package var why: AdvertisedAddressProblem
-  package var by: Address
+  package var problem: AdvertisedAddressProblem
+  package var reporter: Address
 }

@@ -2,7 +2,7 @@
 
 /// A node from which we cannot learn the value, although it may hold it or know a node that does.
 package struct IncompatiblePeer: Equatable, Sendable {
-  package enum Why: Equatable, Sendable {
+  package enum Reason: Equatable, Sendable {
     /// A seed that speaks this other version of the protocol.
     case version(UInt8)
     /// A seed that belongs to a cluster with another name.
@@ -12,14 +12,14 @@ package struct IncompatiblePeer: Equatable, Sendable {
     /// A seed that does not encrypt its datagrams, although we require that.
     case noKey
     /// A member that cannot learn the value either, because one of its own seeds is incompatible.
-    case heldBack
+    case blockedBySeed
   }
 
-  package var why: Why
+  package var reason: Reason
   package var node: Address
 
-  package init(_ why: Why, _ node: Address) {
-    self.why = why
+  package init(_ why: Reason, _ node: Address) {
+    self.reason = why
     self.node = node
   }
 

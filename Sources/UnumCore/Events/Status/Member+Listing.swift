@@ -4,7 +4,7 @@
 extension Member {
   /// All members in address order, compared with `stamp`, which this node has held since `changedAt`.
   static func all(
-    in members: Membership, ourselves localAddress: Address, stamp: Stamp, since changedAt: Instant, at now: Instant
+    in members: Membership, localAddress: Address, stamp: Stamp, since changedAt: Instant, at now: Instant
   )
     -> [Member]
   {
@@ -20,7 +20,7 @@ extension Member {
         listed.lastHeard = .zero
       } else {
         listed.stamp = member.stamp
-        listed.lastHeard = member.heard.map { max(now - $0, .zero) }
+        listed.lastHeard = member.lastContact.map { max(now - $0, .zero) }
         listed.convergence = Convergence(of: member, against: stamp, since: changedAt)
       }
       if member.isActive { return listed }
@@ -39,7 +39,7 @@ extension Convergence {
   /// Classifies a member, given that we have held this stamp since `changedAt`; nil if the member is not active.
   init?(of member: MemberEntry, against stamp: Stamp, since changedAt: Instant) {
     guard member.isActive else { return nil }
-    guard let memberStamp = member.stamp, let lastContact = member.heard else {
+    guard let memberStamp = member.stamp, let lastContact = member.lastContact else {
       self = .unheard
       return
     }

@@ -11,7 +11,7 @@ struct MemberEntry: Equatable, Sendable {
     /// It was reported in a batch, of which one random member has responded to us. Can move to: `indirect`, `direct`.
     case sampled
     /// Two members have named it, and our own ping is still to come. Can move to: `indirect`, `direct`.
-    case seconded
+    case corroborated
     /// It has responded to a helper, but not us. Can move to: `direct`.
     case indirect
     /// It has responded to our nonce, with the cookie that marks its datagrams to us (see `Cookies`). Can move to:
@@ -23,7 +23,7 @@ struct MemberEntry: Equatable, Sendable {
   private(set) var httpPort: UInt16
   private(set) var state: Record.State
   /// How many of our pings the member has acknowledged, up to 255. Acks that were delayed together count once.
-  private(set) var answers: UInt8 = 0
+  private(set) var ackCount: UInt8 = 0
   /// Whether the member says that datagrams to and from it often get lost.
   private(set) var isLossy = false
   /// How durably the member stores the stamp that it sent last.
@@ -42,7 +42,7 @@ struct MemberEntry: Equatable, Sendable {
   private(set) var version: SoftwareVersion
   private(set) var verification: Verification
   /// Whether the member has sent from an address other than its own.
-  private(set) var isElsewhere = false
+  private(set) var hasUsedOtherSource = false
   /// Whether the member's previous state was dead.
   private(set) var hasReturned = false
   /// Whether the member was last suspected soon after it joined or refuted.
@@ -69,7 +69,7 @@ struct MemberEntry: Equatable, Sendable {
   }
 
   /// When we last received an authentic datagram from the member; nil if we never did.
-  var heard: Instant? { storedLastContact == .never ? nil : storedLastContact }
+  var lastContact: Instant? { storedLastContact == .never ? nil : storedLastContact }
 
   /// The greatest stamp that the member is known to have held in this incarnation; nil if none is known.
   var stamp: Stamp? { storedStamp == MemberEntry.noStamp ? nil : storedStamp }
@@ -91,13 +91,13 @@ struct MemberEntry: Equatable, Sendable {
 
   /// Whether we list the member only because others have reported it, until our first ping to it (see
   /// `AddressVerifier`).
-  var isPresumed: Bool { verification == .sampled || verification == .seconded }
+  var isPresumed: Bool { verification == .sampled || verification == .corroborated }
 
   /// Whether we presume an active member because two members have named it. Our own ping is then still to come.
-  var isSeconded: Bool { isActive && verification == .seconded }
+  var isCorroborated: Bool { isActive && verification == .corroborated }
 
   /// Whether others reach the member, but it has not responded to us.
-  var isUnreached: Bool { isActive && verification == .indirect }
+  var isIndirectOnly: Bool { isActive && verification == .indirect }
 
   /// Whether we may connect to the member's HTTP port.
   var mayBeDialled: Bool { isReached && httpPort != 0 }
@@ -108,17 +108,17 @@ struct MemberEntry: Equatable, Sendable {
   var http: Address { address.with(port: httpPort) }
 
   /// Records a datagram from the member, with the durability of its stamp and whether its link is lossy.
-  mutating func spoke(at now: Instant, durability: DurabilityState, isLossy: Bool = false) {
+  mutating func recordContact(at now: Instant, durability: DurabilityState, isLossy: Bool = false) {
     storedLastContact = now
     self.durability = durability
     self.isLossy = isLossy
   }
 
   /// Records that the listed incarnation has responded to a request that we sent at this time.
-  mutating func ran(after sentAt: Instant) { lifespan.extend(to: sentAt) }
+  mutating func extendLifespan(to sentAt: Instant) { lifespan.extend(to: sentAt) }
 
   /// Records that the member holds this stamp, unless we know a greater one: datagrams may be reordered.
-  mutating func showed(_ stamp: Stamp) {
+  mutating func recordStamp(_ stamp: Stamp) {
     if let knownStamp = self.stamp, stamp < knownStamp { return }
     storedStamp = stamp
   }
@@ -130,7 +130,7 @@ struct MemberEntry: Equatable, Sendable {
 
   mutating func forgetStamp() { storedStamp = MemberEntry.noStamp }
 
-  mutating func spokeFromElsewhere() { isElsewhere = true }
+  mutating func recordOtherSource() { hasUsedOtherSource = true }
 
   /// Sets the version that the member itself has told us.
   mutating func learn(version: SoftwareVersion) { self.version = version }
@@ -142,14 +142,14 @@ struct MemberEntry: Equatable, Sendable {
     self.verification = verification
   }
 
-  var hasAnswered: Bool { answers > 0 }
+  var hasAcknowledged: Bool { ackCount > 0 }
 
   /// Records the round trip of an ack, and returns whether it counted (see `RoundTrip.addMeasurement`).
   @discardableResult
-  mutating func answered(after elapsed: Duration, at now: Instant) -> Bool {
-    let wasCounted = roundTrip.measured(elapsed, at: now)
+  mutating func recordRoundTrip(_ elapsed: Duration, at now: Instant) -> Bool {
+    let wasCounted = roundTrip.addMeasurement(elapsed, at: now)
     guard wasCounted else { return false }
-    if answers < .max { answers += 1 }
+    if ackCount < .max { ackCount += 1 }
     return true
   }
 
@@ -157,7 +157,7 @@ struct MemberEntry: Equatable, Sendable {
   mutating func apply(_ record: Record, at now: Instant) {
     assert(record.address == address)
     let isReturning = !isActive && !record.state.isTombstone
-    if isReturning, now - since > MemberEntry.minimumAbsence { roundTrip.interrupted(at: now) }
+    if isReturning, now - since > MemberEntry.minimumAbsence { roundTrip.recordInterruption(at: now) }
     if state == .alive, record.state == .suspect { updateFlapping(at: now) }
     if !isActive { activeSince = now }
     if state != record.state {
@@ -237,7 +237,7 @@ struct RoundTrip: Equatable, Sendable {
   /// counts only if its ping was sent afterwards. If the network really is slow, the estimate reflects that after a few
   /// requests.
   @discardableResult
-  mutating func measured(_ duration: Duration, at now: Instant) -> Bool {
+  mutating func addMeasurement(_ duration: Duration, at now: Instant) -> Bool {
     let measured = min(duration.microseconds, RoundTrip.maximumMeasurement)
     let expectedBound = max(bound, RoundTrip.expected)
     let isFirstMeasurement = smoothed == 0
@@ -264,5 +264,5 @@ struct RoundTrip: Equatable, Sendable {
 
   /// Ignores the acks of earlier pings when a machine comes back. Our kernel has queued those pings, so their acks take
   /// as long as the machine was gone, and counting them would delay the next death by seconds.
-  mutating func interrupted(at now: Instant) { delayedUntil = now }
+  mutating func recordInterruption(at now: Instant) { delayedUntil = now }
 }

@@ -23,7 +23,7 @@ package struct Membership: Equatable, Sendable {
   /// The round trip to all members together, used for members that were not measured yet.
   private(set) var roundTrip = RoundTrip()
 
-  init(ourselves localMember: MemberEntry) {
+  init(localMember: MemberEntry) {
     list = [localMember]
     updateDigest(for: localMember, adding: true)
   }
@@ -64,7 +64,7 @@ package struct Membership: Equatable, Sendable {
     if list.count == list.capacity { makeRoom() }
     list.insert(member, at: index)
     changes &+= 1
-    tombstoneIndex.inserted(at: index, isTombstone: !member.isActive)
+    tombstoneIndex.memberInserted(at: index, isTombstone: !member.isActive)
     updateDigest(for: member, adding: true)
     return index
   }
@@ -76,7 +76,7 @@ package struct Membership: Equatable, Sendable {
   mutating func remove(at index: Int) {
     let member = list.remove(at: index)
     changes &+= 1
-    tombstoneIndex.removed(at: index)
+    tombstoneIndex.memberRemoved(at: index)
     updateDigest(for: member, adding: false)
   }
 
@@ -97,10 +97,10 @@ package struct Membership: Equatable, Sendable {
   }
 
   /// Records the round trip of a member's ack, for that member and for all together.
-  mutating func answered(at index: Int, after elapsed: Duration, at now: Instant) {
-    let wasCounted = list[index].answered(after: elapsed, at: now)
+  mutating func ackReceived(fromMemberAt index: Int, after elapsed: Duration, at now: Instant) {
+    let wasCounted = list[index].recordRoundTrip(elapsed, at: now)
     guard wasCounted else { return }
-    roundTrip.measured(elapsed, at: now)
+    roundTrip.addMeasurement(elapsed, at: now)
   }
 
   /// Forgets that members hold stamps of a generation above this one.
@@ -153,7 +153,7 @@ extension Membership {
   func active(_ offset: UInt64, after address: Address) -> Address? {
     guard activeCount > 1, let index = index(of: address) else { return nil }
     // Number the active members from zero, and find the first one after the address.
-    var successor = index - tombstoneIndex.before(index)
+    var successor = index - tombstoneIndex.countBefore(index)
     if list[index].isActive { successor += 1 }
     let steps = Int(offset % UInt64(activeCount - 1))
     return active((successor + steps) % activeCount)
@@ -185,17 +185,17 @@ extension Membership {
 
   /// Whether we may list one more indirect-only member: at most a quarter of the others, or a single one in
   /// a small cluster. So an attacker cannot fill the list with fake members.
-  var mayListUnreached: Bool {
+  var mayListIndirectOnly: Bool {
     // Our own entry is counted too, so this is the number that there would be with one more.
-    let indirectOnlyCount = list.indices.count { list[$0].isUnreached }
+    let indirectOnlyCount = list.indices.count { list[$0].isIndirectOnly }
     let limit = max(1, (activeCount - 1) / 4)
     return indirectOnlyCount <= limit
   }
 
   /// Whether we may list one more corroborated member: at most an eighth of the active ones. So fakes cannot
   /// outnumber the real members, of which a write may need a majority.
-  var mayListSeconded: Bool {
-    let corroboratedCount = list.indices.count { list[$0].isSeconded }
+  var mayListCorroborated: Bool {
+    let corroboratedCount = list.indices.count { list[$0].isCorroborated }
     return corroboratedCount < activeCount / 8
   }
 
@@ -246,7 +246,7 @@ extension Membership {
     guard let first = sorted.first else { return nil }
     // The records do not say when the members became active, so use the start of time.
     let start = Instant(microseconds: 0)
-    self.init(ourselves: MemberEntry(record: first, since: start))
+    self.init(localMember: MemberEntry(record: first, since: start))
     for record in sorted.dropFirst() { _ = insert(MemberEntry(record: record, since: start)) }
   }
 }

@@ -48,7 +48,7 @@ enum MergeResult: Equatable, Sendable {
   ///   - isFirstHand: whether the claim is known to come from the member itself.
   ///   - ceiling: the highest incarnation that we accept second-hand.
   ///   - isReachable: whether our socket can send to the member's address.
-  init(_ claim: Record, over current: Record?, isOwnWord isFirstHand: Bool, ceiling: UInt64, isReachable: Bool) {
+  init(_ claim: Record, over current: Record?, isFirstHand: Bool, ceiling: UInt64, isReachable: Bool) {
     // The listed incarnation is always plausible: it came from the member itself, and our own clock may be wrong.
     let maximumPlausible = max(ceiling, current?.incarnation ?? 0)
     if !isFirstHand, claim.incarnation > maximumPlausible {

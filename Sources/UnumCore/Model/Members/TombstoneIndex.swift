@@ -11,7 +11,7 @@ struct TombstoneIndex: Equatable, Sendable {
   var count: Int { positions.count }
 
   /// How many tombstones come before this position.
-  func before(_ position: Int) -> Int { BinarySearch.first(below: positions.count) { positions[$0] >= position } }
+  func countBefore(_ position: Int) -> Int { BinarySearch.first(below: positions.count) { positions[$0] >= position } }
 
   /// The position of the active member with this number, counted from zero.
   func position(ofActive number: Int) -> Int {
@@ -20,21 +20,21 @@ struct TombstoneIndex: Equatable, Sendable {
   }
 
   /// Shifts the positions after a member was added to the list.
-  mutating func inserted(at position: Int, isTombstone: Bool) {
-    let index = before(position)
+  mutating func memberInserted(at position: Int, isTombstone: Bool) {
+    let index = countBefore(position)
     for later in index..<positions.count { positions[later] += 1 }
     if isTombstone { positions.insert(position, at: index) }
   }
 
   /// Shifts the positions after a member was removed from the list.
-  mutating func removed(at position: Int) {
+  mutating func memberRemoved(at position: Int) {
     set(at: position, isTombstone: false)
-    for later in before(position)..<positions.count { positions[later] -= 1 }
+    for later in countBefore(position)..<positions.count { positions[later] -= 1 }
   }
 
   /// Marks whether this position holds a tombstone: a member may have died, left or returned.
   mutating func set(at position: Int, isTombstone: Bool) {
-    let index = before(position)
+    let index = countBefore(position)
     let wasTombstone = index < positions.count && positions[index] == position
     guard isTombstone != wasTombstone else { return }
     if isTombstone {

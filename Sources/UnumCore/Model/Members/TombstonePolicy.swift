@@ -11,7 +11,7 @@ struct TombstonePolicy {
   private let ceiling: UInt64
 
   /// - Parameter ceiling: the highest incarnation that we accept from others.
-  init(ourselves localAddress: Address, _ settings: Settings, ceiling: UInt64) {
+  init(localAddress: Address, _ settings: Settings, ceiling: UInt64) {
     self.localAddress = localAddress
     self.ceiling = ceiling
     lifetime = settings.tombstoneLifetime

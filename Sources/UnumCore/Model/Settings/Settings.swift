@@ -12,7 +12,7 @@
 package struct Identity: Equatable, Sendable {
   /// The UDP address that peers reach; it identifies the node.
   package var address: Address
-  /// A label for people, at most `Wire.maximumName` bytes of UTF-8; longer ones are cut.
+  /// A label for people, at most `Wire.maximumNameLength` bytes of UTF-8; longer ones are cut.
   package var name: String
   /// The TCP port of the HTTP interface at the same IP address; 0 when other nodes cannot reach it there.
   package var httpPort: UInt16
@@ -40,7 +40,7 @@ package struct Settings: Equatable, Sendable {
   /// How long an operation waits for the voters by default: several takeovers, even across the world.
   package var consensusTimeout: Duration = .seconds(2)
   /// The longest timeout that a client may ask for: several takeovers on disks that take seconds for each sync.
-  package static let longestConsensusTimeout: Duration = .seconds(120)
+  package static let maximumConsensusTimeout: Duration = .seconds(120)
   /// The timeout for the disk: longer than storage networks need to fail over, and longer than clients wait. With less,
   /// a short outage of shared storage would make all nodes unready at once.
   package var diskTimeout: Duration = .seconds(30)
@@ -128,7 +128,7 @@ package struct Settings: Equatable, Sendable {
   package var pingsBeforeDeath = 4
   /// The maximum of missed pings that we require of a member whose port refuses: enough for 28 % loss each way. At 20
   /// %, twelve are needed.
-  static let mostPingsNeeded = 16
+  static let maximumPingsNeeded = 16
 
   // MARK: Evidence (see `ConnectionMonitor`)
 

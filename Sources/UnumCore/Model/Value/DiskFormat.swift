@@ -148,7 +148,7 @@ package struct DiskFormat: Sendable {
   /// random. It may be one of many copies, as from a machine image, and must not be mistaken for another copy that has
   /// voted. Older slots cannot bring the old identity back: they have no votes either, so a start from them draws
   /// again.
-  package mutating func again(identityLow: UInt64, identityHigh: UInt64) -> (offset: Int, block: [UInt8]) {
+  package mutating func repeatLast(identityLow: UInt64, identityHigh: UInt64) -> (offset: Int, block: [UInt8]) {
     let hasNeverVoted = last.votes == VoterRecord(identity: last.votes.identity)
     if hasNeverVoted {
       last.identityLow = identityLow

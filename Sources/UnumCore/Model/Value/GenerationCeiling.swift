@@ -8,7 +8,7 @@
 //   a day    nothing is lost: joining, detection and writes work as with correct clocks
 //   a year   all nodes converge on one value and one list, but may have to verify second-hand news themselves
 //   more     nodes may refuse each other's generations, and report it (`SkewReporter`); once the clocks are set
-//            right, they continue without a restart (`Replica.checkCeiling`)
+//            right, they continue without a restart (`Replica.retractStampIfAboveCeiling`)
 //
 // A clock before the day of the release counts as that day: many machines start in 1970. Rejected: limits relative to
 // what a node holds (one message could make nodes disagree for ever about what to accept), and an effective clock that
@@ -35,10 +35,10 @@ package struct GenerationCeiling: Equatable, Sendable {
 
   /// The highest incarnation that we accept from anyone but the member itself. We check a higher one by pinging the
   /// member, and then accept what others say about the incarnation in its ack.
-  package var forHearsay: UInt64 { effectiveClock + GenerationCeiling.day }
+  package var forSecondHandIncarnations: UInt64 { effectiveClock + GenerationCeiling.day }
 
   /// The highest incarnation that a member can start with while both its clock and ours are within a day of the truth.
-  var tolerated: UInt64 { effectiveClock + 2 * GenerationCeiling.day }
+  var toleratedIncarnation: UInt64 { effectiveClock + 2 * GenerationCeiling.day }
 
   private static let day: UInt64 = 86_400_000_000
   private static let year: UInt64 = 365 * day

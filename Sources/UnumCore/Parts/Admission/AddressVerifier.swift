@@ -32,11 +32,11 @@ struct AddressVerifier: Equatable, Sendable {
     /// A newcomer claims the address.
     case claimed
     /// A member has mentioned the address. Its record is called a hint.
-    case told(by: Address)
+    case reported(by: Address)
 
     /// The member that mentioned the address, if that is the reason.
     fileprivate var reporter: Address? {
-      guard case .told(let reporter) = self else { return nil }
+      guard case .reported(let reporter) = self else { return nil }
       return reporter
     }
 
@@ -44,14 +44,14 @@ struct AddressVerifier: Equatable, Sendable {
       switch self {
       case .known, .unrecognised: .members
       case .claimed: .claims
-      case .told: .hints
+      case .reported: .hints
       }
     }
 
     /// A stronger reason replaces a weaker one for the same address.
     fileprivate var strength: Int {
       switch self {
-      case .unrecognised, .told: 0
+      case .unrecognised, .reported: 0
       case .claimed: 1
       case .known: 2
       }
@@ -100,7 +100,7 @@ struct AddressVerifier: Equatable, Sendable {
     var sampled: SampledHint?
 
     /// The length of a ping that asks for the record.
-    var pingSize: Int { Wire.answerSize(from: address) + recordSize }
+    var pingSize: Int { Wire.emptyMessageSize(from: address) + recordSize }
 
     /// Whether we verify the address because a member has mentioned it.
     var isHint: Bool { reason.pool == .hints }
@@ -113,7 +113,7 @@ struct AddressVerifier: Equatable, Sendable {
       case .claimed:
         let credit = claim?.credit ?? 0
         return attempts < AddressVerifier.maximumPings && credit >= pingSize
-      case .told: return attempts < AddressVerifier.pingsPerHint
+      case .reported: return attempts < AddressVerifier.pingsPerHint
       }
     }
   }
@@ -126,7 +126,7 @@ struct AddressVerifier: Equatable, Sendable {
   private(set) var deadline = Instant.distantFuture
 
   /// Whether a member mentioned this address, and it has missed our pings.
-  func isUnreached(_ address: Address) -> Bool {
+  func hasMissedPings(_ address: Address) -> Bool {
     entries.contains { $0.isHint && $0.address == address && $0.attempts > AddressVerifier.pingsPerHint }
   }
 
@@ -136,10 +136,10 @@ struct AddressVerifier: Equatable, Sendable {
   ///   - delay: the time until the first ping.
   @discardableResult
   mutating func verify(
-    _ address: Address, because reason: Reason, claim: Claim? = nil, expecting recordSize: Int = Wire.largestRecord,
+    _ address: Address, because reason: Reason, claim: Claim? = nil, expecting recordSize: Int = Wire.maximumRecordSize,
     after delay: Duration = .zero, _ context: Context
   ) -> Bool {
-    guard address != context.ourselves else { return false }
+    guard address != context.localAddress else { return false }
     if let index = entries.firstIndex(where: { $0.address == address }) {
       renew(index, because: reason, claim, recordSize, at: context.time)
       return false
@@ -156,7 +156,7 @@ struct AddressVerifier: Equatable, Sendable {
 
   /// Whether this reporter corroborates a newcomer: another member has named it before, and our ping still waits for
   /// its turn.
-  func isSeconded(_ hint: Record, by reporter: Address, _ context: Context) -> Bool {
+  func isCorroborated(_ hint: Record, by reporter: Address, _ context: Context) -> Bool {
     guard let entry = entries.first(where: { $0.address == hint.address }) else { return false }
     guard let firstReporter = entry.reason.reporter, firstReporter != reporter else { return false }
     let isWaitingForTurn = entry.takesTurns && entry.attempts == 0
@@ -166,8 +166,8 @@ struct AddressVerifier: Equatable, Sendable {
   /// Goes on pinging a member that only helpers reach, as after a failed verification. Its next probe may be minutes
   /// away. Half of the capacity stays free for newcomers.
   mutating func retry(_ member: Address, reachedBy helper: Address, _ context: Context) {
-    let reason = Reason.told(by: helper)
-    let pause = max(AddressVerifier.pause, context.window)
+    let reason = Reason.reported(by: helper)
+    let pause = max(AddressVerifier.pause, context.spreadWindow)
     guard count < reason.pool.capacity / 2 else { return }
     let wasAdded = verify(member, because: reason, after: pause, context)
     guard wasAdded else { return }
@@ -183,7 +183,7 @@ struct AddressVerifier: Equatable, Sendable {
 
   /// Whether this hint may be listed before its address has responded: never if we hold a tombstone of the address.
   private static func mayPresume(_ hint: Record, _ context: Context) -> Bool {
-    hint.state == .alive && hint.incarnation <= context.ceiling.forHearsay
+    hint.state == .alive && hint.incarnation <= context.ceiling.forSecondHandIncarnations
       && !context.members.contains(hint.address)
   }
 
@@ -245,7 +245,7 @@ struct AddressVerifier: Equatable, Sendable {
       if entries[index].mayPing {
         ping(index, into: &outbox)
         var interval = AddressVerifier.interval(context)
-        if entries[index].takesTurns { interval = max(interval, context.window) }
+        if entries[index].takesTurns { interval = max(interval, context.spreadWindow) }
         entries[index].deadline = now + interval
       } else if entries[index].isHint, entries[index].attempts == AddressVerifier.pingsPerHint {
         // Keep the entry during a pause, so that repeated hints cannot make us ping the address all the time.
@@ -254,11 +254,11 @@ struct AddressVerifier: Equatable, Sendable {
         silent.append(entries[index].address)
         // The caller sends a request to each helper. One datagram was counted above.
         datagramsLeft -= context.settings.helpers - 1
-      } else if entries[index].isHint, context.isUnreached(entries[index].address) {
+      } else if entries[index].isHint, context.isIndirectOnly(entries[index].address) {
         // Other members reach this address, so our pings may have been lost by chance. Keep pinging, with backoff.
         let factor = max(entries[index].attempts - AddressVerifier.attemptsBeforeBackoff, 1)
         let pause = AddressVerifier.pause * min(factor, AddressVerifier.maximumPauseFactor)
-        entries[index].deadline = now + max(pause, context.window)
+        entries[index].deadline = now + max(pause, context.spreadWindow)
         ping(index, into: &outbox)
       } else {
         failed.append(entries[index])
@@ -278,12 +278,12 @@ struct AddressVerifier: Equatable, Sendable {
     switch entry.reason {
     case .known: request.introducesUs = true
     // The datagram that caused this ping leaves no budget for a record.
-    case .unrecognised: request.expectedRecord = 0
+    case .unrecognised: request.expectedRecordSize = 0
     // The claim's budget covers only this size. If we hold a tombstone of the address, it goes in our ack instead.
     case .claimed:
-      request.expectedRecord = entry.recordSize
+      request.expectedRecordSize = entry.recordSize
       request.limit = entry.pingSize
-    case .told: request.expectedRecord = entry.recordSize
+    case .reported: request.expectedRecordSize = entry.recordSize
     }
     outbox.send(request)
   }
@@ -291,7 +291,7 @@ struct AddressVerifier: Equatable, Sendable {
   /// Handles the ack to a verifying ping. If it had the member's record, the member is listed by now; otherwise we
   /// send a longer ping, now that the address is proven. If another node claimed the address, that node gets a notice.
   /// - Returns: the member that told us of the address, if one did.
-  mutating func answered(by sender: Message.Sender, _ context: Context, into outbox: inout Outbox) -> Address? {
+  mutating func ackReceived(from sender: Message.Sender, _ context: Context, into outbox: inout Outbox) -> Address? {
     guard let index = entries.firstIndex(where: { $0.address == sender.address }) else { return nil }
     let entry = entries[index]
     // Merging this ack has just started a new verification, whose ping has yet to be sent.
@@ -316,7 +316,7 @@ struct AddressVerifier: Equatable, Sendable {
       guard let reporter = entry.reason.reporter else { return false }
       guard entry.address == address || entry.sampled?.sample == address else { return false }
       // A corroborated member is listed already, and still has to acknowledge our own ping.
-      if context.isSeconded(entry.address) { return false }
+      if context.isCorroborated(entry.address) { return false }
       reporters.append(reporter)
       if let hint = entry.sampled?.hint, entry.attempts == 0, !context.members.contains(hint.address) {
         outbox.tell(.presumed(hint, by: reporter))
@@ -328,7 +328,7 @@ struct AddressVerifier: Equatable, Sendable {
   }
 
   /// Ends a verification because another process responded at the address.
-  mutating func misdirected(_ address: Address, _ context: Context, into outbox: inout Outbox) {
+  mutating func pingMisdirected(to address: Address, _ context: Context, into outbox: inout Outbox) {
     guard let entry = entries.first(where: { $0.address == address }) else { return }
     conclude(entry, with: .taken, context, into: &outbox)
     updateDeadline()
@@ -339,7 +339,7 @@ struct AddressVerifier: Equatable, Sendable {
     _ entry: Entry, with problem: AdvertisedAddressProblem?, _ context: Context, into outbox: inout Outbox
   ) {
     entries.removeAll { $0.address == entry.address }
-    if context.isSeconded(entry.address) { outbox.tell(.unanswered(entry.address)) }
+    if context.isCorroborated(entry.address) { outbox.tell(.verificationFailed(entry.address)) }
     guard let problem, let claim = entry.claim, let nonce = claim.join else { return }
     outbox.notice(problem, to: claim.source, nonce: nonce)
   }

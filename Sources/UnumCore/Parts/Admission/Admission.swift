@@ -21,7 +21,7 @@ struct Admission: Equatable, Sendable {
     /// The owner of the address that we advertise says that it is not ours.
     case notice(AdvertisedAddressProblem, by: Address)
     /// A node of another version or cluster has responded to our `join`.
-    case foreignAnswer(IncompatiblePeer)
+    case incompatibleResponse(IncompatiblePeer)
     case unreadable(DropReason)
     /// The datagram has been dropped or fully handled, and concerns no other part.
     case nothing
@@ -69,10 +69,10 @@ struct Admission: Equatable, Sendable {
     outbox.counters.count(message.body.kind, .received, bytes: bytes.count)
     guard source.isReachable else { return drop(.address, into: &outbox) }
     let sender = message.sender.address
-    if sender == context.ourselves { return screenOwn(message, source, size: bytes.count, context, into: &outbox) }
+    if sender == context.localAddress { return screenOwn(message, source, size: bytes.count, context, into: &outbox) }
     let request =
-      requests.find(answeredBy: message, from: source) ?? challenge(acknowledgedBy: message, context, &outbox)
-    if request == nil, message.body.isAnswer {
+      requests.find(forResponse: message, from: source) ?? challenge(acknowledgedBy: message, context, &outbox)
+    if request == nil, message.body.isResponse {
       let matchesChallenge = rateLimiter.isChallenge(message.nonce, to: sender, at: context.time)
       if !matchesChallenge { outbox.counters.drop(.unsolicited) }
     }
@@ -87,10 +87,10 @@ struct Admission: Equatable, Sendable {
     var incoming = Incoming(message: message, source: source, size: bytes.count, request: request, hasCookie: hasCookie)
     if let request {
       outbox.emit(.confirmFresh)
-      if message.body.kind == .notice { incoming.isFirstNotice = requests.noticed(request.nonce) }
-      incoming.isFirstAnswer = requests.answered(request.nonce)
+      if message.body.kind == .notice { incoming.isFirstNotice = requests.recordNotice(request.nonce) }
+      incoming.isFirstResponse = requests.recordResponse(request.nonce)
       // An indirect ack may still follow a nack, so the request stays open.
-      if incoming.isFirstAnswer, message.body == .nack { requests.reopen(request.nonce) }
+      if incoming.isFirstResponse, message.body == .nack { requests.reopen(request.nonce) }
     }
     return .member(incoming)
   }
@@ -108,14 +108,14 @@ struct Admission: Equatable, Sendable {
     _ bytes: [UInt8], from source: Address, at now: Instant, into outbox: inout Outbox
   ) -> Classification {
     guard source.isReachable, let header = Header(bytes) else { return .nothing }
-    if bytes.count > Wire.foreignAnswerSize, rateLimiter.admitsIncompatible(source, at: now) {
+    if bytes.count > Wire.incompatibleResponseSize, rateLimiter.admitsIncompatible(source, at: now) {
       outbox.counters.countHeader()
-      outbox.emit(.send(Header(cluster: cluster).answer(to: bytes), to: source))
+      outbox.emit(.send(Header(cluster: cluster).response(to: bytes), to: source))
     }
-    guard let node = requests.join(answeredBy: bytes, from: source),
+    guard let node = requests.joinTarget(forResponse: bytes, from: source),
       let peer = IncompatiblePeer(header, from: node, to: cluster)
     else { return .nothing }
-    return .foreignAnswer(peer)
+    return .incompatibleResponse(peer)
   }
 
   /// Classifies a datagram that claims our own address: either ours came back, or another process uses the address.
@@ -124,7 +124,7 @@ struct Admission: Equatable, Sendable {
   ) -> Classification {
     let request = requests.find(message.nonce)
     if case .notice(let problem) = message.body, let request, [.join, .reach].contains(request.purpose) {
-      let isFirstNotice = requests.noticed(request.nonce)
+      let isFirstNotice = requests.recordNotice(request.nonce)
       guard isFirstNotice else { return .nothing }
       return .notice(problem, by: source)
     }
@@ -134,7 +134,7 @@ struct Admission: Equatable, Sendable {
     }
     // Another process advertises our address. If it is trying to join, tell it that the address is taken.
     let isFullJoin = message.body == .join && size >= Wire.introductionSize
-    guard isFullJoin, source != context.ourselves else { return drop(.address, into: &outbox) }
+    guard isFullJoin, source != context.localAddress else { return drop(.address, into: &outbox) }
     guard rateLimiter.admits(source, isKnown: false, at: context.time) else { return drop(.address, into: &outbox) }
     outbox.notice(.taken, to: source, nonce: message.nonce)
     return .nothing
@@ -151,7 +151,7 @@ struct Admission: Equatable, Sendable {
   private mutating func screenUnverifiedPeer(
     _ message: Message, _ source: Address, size: Int, isKnown: Bool, _ context: Context, into outbox: inout Outbox
   ) -> Classification {
-    guard !message.body.isAnswer else { return .nothing }
+    guard !message.body.isResponse else { return .nothing }
     // A long ping may make us verify its sender, and that has its own rate limit.
     let isShortPing = message.body.kind == .ping && size < Wire.introductionSize
     guard rateLimiter.admits(source, isKnown: isKnown, isPing: isShortPing, at: context.time) else {
@@ -160,7 +160,7 @@ struct Admission: Equatable, Sendable {
     guard message.body.kind != .pingRequest else { return drop(.notMember, into: &outbox) }
     let address = message.sender.address
     let budget = AmplificationLimit(
-      message, size: size, isListed: context.members.contains(address), ourselves: context.ourselves)
+      message, size: size, isListed: context.members.contains(address), localAddress: context.localAddress)
     let claimsToBeMember = context.isActive(address) && message.body != .join
     let replyAddress = claimsToBeMember ? address : source
     return .unverifiedPeer(UnverifiedPeer(message: message, source: source, budget: budget, replyAddress: replyAddress))
@@ -180,12 +180,12 @@ struct Admission: Equatable, Sendable {
     let responseSize = respond(to: peer, page: page, accusation: accusation, context, into: &outbox)
     guard context.canVerify(sender.address, seenAt: peer.source) else {
       outbox.counters.drop(.address)
-      if let nonce = budget.join { outbox.notice(.unreachable, to: peer.source, nonce: nonce) }
+      if let nonce = budget.joinNonce { outbox.notice(.unreachable, to: peer.source, nonce: nonce) }
       return
     }
-    if let recordSize = budget.expectedRecord {
+    if let recordSize = budget.expectedRecordSize {
       let claim = AddressVerifier.Claim(
-        incarnation: sender.incarnation, source: peer.source, join: budget.join,
+        incarnation: sender.incarnation, source: peer.source, join: budget.joinNonce,
         credit: budget.credit(after: responseSize))
       verifications.verify(sender.address, because: .claimed, claim: claim, expecting: recordSize, context)
     } else if budget.paysForPing(after: responseSize) {
@@ -200,7 +200,7 @@ struct Admission: Equatable, Sendable {
     guard var response = page ?? Outgoing(acknowledging: peer.message, at: peer.replyAddress, context) else { return 0 }
     let claimedAddress = peer.message.sender.address
     response.isBrief = true
-    if peer.message.body == .join { response.first += Admission.contacts(for: claimedAddress, context) }
+    if peer.message.body == .join { response.priorityRecords += Admission.contacts(for: claimedAddress, context) }
     if response.body == .ack, mayChallenge(peer, context) {
       if peer.source == claimedAddress {
         response.challenge = rateLimiter.challenge(inResponseTo: claimedAddress, at: context.time)
@@ -209,7 +209,7 @@ struct Admission: Equatable, Sendable {
         response.challenge = Admission.challengeUnavailable
       }
     }
-    let size = response.fit(into: peer.budget.answer, from: context.ourselves, accusation: accusation)
+    let size = response.fit(into: peer.budget.maximumResponseSize, from: context.localAddress, accusation: accusation)
     guard let size else { return 0 }
     outbox.send(response)
     return size
@@ -223,7 +223,7 @@ struct Admission: Equatable, Sendable {
     guard context.isLarge, !context.isActive(newcomer) else { return [] }
     return (0..<2).compactMap { number in
       let offset = Hash.mix(Membership.hash(of: newcomer) &+ UInt64(number))
-      guard let contact = context.members.active(offset, after: context.ourselves) else { return nil }
+      guard let contact = context.members.active(offset, after: context.localAddress) else { return nil }
       return context.record(of: contact)
     }
   }
@@ -231,7 +231,7 @@ struct Admission: Equatable, Sendable {
   /// Whether to put a challenge into our ack: the peer is verifying us, and its ping is too short to pay for ours.
   private func mayChallenge(_ peer: UnverifiedPeer, _ context: Context) -> Bool {
     let sender = peer.message.sender
-    guard sender.wantsIntroduction, peer.budget.expectedRecord == nil else { return false }
+    guard sender.wantsIntroduction, peer.budget.expectedRecordSize == nil else { return false }
     return Admission.isUnverified(sender.address, context) && context.canVerify(sender.address, seenAt: peer.source)
   }
 
@@ -253,7 +253,7 @@ struct Admission: Equatable, Sendable {
     var ping = Outgoing(body: .ping(target: address), destination: address, nonce: nonce)
     ping.isBrief = true
     // Do not trust the size in the `join`: a forger could use a short name and leave no room for the response.
-    ping.expectedRecord = Wire.largestRecord
+    ping.expectedRecordSize = Wire.maximumRecordSize
     outbox.send(ping)
     return .nothing
   }
@@ -270,15 +270,15 @@ struct Admission: Equatable, Sendable {
       outbox.counters.drop(.flood)
       return nil
     }
-    return PendingRequests.Request(nonce: message.nonce, target: address, purpose: .verification, asked: context.time)
+    return PendingRequests.Request(nonce: message.nonce, target: address, purpose: .verification, sentAt: context.time)
   }
 
   // MARK: Members
 
   /// Handles a response to one of our requests, after its claims are merged.
-  mutating func receive(answer incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
+  mutating func receive(response incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     let sender = incoming.message.sender
-    if let request = incoming.answered { responseReceived(to: request, incoming, context, into: &outbox) }
+    if let request = incoming.completedRequest { responseReceived(to: request, incoming, context, into: &outbox) }
     guard incoming.request?.purpose == .verification, context.isActive(sender.address) else { return }
     for reporter in verifications.settleHints(by: sender.address, context, into: &outbox) {
       rateLimiter.refundHint(to: reporter, at: context.time)
@@ -288,23 +288,23 @@ struct Admission: Equatable, Sendable {
   private mutating func responseReceived(
     to request: PendingRequests.Request, _ incoming: Incoming, _ context: Context, into outbox: inout Outbox
   ) {
-    if let challenge = incoming.message.challenge, incoming.isOwnWord {
+    if let challenge = incoming.message.challenge, incoming.isFirstHand {
       acknowledge(challenge, of: incoming.sender, context, into: &outbox)
     }
     switch (incoming.message.body, request.purpose) {
     case (.ack, .verification):
-      let reporter = verifications.answered(by: incoming.message.sender, context, into: &outbox)
+      let reporter = verifications.ackReceived(from: incoming.message.sender, context, into: &outbox)
       if let reporter { rateLimiter.refundHint(to: reporter, at: context.time) }
-    case (.misdirected, .verification): verifications.misdirected(request.target, context, into: &outbox)
+    case (.misdirected, .verification): verifications.pingMisdirected(to: request.target, context, into: &outbox)
     // Either we contacted that node under an alias, or we list it as dead and it is about to refute.
     case (.ack, .join) where !context.isActive(incoming.sender):
       guard context.canVerify(incoming.sender, seenAt: incoming.source) else { return outbox.counters.drop(.address) }
       let isListed = context.members.contains(incoming.sender)
-      let reason: AddressVerifier.Reason = isListed ? .known : .told(by: request.target)
+      let reason: AddressVerifier.Reason = isListed ? .known : .reported(by: request.target)
       verifications.verify(incoming.sender, because: reason, context)
-    case (.indirectAck(let target, let incarnation), _) where verifications.isUnreached(target):
+    case (.indirectAck(let target, let incarnation), _) where verifications.hasMissedPings(target):
       outbox.tell(.reachedByHelper(target, incarnation: incarnation, helper: incoming.sender))
-    case (.indirectAck(let target, _), _) where context.isUnreached(target):
+    case (.indirectAck(let target, _), _) where context.isIndirectOnly(target):
       verifications.retry(target, reachedBy: incoming.sender, context)
     default: break
     }
@@ -317,18 +317,19 @@ struct Admission: Equatable, Sendable {
       return outbox.ask(.ping(target: member), member, for: .verification, introducesUs: true)
     }
     outbox.send(
-      Outgoing(body: .ack, destination: member, nonce: challenge, first: [context.ownRecord], isBrief: true))
+      Outgoing(body: .ack, destination: member, nonce: challenge, priorityRecords: [context.ownRecord], isBrief: true))
   }
 
   /// Verifies the addresses in a member's hints, or in a large cluster a sample of them.
   /// - Parameter isPulled: whether we asked for the hints. If not, all members hear them now, so we wait for our turn.
   mutating func verify(
-    _ hints: [Record], toldBy reporter: Address, isPulled: Bool, _ context: Context, using generator: inout Generator,
+    _ hints: [Record], reportedBy reporter: Address, isPulled: Bool, _ context: Context,
+    using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     var newHints: [Record] = []
     for hint in hints {
-      let delay = isPulled ? .zero : context.turn(using: &generator)
+      let delay = isPulled ? .zero : context.spreadDelay(using: &generator)
       let isNew = verify(hint, reportedBy: reporter, after: delay, context, into: &outbox)
       if isNew { newHints.append(hint) }
     }
@@ -348,10 +349,10 @@ struct Admission: Equatable, Sendable {
       return false
     }
     let isNew = verifications.verify(
-      hint.address, because: .told(by: reporter), expecting: Admission.room(for: hint), after: delay, context)
+      hint.address, because: .reported(by: reporter), expecting: Admission.room(for: hint), after: delay, context)
     if isNew { return true }
     rateLimiter.refundHint(to: reporter, at: context.time)
-    if verifications.isSeconded(hint, by: reporter, context) { outbox.tell(.seconded(hint, by: reporter)) }
+    if verifications.isCorroborated(hint, by: reporter, context) { outbox.tell(.corroborated(hint, by: reporter)) }
     return false
   }
 
@@ -370,7 +371,7 @@ struct Admission: Equatable, Sendable {
     var delay = Duration.zero
     if let reporter {
       guard rateLimiter.admitsHint(from: reporter, at: context.time) else { return }
-      delay = context.turn(using: &generator)
+      delay = context.spreadDelay(using: &generator)
     }
     verifications.verify(member, because: .known, after: delay, context)
   }
@@ -378,7 +379,7 @@ struct Admission: Equatable, Sendable {
   /// Stops verifying a corroborated member that has become suspect. The suspicion pings it now, and otherwise it would
   /// get both kinds of ping from every member.
   mutating func memberChanged(_ member: Address, _ context: Context) {
-    if context.isSeconded(member) { verifications.cancel(member) }
+    if context.isCorroborated(member) { verifications.cancel(member) }
   }
 
   // MARK: Our own requests
@@ -400,16 +401,16 @@ struct Admission: Equatable, Sendable {
   @inline(__always)
   mutating func prepare(_ datagram: inout Outgoing, _ context: Context) {
     if let purpose = datagram.purpose {
-      datagram.nonce = requests.ask(datagram.destination, for: purpose, at: context.time)
+      datagram.nonce = requests.addRequest(to: datagram.destination, for: purpose, at: context.time)
     }
     guard case .ping(let target) = datagram.body, !datagram.isBrief else { return }
     guard let index = context.members.index(of: target), context.members[index].isPresumed else { return }
-    datagram.expectedRecord = Admission.room(for: context.members[index].record)
+    datagram.expectedRecordSize = Admission.room(for: context.members[index].record)
     datagram.isBrief = true
   }
 
   /// Records the bytes of a `join`: a node that does not understand us repeats their hash.
-  mutating func sentJoin(_ bytes: [UInt8], nonce: UInt64) { requests.sent(bytes, nonce: nonce) }
+  mutating func joinSent(_ bytes: [UInt8], nonce: UInt64) { requests.joinSent(bytes, nonce: nonce) }
 
   /// Ends all verifications, because we have moved to another address.
   mutating func restart() { verifications = AddressVerifier() }

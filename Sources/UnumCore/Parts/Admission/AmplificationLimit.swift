@@ -7,28 +7,28 @@
 
 struct AmplificationLimit: Equatable {
   /// The size limit of the response. It may be too small for any response.
-  let answer: Int
+  let maximumResponseSize: Int
   /// The nonce that a notice repeats; nil unless the datagram is a `join` that is long enough to pay for one.
-  let join: UInt64?
+  let joinNonce: UInt64?
   /// The size of the record that a verifying ping asks for; nil if the datagram is too short to introduce its sender.
-  let expectedRecord: Int?
+  let expectedRecordSize: Int?
   /// The bytes for the response and the pings together.
   private let spendable: Int
   /// The size of a ping without records to a listed member; nil if the claimed address is not listed.
   private let barePingSize: Int?
 
   /// Divides a datagram of `size` bytes. `isListed` tells whether the address that it claims is in the member list.
-  init(_ message: Message, size: Int, isListed: Bool, ourselves localAddress: Address) {
+  init(_ message: Message, size: Int, isListed: Bool, localAddress: Address) {
     let address = message.sender.address
     let isIntroduction = size >= Wire.introductionSize
     barePingSize = isListed ? Wire.pingSize(of: address, from: localAddress) : nil
 
     // Reserve the notice.
     if isIntroduction, message.body == .join {
-      join = message.nonce
+      joinNonce = message.nonce
       spendable = size - Wire.noticeSize(from: localAddress)
     } else {
-      join = nil
+      joinNonce = nil
       spendable = size
     }
 
@@ -36,23 +36,23 @@ struct AmplificationLimit: Equatable {
     if isIntroduction {
       let recordSize = AmplificationLimit.sizeOfSenderRecord(in: message)
       // The ping is as long as the ack that it asks for.
-      let pingSize = Wire.answerSize(from: address) + recordSize
-      expectedRecord = recordSize
-      answer = spendable - pingSize
+      let pingSize = Wire.emptyMessageSize(from: address) + recordSize
+      expectedRecordSize = recordSize
+      maximumResponseSize = spendable - pingSize
     } else if let barePingSize, !message.sender.wantsIntroduction {
-      expectedRecord = nil
-      answer = spendable - barePingSize
+      expectedRecordSize = nil
+      maximumResponseSize = spendable - barePingSize
     } else {
       // Either there is no member to ping, or it has restarted and needs our response more urgently than our ping.
-      expectedRecord = nil
-      answer = spendable
+      expectedRecordSize = nil
+      maximumResponseSize = spendable
     }
   }
 
   /// The size of the sender's own record, or the maximum if the message does not include it.
   private static func sizeOfSenderRecord(in message: Message) -> Int {
     let record = message.rumours.first { $0.address == message.sender.address }
-    guard let record else { return Wire.largestRecord }
+    guard let record else { return Wire.maximumRecordSize }
     return Wire.size(of: record)
   }
 

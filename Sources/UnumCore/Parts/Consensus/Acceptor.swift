@@ -95,7 +95,7 @@ struct Acceptor: Equatable, Sendable {
     if !hasFailed { storeAt = now }
   }
 
-  mutating func stored(at now: Instant, into output: inout ConsensusOutput) {
+  mutating func storeCompleted(at now: Instant, into output: inout ConsensusOutput) {
     guard let stored = inFlight else { return }
     synced = stored
     lastSyncTime = min(now - storingSince, maximumSyncTime)

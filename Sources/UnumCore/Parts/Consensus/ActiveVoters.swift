@@ -34,10 +34,10 @@ struct ActiveVoters: Equatable, Sendable {
     let previousAddresses = addresses
     seenChanges = context.members.changes
     addresses = voters.names.map { _ in [] }
-    if let ownSeat = voters.seat(of: context.identity.name) { addresses[ownSeat] = [context.ourselves] }
+    if let ownSeat = voters.seat(of: context.identity.name) { addresses[ownSeat] = [context.localAddress] }
     for index in 0..<context.members.count {
       let member = context.members[index]
-      guard member.isActive, member.address != context.ourselves else { continue }
+      guard member.isActive, member.address != context.localAddress else { continue }
       guard let seat = voters.seat(of: member.name) else { continue }
       if addresses[seat].count < ActiveVoters.maximumDuplicates { addresses[seat].append(member.address) }
     }
@@ -60,12 +60,12 @@ struct ActiveVoters: Equatable, Sendable {
     if !hasMajority {
       let count = UInt64(min(ActiveVoters.membersPerCheck, context.members.activeCount))
       let turns = checkedCount..<checkedCount + count
-      candidates += turns.compactMap { context.members.active($0, after: context.ourselves) }
+      candidates += turns.compactMap { context.members.active($0, after: context.localAddress) }
       checkedCount += count
     }
-    for address in candidates where address != context.ourselves {
+    for address in candidates where address != context.localAddress {
       guard let member = context.members[address], member.isReached else { continue }
-      outbox.tell(.doubt(address, by: nil))
+      outbox.tell(.verificationNeeded(address, by: nil))
     }
   }
 

@@ -79,7 +79,7 @@ struct Consensus: Equatable, Sendable {
       duplicated: activeVoters.duplicated.map { names[$0] },
       proposer: view.proposer.map { names[$0] },
       problem: problem(shown: shown),
-      ballot: voter?.highest.counter ?? 0,
+      ballot: voter?.highestBallot.counter ?? 0,
       round: voter?.submitter.committed.round ?? 0,
       outcomes: outcomes)
   }
@@ -93,12 +93,12 @@ struct Consensus: Equatable, Sendable {
     switch readiness {
     case .starting, .ready, .withoutSeat: break
     // A leaving node refuses too, because the other members no longer talk to it.
-    case .leaving, .unreachable, .heldBack, .withoutMajority, .notStoring:
-      return outbox.emit(.answer(request, .notReady(readiness)))
+    case .leaving, .unreachable, .blockedByPeer, .withoutMajority, .notStoring:
+      return outbox.emit(.complete(request, .notReady(readiness)))
     }
-    guard hasRoom(context) else { return outbox.emit(.answer(request, .overloaded)) }
+    guard hasRoom(context) else { return outbox.emit(.complete(request, .overloaded)) }
     let requestedTimeout = timeout ?? context.settings.consensusTimeout
-    let deadline = context.time + min(requestedTimeout, Settings.longestConsensusTimeout)
+    let deadline = context.time + min(requestedTimeout, Settings.maximumConsensusTimeout)
     add(OperationGroup(owner: .client(request), operations: [operation], deadline: deadline), context)
   }
 
@@ -138,7 +138,7 @@ struct Consensus: Equatable, Sendable {
     case .forwardingTokenWanted(let sentAt):
       voter?.measure(activeVoters, at: context.time)
       guard let token = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
-      output.send(.forwardingToken(token, view, askedAt: sentAt), toNode: incoming.sender)
+      output.send(.forwardingToken(token, view, requestSentAt: sentAt), toNode: incoming.sender)
     case .forward(let forward):
       receiveForwarded(forward, from: incoming.sender, context, into: &output)
     default:
@@ -156,7 +156,7 @@ struct Consensus: Equatable, Sendable {
   /// Drops a message, and verifies its sender again: we may list it under the name of an earlier process.
   private func refuse(_ incoming: Incoming, as reason: DropReason, into outbox: inout Outbox) {
     outbox.counters.drop(reason)
-    outbox.tell(.doubt(incoming.sender, by: incoming.sender))
+    outbox.tell(.verificationNeeded(incoming.sender, by: incoming.sender))
   }
 
   private mutating func receiveForwarded(
@@ -188,18 +188,18 @@ struct Consensus: Equatable, Sendable {
     case .vote(let record): isValidBallot(record.promised) && (record.state.isBlank || isValidState(record.state))
     case .commit(let state): isValidState(state)
     case .submit(_, let batch): batch.after <= ceiling
-    case .pollAnswer(let response): isValidBallot(response.highest)
+    case .pollResponse(let response): isValidBallot(response.highestBallot)
     case .forwardingToken(_, let view, _): view.states.count == seatCount
     case .poll, .forwardingTokenWanted, .forward, .verdict: true
     }
   }
 
-  mutating func stored(
+  mutating func storeCompleted(
     shown: Stamp, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     var output = ConsensusOutput()
     updateActiveVoters(context)
-    voter?.acceptor.stored(at: context.time, into: &output)
+    voter?.acceptor.storeCompleted(at: context.time, into: &output)
     deliver(&output, shown: shown, context, using: &generator, into: &outbox)
     nextAdvance = context.time
   }
@@ -295,7 +295,7 @@ struct Consensus: Equatable, Sendable {
           precondition(vote == voter?.acceptor.synced, "a vote is on the disk first")
         }
         for address in addresses(of: recipient) {
-          if address == context.ourselves, let seat = voter?.seat {
+          if address == context.localAddress, let seat = voter?.seat {
             voter?.receive(
               message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
           } else {
@@ -334,7 +334,7 @@ struct Consensus: Equatable, Sendable {
 }
 
 extension ConsensusOperation {
-  fileprivate func outcome(of verdict: BatchVerdict) -> Answer {
+  fileprivate func outcome(of verdict: BatchVerdict) -> RequestResult {
     switch verdict {
     case .applied(var stamp): apply(to: &stamp)
     case .notApplied(let problem): .notApplied(problem)

@@ -17,7 +17,7 @@ struct Distance: Equatable, Sendable {
   }
 
   /// Records the round trip of a poll. An implausible send time is ignored.
-  mutating func addRoundTrip(sentAt: Instant, answeredAt now: Instant) {
+  mutating func addRoundTrip(sentAt: Instant, receivedAt now: Instant) {
     guard sentAt <= now, now - Distance.period < sentAt else { return }
     if periodEnd <= now {
       previousMinimum = currentMinimum

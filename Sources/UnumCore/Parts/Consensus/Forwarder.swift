@@ -134,7 +134,7 @@ struct Forwarder: Equatable, Sendable {
       resendBackoff = Forwarder.initialBackoff
     }
     guard sendAt <= now else { return false }
-    sendAt = now + resendBackoff.wait()
+    sendAt = now + resendBackoff.nextDelay()
     guard let batch, let voter else { return true }
     output.send(.forward(batch), toNode: voter)
     return false

@@ -43,7 +43,7 @@ struct PendingOperations: Equatable, Sendable {
   /// Puts as many groups into flight as fit into a datagram, and returns their operations.
   mutating func beginBatch() -> [ConsensusOperation] {
     precondition(!isInFlight, "one batch at a time")
-    var room = Wire.batchRoom
+    var room = Wire.maximumBatchSize
     let fittingGroups = waiting.prefix { group in
       room -= Wire.size(of: group.operations)
       return room >= 0

@@ -58,7 +58,7 @@ struct Proposer: Equatable, Sendable {
     self.ballot = ballot
     shownAtStart = shown
     sentAt = now
-    deadline = now + resendBackoff.wait()
+    deadline = now + resendBackoff.nextDelay()
     output.broadcast(.prepare(ballot))
   }
 
@@ -66,13 +66,14 @@ struct Proposer: Equatable, Sendable {
 
   // MARK: Messages
 
-  mutating func submitted(_ batch: Batch, by identity: UInt64, in seat: Int) {
+  mutating func batchReceived(_ batch: Batch, from identity: UInt64, in seat: Int) {
     inbox.removeAll { $0.seat == seat && $0.identity == identity }
     if inbox.count == Proposer.capacity { inbox.removeFirst() }
     inbox.append(Submission(seat: seat, identity: identity, batch: batch))
   }
 
-  mutating func voted(_ record: VoterRecord, in seat: Int, at now: Instant, into output: inout ConsensusOutput) {
+  mutating func voteReceived(_ record: VoterRecord, from seat: Int, at now: Instant, into output: inout ConsensusOutput)
+  {
     guard record.promised == ballot else { return }
     if isPreparing {
       promises.removeAll { $0.record.identity == record.identity }
@@ -110,7 +111,7 @@ struct Proposer: Equatable, Sendable {
       if blocker == nil { beginRoundIfReady(activeVoters, shown: shown, at: now, into: &output) }
     }
     if deadline <= now {
-      deadline = now + resendBackoff.wait()
+      deadline = now + resendBackoff.nextDelay()
       if let proposal {
         output.broadcast(.accept(ballot, proposal))
       } else {

@@ -6,7 +6,7 @@
 
 struct QuorumMonitor: Equatable, Sendable {
   private struct Entry: Equatable, Sendable {
-    var response: PollAnswer
+    var response: PollResponse
     var expiresAt: Instant
     var distance: Distance
   }
@@ -26,13 +26,14 @@ struct QuorumMonitor: Equatable, Sendable {
   }
 
   /// Stores a response. Of two members with one name, the one that holds the seat counts.
-  mutating func recordResponse(_ response: PollAnswer, from seat: Int, _ activeVoters: ActiveVoters, at now: Instant) {
+  mutating func recordResponse(_ response: PollResponse, from seat: Int, _ activeVoters: ActiveVoters, at now: Instant)
+  {
     if activeVoters.isDuplicated(seat), let previous = entries[seat]?.response, previous.holdsSeat {
       let isOtherDisk = response.identity != previous.identity
       if isOtherDisk, !response.holdsSeat { return }
     }
     var distance = entries[seat]?.distance ?? Distance()
-    distance.addRoundTrip(sentAt: response.askedAt, answeredAt: now)
+    distance.addRoundTrip(sentAt: response.pollSentAt, receivedAt: now)
     entries[seat] = Entry(response: response, expiresAt: now + window, distance: distance)
   }
 
@@ -111,7 +112,7 @@ struct QuorumMonitor: Equatable, Sendable {
     }
     // The voter is cut off if a majority is running, but neither we nor the voter reach one.
     guard activeVoters.hasMajority else { return .voting }
-    let eitherReachesMajority = responsiveSeats.count >= majority || response.heard.count >= majority
+    let eitherReachesMajority = responsiveSeats.count >= majority || response.responsiveSeats.count >= majority
     return eitherReachesMajority ? .voting : .cutOff
   }
 
@@ -120,17 +121,17 @@ struct QuorumMonitor: Equatable, Sendable {
   func mayHaveProposer(in ballot: Ballot, _ activeVoters: ActiveVoters) -> Bool {
     guard ballot != .zero, !activeVoters.isAway(ballot.seat) else { return false }
     if let response = entries[ballot.seat]?.response {
-      let predatesBallot = response.highest < ballot
+      let predatesBallot = response.highestBallot < ballot
       return response.isProposing || predatesBallot
     }
-    return entries.contains { $0?.response.heard.contains(ballot.seat) == true }
+    return entries.contains { $0?.response.responsiveSeats.contains(ballot.seat) == true }
   }
 
   /// The impasse that this ballot's proposer has reported, if any: why no round can commit although enough voters
   /// respond. Finding that out with a ballot of our own might take minutes.
   func impasse(in ballot: Ballot) -> ConsensusProblem? {
     guard ballot.seat != ownSeat, let response = entries[ballot.seat]?.response else { return nil }
-    guard response.isProposing, response.highest == ballot else { return nil }
+    guard response.isProposing, response.highestBallot == ballot else { return nil }
     return response.impasse
   }
 

@@ -11,7 +11,7 @@ struct Voter: Equatable, Sendable {
   private var poller: VoterPoller
   private var monitor: QuorumMonitor
   /// The highest ballot that we have seen. Batches go to its seat.
-  private(set) var highest: Ballot
+  private(set) var highestBallot: Ballot
   /// Whether we have seen a round after the bootstrap in which our disk held our seat.
   private var wasSeated: Bool
   /// Why no round can commit although enough voters respond, as our last attempt has shown.
@@ -29,7 +29,7 @@ struct Voter: Equatable, Sendable {
     submitter = BatchSubmitter(seat: seat, identity: record.identity)
     poller = VoterPoller(nonce: generator.next(), at: now)
     monitor = QuorumMonitor(ownSeat: seat, voters, window: settings.quorumWindow)
-    highest = record.promised
+    highestBallot = record.promised
     mayPreemptAt = now
     wasSeated = record.state.isPastBootstrap && record.state.holder(of: seat) == record.identity
   }
@@ -59,7 +59,7 @@ struct Voter: Equatable, Sendable {
 
   /// Why operations would fail now; nil if they should succeed.
   func problem(_ activeVoters: ActiveVoters, shown: Stamp) -> ConsensusProblem? {
-    let knownImpasse = impasse ?? monitor.impasse(in: highest)
+    let knownImpasse = impasse ?? monitor.impasse(in: highestBallot)
     if let knownImpasse, monitor.canBeginRound { return knownImpasse }
     guard isBootstrapped(activeVoters, shown: shown) else { return .notBootstrapped }
     guard monitor.hasQuorum(of: latestState, activeVoters) else {
@@ -80,28 +80,28 @@ struct Voter: Equatable, Sendable {
 
   func view(_ activeVoters: ActiveVoters) -> VoterView {
     let hasProposer = monitor.hasQuorum(of: latestState, activeVoters) && mayHaveProposer(activeVoters)
-    let proposerSeat = hasProposer ? highest.seat : nil
+    let proposerSeat = hasProposer ? highestBallot.seat : nil
     let states = activeVoters.addresses.indices.map { monitor.state(of: $0, in: latestState, activeVoters) }
     return VoterView(states: states, proposer: proposerSeat)
   }
 
   private func mayHaveProposer(_ activeVoters: ActiveVoters) -> Bool {
-    proposer.exists || monitor.mayHaveProposer(in: highest, activeVoters)
+    proposer.exists || monitor.mayHaveProposer(in: highestBallot, activeVoters)
   }
 
-  private func pollResponse(nonce: UInt64, sentAt: Instant, at now: Instant) -> PollAnswer {
-    var response = PollAnswer(
+  private func pollResponse(nonce: UInt64, sentAt: Instant, at now: Instant) -> PollResponse {
+    var response = PollResponse(
       nonce: nonce,
       identity: identity,
       accepted: acceptor.synced.accepted,
       round: acceptor.synced.state.round,
-      highest: highest,
+      highestBallot: highestBallot,
       disk: acceptor.health(at: now),
       holdsSeat: holdsSeat && hasSyncedState,
       isProposing: proposer.exists && monitor.canBeginRound,
-      heard: monitor.responsiveSeats,
+      responsiveSeats: monitor.responsiveSeats,
       impasse: impasse)
-    response.askedAt = sentAt
+    response.pollSentAt = sentAt
     return response
   }
 
@@ -145,17 +145,17 @@ struct Voter: Equatable, Sendable {
       recordBallot(record.promised, at: now, using: &generator)
       monitor.renewResponse(after: record, from: sender, at: now)
       let hadCommitted = proposer?.committed != nil
-      proposer?.voted(record, in: sender, at: now, into: &output)
+      proposer?.voteReceived(record, from: sender, at: now, into: &output)
       let isFirstCommit = !hadCommitted && proposer?.committed != nil
-      if isFirstCommit { outbox.report(.consensus(.proposing(ballot: highest.counter))) }
+      if isFirstCommit { outbox.report(.consensus(.proposing(ballot: highestBallot.counter))) }
     case .commit(let state): learn(state, isOurs: sender == seat, at: now, into: &output, &outbox)
-    case .submit(let identity, let batch): proposer?.submitted(batch, by: identity, in: sender)
+    case .submit(let identity, let batch): proposer?.batchReceived(batch, from: identity, in: sender)
     case .poll(let nonce, let sentAt):
       var response = pollResponse(nonce: nonce, sentAt: sentAt, at: now)
       response.quorumDistance = monitor.quorumDistance(of: latestState, activeVoters)
-      output.send(.pollAnswer(response), to: sender)
-    case .pollAnswer(let response):
-      recordBallot(response.highest, at: now, using: &generator)
+      output.send(.pollResponse(response), to: sender)
+    case .pollResponse(let response):
+      recordBallot(response.highestBallot, at: now, using: &generator)
       monitor.recordResponse(response, from: sender, activeVoters, at: now)
       switch poller.receive(response, from: sender, of: activeVoters.addresses.count, at: now, into: &output) {
       case .committed(let state):
@@ -166,9 +166,9 @@ struct Voter: Equatable, Sendable {
       }
     case .forwardingTokenWanted, .forwardingToken, .forward, .verdict: break
     }
-    precondition(highest >= acceptor.record.promised, "our next ballot is above our own promise")
+    precondition(highestBallot >= acceptor.record.promised, "our next ballot is above our own promise")
     if let ownBallot = proposer?.ballot {
-      precondition(ownBallot == highest, "we propose only in the highest ballot that we have seen")
+      precondition(ownBallot == highestBallot, "we propose only in the highest ballot that we have seen")
     }
   }
 
@@ -187,8 +187,8 @@ struct Voter: Equatable, Sendable {
 
   /// Keeps the highest ballot. A higher ballot than our own ends our time as the proposer.
   private mutating func recordBallot(_ ballot: Ballot, at now: Instant, using generator: inout Generator) {
-    guard ballot > highest else { return }
-    highest = ballot
+    guard ballot > highestBallot else { return }
+    highestBallot = ballot
     proposer = nil
     submitter.proposerChanged(at: now, using: &generator)
   }
@@ -205,7 +205,7 @@ struct Voter: Equatable, Sendable {
     if impasse != nil { return true }
     if isBehind(shown: shown) {
       // Catch up, but do not take over from a proposer that only other voters reach.
-      let reachesProposer = monitor.responsiveSeats.contains(highest.seat)
+      let reachesProposer = monitor.responsiveSeats.contains(highestBallot.seat)
       return reachesProposer || !mayHaveProposer(activeVoters)
     }
     // Publish a stamp that we have accepted but nobody shows. Its proposer may have confirmed it to a client and died.
@@ -227,7 +227,7 @@ struct Voter: Equatable, Sendable {
     // Until the node is authoritative, it does not know which stamp its proposals must stay above.
     guard isAuthoritative else { return false }
     guard !proposer.exists, monitor.canBeginRound else { return false }
-    let isFirstBallot = highest.counter == 0
+    let isFirstBallot = highestBallot.counter == 0
     guard isFirstBallot else { return true }
     // The very first ballot waits for all voters, as the bootstrap does. Until then no disk has promised anything, so
     // it is still safe to copy a disk.
@@ -239,7 +239,7 @@ struct Voter: Equatable, Sendable {
   private func takeoverTime(_ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool) -> Instant {
     guard mayBeginBallot(activeVoters, shown: shown, isAuthoritative: isAuthoritative) else { return .distantFuture }
     let timeoutAt = submitter.takeoverTime(
-      mayHaveProposer: mayHaveProposer(activeVoters), networkTime: monitor.networkTime(in: highest),
+      mayHaveProposer: mayHaveProposer(activeVoters), networkTime: monitor.networkTime(in: highestBallot),
       expectedRoundEnd: acceptor.expectedRoundEnd)
     guard wantsToPreempt(activeVoters) else { return timeoutAt }
     return min(timeoutAt, mayPreemptAt)
@@ -248,7 +248,7 @@ struct Voter: Equatable, Sendable {
   /// Whether our waiting clients would be served much faster if we were the proposer.
   private func wantsToPreempt(_ activeVoters: ActiveVoters) -> Bool {
     submitter.pending.isInFlight
-      && monitor.isProposerFar(in: highest, ownDistance: monitor.quorumDistance(of: latestState, activeVoters))
+      && monitor.isProposerFar(in: highestBallot, ownDistance: monitor.quorumDistance(of: latestState, activeVoters))
   }
 
   func deadline(_ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, now: Instant) -> Instant {
@@ -294,7 +294,7 @@ struct Voter: Equatable, Sendable {
       if mayPreemptAt <= now, wantsToPreempt(activeVoters) { mayPreemptAt = now + Voter.preemptionInterval }
       beginBallot(shown: shown, at: now, using: &generator, into: &output)
     }
-    submitter.send(to: highest.seat, at: now, into: &output)
+    submitter.send(to: highestBallot.seat, at: now, into: &output)
   }
 
   mutating func propose(
@@ -313,9 +313,9 @@ struct Voter: Equatable, Sendable {
   private mutating func beginBallot(
     shown: Stamp, at now: Instant, using generator: inout Generator, into output: inout ConsensusOutput
   ) {
-    let ballot = Ballot(counter: highest.counter + 1, seat: seat, random: generator.next())
+    let ballot = Ballot(counter: highestBallot.counter + 1, seat: seat, random: generator.next())
     recordBallot(ballot, at: now, using: &generator)
-    proposer = Proposer(highest, shown: shown, at: now, into: &output)
+    proposer = Proposer(highestBallot, shown: shown, at: now, into: &output)
   }
 
   /// The minimum time between our takeovers from a distant proposer. It limits takeovers while round trips fluctuate.

@@ -71,7 +71,7 @@ struct VoterPoller: Equatable, Sendable {
     } else {
       return
     }
-    resendAt = now + resendBackoff.wait()
+    resendAt = now + resendBackoff.nextDelay()
     let respondedSeats = poll?.respondedSeats ?? SeatSet()
     for seat in 0..<seats where !respondedSeats.contains(seat) {
       output.send(.poll(nonce: nonce, sentAt: now), to: seat)
@@ -93,7 +93,7 @@ struct VoterPoller: Equatable, Sendable {
 
   /// Counts a response. Once a quorum has confirmed our state, the reads get their result.
   mutating func receive(
-    _ response: PollAnswer, from seat: Int, of seats: Int, at now: Instant, into output: inout ConsensusOutput
+    _ response: PollResponse, from seat: Int, of seats: Int, at now: Instant, into output: inout ConsensusOutput
   ) -> Finding? {
     guard var poll, response.nonce == poll.nonce else { return nil }
     let wasConfirmed = poll.isConfirmed

@@ -49,7 +49,7 @@ struct ConnectionMonitor: Equatable, Sendable {
   /// Ample, even if all three monitored members end at once.
   private static let maximumInquiries = 16
   /// An inquiry gives up after about half a second. The machine may be gone, which the usual probe finds out.
-  private static let maximumInquiryPings = Settings.mostPingsNeeded + 4
+  private static let maximumInquiryPings = Settings.maximumPingsNeeded + 4
 
   var monitored: [Address] { connections.map(\.address) }
 
@@ -115,13 +115,13 @@ struct ConnectionMonitor: Equatable, Sendable {
 
   /// The members to monitor: the next ones after us in the ring, the nearest first.
   static func choose(_ context: Context) -> [Address] {
-    let localPosition = ringPosition(of: context.ourselves)
+    let localPosition = ringPosition(of: context.localAddress)
     let wantedCount = context.settings.monitoredMembers
     var nearest: [(distance: UInt64, address: Address)] = []
     for index in 0..<context.members.count {
       guard context.members[index].isActive, context.members[index].maySoonBeDialled else { continue }
       let address = context.members[index].address
-      guard address != context.ourselves else { continue }
+      guard address != context.localAddress else { continue }
 
       // The subtraction wraps around the ring.
       let distance = ringPosition(of: address) &- localPosition
@@ -156,7 +156,7 @@ struct ConnectionMonitor: Equatable, Sendable {
   }
 
   /// Handles the end of a connection that we did not close ourselves.
-  mutating func lostConnection(to address: Address, _ context: Context) {
+  mutating func connectionEnded(to address: Address, _ context: Context) {
     guard let index = connections.firstIndex(where: { $0.address == address }) else { return }
     connections[index].connectionEnded(at: context.time)
     startInquiry(into: address, context)
@@ -175,14 +175,14 @@ struct ConnectionMonitor: Equatable, Sendable {
 
   /// Records whether a member's port accepted our connection. An open port is dialled again: when the kernel ends a
   /// process, it may close the connection a moment before the port.
-  mutating func portAnswered(_ address: Address, isOpen: Bool) {
+  mutating func dialCompleted(to address: Address, isOpen: Bool) {
     guard let index = inquiries.firstIndex(where: { $0.address == address }) else { return }
     inquiries[index].isRefused = !isOpen
     inquiries[index].mustDial = isOpen
   }
 
   /// Ends the inquiry into a member that has sent us an ack.
-  mutating func answered(_ address: Address) {
+  mutating func ackReceived(from address: Address) {
     if !inquiries.isEmpty { inquiries.removeAll { $0.address == address } }
   }
 
@@ -218,7 +218,7 @@ struct ConnectionMonitor: Equatable, Sendable {
       inquiry.dialsLeft -= 1
     }
 
-    if inquiry.pings >= Settings.mostPingsNeeded {
+    if inquiry.pings >= Settings.maximumPingsNeeded {
       // Only the dial's result is still missing, so slow down.
       inquiry.deadline = context.time + max(inquiry.ackTimeout, context.settings.suspectPingInterval)
     } else if inquiry.pings >= pingsToAccuse {

@@ -11,13 +11,13 @@ extension FailureDetector {
     recordContact(from: incoming, &context, into: &outbox)
     let sender = incoming.message.sender
     let records = incoming.message.rumours
-    let isPulled = incoming.message.body.kind == .page && incoming.isFirstAnswer
+    let isPulled = incoming.message.body.kind == .page && incoming.isFirstResponse
     var corrections: [Record] = []
     var hints: [Record] = []
     var listChanged = false
     // The sender's own record comes first, because the others may name it as their accuser.
     for record in records where record.address == sender.address {
-      guard incoming.isOwnWord, record.incarnation == sender.incarnation else { continue }
+      guard incoming.isFirstHand, record.incarnation == sender.incarnation else { continue }
       _ = merge(
         record, from: sender.address, hints: &hints, listChanged: &listChanged, &context, using: &generator,
         into: &outbox)
@@ -58,13 +58,13 @@ extension FailureDetector {
     guard context.isLarge, let entry = context.members[member] else { return false }
     // Allow `mismatchGrace` and one `Context.window` for the member to pull, two windows for its pings, and one as a
     // margin.
-    let healingTime = context.settings.mismatchGrace + context.window * 4
+    let healingTime = context.settings.mismatchGrace + context.spreadWindow * 4
     return entry.wasDead(after: context.time - healingTime)
   }
 
   /// Whether this claim would make us suspect another member.
   private static func wouldStartSuspicion(_ claim: Record, _ context: Context) -> Bool {
-    guard claim.state.isAccusation, claim.address != context.ourselves else { return false }
+    guard claim.state.isAccusation, claim.address != context.localAddress else { return false }
     guard let current = context.record(of: claim.address) else { return false }
     return current.state == .alive && claim.outranks(current)
   }
@@ -89,22 +89,22 @@ extension FailureDetector {
       if hasNewCookie, !confirmsPort { needsVerification = true }
       context.members.observe(at: index) { $0.markVerified(verification, hasOwnPort: confirmsPort) }
     }
-    if needsVerification { outbox.tell(.doubt(sender.address, by: nil)) }
+    if needsVerification { outbox.tell(.verificationNeeded(sender.address, by: nil)) }
   }
 
   /// Records when we heard from a member, and which stamp it holds.
   func updateMemberStamp(from incoming: inout Incoming, _ context: inout Context) {
     guard let index = incoming.listedProcess(in: context) else { return }
-    let hasUsableStamp = incoming.isStampTaken(context) && !incoming.message.withholdsStamp
+    let hasUsableStamp = incoming.isStampAccepted(context) && !incoming.message.withholdsStamp
     let now = context.time
     let sender = incoming.message.sender
     let stamp = incoming.message.stamp
-    let requestSentAt = incoming.request?.asked
+    let requestSentAt = incoming.request?.sentAt
     incoming.previousStamp = context.members[index].stamp
     context.members.observe(at: index) { member in
-      member.spoke(at: now, durability: sender.durability, isLossy: sender.isLossy)
-      if let requestSentAt { member.ran(after: requestSentAt) }
-      if hasUsableStamp { member.showed(stamp) }
+      member.recordContact(at: now, durability: sender.durability, isLossy: sender.isLossy)
+      if let requestSentAt { member.extendLifespan(to: requestSentAt) }
+      if hasUsableStamp { member.recordStamp(stamp) }
     }
   }
 
@@ -121,12 +121,12 @@ extension FailureDetector {
     // A `join` and its responses may bypass our advertised address, so they do not show that members reach us there.
     let purpose = incoming.request?.purpose
     guard incoming.message.body != .join, purpose != .join, purpose != .reach else { return }
-    probe.heardMember()
+    probe.memberDatagramReceived()
     // Report once if the member sends from another address than it advertises, as behind a port mapping. That is
     // harmless, but would be confusing in a packet capture.
     guard incoming.hasCookie, incoming.source != incoming.sender else { return }
-    guard let index = incoming.member, !context.members[index].isElsewhere else { return }
-    context.members.observe(at: index) { $0.spokeFromElsewhere() }
+    guard let index = incoming.member, !context.members[index].hasUsedOtherSource else { return }
+    context.members.observe(at: index) { $0.recordOtherSource() }
     outbox.report(.memberElsewhere(name: context.members[index].name, incoming.sender, source: incoming.source))
   }
 
@@ -139,7 +139,7 @@ extension FailureDetector {
     _ claim: Record, from sender: Address, hints: inout [Record], listChanged: inout Bool, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) -> Record? {
-    if claim.address == context.ourselves { return mergeAboutLocalNode(claim, &context, into: &outbox) }
+    if claim.address == context.localAddress { return mergeAboutLocalNode(claim, &context, into: &outbox) }
     let changesBefore = context.members.changes
     defer { if context.members.changes != changesBefore { listChanged = true } }
     let current = context.record(of: claim.address)
@@ -148,14 +148,15 @@ extension FailureDetector {
     // invented member listed.
     if !isFirstHand, let current {
       let isNewIncarnation = claim.incarnation > current.incarnation
-      if isNewIncarnation, context.isSeconded(current.address) {
+      if isNewIncarnation, context.isCorroborated(current.address) {
         if !claim.state.isTombstone { suspicions.dispute(current.address) }
         return nil
       }
     }
     let isReachable = context.canReach(claim.address)
     let result = MergeResult(
-      claim, over: current, isOwnWord: isFirstHand, ceiling: context.ceiling.forHearsay, isReachable: isReachable)
+      claim, over: current, isFirstHand: isFirstHand, ceiling: context.ceiling.forSecondHandIncarnations,
+      isReachable: isReachable)
     switch result {
     case .known, .outdatedButAlive: suspicions.evidenceReported(in: claim, context)
     case .hint: hints.append(claim)
@@ -165,7 +166,7 @@ extension FailureDetector {
       if current == nil {
         hints.append(claim)
       } else if isReachable {
-        outbox.tell(.doubt(claim.address, by: sender))
+        outbox.tell(.verificationNeeded(claim.address, by: sender))
       }
     case .unreachable: outbox.counters.drop(.address)
     case .newcomer: admit(claim, because: .joined, &context, using: &generator, into: &outbox)
@@ -199,23 +200,23 @@ extension FailureDetector {
       let accusation = Suspicions.Accusation(
         accuser: claim.accuser, isConfirmed: isConfirmed, hasEvidence: claim.hasEvidence)
       suspect(
-        record, accusation, because: .told(by: claim.accuser ?? sender), &context, using: &generator, into: &outbox)
+        record, accusation, because: .reported(by: claim.accuser ?? sender), &context, using: &generator, into: &outbox)
     case .alive:
       let wasAlive = context.members[claim.address]?.state == .alive
-      let reason: StatusChangeReason = wasAlive ? .told(by: sender) : .refuted
+      let reason: StatusChangeReason = wasAlive ? .reported(by: sender) : .refuted
       change(to: record, because: reason, &context, using: &generator, into: &outbox)
       spread(Rumour(record, accuser: nil), context, into: &outbox)
     case .left:
-      let reason: StatusChangeReason = isFirstHand ? .announced : .told(by: sender)
+      let reason: StatusChangeReason = isFirstHand ? .announced : .reported(by: sender)
       change(to: record, because: reason, &context, using: &generator, into: &outbox)
       spread(Rumour(record, accuser: nil), context, into: &outbox)
       // A second-hand leave may be forged, so a few random nodes ping the member, which lets it refute.
       let pingProbability = FailureDetector.leaveVerifiers / Double(context.members.activeCount)
       if !isFirstHand, generator.chance(pingProbability) {
-        outbox.tell(.doubt(record.address, by: nil))
+        outbox.tell(.verificationNeeded(record.address, by: nil))
       }
     // `.stillDead`: the member was dead or had left already, and died in a later incarnation.
-    default: change(to: record, because: .told(by: sender), &context, using: &generator, into: &outbox)
+    default: change(to: record, because: .reported(by: sender), &context, using: &generator, into: &outbox)
     }
   }
 
@@ -234,48 +235,48 @@ extension FailureDetector {
     let mayHaveChanged = record != claim || losesVersion
     let canBeAsked = claim.state != .left && member.isActive && member.isReached
     if mayHaveChanged, canBeAsked {
-      outbox.tell(.doubt(claim.address, by: sender))
+      outbox.tell(.verificationNeeded(claim.address, by: sender))
     }
     return record
   }
 
   /// Lists a node that responds to a helper but not us, on that helper's report. We never send it anything but pings.
-  mutating func admitUnreached(
+  mutating func admitIndirectOnly(
     _ address: Address, incarnation: UInt64, by helper: Address, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
-    guard context.members.mayListUnreached, incarnation <= context.ceiling.forHearsay else { return }
+    guard context.members.mayListIndirectOnly, incarnation <= context.ceiling.forSecondHandIncarnations else { return }
     // It has not told us its name or its port yet.
     let record = Record(
       address: address, incarnation: incarnation, state: .alive, name: Wire.truncated(address.description), httpPort: 0)
     guard let index = context.members.index(of: address) else {
-      return admit(record, because: .told(by: helper), &context, using: &generator, into: &outbox)
+      return admit(record, because: .reported(by: helper), &context, using: &generator, into: &outbox)
     }
     guard record.outranks(context.members[index].record) else { return }
     context.members.observe(at: index) { $0.markVerified(.indirect) }
-    change(to: record, because: .told(by: helper), &context, using: &generator, into: &outbox)
+    change(to: record, because: .reported(by: helper), &context, using: &generator, into: &outbox)
   }
 
   // MARK: Corroborated members (see `AddressVerifier`)
 
   /// Lists a newcomer that two members have named, and passes the news on.
-  mutating func admitSeconded(
+  mutating func admitCorroborated(
     _ hint: Record, by reporter: Address, _ context: inout Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
-    guard !context.members.contains(hint.address), context.members.mayListSeconded else { return }
-    admit(hint, as: .seconded, because: .presumed(toldBy: reporter), &context, using: &generator, into: &outbox)
+    guard !context.members.contains(hint.address), context.members.mayListCorroborated else { return }
+    admit(hint, as: .corroborated, because: .presumed(reportedBy: reporter), &context, using: &generator, into: &outbox)
     guard context.isActive(hint.address) else { return }
     outbox.tell(.newcomer(Rumour(hint, accuser: nil)))
   }
 
   /// Suspects a corroborated member that has missed its verification. We tell no other member yet: all of them verify
   /// it, with two pings each, so where datagrams get lost some are bound to fail.
-  mutating func suspectSeconded(
+  mutating func suspectCorroborated(
     _ address: Address, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     guard let record = context.record(of: address), record.state == .alive else { return }
-    let accusation = Suspicions.Accusation(accuser: context.ourselves, isOurs: true, shouldGossip: false)
+    let accusation = Suspicions.Accusation(accuser: context.localAddress, isOurs: true, shouldGossip: false)
     suspect(record, accusation, because: .probeFailed, &context, using: &generator, into: &outbox)
   }
 
@@ -327,7 +328,7 @@ extension FailureDetector {
     _ address: Address, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     outbox.tell(.arrived(address))
-    probe.added(address, using: &generator)
+    probe.memberAdded(address, using: &generator)
     monitor.listChanged(context)
     if let size = context.settings.size, context.members.activeCount == size + 1 {
       outbox.report(.note(.sizeTooSmall(size: size)))
@@ -340,7 +341,7 @@ extension FailureDetector {
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     // After a move, our address may be that of a member that is still being probed or monitored.
-    guard claim.address != context.ourselves, let member = context.members[claim.address] else { return }
+    guard claim.address != context.localAddress, let member = context.members[claim.address] else { return }
     suspicions.begin(of: member, incarnation: claim.incarnation, accusation, context, using: &generator)
     outbox.counters.suspicions += 1
     var record = claim
@@ -358,7 +359,7 @@ extension FailureDetector {
   /// Queues a claim for gossip. While no member reaches us, we drop our own accusations: they would stay queued until
   /// the network recovers, and be outdated by then.
   func spread(_ rumour: Rumour, _ context: Context, into outbox: inout Outbox) {
-    if probe.isIsolated, rumour.accuser == context.ourselves { return }
+    if probe.isIsolated, rumour.accuser == context.localAddress { return }
     outbox.tell(.rumour(rumour))
   }
 

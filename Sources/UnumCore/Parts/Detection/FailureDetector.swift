@@ -62,7 +62,7 @@ struct FailureDetector: Equatable, Sendable {
   ) {
     let decisions = monitor.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
     for address in decisions.silent { probe.prioritize(address, context) }
-    let accusation = Suspicions.Accusation(accuser: context.ourselves, isOurs: true, hasEvidence: true)
+    let accusation = Suspicions.Accusation(accuser: context.localAddress, isOurs: true, hasEvidence: true)
     for address in decisions.accused {
       guard let record = context.record(of: address), record.state == .alive else { continue }
       suspect(record, accusation, because: .connectionLost, &context, using: &generator, into: &outbox)
@@ -76,7 +76,7 @@ struct FailureDetector: Equatable, Sendable {
     let results = suspicions.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
     // We also accuse a suspect that keeps missing our pings, as if it had failed our probe. Without this confirmation,
     // most suspicions would run for twice the minimum.
-    for address in results.unresponsive { confirm(address, by: context.ourselves, context, into: &outbox) }
+    for address in results.unresponsive { confirm(address, by: context.localAddress, context, into: &outbox) }
     for address in results.needingHelpers {
       let helpers = context.randomPeers(context.settings.helpers, using: &generator)
       outbox.ask(helpers, toPing: address, within: context.settings.probeTimeout)
@@ -87,7 +87,7 @@ struct FailureDetector: Equatable, Sendable {
       record.state = .dead
       outbox.counters.deaths += 1
       change(to: record, because: suspicion.reasonForDeath, &context, using: &generator, into: &outbox)
-      let rumour = Rumour(record, accuser: context.ourselves, hasEvidence: suspicion.evidence == .seen)
+      let rumour = Rumour(record, accuser: context.localAddress, hasEvidence: suspicion.evidence == .refused)
       spread(rumour, context, into: &outbox)
     }
   }
@@ -99,10 +99,10 @@ struct FailureDetector: Equatable, Sendable {
     guard let record = context.record(of: failure.target) else { return }
     outbox.counters.failedProbes += 1
     guard record.state == .alive else {
-      confirm(record.address, by: context.ourselves, context, into: &outbox)
+      confirm(record.address, by: context.localAddress, context, into: &outbox)
       return
     }
-    let accusation = Suspicions.Accusation(accuser: context.ourselves, missedPings: failure.pings, isOurs: true)
+    let accusation = Suspicions.Accusation(accuser: context.localAddress, missedPings: failure.pings, isOurs: true)
     suspect(record, accusation, because: .probeFailed, &context, using: &generator, into: &outbox)
   }
 
@@ -117,7 +117,7 @@ struct FailureDetector: Equatable, Sendable {
     updateIdentity(from: incoming, &context, into: &outbox)
     updateMemberStamp(from: &incoming, &context)
     let message = incoming.message
-    if let request = incoming.answered {
+    if let request = incoming.completedRequest {
       responseReceived(to: request, message, &context, using: &generator, into: &outbox)
     } else if let ack = Outgoing(acknowledging: message, at: incoming.replyAddress, with: corrections, context) {
       outbox.send(ack)
@@ -137,25 +137,27 @@ struct FailureDetector: Equatable, Sendable {
     let sender = message.sender.address
     switch message.body {
     case .ack:
-      let roundTrip = context.time - request.asked
-      outbox.counters.answered(after: roundTrip)
+      let roundTrip = context.time - request.sentAt
+      outbox.counters.recordRoundTrip(roundTrip)
       if let index = context.members.index(of: sender) {
-        context.members.answered(at: index, after: roundTrip, at: context.time)
+        context.members.ackReceived(fromMemberAt: index, after: roundTrip, at: context.time)
       }
-      suspicions.answered(sender)
-      monitor.answered(sender)
-      probe.answered(by: sender, asked: request.asked, context.settings)
-      if case .relay(let number) = request.purpose { relays.answered(number, by: message.sender, into: &outbox) }
+      suspicions.ackReceived(from: sender)
+      monitor.ackReceived(from: sender)
+      probe.ackReceived(from: sender, sentAt: request.sentAt, context.settings)
+      if case .relay(let number) = request.purpose {
+        relays.ackReceived(forRelay: number, from: message.sender, into: &outbox)
+      }
     case .indirectAck(let target, let incarnation):
       if let index = context.members.index(of: target), context.members[index].incarnation == incarnation {
-        context.members.observe(at: index) { $0.ran(after: request.asked) }
+        context.members.observe(at: index) { $0.extendLifespan(to: request.sentAt) }
       }
-      probe.helperAnswered(sender)
-      probe.answered(by: target, asked: nil, context.settings)
+      probe.helperResponded(sender)
+      probe.ackReceived(from: target, sentAt: nil, context.settings)
       helperReached(target, incarnation: incarnation, &context, using: &generator, into: &outbox)
-    case .nack: probe.helperAnswered(sender)
+    case .nack: probe.helperResponded(sender)
     case .misdirected where request.purpose == .probe:
-      guard let failure = probe.anotherAnswered(for: request.target, context) else { return }
+      guard let failure = probe.pingMisdirected(to: request.target, context) else { return }
       accuse(after: failure, &context, using: &generator, into: &outbox)
     default: break
     }
@@ -169,14 +171,14 @@ struct FailureDetector: Equatable, Sendable {
     guard let index = context.members.index(of: address) else { return }
     if context.members[index].isPresumed {
       // The member has missed our own pings by now, so list it as reachable only through helpers.
-      guard context.members.mayListUnreached else { return }
+      guard context.members.mayListIndirectOnly else { return }
       context.members.observe(at: index) { $0.markVerified(.indirect) }
     }
-    suspicions.answered(address)
+    suspicions.ackReceived(from: address)
     // An indirect-only member cannot send us its refutation, so we take its incarnation from the helper.
-    guard context.members[index].isUnreached else { return }
+    guard context.members[index].isIndirectOnly else { return }
     var record = context.members[index].record
-    if incarnation > record.incarnation, incarnation <= context.ceiling.forHearsay {
+    if incarnation > record.incarnation, incarnation <= context.ceiling.forSecondHandIncarnations {
       record.incarnation = incarnation
       record.state = .alive
       record.version = .unknown
@@ -190,7 +192,7 @@ struct FailureDetector: Equatable, Sendable {
   // MARK: Evidence from connections
 
   /// Handles a response to our notify: the connection is open, and a dead member keeps its tombstone.
-  mutating func notifyAnswered(by address: Address, _ context: inout Context) {
+  mutating func notifyDelivered(to address: Address, _ context: inout Context) {
     monitor.notifyDelivered(to: address, at: context.time)
     guard let index = context.members.index(of: address) else { return }
     let now = context.time
@@ -198,19 +200,19 @@ struct FailureDetector: Equatable, Sendable {
   }
 
   mutating func connectionEnded(to address: Address, _ context: Context) {
-    monitor.lostConnection(to: address, context)
+    monitor.connectionEnded(to: address, context)
     suspicions.evidenceReported(against: address, context)
   }
 
-  mutating func portAnswered(at address: Address, isOpen: Bool, _ context: Context) {
-    monitor.portAnswered(address, isOpen: isOpen)
-    suspicions.portAnswered(address, isOpen: isOpen, at: context.time)
+  mutating func dialCompleted(to address: Address, isOpen: Bool, _ context: Context) {
+    monitor.dialCompleted(to: address, isOpen: isOpen)
+    suspicions.dialCompleted(to: address, isOpen: isOpen, at: context.time)
   }
 
   // MARK: Ourselves
 
   /// Worsens the local health, because this process was paused for `stall` (Lifeguard).
-  mutating func stalled(for stall: Duration, _ settings: Settings) {
+  mutating func processStalled(for stall: Duration, _ settings: Settings) {
     probe.worsenHealth(by: 1, settings)
     refutation.shortenWaits(by: stall)
   }
@@ -230,7 +232,7 @@ struct FailureDetector: Equatable, Sendable {
 
   /// Forgets all other members.
   mutating func restart(_ context: inout Context) {
-    for index in (0..<context.members.count).reversed() where context.members[index].address != context.ourselves {
+    for index in (0..<context.members.count).reversed() where context.members[index].address != context.localAddress {
       context.members.remove(at: index)
     }
     suspicions.removeAll()

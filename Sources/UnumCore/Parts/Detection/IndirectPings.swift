@@ -32,7 +32,7 @@ struct IndirectPings: Equatable, Sendable {
     _ context: Context,
     into outbox: inout Outbox
   ) -> DropReason? {
-    guard target != context.ourselves, target != requester, context.isActive(requester) else { return .notMember }
+    guard target != context.localAddress, target != requester, context.isActive(requester) else { return .notMember }
     guard mayPing(target, isSilent: isSilent, context), outbox.allowPing(to: target, context) else {
       // Send a nack at once, because the requester would count a missing response against its local health.
       outbox.send(Outgoing(body: .nack, destination: requester, nonce: nonce))
@@ -52,7 +52,7 @@ struct IndirectPings: Equatable, Sendable {
   }
 
   /// Forwards the target's ack to the requester.
-  mutating func answered(_ number: UInt64, by target: Message.Sender, into outbox: inout Outbox) {
+  mutating func ackReceived(forRelay number: UInt64, from target: Message.Sender, into outbox: inout Outbox) {
     guard let index = relays.firstIndex(where: { $0.number == number }) else { return }
     let relay = relays.remove(at: index)
     let ack = Message.Body.indirectAck(target: target.address, incarnation: target.incarnation)
@@ -81,7 +81,7 @@ struct IndirectPings: Equatable, Sendable {
   /// third party, so such a target gets few pings or none.
   private func mayPing(_ target: Address, isSilent: Bool, _ context: Context) -> Bool {
     guard let member = context.members[target], member.isActive else { return false }
-    if member.isUnreached { return false }
+    if member.isIndirectOnly { return false }
     // We know a presumed member only from others' reports. `Outbox.allowPing` limits its pings further.
     if member.isPresumed, isSilent { return false }
     return true
@@ -90,7 +90,7 @@ struct IndirectPings: Equatable, Sendable {
   private func hasRoom(for requester: Address) -> Bool {
     guard relays.count < IndirectPings.capacity else { return false }
     let relaysForRequester = relays.count { $0.requester == requester }
-    return relaysForRequester < IndirectPings.perMember
+    return relaysForRequester < IndirectPings.maximumPerRequester
   }
 
   /// How long we keep a relay: as long as `PendingRequests` waits for the ack.
@@ -99,5 +99,5 @@ struct IndirectPings: Equatable, Sendable {
   static let capacity = 256
   /// The maximum number of relays for one requester, to leave room for the others. A member that gets no acks at all
   /// asks twice a period, which makes some twenty requests in `relayLifetime`.
-  static let perMember = 32
+  static let maximumPerRequester = 32
 }

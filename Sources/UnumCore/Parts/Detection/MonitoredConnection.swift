@@ -45,7 +45,7 @@ struct MonitoredConnection: Equatable, Sendable {
   mutating func connectionEnded(at now: Instant) {
     if case .open(let openedAt) = state, now - openedAt >= Self.stableLifetime { reconnectBackoff.reset() }
     state = .ended
-    nextPost = now + reconnectBackoff.wait()
+    nextPost = now + reconnectBackoff.nextDelay()
   }
 
   /// Skips the wait before reconnecting, because the member may just have restarted.

@@ -113,7 +113,7 @@ struct Probe: Equatable, Sendable {
     var chanceToMissAll = chanceToMissOne
     var pings = 1
     while chanceToMissAll > Probe.falsePositiveRate {
-      guard pings < Settings.mostPingsNeeded else { return .max }
+      guard pings < Settings.maximumPingsNeeded else { return .max }
       pings += 1
       chanceToMissAll *= chanceToMissOne
     }
@@ -144,7 +144,7 @@ struct Probe: Equatable, Sendable {
 
   /// Ends the probe successfully if the ack is from its target, and improves our local health by one point.
   /// - Parameter sentAt: when we sent the acknowledged ping; nil if the ack came through a helper.
-  mutating func answered(by address: Address, asked sentAt: Instant?, _ settings: Settings) {
+  mutating func ackReceived(from address: Address, sentAt: Instant?, _ settings: Settings) {
     guard let attempt, attempt.target == address else { return }
     updateLossEstimates(after: attempt, pingSentAt: sentAt, settings)
     // `begin` lengthened this period if the target is slow. With its ack here, the usual period is enough.
@@ -155,13 +155,13 @@ struct Probe: Equatable, Sendable {
   }
 
   /// Records that a member's datagram has reached us.
-  mutating func heardMember() {
+  mutating func memberDatagramReceived() {
     attempt?.hasReceivedDatagram = true
     isIsolated = false
   }
 
   /// Records a helper's ack or nack, which shows that datagrams get through both ways.
-  mutating func helperAnswered(_ address: Address) {
+  mutating func helperResponded(_ address: Address) {
     if let index = attempt?.helpers.firstIndex(where: { $0.address == address }) {
       attempt?.helpers[index].hasResponded = true
     }
@@ -169,7 +169,7 @@ struct Probe: Equatable, Sendable {
 
   /// Fails the probe of a member because another process responded at its address. This does not affect our local
   /// health. If the probe is over already, the member is probed again.
-  mutating func anotherAnswered(for address: Address, _ context: Context) -> Failure? {
+  mutating func pingMisdirected(to address: Address, _ context: Context) -> Failure? {
     if attempt?.target == address { return fail(context) }
     prioritize(address, context)
     return nil
@@ -178,14 +178,14 @@ struct Probe: Equatable, Sendable {
   /// Makes an alive member the next target, because it may be gone. If no probe is in progress, the next one starts at
   /// once. A probe in progress continues with its full timeout.
   mutating func prioritize(_ address: Address, _ context: Context) {
-    guard address != context.ourselves, context.members[address]?.state == .alive else { return }
+    guard address != context.localAddress, context.members[address]?.state == .alive else { return }
     order.prioritize(address)
     if attempt == nil { nextProbeAt = context.time }
   }
 
   /// Adds a member that joined or returned to the probe order.
-  mutating func added(_ address: Address, using generator: inout Generator) {
-    order.added(address, using: &generator)
+  mutating func memberAdded(_ address: Address, using generator: inout Generator) {
+    order.memberAdded(address, using: &generator)
   }
 
   /// Abandons the current probe. If an address is given, only a probe of that member is abandoned.
@@ -214,7 +214,7 @@ struct Probe: Equatable, Sendable {
     guard let target, let member = context.members[target] else { return }
     let stretch = healthMultiplier * context.timeoutMultiplier(for: member)
     // An address that only helpers have reached gets one ping, because it may belong to an uninvolved third party.
-    let maximumPings = member.isUnreached ? 1 : context.settings.directPings.count
+    let maximumPings = member.isIndirectOnly ? 1 : context.settings.directPings.count
     let attempt = Attempt(
       target: target, started: context.time, stretch: stretch, slowdown: context.slowdown, maximumPings: maximumPings)
     self.attempt = attempt
@@ -236,7 +236,7 @@ struct Probe: Equatable, Sendable {
   }
 
   private func hadRecentContact(with address: Address, _ context: Context) -> Bool {
-    guard let lastContact = context.members[address]?.heard else { return false }
+    guard let lastContact = context.members[address]?.lastContact else { return false }
     return context.time - lastContact <= context.settings.period
   }
 

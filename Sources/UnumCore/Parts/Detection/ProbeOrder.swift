@@ -20,7 +20,7 @@ struct ProbeOrder: Equatable, Sendable {
   mutating func prioritize(_ address: Address) { urgent = address }
 
   /// Inserts a new member at random into the rest of this round.
-  mutating func added(_ address: Address, using generator: inout Generator) {
+  mutating func memberAdded(_ address: Address, using generator: inout Generator) {
     guard !shuffled[position...].contains(address) else { return }
     let remaining = shuffled.count - position
     shuffled.insert(address, at: position + generator.below(remaining + 1))
@@ -34,7 +34,7 @@ struct ProbeOrder: Equatable, Sendable {
       return urgent
     }
     if let step = walkStep(context, localHealth: localHealth) {
-      return context.members.active(step, after: context.ourselves)
+      return context.members.active(step, after: context.localAddress)
     }
     // Search the rest of this round, and then one new round.
     for _ in 0..<2 {
@@ -43,7 +43,7 @@ struct ProbeOrder: Equatable, Sendable {
         position += 1
         if context.isActive(candidate) { return candidate }
       }
-      shuffled = context.members.active(except: context.ourselves)
+      shuffled = context.members.active(except: context.localAddress)
       generator.shuffle(&shuffled)
       position = 0
     }

@@ -26,11 +26,11 @@ struct Suspicion: Equatable, Sendable {
   enum Evidence: Equatable, Sendable {
     case none
     /// Evidence has been reported, and we have not dialled the port ourselves.
-    case told
+    case reported
     /// We are dialling the port.
     case dialling
     /// The port has refused our own connection.
-    case seen
+    case refused
     /// The suspect sent an ack, or its port accepts connections: the usual timeouts apply.
     case withdrawn
   }
@@ -50,11 +50,11 @@ struct Suspicion: Equatable, Sendable {
   /// Whether another member declared the suspect dead, which counts as all confirmations.
   private(set) var isConfirmed: Bool
   /// How many of our pings the suspect has missed since its last ack, not counting one that is still in flight.
-  private(set) var unanswered: Int
+  private(set) var missedPings: Int
   private var isAwaitingAck = false
   /// Whether the suspect has sent us an ack since the suspicion began, in any incarnation. If so, a bystander needs the
   /// full number of missed pings. Otherwise an attacker could keep reporting the death until a single ping gets lost.
-  var hasAnswered = false
+  var hasAcknowledged = false
   /// Whether others report a refutation that we cannot accept second-hand (see `MemberEntry.isCorroborated`).
   var isDisputed = false
   /// When the next ping is due. Deaths are declared only at these times, so that the previous ack has time to arrive.
@@ -68,7 +68,7 @@ struct Suspicion: Equatable, Sendable {
   private var bystander: BystanderSchedule?
 
   init(
-    of address: Address, incarnation: UInt64, accuser: Address?, isConfirmed: Bool, unanswered missedPings: Int,
+    of address: Address, incarnation: UInt64, accuser: Address?, isConfirmed: Bool, missedPings: Int,
     timeoutMultiplier: Double, firstPing: Duration, evidence: Evidence = .none, evidenceTimeout: Duration = .zero,
     at now: Instant
   ) {
@@ -77,7 +77,7 @@ struct Suspicion: Equatable, Sendable {
     startedAt = now
     if let accuser { accusers = [accuser] }
     self.isConfirmed = isConfirmed
-    self.unanswered = missedPings
+    self.missedPings = missedPings
     self.timeoutMultiplier = timeoutMultiplier
     self.evidence = evidence
     self.evidenceTimeout = evidenceTimeout
@@ -88,7 +88,7 @@ struct Suspicion: Equatable, Sendable {
 
   /// Adds an accuser, unless it is known already or we have enough. Returns whether it was added.
   /// - Parameter confirmationsNeeded: how many confirmations shrink the timeout to its minimum (Lifeguard's K).
-  mutating func confirm(by accuser: Address, wanted confirmationsNeeded: Int, at now: Instant) -> Bool {
+  mutating func confirm(by accuser: Address, confirmationsNeeded: Int, at now: Instant) -> Bool {
     let accusersNeeded = 1 + confirmationsNeeded
     guard !accusers.contains(accuser), accusers.count < accusersNeeded else { return false }
     accusers.append(accuser)
@@ -104,7 +104,7 @@ struct Suspicion: Equatable, Sendable {
 
   /// When the suspect's time to refute ends. The timeout shrinks from the maximum to the minimum with the logarithm of
   /// the confirmations (Lifeguard, section IV.B, formula (1)).
-  func expiry(wanted confirmationsNeeded: Int, _ settings: Settings) -> Instant {
+  func expiry(confirmationsNeeded: Int, _ settings: Settings) -> Instant {
     let maximum = Double(settings.suspicionMaximum.microseconds)
     let minimum = Double(settings.suspicionMinimum.microseconds)
     let timeout = maximum - (maximum - minimum) * progress(towards: confirmationsNeeded)
@@ -129,10 +129,10 @@ struct Suspicion: Equatable, Sendable {
 
   /// Records a witness's ping, and schedules the next one.
   /// - Parameter pingsNeeded: how many missed pings prove a death, together with a port that refuses.
-  mutating func pinged(interval: Duration, needed pingsNeeded: Int, _ settings: Settings, at now: Instant) {
+  mutating func pingSent(interval: Duration, pingsNeeded: Int, _ settings: Settings, at now: Instant) {
     isAwaitingAck = true
-    let isCheckingEvidence = evidence == .dialling || evidence == .seen
-    if isCheckingEvidence, unanswered < Settings.mostPingsNeeded {
+    let isCheckingEvidence = evidence == .dialling || evidence == .refused
+    if isCheckingEvidence, missedPings < Settings.maximumPingsNeeded {
       nextPing = now + intervalWithEvidence(pingsNeeded: pingsNeeded, settings, at: now)
     } else {
       nextPing = now + interval.scaled(by: timeoutMultiplier)
@@ -145,21 +145,21 @@ struct Suspicion: Equatable, Sendable {
     let earliestExpiry = startedAt + settings.suspicionMinimum.scaled(by: timeoutMultiplier)
     let mayExpireSoon = earliestExpiry <= now + evidenceTimeout
     let pingsBeforeDeath = mayExpireSoon ? settings.pingsBeforeDeath : pingsNeeded
-    let mayBeLastPing = unanswered + 1 >= pingsBeforeDeath
+    let mayBeLastPing = missedPings + 1 >= pingsBeforeDeath
     return mayBeLastPing ? evidenceTimeout : settings.evidenceInterval
   }
 
   /// Records the suspect's ack: whatever others say, it was alive a round trip ago.
-  mutating func answered() {
-    unanswered = 0
-    hasAnswered = true
+  mutating func ackReceived() {
+    missedPings = 0
+    hasAcknowledged = true
     isAwaitingAck = false
     if hasEvidence { evidence = .withdrawn }
   }
 
   /// Counts the last ping as missed, unless its ack has arrived.
-  mutating func pingWentUnanswered() {
-    if isAwaitingAck { unanswered += 1 }
+  mutating func ackDeadlinePassed() {
+    if isAwaitingAck { missedPings += 1 }
     isAwaitingAck = false
   }
 
@@ -169,17 +169,17 @@ struct Suspicion: Equatable, Sendable {
   var hasEvidence: Bool { evidence != .none && evidence != .withdrawn }
 
   var reasonForDeath: StatusChangeReason {
-    if evidence == .seen { return .portRefused(unansweredPings: unanswered) }
-    return .suspicionExpired(unansweredPings: unanswered)
+    if evidence == .refused { return .portRefused(missedPings: missedPings) }
+    return .suspicionExpired(missedPings: missedPings)
   }
 
   /// Whether the port refuses us and the suspect has missed this many pings.
-  func isProven(by pings: Int) -> Bool { evidence == .seen && unanswered >= pings }
+  func isProven(by pings: Int) -> Bool { evidence == .refused && missedPings >= pings }
 
   /// Records the first report of evidence, and brings the next ping forward.
   mutating func evidenceReported(at now: Instant) {
     guard evidence == .none else { return }
-    evidence = .told
+    evidence = .reported
     if isBystander {
       wakeBystander(at: now)
     } else {
@@ -191,12 +191,12 @@ struct Suspicion: Equatable, Sendable {
 
   mutating func dialStarted() { evidence = .dialling }
 
-  mutating func portAnswered(isOpen: Bool, at now: Instant) {
+  mutating func dialCompleted(isOpen: Bool, at now: Instant) {
     guard hasEvidence else { return }
     if isOpen {
       evidence = .withdrawn
     } else {
-      evidence = .seen
+      evidence = .refused
       // Act on the refusal soon, even if the next ping is a long way off.
       nextPing = min(nextPing, now + evidenceTimeout)
     }

@@ -35,8 +35,8 @@ struct Suspicions: Equatable, Sendable {
     /// us, which may belong to an uninvolved third party.
     fileprivate func evidence(against member: MemberEntry) -> Suspicion.Evidence {
       guard hasEvidence else { return .none }
-      if isOurs { return .seen }
-      return member.maySoonBeDialled ? .told : .none
+      if isOurs { return .refused }
+      return member.maySoonBeDialled ? .reported : .none
     }
   }
 
@@ -82,13 +82,13 @@ struct Suspicions: Equatable, Sendable {
     let firstPingDelay = Suspicions.firstPingDelay(after: accusation, context, using: &generator)
     var suspicion = Suspicion(
       of: member.address, incarnation: incarnation, accuser: accusation.accuser, isConfirmed: accusation.isConfirmed,
-      unanswered: accusation.missedPings, timeoutMultiplier: context.timeoutMultiplier(for: member),
+      missedPings: accusation.missedPings, timeoutMultiplier: context.timeoutMultiplier(for: member),
       firstPing: firstPingDelay, evidence: accusation.evidence(against: member),
       evidenceTimeout: context.evidenceTimeout(for: member), at: context.time)
     if !accusation.isOurs, !Suspicions.isWitness(of: member.address, context) {
-      suspicion.becomeBystander(delay: context.turn(using: &generator), context.settings)
+      suspicion.becomeBystander(delay: context.spreadDelay(using: &generator), context.settings)
     }
-    suspicion.hasAnswered = self[member.address]?.hasAnswered ?? false
+    suspicion.hasAcknowledged = self[member.address]?.hasAcknowledged ?? false
     table[member.address] = suspicion
   }
 
@@ -111,7 +111,7 @@ struct Suspicions: Equatable, Sendable {
   /// often fail with it.
   static func isWitness(of suspect: Address, _ context: Context) -> Bool {
     guard context.isLarge else { return true }
-    let pairHash = Hash.mix(Membership.hash(of: suspect) &+ Hash.mix(Membership.hash(of: context.ourselves)))
+    let pairHash = Hash.mix(Membership.hash(of: suspect) &+ Hash.mix(Membership.hash(of: context.localAddress)))
     return pairHash % UInt64(context.members.activeCount) < context.settings.witnesses
   }
 
@@ -123,7 +123,8 @@ struct Suspicions: Equatable, Sendable {
   /// member's record, so nothing else would gossip it.
   mutating func confirm(_ address: Address, by accuser: Address, _ context: Context) -> Rumour? {
     guard var suspicion = table[address] else { return nil }
-    let wasAdded = suspicion.confirm(by: accuser, wanted: Suspicions.confirmationsNeeded(context), at: context.time)
+    let wasAdded = suspicion.confirm(
+      by: accuser, confirmationsNeeded: Suspicions.confirmationsNeeded(context), at: context.time)
     guard wasAdded else { return nil }
     table[address] = suspicion
     return Rumour(address: address, incarnation: suspicion.incarnation, state: .suspect, accuser: accuser)
@@ -138,7 +139,7 @@ struct Suspicions: Equatable, Sendable {
   /// Whether this member is suspect, and has missed our last ping.
   func isSilent(_ address: Address) -> Bool {
     guard let suspicion = table[address] else { return false }
-    return suspicion.unanswered > 0
+    return suspicion.missedPings > 0
   }
 
   /// Records the evidence against a suspect, if the accuser in this record has any.
@@ -153,8 +154,8 @@ struct Suspicions: Equatable, Sendable {
     table[address]?.evidenceReported(at: context.time)
   }
 
-  mutating func portAnswered(_ address: Address, isOpen: Bool, at now: Instant) {
-    table[address]?.portAnswered(isOpen: isOpen, at: now)
+  mutating func dialCompleted(to address: Address, isOpen: Bool, at now: Instant) {
+    table[address]?.dialCompleted(isOpen: isOpen, at: now)
   }
 
   /// Handles each suspect whose next ping is due: either its suspicion ends in a death, or we go on pinging it.
@@ -164,11 +165,11 @@ struct Suspicions: Equatable, Sendable {
     var results = PingResults()
     for var suspicion in table.due(at: context.time) {
       defer { table[suspicion.address] = suspicion }
-      suspicion.pingWentUnanswered()
-      if suspicion.unanswered == context.settings.pingsBeforeDeath { results.unresponsive.append(suspicion.address) }
+      suspicion.ackDeadlinePassed()
+      if suspicion.missedPings == context.settings.pingsBeforeDeath { results.unresponsive.append(suspicion.address) }
 
-      let expiry = suspicion.expiry(wanted: confirmationsNeeded, context.settings)
-      let hasMissedEnough = suspicion.unanswered >= pingsBeforeDeath(for: suspicion, pingsNeeded: pingsNeeded, context)
+      let expiry = suspicion.expiry(confirmationsNeeded: confirmationsNeeded, context.settings)
+      let hasMissedEnough = suspicion.missedPings >= pingsBeforeDeath(for: suspicion, pingsNeeded: pingsNeeded, context)
       let hasExpired = hasMissedEnough && expiry <= context.time
       if hasExpired || suspicion.isProven(by: pingsNeeded) {
         results.expired.append(suspicion.address)
@@ -187,13 +188,13 @@ struct Suspicions: Equatable, Sendable {
 
   /// How many pings the suspect must miss before the suspicion can expire.
   private func pingsBeforeDeath(for suspicion: Suspicion, pingsNeeded: Int, _ context: Context) -> Int {
-    if suspicion.isDisputed, context.isSeconded(suspicion.address) { return Suspicions.pingsIfDisputed }
+    if suspicion.isDisputed, context.isCorroborated(suspicion.address) { return Suspicions.pingsIfDisputed }
     let usualPings = context.settings.pingsBeforeDeath
-    let isCheckingReportedDeath = suspicion.isBystander && suspicion.isConfirmed && !suspicion.hasAnswered
+    let isCheckingReportedDeath = suspicion.isBystander && suspicion.isConfirmed && !suspicion.hasAcknowledged
     guard isCheckingReportedDeath else { return usualPings }
     // One ping is enough, unless lost or late acks have raised `pingsNeeded`. We take the factor by which it has risen,
     // rounded up.
-    let cappedPings = min(pingsNeeded, Settings.mostPingsNeeded)
+    let cappedPings = min(pingsNeeded, Settings.maximumPingsNeeded)
     return (cappedPings - 1) / usualPings + 1
   }
 
@@ -201,7 +202,7 @@ struct Suspicions: Equatable, Sendable {
   private mutating func checkReportedEvidence(
     _ suspicion: inout Suspicion, _ context: Context, into outbox: inout Outbox
   ) {
-    guard suspicion.evidence == .told, !suspicion.isBystander else { return }
+    guard suspicion.evidence == .reported, !suspicion.isBystander else { return }
     guard let member = context.members[suspicion.address], member.mayBeDialled else { return }
     guard dialLimiter.take(at: context.time) else { return }
     suspicion.dialStarted()
@@ -210,25 +211,26 @@ struct Suspicions: Equatable, Sendable {
 
   private func ping(_ suspicion: inout Suspicion, pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) {
     let address = suspicion.address
-    let interval = context.isUnreached(address) ? Suspicions.indirectOnlyInterval : context.settings.suspectPingInterval
+    let interval =
+      context.isIndirectOnly(address) ? Suspicions.indirectOnlyInterval : context.settings.suspectPingInterval
     if suspicion.isBystander {
-      suspicion.bystanderPingSent(window: max(context.window, interval), context)
+      suspicion.bystanderPingSent(window: max(context.spreadWindow, interval), context)
     } else {
-      suspicion.pinged(interval: interval, needed: pingsNeeded, context.settings, at: context.time)
+      suspicion.pingSent(interval: interval, pingsNeeded: pingsNeeded, context.settings, at: context.time)
     }
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 
   /// Whether to ask helpers along with this ping. If so, this takes a token from the rate limiter.
   private mutating func allowHelpers(for suspicion: Suspicion, _ context: Context) -> Bool {
-    guard suspicion.unanswered >= Suspicions.pingsBeforeHelpers else { return false }
+    guard suspicion.missedPings >= Suspicions.pingsBeforeHelpers else { return false }
     guard let member = context.members[suspicion.address], !member.isReached else { return false }
     return helperLimiter.take(at: context.time)
   }
 
-  mutating func answered(_ address: Address) {
+  mutating func ackReceived(from address: Address) {
     guard !table.isEmpty else { return }
-    table[address]?.answered()
+    table[address]?.ackReceived()
   }
 
   /// How many pings go without helpers, as in a probe. With fewer, one lost datagram would make a member indirect-only.

@@ -31,7 +31,7 @@ struct AntiEntropy: Equatable, Sendable {
     let tries: Int
     /// How many peers we may still ask for this page, including this one.
     let peersLeft: Int
-    let due: Instant
+    let deadline: Instant
     /// Whether one of its pages changed our list.
     fileprivate(set) var didChangeList: Bool
     /// How many pages have arrived.
@@ -54,7 +54,7 @@ struct AntiEntropy: Equatable, Sendable {
   private var lastPullNumber: UInt64 = 0
   /// Whether our list is out of date after a rejoin. Until we have pulled a new one, we serve no pulls.
   private(set) var isRestarting = false
-  private(set) var pathSize: PathMTU
+  private(set) var pathMTU: PathMTU
   /// Until when we count as a new node, and the latest time to which that may be extended.
   private var newUntil: Instant
   private let newAtMostUntil: Instant
@@ -70,7 +70,7 @@ struct AntiEntropy: Equatable, Sendable {
     newAtMostUntil = now + AntiEntropy.maximumNewNodePeriod
     longPulls = TokenBucket(perSecond: AntiEntropy.recordRate, burst: AntiEntropy.recordRate, at: now)
     backoff = AntiEntropy.quickInterval
-    pathSize = PathMTU(at: now)
+    pathMTU = PathMTU(at: now)
   }
 
   /// Whether this node has just joined.
@@ -101,7 +101,7 @@ struct AntiEntropy: Equatable, Sendable {
   }
 
   func deadline(_ settings: Settings) -> Instant {
-    if let pull { return pull.due }
+    if let pull { return pull.deadline }
     guard let difference else { return .distantFuture }
     if let pingSentAt = difference.pingSentAt { return pingSentAt + AntiEntropy.comparisonTimeout }
     return max(difference.since + grace(from: difference.since, settings), notBefore)
@@ -121,7 +121,7 @@ struct AntiEntropy: Equatable, Sendable {
   }
 
   /// Pulls from a node that has just acked our `join`, unless we pulled a moment ago.
-  mutating func met(_ peer: Address, _ context: Context, into outbox: inout Outbox) {
+  mutating func joinAcknowledged(by peer: Address, _ context: Context, into outbox: inout Outbox) {
     guard pull == nil, notBefore <= context.time else { return }
     pull(from: peer, after: nil, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
   }
@@ -131,12 +131,12 @@ struct AntiEntropy: Equatable, Sendable {
     if var peer = peerToAsk(at: context.time, context.settings) {
       if context.isLarge, isNew(at: context.time) {
         // Choose a random member instead, to spread the load of a mass start.
-        peer = context.members.active(generator.next(), after: context.ourselves) ?? peer
+        peer = context.members.active(generator.next(), after: context.localAddress) ?? peer
         difference?.peer = peer
       }
       if context.isActive(peer) { outbox.ask(.ping(target: peer), peer, for: .comparison) }
     }
-    guard let current = pull, current.due <= context.time else { return }
+    guard let current = pull, current.deadline <= context.time else { return }
     if current.tries < context.settings.pageTries {
       pull(
         from: current.peer, after: current.after, tries: current.tries + 1, peersLeft: current.peersLeft, context,
@@ -144,7 +144,7 @@ struct AntiEntropy: Equatable, Sendable {
     } else if current.peersLeft > 1, let other = context.randomPeers(1, except: current.peer, using: &generator).first {
       pull(from: other, after: current.after, peersLeft: current.peersLeft - 1, context, into: &outbox)
     } else {
-      ended(learnt: current.didChangeList, at: context.time, context.settings)
+      endPull(didChangeList: current.didChangeList, at: context.time, context.settings)
     }
   }
 
@@ -161,7 +161,7 @@ struct AntiEntropy: Equatable, Sendable {
     if didChangeList { current.didChangeList = true }
     current.pages += 1
     pull = current
-    pathSize.receivedPage(afterTries: current.tries, at: context.time, settings)
+    pathMTU.pageReceived(afterTries: current.tries, at: context.time, settings)
     // The pages are limited and each must advance the cursor, or an attacker could keep us pulling for ever.
     let maximumPages = settings.maximumMembers / AntiEntropy.minimumRecordsPerPage
     let mayContinue = current.pages < maximumPages && current.isAdvanced(by: lastAddress)
@@ -169,7 +169,7 @@ struct AntiEntropy: Equatable, Sendable {
       // Stay with this peer: while many nodes join, most others know little, and would end the pull early.
       pull(from: current.peer, after: lastAddress, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
     } else {
-      ended(learnt: current.didChangeList, at: context.time, settings)
+      endPull(didChangeList: current.didChangeList, at: context.time, settings)
     }
   }
 
@@ -189,7 +189,7 @@ struct AntiEntropy: Equatable, Sendable {
   }
 
   /// Returns to large datagrams, because a large page has come, even if too late for its pull.
-  mutating func receivedLargePage(at now: Instant) { pathSize = PathMTU(at: now) }
+  mutating func largePageReceived(at now: Instant) { pathMTU = PathMTU(at: now) }
 
   /// Starts over, because our list is out of date. If there is nobody to join, we still serve pulls with it.
   mutating func restart(at now: Instant, _ settings: Settings, canJoin: Bool) {
@@ -294,9 +294,9 @@ struct AntiEntropy: Equatable, Sendable {
     lastPullNumber += 1
     pull = Pull(
       peer: peer, after: after, number: lastPullNumber, tries: tries, peersLeft: peersLeft,
-      due: context.time + timeout,
+      deadline: context.time + timeout,
       didChangeList: pull?.didChangeList ?? false, pages: pull?.pages ?? 0)
-    let size = pathSize.sizeOfPull(ofTry: tries, at: context.time)
+    let size = pathMTU.sizeOfPull(ofTry: tries, at: context.time)
     let buckets = context.members.buckets(foldedTo: PathMTU.buckets(in: size))
     var request = Outgoing(
       body: .pull(after: after, buckets: buckets), destination: peer, purpose: .pull(lastPullNumber))
@@ -306,7 +306,7 @@ struct AntiEntropy: Equatable, Sendable {
   }
 
   /// Ends a pull. The next one may start after the usual interval, or much later if this one changed nothing.
-  mutating func ended(learnt didChangeList: Bool, at now: Instant, _ settings: Settings) {
+  mutating func endPull(didChangeList: Bool, at now: Instant, _ settings: Settings) {
     let interval = interval(at: now, settings)
     if didChangeList {
       backoff = interval

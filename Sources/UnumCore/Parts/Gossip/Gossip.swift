@@ -2,16 +2,16 @@
 // replies to senders that are behind, anti-entropy, and posts to `/notify`.
 
 struct Gossip: Equatable, Sendable {
-  private(set) var push: StampPush
+  private(set) var stampPush: StampPush
   var rumours = RumourQueue()
-  private var newsRounds: RumourPush
+  private var rumourPush: RumourPush
   private(set) var antiEntropy: AntiEntropy
   private var ticker: NotifyTicker
   private(set) var deadMembers = DeadMemberNotifier()
 
   init(at now: Instant, _ settings: Settings, using generator: inout Generator) {
-    push = StampPush(at: now, settings)
-    newsRounds = RumourPush(at: now, settings)
+    stampPush = StampPush(at: now, settings)
+    rumourPush = RumourPush(at: now, settings)
     antiEntropy = AntiEntropy(at: now, settings)
     // A random phase; otherwise nodes that start together would notify together for ever.
     let phase = generator.below(Int(max(settings.notifyInterval.microseconds, 1)))
@@ -23,7 +23,7 @@ struct Gossip: Equatable, Sendable {
   /// Pushes a claim to a few members, and puts it on every datagram for a while.
   mutating func spread(_ rumour: Rumour, _ context: Context) {
     enqueue(rumour, context)
-    if Gossip.isUrgent(rumour, context) { newsRounds.added(context) }
+    if Gossip.isUrgent(rumour, context) { rumourPush.rumourAdded(context) }
   }
 
   /// Whether to push a rumour. Suspicions and refutations of a flapping member are only piggybacked: otherwise one slow
@@ -47,20 +47,21 @@ struct Gossip: Equatable, Sendable {
   /// newcomers a second count as ordinary churn, unless this node has only just joined.
   mutating func announce(_ newcomer: Rumour, _ context: Context) {
     let expectsChurn = context.isLarge && !antiEntropy.isNew(at: context.time)
-    let isPushed = newsRounds.allowNewcomerPush(expectingChurn: expectsChurn, at: context.time)
+    let isPushed = rumourPush.allowNewcomerPush(expectingChurn: expectsChurn, at: context.time)
     if isPushed || !context.isLarge { enqueue(newcomer, context) }
-    if isPushed { newsRounds.added(context) }
+    if isPushed { rumourPush.rumourAdded(context) }
   }
 
   /// Pushes our stamp. A lone node has nobody to push to; a newcomer will cause a push anyway.
   mutating func stampChanged(because cause: PushCause, _ context: Context) {
-    if context.members.count > 1 { push.changed(cause, at: context.time, context.settings) }
+    if context.members.count > 1 { stampPush.stampChanged(because: cause, at: context.time, context.settings) }
   }
 
-  mutating func stampRepeated() { push.receivedDuplicate() }
+  mutating func stampRepeated() { stampPush.duplicateReceived() }
 
   mutating func membersChanged(byArrival: Bool, _ context: Context) {
-    antiEntropy.listChanged(window: context.window, slowdown: context.slowdown, at: context.time, context.settings)
+    antiEntropy.listChanged(
+      window: context.spreadWindow, slowdown: context.slowdown, at: context.time, context.settings)
     guard byArrival else { return }
     antiEntropy.memberArrived(at: context.time)
     deadMembers.memberArrived(context)
@@ -109,7 +110,7 @@ struct Gossip: Equatable, Sendable {
     case .ping, .join: break
     case .pull:
       let page = page(
-        answering: incoming.message, at: incoming.replyAddress, limit: incoming.size, prepare: prepare, context)
+        inResponseTo: incoming.message, at: incoming.replyAddress, limit: incoming.size, prepare: prepare, context)
       if let page { outbox.send(page) }
     default: reply(to: incoming, missingRecords: missingRecords, stamp: stamp, context, into: &outbox)
     }
@@ -126,13 +127,13 @@ struct Gossip: Equatable, Sendable {
   private mutating func pull(
     after incoming: Incoming, didChangeList: Bool, _ context: Context, into outbox: inout Outbox
   ) {
-    switch (incoming.message.body, incoming.answered?.purpose) {
+    switch (incoming.message.body, incoming.completedRequest?.purpose) {
     case (.ack, .join?) where context.isActive(incoming.sender):
-      antiEntropy.met(incoming.sender, context, into: &outbox)
+      antiEntropy.joinAcknowledged(by: incoming.sender, context, into: &outbox)
     case (.page(let more), .pull(let number)?):
-      if incoming.size > Wire.safePlainSize { antiEntropy.receivedLargePage(at: context.time) }
+      if incoming.size > Wire.safePlainSize { antiEntropy.largePageReceived(at: context.time) }
       // A page may begin with an accusation of us, which is not in address order.
-      let lastAddress = incoming.message.rumours.map(\.address).filter { $0 != context.ourselves }.max()
+      let lastAddress = incoming.message.rumours.map(\.address).filter { $0 != context.localAddress }.max()
       antiEntropy.pageReceived(
         ofPull: number, more: more, lastAddress: lastAddress, didChangeList: didChangeList, context, into: &outbox)
     default: break
@@ -147,12 +148,13 @@ struct Gossip: Equatable, Sendable {
     var records = missingRecords
     if message.sender.wantsIntroduction { records.append(context.ownRecord) }
     guard Gossip.senderNeeds(stamp, after: message) || !records.isEmpty else { return }
-    guard push.allowsReply(at: context.time) else { return }
+    guard stampPush.takeReplyToken(at: context.time) else { return }
     // If the sender may be forged, reply with no more bytes than it sent, to prevent amplification.
-    let limit = incoming.isOwnWord ? nil : incoming.size
+    let limit = incoming.isFirstHand ? nil : incoming.size
     outbox.send(
       Outgoing(
-        body: .gossip, destination: incoming.replyAddress, recipient: incoming.sender, first: records, limit: limit))
+        body: .gossip, destination: incoming.replyAddress, recipient: incoming.sender, priorityRecords: records,
+        limit: limit))
   }
 
   /// Whether the sender of this message is behind, and should get our stamp in a reply.
@@ -175,7 +177,7 @@ struct Gossip: Equatable, Sendable {
   /// The response to a pull: a page of our member list. Nil if the message is not a pull, or our list is out of date.
   /// - Parameter prepare: gives a record the form in which it is sent.
   mutating func page(
-    answering message: Message, at destination: Address, limit: Int, prepare: (Record) -> Record, _ context: Context
+    inResponseTo message: Message, at destination: Address, limit: Int, prepare: (Record) -> Record, _ context: Context
   ) -> Outgoing? {
     guard case .pull(let after, let buckets) = message.body, !antiEntropy.isRestarting else { return nil }
     let recipient = message.sender.address
@@ -186,20 +188,20 @@ struct Gossip: Equatable, Sendable {
     let page = antiEntropy.makePage(for: message, after: after, buckets, room: room, prepare: prepare, context)
     return Outgoing(
       body: .page(more: page.more), destination: destination, nonce: message.nonce, recipient: recipient,
-      first: page.records, limit: limit, isBrief: true)
+      priorityRecords: page.records, limit: limit, isBrief: true)
   }
 
   // MARK: Notifies
 
   /// Records a response to our notify, and returns whether it came from the member. A dead member's address may belong
   /// to anybody by now, so there only an accepted notify counts, and not, for example, a demand for a token.
-  mutating func notifyAnswered(by address: Address, isTaken: Bool, _ context: Context) -> Bool {
+  mutating func notifyDelivered(to address: Address, isTaken: Bool, _ context: Context) -> Bool {
     guard isTaken || context.isActive(address) else { return false }
     deadMembers.notifyDelivered(to: address, context)
     return true
   }
 
-  mutating func dropped(_ reason: DropReason, from source: Address, _ context: Context) {
+  mutating func datagramDropped(_ reason: DropReason, from source: Address, _ context: Context) {
     deadMembers.datagramDropped(reason, from: source, context)
   }
 
@@ -207,7 +209,7 @@ struct Gossip: Equatable, Sendable {
 
   @inline(__always)
   func deadline(_ settings: Settings) -> Instant {
-    min(min(antiEntropy.deadline(settings), ticker.deadline), min(push.deadline, newsRounds.deadline))
+    min(min(antiEntropy.deadline(settings), ticker.deadline), min(stampPush.deadline, rumourPush.deadline))
   }
 
   /// Runs anti-entropy, notifies and pushes, if they are due.
@@ -221,12 +223,12 @@ struct Gossip: Equatable, Sendable {
       let livePeers = ticker.tick(held, context, using: &generator, into: &outbox)
       deadMembers.tick(held, livePeerCount: livePeers.count, context, using: &generator, into: &outbox)
     }
-    let round = push.advance(held.stamp, loss: loss, context, using: &generator)
+    let round = stampPush.advance(held.stamp, loss: loss, context, using: &generator)
     let body: Message.Body = round.isDirectMail ? .directMail : .gossip
     for receiver in round.receivers {
       outbox.send(Outgoing(body: body, destination: receiver))
     }
-    for receiver in newsRounds.advance(rumours: rumours.count, context, using: &generator) {
+    for receiver in rumourPush.advance(rumours: rumours.count, context, using: &generator) {
       outbox.send(Outgoing(body: .gossip, destination: receiver))
     }
   }
@@ -239,7 +241,7 @@ struct Gossip: Equatable, Sendable {
   }
 
   /// Drops the rumours, which may be about our former address.
-  mutating func moved() { rumours = RumourQueue() }
+  mutating func localAddressChanged() { rumours = RumourQueue() }
 
   mutating func leave() { ticker.stop() }
 }

@@ -18,7 +18,7 @@ struct NotifyTicker: Equatable, Sendable {
     deadline = context.time + context.settings.notifyInterval
 
     let members = context.members.random(context.settings.notifyFanout, using: &generator) { member in
-      member.address != context.ourselves && member.mayBeDialled
+      member.address != context.localAddress && member.mayBeDialled
     }
     outbox.notify(members, of: current, context)
 

@@ -25,7 +25,7 @@ struct PathMTU: Equatable, Sendable {
   }
 
   /// Records a page that arrived after this many tries. A pull that gets no response says nothing about sizes.
-  mutating func receivedPage(afterTries tries: Int, at now: Instant, _ settings: Settings) {
+  mutating func pageReceived(afterTries tries: Int, at now: Instant, _ settings: Settings) {
     if tries > 1 { smallUntil = now + settings.smallPathLifetime }
   }
 

@@ -27,7 +27,7 @@ struct RumourPush: Equatable, Sendable {
   }
 
   /// Schedules a first round for a new rumour.
-  mutating func added(_ context: Context) {
+  mutating func rumourAdded(_ context: Context) {
     unpushedCount += 1
     schedule(context)
   }
@@ -65,11 +65,11 @@ struct RumourPush: Equatable, Sendable {
     let settings = context.settings
     if unpushedCount > 0 {
       let spacing = context.isLarge ? RumourPush.largeClusterSpacing : settings.pushSpacing
-      let allowedAt = tokens.ready(settings.fanout, at: now)
+      let allowedAt = tokens.whenAvailable(settings.fanout, at: now)
       deadline = max(firstRoundAt + spacing, allowedAt)
     } else if rounds < settings.pushes.count, !context.isLarge {
       let reserve = settings.newsBurst / 2
-      let allowedAt = tokens.ready(settings.fanout + reserve, at: now)
+      let allowedAt = tokens.whenAvailable(settings.fanout + reserve, at: now)
       deadline = max(firstRoundAt + settings.pushes[rounds], allowedAt)
     } else {
       deadline = .distantFuture

@@ -61,7 +61,7 @@ struct StampPush: Equatable, Sendable {
   }
 
   /// Starts all rounds over, because the stamp changed.
-  mutating func changed(_ cause: PushCause, at now: Instant, _ settings: Settings) {
+  mutating func stampChanged(because cause: PushCause, at now: Instant, _ settings: Settings) {
     isStreaming = now - changedAt < StampPush.streamGap
     self.cause = cause
     // With direct mail, the writer has sent the first round for us.
@@ -72,11 +72,11 @@ struct StampPush: Equatable, Sendable {
   }
 
   /// Counts a member that has sent us, for the first time, the stamp that we hold already.
-  mutating func receivedDuplicate() { duplicates += 1 }
+  mutating func duplicateReceived() { duplicates += 1 }
 
   /// Whether we may send a single datagram to a member that reported an older stamp or an older claim. These have a
   /// limit of their own: otherwise a stream of stale datagrams would starve the pushes.
-  mutating func allowsReply(at now: Instant) -> Bool { replyTokens.take(at: now) }
+  mutating func takeReplyToken(at now: Instant) -> Bool { replyTokens.take(at: now) }
 
   /// Starts a round of pushes, if one is due, to members that may lack this stamp.
   /// - Parameter loss: the share of pings that got lost lately.
@@ -91,7 +91,7 @@ struct StampPush: Equatable, Sendable {
     let repeatsStreamedMail = cause == .directMail && isStreaming && round == 1
     let fanout = repeatsStreamedMail ? 1 : context.settings.fanout
     let skippedCount = round == 0 ? duplicates : 0
-    let peers = context.pushTargets(fanout, fewer: skippedCount, using: &generator) { $0.mayLack(stamp) }
+    let peers = context.pushTargets(fanout, omitting: skippedCount, using: &generator) { $0.mayLack(stamp) }
     let didBegin = begin(peers.count, at: context.time, context.settings)
     guard didBegin else { return Round() }
     return Round(receivers: peers)
@@ -106,7 +106,7 @@ struct StampPush: Equatable, Sendable {
     guard settings.pushes.count > 1 else { return nil }
     // Send lossy members several copies if the rate limit allows, and otherwise one.
     for copies in [StampPush.copiesForLossy, 1] {
-      var receivers = context.members.lacking(stamp, except: context.ourselves, copies: copies)
+      var receivers = context.members.lacking(stamp, except: context.localAddress, copies: copies)
       // Skip the voters, which get the stamp with the commit.
       if let voters = settings.voters {
         receivers.removeAll { address in
@@ -129,7 +129,7 @@ struct StampPush: Equatable, Sendable {
   mutating func begin(_ pushes: Int, at now: Instant, _ settings: Settings) -> Bool {
     let reserve = round == 0 ? 0 : settings.pushReserve
     guard tokens.take(pushes, leaving: reserve, at: now) else {
-      deadline = tokens.ready(pushes + reserve, at: now)
+      deadline = tokens.whenAvailable(pushes + reserve, at: now)
       return false
     }
     lastRoundAt = now

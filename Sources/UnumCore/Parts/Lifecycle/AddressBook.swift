@@ -35,7 +35,7 @@ struct AddressBook: Equatable, Sendable {
 
   private var seeds: [SeedAddresses]
   /// The lost members, in the order in which they were lost.
-  private(set) var gone: [LostMember] = []
+  private(set) var lostMembers: [LostMember] = []
   /// When we contact the next entry.
   private var nextContactAt: Instant
   /// When we try the next addresses of seeds that have many.
@@ -57,14 +57,14 @@ struct AddressBook: Equatable, Sendable {
 
   var deadline: Instant { min(nextContactAt, nextQuickContactAt) }
 
-  var count: Int { seeds.count + gone.count }
+  var count: Int { seeds.count + lostMembers.count }
 
   /// Whether no seed has acked the quick attempts of the first three seconds, or any since.
   var areSeedsSilent: Bool { isJoining && attempts > AddressBook.joinBackoff.count }
 
   /// Whether we contact this address until a node there acks.
   func contains(_ address: Address) -> Bool {
-    gone.contains { $0.address == address } || isSeed(address)
+    lostMembers.contains { $0.address == address } || isSeed(address)
   }
 
   /// Whether a seed's name leads to this address.
@@ -78,14 +78,14 @@ struct AddressBook: Equatable, Sendable {
 
   /// Whether we may now send a `join` to a seed whose datagrams we cannot read. The limit is one a second for all seeds
   /// together, because the source may be forged, and a `join` is longer than the datagram that we got.
-  mutating func contactsUnreadable(at now: Instant) -> Bool {
+  mutating func takeUnreadableContact(at now: Instant) -> Bool {
     guard nextUnreadableContactAt <= now else { return false }
     nextUnreadableContactAt = now + .seconds(1)
     return true
   }
 
   /// Whether we know of a node that is not an active member.
-  func knowsOthers(_ context: Context) -> Bool { !gone.isEmpty || hasMissingSeeds(context) }
+  func knowsOthers(_ context: Context) -> Bool { !lostMembers.isEmpty || hasMissingSeeds(context) }
 
   /// Whether a seed is not resolved, or has an address that leads to no active member.
   private func hasMissingSeeds(_ context: Context) -> Bool {
@@ -100,8 +100,8 @@ struct AddressBook: Equatable, Sendable {
   /// Adds a lost member. If the book is full, it drops the member that was lost first.
   mutating func add(_ address: Address, at now: Instant, _ settings: Settings) {
     remove(address)
-    gone.append(LostMember(address: address, since: now))
-    if count > settings.addressBookSize { gone.removeFirst() }
+    lostMembers.append(LostMember(address: address, since: now))
+    if count > settings.addressBookSize { lostMembers.removeFirst() }
   }
 
   /// Restores the members from this node's last run. Those that were active when it ended count as lost now.
@@ -116,13 +116,13 @@ struct AddressBook: Equatable, Sendable {
     }
   }
 
-  mutating func remove(_ address: Address) { gone.removeAll { $0.address == address } }
+  mutating func remove(_ address: Address) { lostMembers.removeAll { $0.address == address } }
 
   /// Records which node responded to our `join` to this address. The node may be this one.
-  mutating func met(_ node: Address, at address: Address, _ context: Context) {
-    for seed in seeds.indices { seeds[seed].met(node, at: address) }
+  mutating func recordResponder(_ node: Address, at address: Address, _ context: Context) {
+    for seed in seeds.indices { seeds[seed].recordResponder(node, at: address) }
     // If we have only reached ourselves, keep trying the other seeds.
-    if node == context.ourselves, hasMissingSeeds(context) { return }
+    if node == context.localAddress, hasMissingSeeds(context) { return }
     isJoining = false
   }
 
@@ -139,14 +139,14 @@ struct AddressBook: Equatable, Sendable {
   mutating func stop() { isStopped = true }
 
   /// Contacts a seed whose look-up has ended. If its name does not resolve, we use the last known addresses.
-  mutating func resolved(
-    _ seed: Int, _ addresses: [Address], failure: String?, _ context: Context, using generator: inout Generator,
+  mutating func seedResolved(
+    _ seed: Int, to addresses: [Address], failure: String?, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     guard seeds.indices.contains(seed) else { return }
     let addresses = addresses.filter(\.isReachable)
     let wantsContact = seeds[seed].wantsContact(at: addresses)
-    let failureToReport = seeds[seed].resolved(addresses, failure: failure, using: &generator)
+    let failureToReport = seeds[seed].lookUpFinished(addresses, failure: failure, using: &generator)
     if let failureToReport {
       outbox.report(.seedUnresolved(seed: seed, failure: failureToReport))
     }
@@ -167,12 +167,12 @@ struct AddressBook: Equatable, Sendable {
     let needsStampFromSeed = isWaiting && !seeds.isEmpty
     if isJoining || needsStampFromSeed { return contactAll(context, using: &generator, into: &outbox) }
     nextContactAt = context.time + context.settings.contactInterval
-    let others = Double(max(context.others, 1))
+    let others = Double(max(context.activePeerCount, 1))
     if generator.chance(AddressBook.contactsPerMissingSeed / others) {
       contactMissing(context, using: &generator, into: &outbox)
     }
-    guard generator.chance(AddressBook.contactChance(of: count, among: context.others)) else { return }
-    switch draw(at: context.time, among: context.others, context.settings, using: &generator) {
+    guard generator.chance(AddressBook.contactChance(of: count, among: context.activePeerCount)) else { return }
+    switch draw(at: context.time, among: context.activePeerCount, context.settings, using: &generator) {
     case .seed(let seed):
       if isWorthLookUp(seed, context, using: &generator) { lookUp(seed, context, using: &generator, into: &outbox) }
     case .member(let member):
@@ -189,7 +189,9 @@ struct AddressBook: Equatable, Sendable {
   }
 
   /// How many times longer than in a small cluster one node takes to contact a missing seed again.
-  static func seedSlowdown(_ context: Context) -> Double { max(1, Double(context.others) / contactsPerMissingSeed) }
+  static func seedSlowdown(_ context: Context) -> Double {
+    max(1, Double(context.activePeerCount) / contactsPerMissingSeed)
+  }
 
   /// How many members of a large cluster contact a missing seed, or any other entry, in each interval on average. In a
   /// small cluster all do. One restarted seed in 3,000 then hears nothing in its first second. More would only load a
@@ -208,7 +210,7 @@ struct AddressBook: Equatable, Sendable {
     let index = generator.below(count)
     guard index >= seeds.count else { return .seed(index) }
     let rank = count - index
-    let recentCount = gone.count { now - $0.since <= settings.longGoneAfter }
+    let recentCount = lostMembers.count { now - $0.since <= settings.longGoneAfter }
     let isLongGone = rank > recentCount
     if isLongGone, !generator.chance(AddressBook.longGoneKeepChance) {
       // Draw again without the members that are long gone, so that they do not delay contact with recent ones.
@@ -231,7 +233,7 @@ struct AddressBook: Equatable, Sendable {
     return 1 + generator.below(maximumRank)
   }
 
-  private func member(ranked rank: Int) -> Entry { .member(gone[gone.count - rank]) }
+  private func member(ranked rank: Int) -> Entry { .member(lostMembers[lostMembers.count - rank]) }
 
   /// A draw up to this rank is always kept. For higher ranks the chance falls to `minimumKeepChance`, so a full book
   /// repeats two draws in three. With more repeats, a partition would heal slowly if many members have died since.
@@ -246,7 +248,7 @@ struct AddressBook: Equatable, Sendable {
 
   /// A seed whose addresses are all active has nothing to tell us, but its name may later resolve to others.
   private func isWorthLookUp(_ seed: Int, _ context: Context, using generator: inout Generator) -> Bool {
-    let areAllActive = seeds[seed].allListed { context.isActive($0) }
+    let areAllActive = seeds[seed].allAddressesSatisfy { context.isActive($0) }
     guard areAllActive else { return true }
     return generator.chance(AddressBook.activeSeedLookUpChance)
   }
@@ -254,12 +256,13 @@ struct AddressBook: Equatable, Sendable {
   /// Looks up a random seed although the draw chose none, so that lost members do not make look-ups rarer. We contact
   /// the seed only if its name has new addresses.
   private mutating func refreshSeed(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
-    guard !seeds.isEmpty, generator.chance(AddressBook.contactChance(of: seeds.count, among: context.others)) else {
+    guard !seeds.isEmpty, generator.chance(AddressBook.contactChance(of: seeds.count, among: context.activePeerCount))
+    else {
       return
     }
     let seed = generator.below(seeds.count)
     guard isWorthLookUp(seed, context, using: &generator) else { return }
-    seeds[seed].refreshed()
+    seeds[seed].refreshStarted()
     outbox.emit(.resolve(seed: seed))
   }
 
@@ -268,8 +271,8 @@ struct AddressBook: Equatable, Sendable {
   private mutating func lookUp(
     _ seed: Int, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
-    if seeds[seed].isAwaited { contactSeed(seed, context, using: &generator, into: &outbox) }
-    seeds[seed].lookedUp()
+    if seeds[seed].isLookingUp { contactSeed(seed, context, using: &generator, into: &outbox) }
+    seeds[seed].lookUpStarted()
     outbox.emit(.resolve(seed: seed))
   }
 
@@ -282,7 +285,7 @@ struct AddressBook: Equatable, Sendable {
     let limit = isQuick ? SeedAddresses.perQuickContact : SeedAddresses.perContact
     let addresses = seeds[seed].next(limit, using: &generator) { address in
       // We contact our own address too while joining: another process might have had it first.
-      if address == context.ourselves { return isJoining }
+      if address == context.localAddress { return isJoining }
       // This includes other addresses that have led back to us: a load balancer may choose another node next time.
       return !context.isActive(address)
     }
@@ -316,7 +319,7 @@ struct AddressBook: Equatable, Sendable {
   ) {
     attempts += 1
     for seed in seeds.indices { lookUp(seed, context, using: &generator, into: &outbox) }
-    if !gone.isEmpty { outbox.join(generator.pick(gone).address) }
+    if !lostMembers.isEmpty { outbox.join(generator.pick(lostMembers).address) }
     let step = min(attempts, AddressBook.joinBackoff.count) - 1
     nextContactAt = context.time + AddressBook.joinBackoff[step]
   }

@@ -15,14 +15,14 @@ struct ClusterMergeDetector: Equatable, Sendable {
   mutating func becameReady(at now: Instant) { settledAt = now + ClusterMergeDetector.settlingTime }
 
   /// Records an ack from the address of a lost member that is not a seed.
-  mutating func answered(at address: Address, at now: Instant) {
+  mutating func ackReceived(from address: Address, at now: Instant) {
     guard settledAt <= now else { return }
     ackedAddress = address
     windowEnd = now + ClusterMergeDetector.window
   }
 
   /// Warns if the first member to arrive after such an ack is unknown: neither a lost member nor a seed.
-  mutating func arrived(_ member: Address, isKnown: Bool, at now: Instant, into outbox: inout Outbox) {
+  mutating func memberArrived(_ member: Address, isKnown: Bool, at now: Instant, into outbox: inout Outbox) {
     guard let ackedAddress, member != ackedAddress else { return }
     self.ackedAddress = nil
     if !isKnown, now < windowEnd { outbox.report(.unknownGroup(through: ackedAddress, member: member)) }

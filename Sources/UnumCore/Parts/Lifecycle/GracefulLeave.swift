@@ -22,7 +22,7 @@ struct GracefulLeave: Equatable, Sendable {
     giveUpAt = now + settings.leaveTimeout
   }
 
-  mutating func acknowledged(by member: Address) {
+  mutating func ackReceived(from member: Address) {
     if !confirmed.contains(member) { confirmed.append(member) }
   }
 
@@ -35,13 +35,13 @@ struct GracefulLeave: Equatable, Sendable {
     }
     guard announceAt <= context.time else { return }
     announceAt = context.time + GracefulLeave.interval
-    let informed = confirmed + [context.ourselves]
+    let informed = confirmed + [context.localAddress]
     let peers = context.members.random(context.settings.leaveConfirmations + 1, using: &generator) {
       $0.state == .alive && $0.isReached && !informed.contains($0.address)
     }
     for peer in peers {
       var ping = Outgoing(body: .ping(target: peer), destination: peer, purpose: .farewell)
-      ping.first = [context.ownRecord]
+      ping.priorityRecords = [context.ownRecord]
       outbox.send(ping)
     }
   }

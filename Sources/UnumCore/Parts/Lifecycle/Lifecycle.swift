@@ -23,7 +23,7 @@ struct Lifecycle: Equatable, Sendable {
   private(set) var readiness = DetailedReadiness.starting
   private var hasBeenReady = false
   /// Whether a majority of the voters is active; nil without voters.
-  var listsVoterMajority: Bool?
+  var hasVoterQuorum: Bool?
   /// The seeds that lately had another cluster name, protocol version or key, oldest first. Used only for the alarm.
   private var incompatibleSeeds: [ReadinessGate.Sighting] = []
 
@@ -33,7 +33,7 @@ struct Lifecycle: Equatable, Sendable {
 
   init(restored: Stamp, lastSeen: [RememberedMember], _ context: Context) {
     book = AddressBook(seeds: context.settings.seeds.count, at: context.time)
-    book.restore(lastSeen, except: context.ourselves, at: context.now, context.settings)
+    book.restore(lastSeen, except: context.localAddress, at: context.now, context.settings)
     gate = ReadinessGate(restored: restored, knowsOthers: book.knowsOthers(context), at: context.time, context.settings)
     reachability = ReachabilityMonitor(at: context.time)
   }
@@ -46,15 +46,15 @@ struct Lifecycle: Equatable, Sendable {
   func connectivity(_ context: Context) -> Connectivity? {
     guard gate.reasonNotReady(context) == nil else { return nil }
     if isCutOff(context) { return .alone }
-    return context.others > 0 ? .synchronised : .first
+    return context.activePeerCount > 0 ? .synchronised : .first
   }
 
   @inline(__always)
   private func isCutOff(_ context: Context) -> Bool {
-    if let hasQuorum = listsVoterMajority { return !hasQuorum }
+    if let hasQuorum = hasVoterQuorum { return !hasQuorum }
     if let majority = context.majority { return context.members.activeCount < majority }
     // The cluster's size is unknown, so one other member is enough.
-    if context.others > 0 { return false }
+    if context.activePeerCount > 0 { return false }
     return book.knowsOthers(context)
   }
 
@@ -63,19 +63,19 @@ struct Lifecycle: Equatable, Sendable {
     for sighting in incompatibleSeeds where context.time < sighting.expiresAt {
       if isMissingSeed(sighting.peer.node, context) { return sighting.peer }
     }
-    if case .heldBack(let peer) = readiness { return peer }
+    if case .blockedByPeer(let peer) = readiness { return peer }
     return nil
   }
 
   /// Publishes the readiness if it has changed.
   /// - Parameter awaitsSeat: whether this node is a voter whose disk has not been added to the voter set yet.
-  mutating func announce(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
+  mutating func updateReadiness(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
     let newReadiness = currentReadiness(diskFailure: diskFailure, awaitsSeat: awaitsSeat, context)
     guard newReadiness != readiness else { return }
     if case .ready(let connectivity) = newReadiness, !hasBeenReady {
       hasBeenReady = true
       mergeDetector.becameReady(at: context.time)
-      let reportedConnectivity = context.others > 0 ? .synchronised : connectivity
+      let reportedConnectivity = context.activePeerCount > 0 ? .synchronised : connectivity
       outbox.report(.ready(reportedConnectivity))
     }
     readiness = newReadiness
@@ -89,7 +89,7 @@ struct Lifecycle: Equatable, Sendable {
       guard isReachable else { return .notStoring(diskFailure, serving: nil) }
       return .notStoring(diskFailure, serving: connectivity(context))
     }
-    if let complaint = reachability.complaint { return .unreachable(complaint.why, by: complaint.by) }
+    if let complaint = reachability.complaint { return .unreachable(complaint.problem, by: complaint.reporter) }
     guard let connectivity = connectivity(context) else { return gate.reasonNotReady(context) ?? .starting }
     if awaitsSeat { return .withoutSeat(connectivity) }
     return .ready(connectivity)
@@ -109,7 +109,7 @@ struct Lifecycle: Equatable, Sendable {
     if gate.deadline(context) <= context.time { gate.advance(context) }
     gracefulLeave.advance(context, using: &generator, into: &outbox)
     book.advance(isWaiting: !gate.isAuthoritative, context, using: &generator, into: &outbox)
-    reachability.judge(at: context.time)
+    reachability.reviewComplaint(at: context.time)
     reachability.advance(context, isLeaving: isLeaving, using: &generator, into: &outbox)
   }
 
@@ -119,19 +119,20 @@ struct Lifecycle: Equatable, Sendable {
   mutating func receive(_ incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
     let sender = incoming.message.sender
     if !gate.isAuthoritative {
-      let bringsClusterValue = sender.isAuthoritative && incoming.isStampTaken(context)
+      let bringsClusterValue = sender.isAuthoritative && incoming.isStampAccepted(context)
       if bringsClusterValue {
         gate.endWait()
       } else if let index = incoming.member {
-        gate.heard(from: context.members[index], withholdsStamp: incoming.message.withholdsStamp, context)
+        gate.datagramReceived(from: context.members[index], withholdsStamp: incoming.message.withholdsStamp, context)
       }
     }
-    if incoming.isOwnWord { recordCompatibility(of: sender, at: sender.address, context) }
+    if incoming.isFirstHand { recordCompatibility(of: sender, at: sender.address, context) }
     switch incoming.message.body {
-    case .ping(let target) where target == context.ourselves: reachability.reached(at: context.time)
+    case .ping(let target) where target == context.localAddress: reachability.recordReachable(at: context.time)
     // A `join` may get two responses: an ack at once, and a notice later if the pings to our address have failed.
-    case .notice(let problem) where incoming.isFirstNotice: noticed(problem, by: sender.address, context, into: &outbox)
-    case .ack: if let request = incoming.answered { ackReceived(for: request, from: sender, context) }
+    case .notice(let problem) where incoming.isFirstNotice:
+      noticeReceived(problem, from: sender.address, context, into: &outbox)
+    case .ack: if let request = incoming.completedRequest { ackReceived(for: request, from: sender, context) }
     default: break
     }
   }
@@ -140,17 +141,17 @@ struct Lifecycle: Equatable, Sendable {
     for request: PendingRequests.Request, from sender: Message.Sender, _ context: Context
   ) {
     if request.purpose == .join, book.isLostMemberOnly(request.target) {
-      mergeDetector.answered(at: request.target, at: context.time)
+      mergeDetector.ackReceived(from: request.target, at: context.time)
     }
     // Only its own ack takes a member out of the book. A second-hand report that it is back may be out of date.
     if context.isActive(sender.address) { book.remove(sender.address) }
     switch request.purpose {
     case .join:
-      book.met(sender.address, at: request.target, context)
+      book.recordResponder(sender.address, at: request.target, context)
       // The sender may have been recorded as incompatible under the address that we contacted.
       if request.target != sender.address { recordCompatibility(of: sender, at: request.target, context) }
-    case .farewell: gracefulLeave.acknowledged(by: sender.address)
-    case .reach: reachability.answered(by: sender.address)
+    case .farewell: gracefulLeave.ackReceived(from: sender.address)
+    case .reach: reachability.ackReceived(from: sender.address)
     default: break
     }
   }
@@ -158,26 +159,26 @@ struct Lifecycle: Equatable, Sendable {
   /// Records that we can read this node's datagrams. If an incompatible seed blocks that node, it blocks us too.
   private mutating func recordCompatibility(of sender: Message.Sender, at address: Address, _ context: Context) {
     guard !gate.isAuthoritative else { return }
-    if sender.isHeldBack {
-      gate.met(IncompatiblePeer(.heldBack, address), context)
+    if sender.isBlockedBySeed {
+      gate.recordIncompatiblePeer(IncompatiblePeer(.blockedBySeed, address), context)
     } else {
-      gate.understood(address, at: context.time, context.settings)
+      gate.recordCompatiblePeer(address, at: context.time, context.settings)
     }
   }
 
   /// Handles a notice that a node could not reach us at the address that we advertise. Its ack may still have arrived,
   /// because acks go to the source of our `join`.
-  mutating func noticed(
-    _ problem: AdvertisedAddressProblem, by sender: Address, _ context: Context, into outbox: inout Outbox
+  mutating func noticeReceived(
+    _ problem: AdvertisedAddressProblem, from sender: Address, _ context: Context, into outbox: inout Outbox
   ) {
     outbox.counters.addressNotices += 1
-    reachability.noticed(problem, by: sender, among: context.others, at: context.time)
+    reachability.noticeReceived(problem, from: sender, among: context.activePeerCount, at: context.time)
   }
 
   mutating func memberArrived(_ address: Address, _ context: Context, into outbox: inout Outbox) {
     let hasReturned = context.members[address]?.hasReturned ?? false
     let isKnown = hasReturned || book.contains(address)
-    mergeDetector.arrived(address, isKnown: isKnown, at: context.time, into: &outbox)
+    mergeDetector.memberArrived(address, isKnown: isKnown, at: context.time, into: &outbox)
     stopJoining()
   }
 
@@ -198,27 +199,29 @@ struct Lifecycle: Equatable, Sendable {
   // MARK: Seeds
 
   /// Handles the result of a DNS look-up. `seed` is an index into `Settings.seeds`.
-  mutating func resolved(
-    _ seed: Int, _ addresses: [Address], failure: String?, _ context: Context, using generator: inout Generator,
+  mutating func seedResolved(
+    _ seed: Int, to addresses: [Address], failure: String?, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
-    book.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
-    if book.hasLookedUpAll { gate.lookedUp(at: context.time, context.settings) }
+    book.seedResolved(seed, to: addresses, failure: failure, context, using: &generator, into: &outbox)
+    if book.hasLookedUpAll { gate.seedsLookedUp(at: context.time, context.settings) }
   }
 
   /// Records that our `join` to this address came back to us, as it does if this node is one of its own seeds.
-  mutating func metOurselves(at address: Address, _ context: Context) {
-    book.met(context.ourselves, at: address, context)
+  mutating func ownJoinReceived(at address: Address, _ context: Context) {
+    book.recordResponder(context.localAddress, at: address, context)
   }
 
   /// Records that an incompatible node has responded to our `join`.
-  mutating func answered(by peer: IncompatiblePeer, _ context: Context) {
+  mutating func incompatibleResponseReceived(from peer: IncompatiblePeer, _ context: Context) {
     guard isMissingSeed(peer.node, context) else { return }
     recordIncompatibleSeed(peer, context)
   }
 
   /// Counts a datagram that was dropped unread, and handles a source whose encryption key differs from ours.
-  mutating func dropped(_ reason: DropReason, from source: Address, _ context: Context, into outbox: inout Outbox) {
+  mutating func datagramDropped(
+    _ reason: DropReason, from source: Address, _ context: Context, into outbox: inout Outbox
+  ) {
     outbox.counters.drop(reason)
     let isKeyMismatch = reason == .encrypted || reason == .unencrypted
     guard isKeyMismatch, !context.isActive(source) else { return }
@@ -229,7 +232,7 @@ struct Lifecycle: Equatable, Sendable {
     }
     guard book.contains(source) else { return }
     // Send a `join` back, so that the source sees the mismatch too.
-    let isWithinRateLimit = book.contactsUnreadable(at: context.time)
+    let isWithinRateLimit = book.takeUnreadableContact(at: context.time)
     if isWithinRateLimit { outbox.join(source) }
   }
 
@@ -238,7 +241,7 @@ struct Lifecycle: Equatable, Sendable {
   }
 
   private mutating func recordIncompatibleSeed(_ seed: IncompatiblePeer, _ context: Context) {
-    gate.met(seed, context)
+    gate.recordIncompatiblePeer(seed, context)
     // The alarm should last until we contact the seed again, which takes longer in a large cluster.
     let scaledLifetime = ReadinessGate.sightingLifetime * AddressBook.seedSlowdown(context)
     let lifetime = min(scaledLifetime, Lifecycle.maximumSeedAlarmDuration)
@@ -255,7 +258,7 @@ struct Lifecycle: Equatable, Sendable {
 
   /// Joins again as at the start. The members, which are about to be forgotten, are contacted like lost ones.
   mutating func restart(_ context: Context) {
-    for address in context.members.active(except: context.ourselves).reversed() {
+    for address in context.members.active(except: context.localAddress).reversed() {
       book.add(address, at: context.time, context.settings)
     }
     book.restart(at: context.time)
@@ -263,12 +266,12 @@ struct Lifecycle: Equatable, Sendable {
 
   /// Whether it makes sense to start over at this address.
   func canMove(to address: Address, _ context: Context) -> Bool {
-    !isLeaving && address != context.ourselves && address.isReachable
+    !isLeaving && address != context.localAddress && address.isReachable
   }
 
   /// Starts over at our new address, which may have been a lost member's.
-  mutating func moved(_ context: Context) {
-    book.remove(context.ourselves)
+  mutating func localAddressChanged(_ context: Context) {
+    book.remove(context.localAddress)
     reachability = ReachabilityMonitor(at: context.time)
   }
 

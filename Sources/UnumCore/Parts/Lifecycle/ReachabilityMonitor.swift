@@ -36,7 +36,7 @@ struct ReachabilityMonitor: Equatable, Sendable {
   init(at now: Instant) { deadline = now + ReachabilityMonitor.firstRecheckInterval }
 
   /// Records that a member pinged us, or showed otherwise that it lists us, and withdraws any complaint.
-  mutating func reached(at now: Instant) {
+  mutating func recordReachable(at now: Instant) {
     reachedAt = now
     ackedBy = nil
     confirmations = 0
@@ -46,17 +46,19 @@ struct ReachabilityMonitor: Equatable, Sendable {
   }
 
   /// Records that the member that we contacted has acked. A notice may still come.
-  mutating func answered(by member: Address) { ackedBy = member }
+  mutating func ackReceived(from member: Address) { ackedBy = member }
 
   /// Records that a member could not reach us, or found another process at our address; ignored while others ping us.
   /// - Parameter others: how many other members are active.
-  mutating func noticed(_ problem: AdvertisedAddressProblem, by member: Address, among others: Int, at now: Instant) {
+  mutating func noticeReceived(
+    _ problem: AdvertisedAddressProblem, from member: Address, among others: Int, at now: Instant
+  ) {
     ackedBy = nil
     confirmations = 0
     if let reachedAt, now - reachedAt < ReachabilityMonitor.recheckInterval { return }
     lastNoticeAt = now
     if complaint != nil || isConclusive(problem, from: member, among: others) {
-      complaint = AddressComplaint(why: problem, by: member)
+      complaint = AddressComplaint(problem: problem, reporter: member)
     }
     if firstReporter == nil { firstReporter = member }
   }
@@ -70,10 +72,10 @@ struct ReachabilityMonitor: Equatable, Sendable {
   }
 
   /// At the deadline, withdraws the complaint if the member that we contacted last lists us, or notices have stopped.
-  mutating func judge(at now: Instant) {
+  mutating func reviewComplaint(at now: Instant) {
     guard deadline <= now else { return }
-    let confirmingMember = listing()
-    if confirmingMember != nil { return reached(at: now) }
+    let confirmingMember = countConfirmation()
+    if confirmingMember != nil { return recordReachable(at: now) }
     if let lastNoticeAt, now - lastNoticeAt > ReachabilityMonitor.noticeLifetime { withdrawComplaint() }
   }
 
@@ -82,21 +84,21 @@ struct ReachabilityMonitor: Equatable, Sendable {
     _ context: Context, isLeaving: Bool, using generator: inout Generator, into outbox: inout Outbox
   ) {
     guard deadline <= context.time else { return }
-    let localAddress = context.ourselves
+    let localAddress = context.localAddress
     let firstReporter = firstReporter
-    let others = isLeaving ? 0 : context.others
+    let others = isLeaving ? 0 : context.activePeerCount
     let member = context.members.random(min(others, 1), using: &generator) { candidate in
       guard candidate.isActive, candidate.isReached, candidate.address != localAddress else { return false }
       // Get a second opinion from another member, if there is one.
       return others == 1 || candidate.address != firstReporter
     }.first
-    checked(asking: member != nil, at: context.time)
+    scheduleNextCheck(didContact: member != nil, at: context.time)
     if let member { outbox.join(member, for: .reach) }
   }
 
   /// Counts the last ack as a confirmation, and returns its sender if we have enough confirmations. Withdrawing a
   /// complaint takes several in a row, because one lost notice must not outweigh two that arrived.
-  mutating func listing() -> Address? {
+  mutating func countConfirmation() -> Address? {
     guard let ackedBy else { return nil }
     confirmations += 1
     if complaint != nil, confirmations < ReachabilityMonitor.confirmationsToWithdraw { return nil }
@@ -110,7 +112,7 @@ struct ReachabilityMonitor: Equatable, Sendable {
   }
 
   /// Schedules the next check. `didContact` tells whether this one has contacted a member.
-  mutating func checked(asking didContact: Bool, at now: Instant) {
+  mutating func scheduleNextCheck(didContact: Bool, at now: Instant) {
     ackedBy = nil
     if didContact { contactCount += 1 }
     if contactCount <= ReachabilityMonitor.quickChecks {

@@ -74,9 +74,9 @@ struct ReadinessGate: Equatable, Sendable {
 
   /// Whether to tell others that an incompatible seed blocks us. A node that is blocked only by another blocked member
   /// does not say so, or the two would wait for each other for ever.
-  func isHeldBack(at now: Instant) -> Bool {
+  func isBlockedBySeed(at now: Instant) -> Bool {
     guard !isAuthoritative else { return false }
-    return sightings.contains { $0.peer.why != .heldBack && now < $0.expiresAt }
+    return sightings.contains { $0.peer.reason != .blockedBySeed && now < $0.expiresAt }
   }
 
   /// Why the node is not ready; nil if it is.
@@ -84,7 +84,7 @@ struct ReadinessGate: Equatable, Sendable {
     guard !isAuthoritative else { return nil }
     if condition != .none {
       if waitsForIncompatiblePeers(context), let last = sightings.last, context.time < last.expiresAt {
-        return .heldBack(last.peer)
+        return .blockedByPeer(last.peer)
       }
       if let needed = missingMajority(context) {
         let hasTimedOut = timeoutAt == nil
@@ -150,19 +150,19 @@ struct ReadinessGate: Equatable, Sendable {
   }
 
   /// Records whether a listed member withholds its stamp (see `Message.withholdsStamp`).
-  mutating func heard(from member: MemberEntry, withholdsStamp: Bool, _ context: Context) {
+  mutating func datagramReceived(from member: MemberEntry, withholdsStamp: Bool, _ context: Context) {
     withholdingMembers.removeAll { $0 == member.address || !context.isActive($0) }
     if withholdsStamp, member.stamp == nil { withholdingMembers.append(member.address) }
   }
 
   /// Shortens the wait to `Settings.joinTimeout`, because each seed has been looked up once.
-  mutating func lookedUp(at now: Instant, _ settings: Settings) {
+  mutating func seedsLookedUp(at now: Instant, _ settings: Settings) {
     guard let timeoutAt else { return }
     self.timeoutAt = min(timeoutAt, now + settings.joinTimeout)
   }
 
   /// Records an incompatible peer, which may know the value but cannot tell us.
-  mutating func met(_ peer: IncompatiblePeer, _ context: Context) {
+  mutating func recordIncompatiblePeer(_ peer: IncompatiblePeer, _ context: Context) {
     guard !isAuthoritative, !context.settings.seeds.isEmpty else { return }
     guard waitsForIncompatiblePeers(context) else { return }
     sightings.removeAll { $0.peer.node == peer.node }
@@ -172,7 +172,7 @@ struct ReadinessGate: Equatable, Sendable {
 
   /// Records that this node is compatible. If it was not before, it has just restarted and needs time to ask its
   /// seeds.
-  mutating func understood(_ node: Address, at now: Instant, _ settings: Settings) {
+  mutating func recordCompatiblePeer(_ node: Address, at now: Instant, _ settings: Settings) {
     guard let index = sightings.firstIndex(where: { $0.peer.node == node }) else { return }
     sightings.remove(at: index)
     timeoutAt = max(timeoutAt ?? now, now + settings.joinTimeout)

@@ -22,7 +22,7 @@ struct SeedAddresses: Equatable, Sendable {
   /// The addresses that are still to come in this round; the next one is last.
   private var remaining: [Address] = []
   /// Whether a look-up is under way.
-  private(set) var isAwaited = false
+  private(set) var isLookingUp = false
   /// Whether the last look-up was only to see whether the name has new addresses.
   private var isRefreshing = false
   /// How many look-ups in a row gave nothing.
@@ -45,22 +45,22 @@ struct SeedAddresses: Equatable, Sendable {
   }
 
   /// Whether all addresses satisfy the condition; false before the name was resolved.
-  func allListed(_ condition: (Address) -> Bool) -> Bool {
+  func allAddressesSatisfy(_ condition: (Address) -> Bool) -> Bool {
     !entries.isEmpty && entries.allSatisfy { condition($0.address) }
   }
 
   /// Records which node responded at this address, if the address is one of this seed's.
-  mutating func met(_ node: Address, at address: Address) {
+  mutating func recordResponder(_ node: Address, at address: Address) {
     if let index = index(of: address) { entries[index].responder = node }
   }
 
-  mutating func lookedUp() { isAwaited = true }
+  mutating func lookUpStarted() { isLookingUp = true }
 
-  mutating func refreshed() { isRefreshing = true }
+  mutating func refreshStarted() { isRefreshing = true }
 
   /// Whether to contact the seed after a look-up that gave these addresses.
   func wantsContact(at addresses: [Address]) -> Bool {
-    let isOnlyRefresh = isRefreshing && !isAwaited
+    let isOnlyRefresh = isRefreshing && !isLookingUp
     guard isOnlyRefresh else { return true }
     let hasNewAddress = !addresses.allSatisfy(contains)
     return hasNewAddress
@@ -68,12 +68,12 @@ struct SeedAddresses: Equatable, Sendable {
 
   /// Takes the result of a look-up. Returns why it gave nothing, if that is to be reported: at the first failure, the
   /// second, the fourth and so on, because a name that stays wrong must not fill the log.
-  mutating func resolved(_ addresses: [Address], failure: String?, using generator: inout Generator) -> String? {
-    isAwaited = false
+  mutating func lookUpFinished(_ addresses: [Address], failure: String?, using generator: inout Generator) -> String? {
+    isLookingUp = false
     isRefreshing = false
     if !addresses.isEmpty {
       failures = 0
-      learnt(addresses, using: &generator)
+      replaceAddresses(with: addresses, using: &generator)
       return nil
     }
     failures += 1
@@ -83,7 +83,7 @@ struct SeedAddresses: Equatable, Sendable {
   }
 
   /// Replaces the known addresses. If there are more than `capacity`, each look-up keeps another random sample.
-  mutating func learnt(_ addresses: [Address], using generator: inout Generator) {
+  mutating func replaceAddresses(with addresses: [Address], using generator: inout Generator) {
     var addresses = addresses
     generator.shuffle(&addresses)
     let sample = addresses.prefix(SeedAddresses.capacity)

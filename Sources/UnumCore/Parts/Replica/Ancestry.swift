@@ -15,7 +15,7 @@ struct Ancestry: Equatable, Sendable {
   private var hashes: [UInt16] = []
   private var runs: [Run] = []
   /// The generation of the last hash.
-  private(set) var last: UInt64 = 0
+  private(set) var lastGeneration: UInt64 = 0
   /// The generation since which we have known all ancestors. Those before `firstGeneration` have been evicted.
   private var origin: UInt64 = 0
   /// The generation of the last forced write that led to the latest stamp; 0 if we know of none.
@@ -58,7 +58,7 @@ struct Ancestry: Equatable, Sendable {
 
   /// Makes this write the latest.
   mutating func follow(_ write: StampWithLineage) {
-    let isChild = write.generation == last + 1 && write.lineage.entry(1) == hashes.last
+    let isChild = write.generation == lastGeneration + 1 && write.lineage.entry(1) == hashes.last
     let lineageMayReachFurther = hashes.count < Lineage.reach
     if !isChild || lineageMayReachFurther { adoptAncestors(of: write) }
     append(Lineage.Ancestor(write.stamp))
@@ -82,17 +82,17 @@ struct Ancestry: Equatable, Sendable {
     let reachesFurther = earliestGeneration < firstGeneration
     var newAncestorCount = ancestors.count
     if !reachesFurther, let sharedIndex = ancestors.firstIndex(where: { matchesHash($0) == true }) {
-      last = ancestors[sharedIndex].generation
-      truncate(toCount: count(below: last) + 1)
+      lastGeneration = ancestors[sharedIndex].generation
+      truncate(toCount: count(below: lastGeneration) + 1)
       newAncestorCount = sharedIndex
     } else {
-      last = 0
+      lastGeneration = 0
       truncate(toCount: 0)
       origin = earliestGeneration
     }
     if let latestForced = forcedGenerations.first {
       forcedGeneration = latestForced
-    } else if forcedGeneration > last {
+    } else if forcedGeneration > lastGeneration {
       // That forced write was among the hashes that we have just dropped.
       forcedGeneration = 0
     }
@@ -105,15 +105,15 @@ struct Ancestry: Equatable, Sendable {
   }
 
   private mutating func append(_ ancestor: Lineage.Ancestor) {
-    if runs.isEmpty || ancestor.generation != last + 1 {
+    if runs.isEmpty || ancestor.generation != lastGeneration + 1 {
       runs.append(Run(generation: ancestor.generation, index: hashes.count))
     }
     hashes.append(ancestor.hash)
-    last = ancestor.generation
+    lastGeneration = ancestor.generation
   }
 
   private func matchesHash(_ other: Lineage.Ancestor) -> Bool? {
-    guard firstGeneration <= other.generation, other.generation <= last else { return nil }
+    guard firstGeneration <= other.generation, other.generation <= lastGeneration else { return nil }
     let index = count(below: other.generation)
     return ancestor(at: index) == other
   }

@@ -97,7 +97,7 @@ struct CopyWaits: Equatable, Sendable {
   }
 
   /// Refunds the rate limit for a ping that was acknowledged.
-  mutating func answered(at now: Instant) { budget.giveBack(at: now) }
+  mutating func ackReceived(at now: Instant) { budget.giveBack(at: now) }
 
   /// Takes a token for a ping of `StatusPoller`. Waiting writes go first, so only one round's tokens are spare.
   mutating func takeSparePing(at now: Instant) -> Bool {
@@ -105,7 +105,7 @@ struct CopyWaits: Equatable, Sendable {
   }
 
   /// Records what a member's own datagram says about its copy.
-  mutating func heard(_ message: Message, at now: Instant) {
+  mutating func messageReceived(_ message: Message, at now: Instant) {
     guard !waits.isEmpty else { return }
     checkAt = now
     switch message.sender.durability {
@@ -159,7 +159,7 @@ struct CopyWaits: Equatable, Sendable {
       }
       guard isOver || wait.deadline <= context.time else { return wait }
       let receipt = copies.receipt(for: wait, isSuperseded: isSuperseded, context)
-      outbox.emit(.answer(wait.request, .copied(receipt)))
+      outbox.emit(.complete(wait.request, .copied(receipt)))
       return nil
     }
     earliestTimeout = waits.map(\.deadline).min() ?? .distantFuture
@@ -175,10 +175,10 @@ struct CopyWaits: Equatable, Sendable {
     _ copies: CopyCount, _ wanted: Stamp, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
-    let localAddress = context.ourselves
+    let localAddress = context.localAddress
     let lagging = context.members.random(CopyWaits.maximumPingsPerRound, using: &generator) { member in
       // Suspects are pinged anyway, and must not use up the pings that others need.
-      guard member.state == .alive, !member.isUnreached else { return false }
+      guard member.state == .alive, !member.isIndirectOnly else { return false }
       return member.address != localAddress && !copies.hasCopy(member, wanted)
     }
     let roomForStale = max(CopyWaits.maximumPingsPerRound - lagging.count, CopyWaits.reservedStalePings)
@@ -335,7 +335,7 @@ private struct CopyCount {
   private func findHolders(of oldest: Stamp, _ context: Context) -> [Holder] {
     (0..<context.members.count).compactMap { index in
       let member = context.members[index]
-      guard member.isActive, member.address != context.ourselves else { return nil }
+      guard member.isActive, member.address != context.localAddress else { return nil }
       guard let stamp = safeStamp(of: member), stamp >= oldest else { return nil }
       return Holder(
         address: member.address, stamp: stamp, isStored: member.durability != .inMemory,
@@ -425,7 +425,7 @@ private struct CopyCount {
   /// `Receipt.behind` for dead and departed members.
   private func behind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
     let members = (0..<context.members.count).lazy.map { context.members[$0] }
-    let unconfirmed = members.filter { $0.isActive && $0.address != context.ourselves && !hasConfirmed($0, wait) }
+    let unconfirmed = members.filter { $0.isActive && $0.address != context.localAddress && !hasConfirmed($0, wait) }
     let maximumNames = 8
     var names = Array(unconfirmed.prefix(maximumNames).map(\.name))
     let hasTooFewMembers = context.members.activeCount < needed(for: wait)

@@ -30,7 +30,8 @@ struct ForcedWriteTracker: Equatable, Sendable {
       guard !repetitions.isEmpty else { return ancestry.contains(write) }
       // Trust only generations whose value was visible. Any other ancestor may be the end of a cancelled timer.
       let forcedGenerations = current.lineage.decoded(at: current.generation).forced
-      let visibleGenerations = stamps.map(\.generation) + forcedGenerations + [current.generation, ancestry.last]
+      let visibleGenerations =
+        stamps.map(\.generation) + forcedGenerations + [current.generation, ancestry.lastGeneration]
       guard let oldest = repetitions.first(where: { visibleGenerations.contains($0.generation) }) else { return nil }
       keptSince = oldest
     }

@@ -13,7 +13,7 @@ struct PendingWrites: Equatable, Sendable {
     let write: Content
     let request: RequestID
     /// Why a write that was to be forced has become a plain one.
-    var notForced: ForcedWrite.ObstacleError?
+    var notForced: ForcedWrite.CannotForceError?
   }
 
   /// The writes that wait for the cluster's stamp, because they go on top of that.
@@ -48,14 +48,14 @@ struct PendingWrites: Equatable, Sendable {
   /// Why nothing can be stored now; nil if the disk works.
   var failure: String? {
     if let error { return error }
-    return isHung ? silence : nil
+    return isHung ? timeoutDescription : nil
   }
 
   /// The failure reason after `diskTimeout`.
-  var silence: String { "no answer for \(diskTimeout.microseconds / 1_000_000) s" }
+  var timeoutDescription: String { "no answer for \(diskTimeout.microseconds / 1_000_000) s" }
 
   /// Whether any write waits for the cluster's stamp.
-  var awaitFirstStamp: Bool { !early.isEmpty }
+  var hasEarlyWrites: Bool { !early.isEmpty }
 
   /// Adds a write that came before the cluster's stamp.
   mutating func add(_ change: Write, _ request: RequestID, at now: Instant) {
@@ -64,7 +64,7 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   /// Adds a write that the disk does not have yet. Later ones have greater stamps.
-  mutating func add(_ write: StampWithLineage, _ request: RequestID, notForced: ForcedWrite.ObstacleError? = nil) {
+  mutating func add(_ write: StampWithLineage, _ request: RequestID, notForced: ForcedWrite.CannotForceError? = nil) {
     stamped.append(Waiting(write: write, request: request, notForced: notForced))
   }
 
@@ -94,7 +94,7 @@ struct PendingWrites: Equatable, Sendable {
   mutating func storeAgain() { isTimeLeftStale = true }
 
   /// Records that the disk has the stamp that was in flight, and returns the writes that this covers, oldest first.
-  mutating func finishedStoring() -> [Waiting<StampWithLineage>] {
+  mutating func storeCompleted() -> [Waiting<StampWithLineage>] {
     isHung = false
     guard let stamp = inFlight else { return [] }
     stored = stamp
@@ -106,7 +106,7 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   /// Records a disk error, which is final. Removes all waiting writes, and returns their requests to be refused.
-  mutating func failedStoring(_ reason: String) -> [RequestID] {
+  mutating func storeFailed(_ reason: String) -> [RequestID] {
     error = reason
     isHung = false
     inFlight = nil
@@ -114,7 +114,7 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   /// Records that the disk has timed out. Removes all waiting writes, and returns their requests to be refused.
-  mutating func gaveUpWaiting() -> [RequestID] {
+  mutating func storeTimedOut() -> [RequestID] {
     isHung = true
     forgetStampInFlight()
     return refuseAll()

@@ -12,9 +12,9 @@
 
 package struct Register: Equatable, Sendable {
   /// The stamp that clients and other nodes see, with its lineage.
-  private(set) var held: StampWithLineage
+  private(set) var current: StampWithLineage
   /// When we adopted the current stamp. A member that has sent an older one since then is behind.
-  private(set) var changed: Instant
+  private(set) var changedAt: Instant
   package private(set) var ownWrites = OwnWriteOutcomes()
   /// The history of `latest`.
   private(set) var ancestry: Ancestry
@@ -25,15 +25,15 @@ package struct Register: Equatable, Sendable {
 
   /// Starts with the write from the node's last run, or its initial value. `isAgreed` is true if there are voters.
   init(_ restored: StampWithLineage = .initial, isAgreed: Bool = false, at now: Instant) {
-    held = restored
+    current = restored
     ancestry = Ancestry(of: restored, isAgreed: isAgreed)
-    changed = now
+    changedAt = now
   }
 
-  package var stamp: Stamp { held.stamp }
-  package var lineage: Lineage { held.lineage }
+  package var stamp: Stamp { current.stamp }
+  package var lineage: Lineage { current.lineage }
   /// The write that the next one is made on top of.
-  package var latest: StampWithLineage { unaccepted ?? held }
+  package var latest: StampWithLineage { unaccepted ?? current }
 
   /// Writes a value on top of the latest one. Nobody sees the write before `accept`.
   /// - Parameters:
@@ -64,8 +64,8 @@ package struct Register: Equatable, Sendable {
   }
 
   /// Discards the writes that are not accepted yet, because the disk failed. They may appear after a restart.
-  mutating func withdraw() {
-    if unaccepted != nil { ancestry.follow(held) }
+  mutating func discardUnacceptedWrites() {
+    if unaccepted != nil { ancestry.follow(current) }
     unaccepted = nil
   }
 
@@ -88,28 +88,28 @@ package struct Register: Equatable, Sendable {
   /// Adds the lineage to a stamp that first arrived without one, as it may through `/notify`.
   private mutating func fillInLineage(from other: StampWithLineage) {
     guard lineage == .unknown, other.lineage != .unknown else { return }
-    held.lineage = other.lineage
-    if unaccepted == nil { ancestry.follow(held) }
+    current.lineage = other.lineage
+    if unaccepted == nil { ancestry.follow(current) }
   }
 
   /// Returns the writes of ours that were lost since the last call.
   /// - Parameter clock: the wall clock in milliseconds. Needed only if another node's stamp was merged meanwhile.
-  mutating func judge(clock: UInt64 = 0) -> OwnWriteOutcomes.Losses {
-    ownWrites.takeLosses(ancestry, current: held, clock: clock)
+  mutating func takeLosses(clock: UInt64 = 0) -> OwnWriteOutcomes.Losses {
+    ownWrites.takeLosses(ancestry, current: current, clock: clock)
   }
 
   /// Replaces a stamp that is above the ceiling, because our clock was wrong, with a lesser one.
   /// The ancestry is lost, so the outcomes of our writes become unknown.
-  mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWriteOutcomes.Losses {
+  mutating func retract(to other: Stamp, at now: Instant) -> OwnWriteOutcomes.Losses {
     adopt(StampWithLineage(other), at: now)
-    ancestry = Ancestry(of: held, isAgreed: ancestry.isAgreed)
+    ancestry = Ancestry(of: current, isAgreed: ancestry.isAgreed)
     unaccepted = nil
     retractions += 1
     return ownWrites.forgetAll()
   }
 
   private mutating func adopt(_ write: StampWithLineage, at now: Instant) {
-    held = write
-    changed = now
+    current = write
+    changedAt = now
   }
 }

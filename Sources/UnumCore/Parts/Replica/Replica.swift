@@ -55,12 +55,12 @@ package struct Replica: Equatable, Sendable {
     // A forced write that needs nothing from the other nodes does not wait for a majority of them.
     var skipsWait = false
     if case .withoutMajority = readiness {
-      skipsWait = ForcedWrite.standsAlone(change, onTopOf: register.latest.stamp, context)
+      skipsWait = ForcedWrite.isSelfContained(change, onTopOf: register.latest.stamp, context)
     }
-    if readiness.refusesWrites, !skipsWait { return outbox.emit(.answer(request, .notReady(readiness))) }
-    if let failure = writes.failure { return outbox.emit(.answer(request, .notStored(failure))) }
+    if readiness.refusesWrites, !skipsWait { return outbox.emit(.complete(request, .notReady(readiness))) }
+    if let failure = writes.failure { return outbox.emit(.complete(request, .notStored(failure))) }
     guard writes.count < context.settings.maximumWaitingWrites else {
-      return outbox.emit(.answer(request, .overloaded))
+      return outbox.emit(.complete(request, .overloaded))
     }
     if isAuthoritative || skipsWait {
       write(change, request, context, into: &outbox)
@@ -74,7 +74,7 @@ package struct Replica: Equatable, Sendable {
   mutating func releaseWrites(
     readiness: DetailedReadiness, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
   ) {
-    guard writes.awaitFirstStamp else { return }
+    guard writes.hasEarlyWrites else { return }
     guard isAuthoritative || readiness.refusesWrites else { return }
     for early in writes.takeEarly() {
       set(early.write, early.request, readiness: readiness, isAuthoritative: isAuthoritative, context, into: &outbox)
@@ -82,7 +82,7 @@ package struct Replica: Equatable, Sendable {
   }
 
   private mutating func refuseEarlyWrites(_ readiness: DetailedReadiness, into outbox: inout Outbox) {
-    for early in writes.takeEarly() { outbox.emit(.answer(early.request, .notReady(readiness))) }
+    for early in writes.takeEarly() { outbox.emit(.complete(early.request, .notReady(readiness))) }
   }
 
   private mutating func write(
@@ -90,12 +90,12 @@ package struct Replica: Equatable, Sendable {
   ) {
     // The only possible error is a running timer. An addition could also overflow, but additions go to the voters.
     guard let (value, timer) = try? requested.change.applied(to: register.latest.stamp) else {
-      return outbox.emit(.answer(request, .timerRunning(register.latest.stamp)))
+      return outbox.emit(.complete(request, .timerRunning(register.latest.stamp)))
     }
     let ceiling = context.ceiling.forMembers
     // A write that cannot be forced becomes a plain write, and its result says why.
     var forcedGeneration: UInt64?
-    var forceError: ForcedWrite.ObstacleError?
+    var forceError: ForcedWrite.CannotForceError?
     if requested.isForced {
       switch ForcedWrite.generation(onTopOf: register.latest.stamp, context) {
       case .success(let generation): forcedGeneration = generation
@@ -103,7 +103,7 @@ package struct Replica: Equatable, Sendable {
       }
     }
     guard let write = register.write(value, timer: timer, forced: forcedGeneration, ceiling: ceiling) else {
-      return outbox.emit(.answer(request, .aboveCeiling(ceiling)))
+      return outbox.emit(.complete(request, .aboveCeiling(ceiling)))
     }
     if writes.hasDisk {
       writes.add(write, request, notForced: forceError)
@@ -113,12 +113,12 @@ package struct Replica: Equatable, Sendable {
     unreplicatedWrite = write.stamp
     if requested.isForced { writeAccepted(write, context, into: &outbox) }
     publishOwnWrite(context, into: &outbox)
-    outbox.emit(.answer(request, .done(write.stamp, notForced: forceError)))
+    outbox.emit(.complete(request, .done(write.stamp, notForced: forceError)))
   }
 
   /// Reports any of our writes that are now lost, and tells the other parts if this write was forced.
   private mutating func writeAccepted(_ write: StampWithLineage, _ context: Context, into outbox: inout Outbox) {
-    report(register.judge(clock: context.clockMilliseconds), into: &outbox)
+    report(register.takeLosses(clock: context.clockMilliseconds), into: &outbox)
     if write.lineage.isForced { outbox.tell(.writeForced) }
   }
 
@@ -137,7 +137,7 @@ package struct Replica: Equatable, Sendable {
     let wasAdded = copies.add(
       request, for: stamp, isForced: isForced, goal, within: timeout, at: context.time, limit: limit)
     if !wasAdded {
-      outbox.emit(.answer(request, .overloaded))
+      outbox.emit(.complete(request, .overloaded))
     }
   }
 
@@ -154,8 +154,8 @@ package struct Replica: Equatable, Sendable {
   }
 
   /// Accepts our writes up to the stamp that the disk has just stored.
-  mutating func stored(_ context: Context, into outbox: inout Outbox) {
-    let storedWrites = writes.finishedStoring()
+  mutating func storeCompleted(_ context: Context, into outbox: inout Outbox) {
+    let storedWrites = writes.storeCompleted()
     let previousStamp = register.stamp
     for waiting in storedWrites {
       register.accept(waiting.write, at: context.time, clock: context.clockMilliseconds)
@@ -163,7 +163,7 @@ package struct Replica: Equatable, Sendable {
     }
     if register.stamp != previousStamp { publishOwnWrite(context, into: &outbox) }
     for waiting in storedWrites {
-      outbox.emit(.answer(waiting.request, .done(waiting.write.stamp, notForced: waiting.notForced)))
+      outbox.emit(.complete(waiting.request, .done(waiting.write.stamp, notForced: waiting.notForced)))
     }
     store(context, into: &outbox)
   }
@@ -171,27 +171,27 @@ package struct Replica: Equatable, Sendable {
   /// Refuses writes from now on, because the disk has reported an error. Reads and gossip go on.
   mutating func storeFailed(_ reason: String, into outbox: inout Outbox) {
     guard writes.error == nil else { return }
-    let requests = writes.failedStoring(reason)
+    let requests = writes.storeFailed(reason)
     refuse(requests, because: reason, into: &outbox)
   }
 
   /// Refuses writes until the current sync ends, because it has taken longer than `Settings.diskTimeout`.
-  mutating func storeHangs(into outbox: inout Outbox) {
+  mutating func storeTimedOut(into outbox: inout Outbox) {
     guard writes.failure == nil else { return }
-    let requests = writes.gaveUpWaiting()
-    refuse(requests, because: writes.silence, into: &outbox)
+    let requests = writes.storeTimedOut()
+    refuse(requests, because: writes.timeoutDescription, into: &outbox)
   }
 
   private mutating func refuse(_ requests: [RequestID], because reason: String, into outbox: inout Outbox) {
-    for request in requests { outbox.emit(.answer(request, .notStored(reason))) }
-    register.withdraw()
-    report(register.judge(), into: &outbox)
+    for request in requests { outbox.emit(.complete(request, .notStored(reason))) }
+    register.discardUnacceptedWrites()
+    report(register.takeLosses(), into: &outbox)
   }
 
   /// Puts our stamp into a message, with its time left and its durability.
   /// - Parameter isBrief: whether the message has no room for optional fields: a timer, or the stamp on our disk.
   @inline(__always)
-  func describe(in message: inout Message, isBrief: Bool, at uptime: Instant) {
+  func addStamp(to message: inout Message, isBrief: Bool, at uptime: Instant) {
     message.sender.durability = writes.durability(of: register.stamp)
     if isBrief, countdown != nil {
       // A timed stamp does not fit (see `Message.withholdsStamp`). The receiver gets it as soon as it is a member.
@@ -210,25 +210,26 @@ package struct Replica: Equatable, Sendable {
 
   /// Merges a stamp that came through `/notify`, from anyone. A stamp above the ceiling for unverified peers is refused
   /// only if it is greater than ours, because members post the stamp that we hold too.
-  mutating func notified(
-    of write: StampWithLineage, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
+  mutating func notifyReceived(
+    _ write: StampWithLineage, from notifier: String, _ request: RequestID, _ context: Context,
+    into outbox: inout Outbox
   ) {
     let isAhead = write.stamp > register.stamp
     if context.settings.voters != nil {
       // Only the voters may change the value.
-      if isAhead { return outbox.emit(.answer(request, .notAgreed(current: register.stamp))) }
-      return outbox.emit(.answer(request, .done(write.stamp)))
+      if isAhead { return outbox.emit(.complete(request, .notAgreed(current: register.stamp))) }
+      return outbox.emit(.complete(request, .done(write.stamp)))
     }
     if isAhead, write.generation > context.ceiling.forUnverifiedPeers {
       outbox.counters.drop(.notify)
-      return outbox.emit(.answer(request, .aboveCeiling(context.ceiling.forUnverifiedPeers)))
+      return outbox.emit(.complete(request, .aboveCeiling(context.ceiling.forUnverifiedPeers)))
     }
     merge(write, from: notifier, because: .stamp, context, into: &outbox)
-    outbox.emit(.answer(request, .done(write.stamp)))
+    outbox.emit(.complete(request, .done(write.stamp)))
   }
 
   /// Adopts a stamp that the voters have committed. Its proposer sends it to all.
-  mutating func agreed(_ stamp: Stamp, isOurs: Bool, _ context: Context, into outbox: inout Outbox) {
+  mutating func stampCommitted(_ stamp: Stamp, isOurs: Bool, _ context: Context, into outbox: inout Outbox) {
     merge(StampWithLineage(stamp), from: "the voters", because: isOurs ? .write : .directMail, context, into: &outbox)
   }
 
@@ -238,7 +239,7 @@ package struct Replica: Equatable, Sendable {
     let now = context.time
     let member = incoming.listedProcess(in: context)
     let isFromMember = member != nil
-    if incoming.isStampTaken(context) {
+    if incoming.isStampAccepted(context) {
       if let member, !message.withholdsStamp {
         trackPropagation(message.stamp, heldBy: member, before: incoming.previousStamp, context, into: &outbox)
       }
@@ -253,17 +254,20 @@ package struct Replica: Equatable, Sendable {
         timeLeft: message.timeLeft, context, into: &outbox)
     } else {
       outbox.counters.drop(.stamp)
-      if isFromMember { skew.differs(from: incoming.sender, at: message.stamp.generation, context, into: &outbox) }
+      if isFromMember {
+        skew.skewDetected(with: incoming.sender, claimedTime: message.stamp.generation, context, into: &outbox)
+      }
     }
-    if isFromMember { copies.heard(message, at: now) }
-    let isSenderClockAhead = message.sender.incarnation > context.ceiling.tolerated
+    if isFromMember { copies.messageReceived(message, at: now) }
+    let isSenderClockAhead = message.sender.incarnation > context.ceiling.toleratedIncarnation
     if isSenderClockAhead, incoming.member != nil {
-      skew.differs(from: incoming.sender, at: message.sender.incarnation, context, into: &outbox)
+      skew.skewDetected(with: incoming.sender, claimedTime: message.sender.incarnation, context, into: &outbox)
     }
-    if incoming.acknowledged == .copy { copies.answered(at: now) }
+    if incoming.acknowledgedPurpose == .copy { copies.ackReceived(at: now) }
     // A stamp above the ceiling must not count as up to date: we never adopt it, and its holder never adopts ours.
-    if incoming.acknowledged == .status, incoming.isStampTaken(context), let sentAt = incoming.request?.asked {
-      poller.receive(message, askedAt: sentAt)
+    if incoming.acknowledgedPurpose == .status, incoming.isStampAccepted(context), let sentAt = incoming.request?.sentAt
+    {
+      poller.ackReceived(message, sentAt: sentAt)
     }
   }
 
@@ -292,7 +296,7 @@ package struct Replica: Equatable, Sendable {
     if isNew { beginCountdown(context) }
     if let timeLeft, stamp == register.stamp { countdown?.shorten(to: timeLeft, at: context.uptime) }
     guard isNew else { return }
-    report(register.judge(clock: context.clockMilliseconds), into: &outbox)
+    report(register.takeLosses(clock: context.clockMilliseconds), into: &outbox)
     outbox.emit(.publish(stamp))
     if endsTimer {
       outbox.report(.timerEnded(previousStamp))
@@ -316,7 +320,7 @@ package struct Replica: Equatable, Sendable {
   func timeLeft(at uptime: Instant) -> Duration? { countdown?.timeLeft(at: uptime) }
 
   @inline(__always)
-  func timerDeadline(_ context: Context) -> Instant {
+  func timedWriteDeadline(_ context: Context) -> Instant {
     guard let countdown else { return .distantFuture }
     return countdown.deadline - context.stalled
   }
@@ -336,9 +340,9 @@ package struct Replica: Equatable, Sendable {
   /// Without voters, every node derives the same end stamp, even across a partition. So we merge that stamp as if a
   /// member had sent it: it does not wait for the disk, and does not count as our own write.
   @inline(__always)
-  mutating func checkTimer(_ context: Context, into outbox: inout Outbox) {
+  mutating func advanceTimedWrite(_ context: Context, into outbox: inout Outbox) {
     let hasExpired = countdown?.takeExpiry(at: context.uptime) ?? false
-    if hasExpired, let end = register.held.end {
+    if hasExpired, let end = register.current.end {
       if context.settings.voters == nil {
         merge(end, from: "timer", because: .stamp, context, into: &outbox)
       } else {
@@ -373,30 +377,30 @@ package struct Replica: Equatable, Sendable {
     readiness: DetailedReadiness, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
-    if writes.diskDeadline <= context.time { storeHangs(into: &outbox) }
+    if writes.diskDeadline <= context.time { storeTimedOut(into: &outbox) }
     if poller.deadline <= context.time {
       poller.advance(register.stamp, context, mayPing: { copies.takeSparePing(at: context.time) }, into: &outbox)
     }
     guard copies.deadline <= context.time else { return }
     let onOwnDisk = writes.hasDisk ? writes.stored : nil
     copies.advance(
-      register.ancestry, of: register.latest.stamp, current: register.held, onOwnDisk: onOwnDisk, context,
+      register.ancestry, of: register.latest.stamp, current: register.current, onOwnDisk: onOwnDisk, context,
       using: &generator, into: &outbox)
   }
 
   /// Retracts a stamp that we accepted while our clock was wrong, and returns whether it did. No other node accepts
   /// that stamp, and nothing can be written on top of it. The greatest stamp that members hold replaces it. If none is
   /// known, the value stays and its generation starts over, so that it survives if all clocks were wrong.
-  mutating func checkCeiling(_ context: Context, into outbox: inout Outbox) -> Bool {
+  mutating func retractStampIfAboveCeiling(_ context: Context, into outbox: inout Outbox) -> Bool {
     let ceiling = context.ceiling.forMembers
     let retracted = register.stamp
     guard retracted.generation > ceiling else { return false }
     let startedOver = Stamp(generation: 1, value: retracted.value, timer: retracted.timer)
     let stamp = context.members.greatestStamp(upTo: ceiling) ?? startedOver
-    let losses = register.giveUp(for: stamp, at: context.time)
+    let losses = register.retract(to: stamp, at: context.time)
     report(losses, into: &outbox)
     unreplicatedWrite = nil
-    for request in writes.abandon() { outbox.emit(.answer(request, .aboveCeiling(ceiling))) }
+    for request in writes.abandon() { outbox.emit(.complete(request, .aboveCeiling(ceiling))) }
     beginCountdown(context)
     outbox.emit(.retract(stamp))
     outbox.report(.stampGivenUp(retracted, for: stamp))

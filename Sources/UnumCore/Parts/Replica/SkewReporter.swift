@@ -8,11 +8,11 @@ struct SkewReporter: Equatable, Sendable {
 
   /// Reports that a member's incarnation or generation shows its clock far ahead, or ours far behind: at once, and then
   /// more and more rarely. The backoff starts over after a quiet hour.
-  mutating func differs(from member: Address, at claimedTime: UInt64, _ context: Context, into outbox: inout Outbox) {
+  mutating func skewDetected(with member: Address, claimedTime: UInt64, _ context: Context, into outbox: inout Outbox) {
     let now = context.time
     guard nextReportAt <= now else { return }
     if now - nextReportAt > SkewReporter.maximumInterval { backoff.reset() }
-    nextReportAt = now + backoff.wait()
+    nextReportAt = now + backoff.nextDelay()
     let name = context.members[member]?.name ?? ""
     // Compare with the wall clock, because `GenerationCeiling.effectiveClock` would hide how far behind we are.
     let microsecondsAhead = claimedTime - min(claimedTime, context.now.wall)

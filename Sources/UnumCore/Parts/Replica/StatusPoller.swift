@@ -44,7 +44,7 @@ struct StatusPoller: Equatable, Sendable {
   private var lastEntries: [Entry] = []
   private var finishedRounds: UInt64 = 0
   /// The number of the round that serves the last request. Rounds count from 1.
-  private(set) var wanted: UInt64 = 0
+  private(set) var wantedRound: UInt64 = 0
   private(set) var deadline = Instant.distantFuture
   private var nextPassAt = Instant.distantFuture
 
@@ -59,7 +59,7 @@ struct StatusPoller: Equatable, Sendable {
     let currentRound = finishedRounds + 1
     let canShareRound = round == nil || round?.stamp == stamp
     let servingRound = canShareRound ? currentRound : currentRound + 1
-    wanted = max(wanted, servingRound)
+    wantedRound = max(wantedRound, servingRound)
     if round == nil { deadline = now }
   }
 
@@ -72,7 +72,7 @@ struct StatusPoller: Equatable, Sendable {
   }
 
   /// Takes a member's ack. A member that has yet to verify us may withhold its stamp or its alarms, and is asked again.
-  mutating func receive(_ message: Message, askedAt sentAt: Instant) {
+  mutating func ackReceived(_ message: Message, sentAt: Instant) {
     guard let index = round?.entries.index(of: message.sender.address) else { return }
     guard let alarms = message.alarms, !message.withholdsStamp else { return }
     // Acks may be reordered, so keep the reply to the latest ping.
@@ -94,7 +94,7 @@ struct StatusPoller: Equatable, Sendable {
     if hasTimedOut || round.isComplete(context) {
       lastEntries = round.entries
       finishedRounds += 1
-      let needsAnotherRound = wanted > finishedRounds
+      let needsAnotherRound = wantedRound > finishedRounds
       deadline = needsAnotherRound ? context.time + StatusPoller.tick : .distantFuture
       return outbox.emit(.publishStatus(round: finishedRounds))
     }
@@ -104,7 +104,7 @@ struct StatusPoller: Equatable, Sendable {
   }
 
   private func begin(for stamp: Stamp, _ context: Context) -> Round {
-    let entries = context.members.active(except: context.ourselves).map { address in
+    let entries = context.members.active(except: context.localAddress).map { address in
       Entry(address: address, reply: reusableReply(of: address, for: stamp, context))
     }
     let timeout = StatusPoller.pause(context) * StatusPoller.maximumPasses + StatusPoller.timePerMember * entries.count

@@ -44,7 +44,7 @@ struct Decryptor: Sendable {
     _ encrypted: [UInt8], with ring: KeyRing<some EncryptionKey>, at now: () -> Instant
   ) throws(DecodeError) -> [UInt8] {
     guard encrypted.count <= Wire.maximumSize else { throw DecodeError(.oversized) }
-    guard encrypted.count >= EncryptedDatagram.leastSize, let header = Header(encrypted) else {
+    guard encrypted.count >= EncryptedDatagram.minimumSize, let header = Header(encrypted) else {
       throw DecodeError(.malformed)
     }
     let id = EncryptedDatagram.id(in: encrypted)
@@ -85,8 +85,8 @@ struct Decryptor: Sendable {
   /// Marks a datagram as fresh: it echoed the nonce of our request, which a recorded datagram cannot do.
   mutating func markFresh(_ encrypted: [UInt8], at now: Instant) {
     let (index, isKnown) = locate(EncryptedDatagram.boot(in: encrypted))
-    guard isKnown, !senders[index].window.isProven else { return }
-    senders[index].window.prove(EncryptedDatagram.counter(in: encrypted), at: now)
+    guard isKnown, !senders[index].window.hasFreshDatagram else { return }
+    senders[index].window.markFresh(EncryptedDatagram.counter(in: encrypted), at: now)
   }
 
   /// Records that a sender responded unencrypted. This matters only to operators, while a cluster gets its first key.

@@ -28,7 +28,7 @@ package enum EncryptedDatagram {
   package static let nonceSize = bodyOffset - counterOffset
   package static let tagSize = 16
   /// The size of the shortest encrypted datagram: a header with no body.
-  package static let leastSize = bodyOffset + tagSize
+  package static let minimumSize = bodyOffset + tagSize
 
   /// Whether these bytes claim to be an encrypted datagram.
   package static func isEncrypted(_ bytes: [UInt8]) -> Bool {
@@ -38,7 +38,7 @@ package enum EncryptedDatagram {
   /// The clear part of the encrypted form of this plain datagram.
   static func header(of plain: [UInt8], _ id: KeyID, _ boot: BootID, counter: UInt64, salt: UInt32) -> [UInt8] {
     var header: [UInt8] = []
-    header.reserveCapacity(plain.count - Wire.headerSize + leastSize)
+    header.reserveCapacity(plain.count - Wire.headerSize + minimumSize)
     header += plain[..<Wire.headerSize]
     header[Header.flagsOffset] |= Wire.encryptedFlag
     for number in [id.number, boot.high, boot.low, counter] { put(number, into: &header) }
@@ -47,7 +47,7 @@ package enum EncryptedDatagram {
   }
 
   /// Every plain datagram has a checksum, except the short response to an incompatible node (`Header.response(to:)`).
-  private static func needsChecksum(_ plain: [UInt8]) -> Bool { plain.count > Wire.foreignAnswerSize }
+  private static func needsChecksum(_ plain: [UInt8]) -> Bool { plain.count > Wire.incompatibleResponseSize }
 
   /// The bytes to encrypt: all but the header and the checksum.
   static func plaintext(of plain: [UInt8]) -> ArraySlice<UInt8> {
@@ -59,7 +59,7 @@ package enum EncryptedDatagram {
   /// Decrypts a datagram, and restores its header and checksum; nil if this key did not encrypt it.
   static func plain(_ encrypted: [UInt8], _ key: any ProcessKey) -> [UInt8]? {
     var plain: [UInt8] = []
-    plain.reserveCapacity(encrypted.count - leastSize + Wire.headerSize + Wire.checksumSize)
+    plain.reserveCapacity(encrypted.count - minimumSize + Wire.headerSize + Wire.checksumSize)
     plain += encrypted[..<Wire.headerSize]
     plain[Header.flagsOffset] &= ~Wire.encryptedFlag
     guard key.decrypt(encrypted, into: &plain) else { return nil }

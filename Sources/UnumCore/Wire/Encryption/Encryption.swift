@@ -50,18 +50,18 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
       return bytes
     }
     // A node that is its own seed receives its own datagrams. From any other machine, they are replays.
-    let isOwnDatagram = bytes.count >= EncryptedDatagram.leastSize && EncryptedDatagram.boot(in: bytes) == boot
+    let isOwnDatagram = bytes.count >= EncryptedDatagram.minimumSize && EncryptedDatagram.boot(in: bytes) == boot
     if isOwnDatagram, !isFromHere() { throw DecodeError(.replayed) }
     return try decryptor.decrypt(bytes, with: ring, at: now)
   }
 
   /// Marks a datagram as fresh, because it responded to a request of ours. After a process's first encrypted response,
   /// its earlier datagrams are refused. A plain response shows that its sender does not encrypt.
-  package mutating func prove(_ bytes: [UInt8], at now: Instant) {
+  package mutating func markFresh(_ bytes: [UInt8], at now: Instant) {
     guard EncryptedDatagram.isEncrypted(bytes) else {
       return decryptor.plainResponseReceived(from: DatagramPreview(bytes)?.sender)
     }
-    if bytes.count >= EncryptedDatagram.leastSize { decryptor.markFresh(bytes, at: now) }
+    if bytes.count >= EncryptedDatagram.minimumSize { decryptor.markFresh(bytes, at: now) }
   }
 
   package var keysInUse: KeyUsageSnapshot {

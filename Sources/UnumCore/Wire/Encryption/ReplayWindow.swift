@@ -20,7 +20,7 @@ struct ReplayWindow: Sendable {
   private var floor: UInt64 = 0
   private var gracePeriodEnd = Instant(microseconds: .min)
   /// Whether a datagram of this sender was shown to be fresh. Until then, all may be replays from before our restart.
-  private(set) var isProven = false
+  private(set) var hasFreshDatagram = false
 
   /// Starts with the number of the first datagram that came.
   init(at number: UInt64) {
@@ -29,10 +29,10 @@ struct ReplayWindow: Sendable {
   }
 
   /// Marks this number as fresh. Lower ones are refused from now on, except the last few for another 20 ms.
-  mutating func prove(_ number: UInt64, at now: Instant) {
+  mutating func markFresh(_ number: UInt64, at now: Instant) {
     floor = number
     gracePeriodEnd = now + Self.gracePeriod
-    isProven = true
+    hasFreshDatagram = true
   }
 
   /// Records a number; false if it came before, or is too old to check. `now` is costly, and read only if needed.

@@ -175,14 +175,15 @@ struct Adversary {
     let forwardingToken = ForwardingToken(process: generator.next(), expires: Instant(microseconds: 1))
     let id = ForwardID(process: generator.next(), number: 1)
     let view = VoterView(states: Array(repeating: .diskFailed, count: seats), proposer: nil)
-    let response = PollAnswer(
+    let response = PollResponse(
       nonce: generator.next(), identity: record.identity, accepted: record.accepted, round: record.state.round,
-      highest: ballot, disk: .failed, holdsSeat: true, isProposing: true, heard: SeatSet())
+      highestBallot: ballot, disk: .failed, holdsSeat: true, isProposing: true, responsiveSeats: SeatSet())
     let messages: [ConsensusMessage] = [
       .prepare(ballot), .accept(ballot, next.state), .vote(next), .commit(next.state),
       .submit(identity: record.identity, Batch(id: 1, after: record.state.round, operations: operations)),
-      .forwardingTokenWanted(sentAt: .distantFuture), .forwardingToken(forwardingToken, view, askedAt: .distantFuture),
-      .poll(nonce: generator.next(), sentAt: .distantFuture), .pollAnswer(response),
+      .forwardingTokenWanted(sentAt: .distantFuture),
+      .forwardingToken(forwardingToken, view, requestSentAt: .distantFuture),
+      .poll(nonce: generator.next(), sentAt: .distantFuture), .pollResponse(response),
       .forward(ForwardedBatch(id: id, forwardingToken: forwardingToken, timeout: .seconds(2), operations: operations)),
       .verdict(id, .applied(before: next.state.stamp), forwardingToken),
     ]

@@ -51,7 +51,7 @@ struct NameServer {
     case .rotated: listed = listed.indices.map { listed[($0 + lookUps) % listed.count] }
     case .shuffled: generator.shuffle(&listed)
     }
-    return Array(listed.prefix(behaviour.most ?? listed.count))
+    return Array(listed.prefix(behaviour.maximumAddresses ?? listed.count))
   }
 
   /// An address that no host has: 172.16.0.1 and up.

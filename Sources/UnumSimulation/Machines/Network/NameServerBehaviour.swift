@@ -11,13 +11,13 @@ package struct NameServerBehaviour: Equatable, Sendable {
 
   package var order: Order
   /// The maximum number of addresses in a response; nil means no limit.
-  package var most: Int?
+  package var maximumAddresses: Int?
   /// How many unused addresses are listed before the others.
   package var strays: Int
 
-  package init(order: Order = .given, most maximumAddresses: Int? = nil, strays: Int = 0) {
+  package init(order: Order = .given, maximumAddresses: Int? = nil, strays: Int = 0) {
     self.order = order
-    self.most = maximumAddresses
+    self.maximumAddresses = maximumAddresses
     self.strays = strays
   }
 }

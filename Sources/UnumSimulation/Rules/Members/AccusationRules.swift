@@ -70,7 +70,7 @@ struct AccusationRules {
         if let record = node.claim(about: address) {
           accusations.insert(Accusation(accuser: localAddress, accused: address, incarnation: record.incarnation))
         }
-      case .ourselves, .joined, .told, .presumed, .refuted, .announced: break
+      case .localNode, .joined, .reported, .presumed, .refuted, .announced: break
       }
     }
     return hasNewSuspect

@@ -31,7 +31,7 @@ struct DeathRules {
   /// Checks that each death follows a suspicion and enough unacknowledged pings. `slots` counts all addresses ever
   /// used.
   mutating func check(_ step: Step, slots: Int, _ findings: inout ViolationCollector) {
-    if case .portAnswered(let address, let isOpen) = step.event {
+    if case .dialCompleted(let address, let isOpen) = step.event {
       if isOpen { refused.remove(address) } else { refused.insert(address) }
     }
     if !suspects.isEmpty, case .received(let bytes, _) = step.event { resetMissedPings(after: bytes, at: step.time) }

@@ -43,7 +43,7 @@ struct IncarnationRules {
 
   /// The node's record of a datagram's sender before the step, if the sender is active and has a newer incarnation.
   /// Only the header is read, so that nearly all datagrams cost nothing.
-  static func claimInQuestion(_ event: Event, _ node: Node) -> RecordSnapshot? {
+  static func outdatedSenderRecord(for event: Event, in node: Node) -> RecordSnapshot? {
     guard case .received(let bytes, _) = event, let datagram = DatagramPreview(bytes) else { return nil }
     guard let sender = datagram.sender, let record = node.claim(about: sender) else { return nil }
     let isActive = record.state < .dead

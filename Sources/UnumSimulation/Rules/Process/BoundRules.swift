@@ -30,7 +30,7 @@ struct BoundRules {
     // Each of several seeds may have dozens of addresses to contact (see `TrafficRule`).
     case .send(let bytes, _): DatagramPreview(bytes)?.kind == .join
     // One commit completes a whole batch of requests.
-    case .answer: hasVoters
+    case .complete: hasVoters
     default: false
     }
   }

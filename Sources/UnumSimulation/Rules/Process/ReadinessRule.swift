@@ -49,7 +49,7 @@ struct ReadinessRule {
       switch effect {
       case .send(let bytes, _) where DatagramPreview(bytes)?.isAuthoritative == true:
         findings.broken(.authorityIsEarned, "is authoritative for \(step.stamp), and heard nobody")
-      case .answer(_, .done(let stamp, _)) where step.confirmsOwnWrites:
+      case .complete(_, .done(let stamp, _)) where step.confirmsOwnWrites:
         findings.broken(.authorityIsEarned, "writes \(stamp), and heard nobody")
       default:
         continue
@@ -84,7 +84,7 @@ struct ReadinessRule {
 
   private func acceptsForcedWrite(_ step: Step) -> Bool {
     step.effects.contains { effect in
-      guard case .answer(let request, .done(_, notForced: nil)) = effect else { return false }
+      guard case .complete(let request, .done(_, notForced: nil)) = effect else { return false }
       return forcedRequests.contains(request)
     }
   }

@@ -11,7 +11,7 @@ extension Action {
     case .reset(let host): "connections to n\(host) are reset"
     case .forget(let host): "a firewall forgets the connections to n\(host)"
     case .setIdleTimeout(let host, let limit?):
-      "connections to n\(host) are forgotten after \(limit.inWords) without use"
+      "connections to n\(host) are forgotten after \(limit.formatted) without use"
     case .setIdleTimeout(let host, nil): "idle connections to n\(host) stay open again"
     case .proxy(let host, true): "n\(host)'s HTTP port is behind a proxy"
     case .proxy(let host, false): "n\(host)'s HTTP port is its own again"
@@ -21,8 +21,8 @@ extension Action {
     case .resume(let host): "n\(host) resumes"
     case .leave(let host): "n\(host) is asked to leave"
     case .set(let host, let value): "a client sets \(value) on n\(host)"
-    case .write(let host, let change, isForced: false): "a client asks n\(host) to \(change.inWords)"
-    case .write(let host, let change, isForced: true): "a client asks n\(host) to \(change.inWords), forced"
+    case .write(let host, let change, isForced: false): "a client asks n\(host) to \(change.description)"
+    case .write(let host, let change, isForced: true): "a client asks n\(host) to \(change.description), forced"
     case .askStatus(let host): "a client asks n\(host) for the status"
     case .setAlarms(let host, let alarms): "n\(host) has the alarms \(alarms.names)"
     case .awaitCopies(let host, let goal): "a client waits for copies of n\(host)'s value (\(goal))"
@@ -32,20 +32,20 @@ extension Action {
       "somebody outside notifies n\(host) of \(value), \(-below) generations above its ceiling"
     case .notifyNearCeiling(let host, let below, let value):
       "somebody outside notifies n\(host) of \(value), \(below) generations below its ceiling"
-    case .turnClock(let host, let duration): "n\(host)'s wall clock is turned by \(duration.inWords)"
+    case .turnClock(let host, let duration): "n\(host)'s wall clock is turned by \(duration.formatted)"
     case .drift(let host, let drift) where drift < 0: "n\(host)'s clocks run \(-drift) ppm too slow"
     case .drift(let host, let drift): "n\(host)'s clocks run \(drift) ppm too fast"
     case .slow(let host, .zero): "n\(host) is not busy"
-    case .slow(let host, let duration): "n\(host) is busy: up to \(duration.inWords) late"
+    case .slow(let host, let duration): "n\(host) is busy: up to \(duration.formatted) late"
     case .share(let id, let processor, let hosts):
       "\(id.description): \(hosts.map(Host.name).joined(separator: ", ")) "
-        + "take \(processor.perDatagram.inWords) a datagram"
+        + "take \(processor.perDatagram.formatted) a datagram"
     case .refuseHTTP(let host, true): "n\(host)'s HTTP port refuses"
     case .refuseHTTP(let host, false): "n\(host)'s HTTP port listens"
     case .breakDisk(let host): "n\(host)'s disk fails"
     case .fillDisk(let host, true): "n\(host)'s disk is full"
     case .fillDisk(let host, false): "n\(host)'s disk has room again"
-    case .slowDisk(let host, let delay): "n\(host)'s syncs take \(delay.inWords) longer than usual"
+    case .slowDisk(let host, let delay): "n\(host)'s syncs take \(delay.formatted) longer than usual"
     case .rekey(let host, let keys):
       "n\(host) has the keys \(Action.describe(keys.keys)) (\(keys.mode))"
     case .map(let id, let host, let mapping): "\(id.description): n\(host) is behind a gateway (\(mapping))"
@@ -86,9 +86,9 @@ extension Action {
   private static func describe(
     _ change: ConsensusOperation.Change, if expectation: OperationCondition?, within timeout: Duration?
   ) -> String {
-    var text = ConsensusOperation(change).inWords
+    var text = ConsensusOperation(change).description
     if let expectation { text += " if \(expectation.description)" }
-    if let timeout { text += " within \(timeout.inWords)" }
+    if let timeout { text += " within \(timeout.formatted)" }
     return text
   }
 }
@@ -137,7 +137,7 @@ extension Impairment {
 extension NameServerBehaviour {
   fileprivate var description: String {
     var parts = ["lists \(order)"]
-    if let limit = most { parts.append("\(limit) at most") }
+    if let limit = maximumAddresses { parts.append("\(limit) at most") }
     if strays > 0 { parts.append("\(strays) addresses that nobody has") }
     return parts.joined(separator: ", ")
   }
@@ -175,14 +175,14 @@ extension NetworkConditions {
   fileprivate var description: String {
     var parts: [String] = []
     if loss > 0 { parts.append("\(loss.inPercent) is lost") }
-    if burst > 0 { parts.append("\(burst.inPercent) starts an outage of \(burstLength.inWords)") }
+    if burst > 0 { parts.append("\(burst.inPercent) starts an outage of \(burstLength.formatted)") }
     if delay > .zero || jitter > .zero {
-      parts.append("takes \(delay.inWords) to \((delay + jitter).inWords)")
+      parts.append("takes \(delay.formatted) to \((delay + jitter).formatted)")
     }
-    if !sites.isEmpty { parts.append("travels between hosts at \(sites.map(\.inWords).joined(separator: ", "))") }
-    if tail > 0 { parts.append("\(tail.inPercent) is held up for \(tailDelay.inWords) or far longer") }
+    if !sites.isEmpty { parts.append("travels between hosts at \(sites.map(\.formatted).joined(separator: ", "))") }
+    if tail > 0 { parts.append("\(tail.inPercent) is held up for \(tailDelay.formatted) or far longer") }
     if duplication > 0 { parts.append("\(duplication.inPercent) comes twice") }
-    if reordering > 0 { parts.append("\(reordering.inPercent) waits up to \(reorderDelay.inWords) more") }
+    if reordering > 0 { parts.append("\(reordering.inPercent) waits up to \(reorderDelay.formatted) more") }
     if corruption > 0 { parts.append("\(corruption.inPercent) is corrupted") }
     if truncation > 0 { parts.append("\(truncation.inPercent) is cut short") }
     if replay > 0 { parts.append("\(replay.inPercent) is followed by a replay") }

@@ -7,7 +7,7 @@ extension Effect {
   var isOutgoing: Bool {
     switch self {
     case .send, .notify, .resolve, .dial: true
-    case .keepConnections, .publish, .retract, .answer, .readiness, .report, .left, .store, .publishMembers,
+    case .keepConnections, .publish, .retract, .complete, .readiness, .report, .left, .store, .publishMembers,
       .publishStatus, .confirmFresh, .storeVotes:
       false
     }
@@ -21,11 +21,11 @@ extension Effect {
       .confirmFresh, .storeVotes, .report(.summary), .report(.seedUnresolved):
       return false
     case .publish(let stamp): return !step.effects.contains { $0.isChange(to: stamp) }
-    case .answer(let request, .done):
+    case .complete(let request, .done):
       // The result of a notify is routine: members notify each other all the time, and it is just the node's stamp.
       if case .notified(_, _, _, request) = step.event { return false }
       return true
-    case .retract, .answer, .report, .left: return true
+    case .retract, .complete, .report, .left: return true
     }
   }
 

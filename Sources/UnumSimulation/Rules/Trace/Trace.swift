@@ -30,7 +30,7 @@ package struct Trace: Sendable {
   /// Records an action. A skipped one gets no line.
   mutating func append(_ action: Action, at time: Instant, isSkipped: Bool) {
     add(Marker.action, time)
-    if !isSkipped, tracing != nil { lines.append("\(time.inWords) -- \(action.description)") }
+    if !isSkipped, tracing != nil { lines.append("\(time.description) -- \(action.description)") }
   }
 
   mutating func append(_ step: Step, seeds: [String]) {
@@ -47,14 +47,14 @@ package struct Trace: Sendable {
     }
     hash = Hash.mix(sum)
     guard let tracing else { return }
-    let prefix = "\(step.time.inWords) n\(step.host)"
-    if tracing.isWhole { lines.append("\(prefix) << \(step.event.inWords)") }
+    let prefix = "\(step.time.description) n\(step.host)"
+    if tracing.isWhole { lines.append("\(prefix) << \(step.event.description)") }
     for effect in step.effects where tracing.isWhole || effect.matters(after: step) {
       if case .report(let report) = effect {
         lines += tracing.log(report, seeds).map { "\(prefix) \($0)" }
       } else {
         let arrow = effect.isOutgoing ? " >>" : ""
-        lines.append("\(prefix)\(arrow) \(effect.inWords)")
+        lines.append("\(prefix)\(arrow) \(effect.description)")
       }
     }
   }
@@ -104,7 +104,7 @@ package struct Trace: Sendable {
     case .keepConnections(let members): for member in members { mix(member.low) }
     case .publishMembers, .publishStatus, .confirmFresh: break
     case .dial(let member, _): mix(member.low ^ Marker.dial)
-    case .answer(let request, let result):
+    case .complete(let request, let result):
       mix(request.number)
       add(result)
     case .store(let stamp, _, _): add(stamp)
@@ -124,7 +124,7 @@ package struct Trace: Sendable {
     }
   }
 
-  private mutating func add(_ result: Answer) {
+  private mutating func add(_ result: RequestResult) {
     switch result {
     case .done(let stamp, _), .conditionFailed(let stamp), .overflow(let stamp): add(stamp)
     case .aboveCeiling(let ceiling): mix(ceiling)
@@ -160,9 +160,9 @@ package struct Trace: Sendable {
   /// A number for the case in the low bits, with its payload shifted above them.
   private static func code(of reason: StatusChangeReason) -> UInt64 {
     switch reason {
-    case .ourselves: 0
+    case .localNode: 0
     case .joined: 1
-    case .told(let address), .presumed(let address):
+    case .reported(let address), .presumed(let address):
       2 ^ (Hash.mix(address.high ^ address.low ^ UInt64(address.port)) << 3)
     case .refuted: 3
     case .probeFailed: 4

@@ -64,7 +64,7 @@ struct CountdownRules {
     let stillHoldsStamp = step.stamp == stamp
     let couldHaveEndedOnTime = step.time > punctualFrom && end > punctualFrom
     guard stillHoldsStamp || couldHaveEndedOnTime else { return }
-    findings.broken(.timersEndOnTime, "holds \(stamp.inWords) \((step.time - end).inWords) after its end")
+    findings.broken(.timersEndOnTime, "holds \(stamp.description) \((step.time - end).formatted) after its end")
   }
 
   /// Shortens the countdown if a verified member sends the same stamp with less time left.
@@ -101,7 +101,7 @@ struct CountdownRules {
     guard let timeLeft = timeLeft ?? stamp.timer?.duration else { return }
     let excess = end(after: timeLeft, from: time) - max(countdown.end, time)
     guard excess > CountdownRules.tolerance else { return }
-    findings.broken(.timeLeftIsTrue, "\(verb) \(excess.inWords) too much as the time left of \(stamp.inWords)")
+    findings.broken(.timeLeftIsTrue, "\(verb) \(excess.formatted) too much as the time left of \(stamp.description)")
   }
 
   private func end(after timeLeft: Duration, from time: Instant) -> Instant {

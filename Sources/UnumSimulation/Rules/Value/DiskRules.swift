@@ -21,7 +21,7 @@ struct DiskRules: Sendable {
     guard let synced else { return }
     for effect in step.effects {
       switch effect {
-      case .answer(_, .done(let stamp, _)) where step.confirmsOwnWrites:
+      case .complete(_, .done(let stamp, _)) where step.confirmsOwnWrites:
         greatestConfirmed = max(greatestConfirmed, stamp)
         if stamp > synced { findings.broken(.writesAreStored, "answers \(stamp), and the disk has \(synced)") }
       // The end of a timed write waits for no disk: the next process would make it again.

@@ -42,7 +42,7 @@ struct EarlyEndRule {
     guard let earliestAllowed = starts[stamp]?.values.map(earliestEnd).min() else { return }
     guard time + EarlyEndRule.tolerance < earliestAllowed else { return }
     findings.broken(
-      .timersAreNeverEarly, "\(stamp.inWords) ends a timed write \((earliestAllowed - time).inWords) early")
+      .timersAreNeverEarly, "\(stamp.description) ends a timed write \((earliestAllowed - time).formatted) early")
   }
 
   private func earliestEnd(_ start: Start) -> Instant {

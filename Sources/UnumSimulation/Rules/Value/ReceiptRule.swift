@@ -46,7 +46,7 @@ struct ReceiptRule: Sendable {
     }
     if case .copiesWanted(_, .majority, _, let request, _) = step.event { majorityRequests.insert(request) }
     if case .copiesWanted(_, _, _, let request, isForced: true) = step.event { forcedRequests.insert(request) }
-    for case .answer(let request, .copied(let receipt)) in step.effects where !history.hasCollision {
+    for case .complete(let request, .copied(let receipt)) in step.effects where !history.hasCollision {
       let isForced = forcedRequests.remove(request) != nil
       let keepers = history.possibleKeepers(of: receipt.stamp, isForced: isForced)
       let holders = processes.filter { $0.stamps.contains(where: keepers.contains) }

@@ -56,13 +56,13 @@ struct StampRules {
       case .report(.writeOverwritten(let write, let winner)):
         checkOverwritten(write, by: winner, step, history, &findings)
       case .store(let stamp, let lineage, _) where lineage.isForced: history.recordForcedStore(stamp)
-      case .answer(let request, .done(let stamp, _)) where !step.hasVoters:
+      case .complete(let request, .done(let stamp, _)) where !step.hasVoters:
         if case .notified(_, _, _, request) = step.event { break }
         ownWrite = overwritten.contains(stamp) ? nil : stamp
         accepted.insert(stamp)
         let base = bases[stamp.generation] ?? previouslyPublished
         link(stamp, of: request, to: base, &history, &findings)
-      case .answer(let request, _): changes[request] = nil
+      case .complete(let request, _): changes[request] = nil
       default: break
       }
     }
@@ -122,7 +122,7 @@ struct StampRules {
       let maximumLead: UInt64 = 1001
       return isClockSet && stamp.generation <= wall / 1000 + maximumLead
     }
-    for case .answer(let request, .done(let stamp, notForced: .some)) in step.effects {
+    for case .complete(let request, .done(let stamp, notForced: .some)) in step.effects {
       unforcedStamps.insert(stamp)
       let wallAtRequest = forcedAt[request] ?? step.wall
       guard clockAllowsForcing(wallAtRequest, stamp), clockAllowsForcing(step.wall, stamp) else { continue }
@@ -162,7 +162,7 @@ struct StampRules {
     }
     if case .set = change { return }
     guard stamp != change.expectedStamp(onTopOf: base) else { return }
-    findings.broken(.answersAreTrue, "\(change.inWords) on top of \(base) was accepted as \(stamp)")
+    findings.broken(.answersAreTrue, "\(change.description) on top of \(base) was accepted as \(stamp)")
   }
 
   /// Checks a published stamp. `isLatest` is false while a write waits for the disk; such a write is on top of the
@@ -204,7 +204,7 @@ extension Step {
   /// Whether this step confirms this write to a client.
   fileprivate func accepts(_ write: Stamp) -> Bool {
     effects.contains { effect in
-      if case .answer(_, .done(write, _)) = effect { true } else { false }
+      if case .complete(_, .done(write, _)) = effect { true } else { false }
     }
   }
 }

@@ -106,7 +106,7 @@ struct WriteBaseRule {
     for effect in step.effects {
       switch effect {
       case .publish(let stamp): written = stamp
-      case .answer(_, .done): return written.map { $0.generation - 1 }
+      case .complete(_, .done): return written.map { $0.generation - 1 }
       default: break
       }
     }

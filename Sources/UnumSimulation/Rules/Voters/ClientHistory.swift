@@ -20,9 +20,9 @@ package struct ClientHistory: Sendable {
     package var start: Int
     package var end: Int
     /// The result; nil if none came, which is the same as an unknown outcome.
-    package var outcome: Answer?
+    package var outcome: RequestResult?
 
-    package init(_ operation: ConsensusOperation, start: Int, end: Int = .max, outcome: Answer? = nil) {
+    package init(_ operation: ConsensusOperation, start: Int, end: Int = .max, outcome: RequestResult? = nil) {
       self.operation = operation
       self.start = start
       self.end = end
@@ -180,11 +180,13 @@ private struct LinearizabilitySweep {
     guard stamp.generation >= minimumGeneration + entry.generationIncrease else {
       throw HistoryError(
         description:
-          "\(entry.operation.inWords) began after \(observedStamp(minimumGeneration)), and was answered with \(stamp)")
+          "\(entry.operation.description) began after \(observedStamp(minimumGeneration)), and was answered with \(stamp)"
+      )
     }
     var before = observedStamp(stamp.generation - entry.generationIncrease)
     guard entry.operation.apply(to: &before) == entry.outcome else {
-      throw HistoryError(description: "\(entry.operation.inWords) cannot have the answer that it got, with \(stamp)")
+      throw HistoryError(
+        description: "\(entry.operation.description) cannot have the answer that it got, with \(stamp)")
     }
     // Somebody has written each generation up to this one by now.
     while floor < stamp.generation {

@@ -68,7 +68,8 @@ struct HistoryMatching {
         if let stamp = finished.stamp { floor = max(floor, stamp) }
       }
       guard let stamp = entry.stamp, stamp.generation < floor.generation + entry.generationIncrease else { continue }
-      throw HistoryError(description: "\(entry.operation.inWords) began after \(floor), and was answered with \(stamp)")
+      throw HistoryError(
+        description: "\(entry.operation.description) began after \(floor), and was answered with \(stamp)")
     }
   }
 
@@ -81,7 +82,7 @@ struct HistoryMatching {
       isPossible = entry.operation.apply(to: &stamp) == entry.outcome
     }
     if isPossible { return }
-    throw HistoryError(description: "\(entry.operation.inWords) cannot have the answer that it got, with \(stamp)")
+    throw HistoryError(description: "\(entry.operation.description) cannot have the answer that it got, with \(stamp)")
   }
 
   /// Whether this operation can have made this generation.

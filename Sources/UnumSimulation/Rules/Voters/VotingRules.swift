@@ -104,11 +104,11 @@ struct VotingRules {
       case .publish(let stamp), .retract(let stamp), .notify(_, let stamp, _): checkShown(stamp, &findings)
       case .send(let bytes, _):
         // The least stamp is a placeholder for a timed stamp that does not fit into the datagram.
-        if let stamp = DatagramPreview(bytes)?.stamp, stamp != step.stamp, stamp != .least {
+        if let stamp = DatagramPreview(bytes)?.stamp, stamp != step.stamp, stamp != .minimum {
           checkShown(stamp, &findings)
         }
       case .storeVotes(let votes, _, _) where votes.promised > votes.accepted: checkBallots(in: step, &findings)
-      case .answer(let request, let result): end(request, with: result, step, &findings)
+      case .complete(let request, let result): end(request, with: result, step, &findings)
       default: break
       }
     }
@@ -117,7 +117,7 @@ struct VotingRules {
   /// Checks the whole history. Once is enough, at the end: no later event can make up for a flaw.
   func checkHistory(_ findings: inout ViolationCollector) {
     var rules = self
-    rules.addCommitsToHistory(through: commits.map(\.stamp).max() ?? .least)
+    rules.addCommitsToHistory(through: commits.map(\.stamp).max() ?? .minimum)
     let history = rules.history
     guard let flaw = history.flaw else { return }
     let isOnlyNotAppliedWrong = history.treatingNotAppliedAsUnknown.flaw == nil
@@ -169,7 +169,7 @@ struct VotingRules {
     }
     guard let earliestDeadline = waiting[step.host].lazy.map({ $0.deadline }).min() else { return }
     let lateness = step.time - earliestDeadline
-    if lateness > .zero { findings.broken(.answeredInTime, "an answer is \(lateness.inWords) late") }
+    if lateness > .zero { findings.broken(.answeredInTime, "an answer is \(lateness.formatted) late") }
   }
 
   private mutating func begin(
@@ -184,7 +184,7 @@ struct VotingRules {
   }
 
   private mutating func end(
-    _ request: RequestID, with result: Answer, _ step: Step, _ findings: inout ViolationCollector
+    _ request: RequestID, with result: RequestResult, _ step: Step, _ findings: inout ViolationCollector
   ) {
     guard let index = waiting[step.host].firstIndex(where: { $0.request == request }) else { return }
     let pending = waiting[step.host].remove(at: index)

@@ -9,7 +9,7 @@ struct FanoutTests {
   /// A list with ourselves and members in these states.
   private static func list(_ states: [Record.State]) -> Membership {
     let start = Instant(microseconds: 0)
-    var list = Membership(ourselves: MemberEntry(record: Peer(0).record(), since: start))
+    var list = Membership(localMember: MemberEntry(record: Peer(0).record(), since: start))
     for (number, state) in states.enumerated() {
       _ = list.insert(MemberEntry(record: Peer(number + 1).record(state), since: start))
     }

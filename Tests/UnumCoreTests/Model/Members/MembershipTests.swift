@@ -4,7 +4,7 @@ import Testing
 
 struct MembershipTests {
   private static func list(_ records: [Record]) -> Membership {
-    var list = Membership(ourselves: MemberEntry(record: Peer(0).record(), since: Instant(microseconds: 0)))
+    var list = Membership(localMember: MemberEntry(record: Peer(0).record(), since: Instant(microseconds: 0)))
     for record in records { _ = list.insert(MemberEntry(record: record, since: Instant(microseconds: 0))) }
     return list
   }
@@ -32,7 +32,7 @@ struct MembershipTests {
     suspect.name = "other"
     let position = list.index(of: suspect.address)!
     list.update(at: position, to: suspect, since: Instant(microseconds: 1))
-    list.observe(at: position) { $0.spoke(at: Instant(microseconds: 9), durability: .stored) }
+    list.observe(at: position) { $0.recordContact(at: Instant(microseconds: 9), durability: .stored) }
     #expect(list.digest == before)
     var dead = suspect
     dead.state = .dead
@@ -60,20 +60,20 @@ struct MembershipTests {
     #expect(member.record == record)
     #expect(member.address == record.address)
     #expect(member.state == .alive)
-    #expect(member.heard == nil)
+    #expect(member.lastContact == nil)
     #expect(member.stamp == nil)
     #expect(member.roundTrip.estimate == nil)
-    #expect(!member.hasAnswered)
+    #expect(!member.hasAcknowledged)
     let highest = Stamp(generation: 1 << 53, value: .min)
     for (heard, stamp) in [(Int64.min + 1, Stamp.initial), (0, highest), (.max, .initial)] {
       member.forgetStamp()
-      member.spoke(at: Instant(microseconds: heard), durability: .inMemory)
-      member.showed(stamp)
-      #expect(member.heard == Instant(microseconds: heard))
+      member.recordContact(at: Instant(microseconds: heard), durability: .inMemory)
+      member.recordStamp(stamp)
+      #expect(member.lastContact == Instant(microseconds: heard))
       #expect(member.stamp == stamp)
     }
-    member.showed(highest)
-    member.showed(.initial)
+    member.recordStamp(highest)
+    member.recordStamp(.initial)
     #expect(member.stamp == highest, "an older datagram came late")
     member.forgetStamp()
     #expect(member.stamp == nil)
@@ -176,7 +176,7 @@ struct MembershipTests {
     for number in 1...others where number > unreached {
       list.observe(at: list.index(of: Peer(number).address)!) { $0.markVerified(.direct(cookie: 1)) }
     }
-    #expect(list.mayListUnreached == mayList)
+    #expect(list.mayListIndirectOnly == mayList)
   }
 
   @Test func `a member's copy stays current, and is behind only if we heard it since our stamp changed`() {
@@ -184,8 +184,8 @@ struct MembershipTests {
     let older = Stamp(generation: 2, value: 1)
     func convergence(_ held: Stamp?, heardAt time: Int64, _ state: Record.State = .alive) -> Convergence? {
       var member = MemberEntry(record: Peer(1).record(state), since: Instant(microseconds: 0))
-      member.spoke(at: Instant(microseconds: time), durability: .inMemory)
-      if let held { member.showed(held) }
+      member.recordContact(at: Instant(microseconds: time), durability: .inMemory)
+      if let held { member.recordStamp(held) }
       return Convergence(of: member, against: ours, since: Instant(microseconds: 5))
     }
     #expect(convergence(ours, heardAt: 4) == .current)
@@ -205,7 +205,7 @@ struct MembershipTests {
   @Test func `stamps above the ceiling are forgotten, and the greatest other one of an active member is returned`() {
     var members = Context.withPeers(4).members
     for (index, generation) in [(1, UInt64(7)), (2, 101), (3, 9), (4, 5)] {
-      members.observe(at: index) { $0.showed(Stamp(generation: generation, value: 1)) }
+      members.observe(at: index) { $0.recordStamp(Stamp(generation: generation, value: 1)) }
     }
     members.update(at: 3, to: Peer(3).record(.dead), since: start)
     #expect(members.greatestStamp(upTo: 100) == Stamp(generation: 7, value: 1))

@@ -27,7 +27,7 @@ struct MergeResultTests {
   private static func merge(_ claim: Record, over held: Record?, isOwnWord: Bool = false, ceiling: UInt64 = 9)
     -> MergeResult
   {
-    MergeResult(claim, over: held, isOwnWord: isOwnWord, ceiling: ceiling, isReachable: true)
+    MergeResult(claim, over: held, isFirstHand: isOwnWord, ceiling: ceiling, isReachable: true)
   }
 
   @Test func `a claim changes the list exactly when it outranks the record held, and hearsay never kills`() {
@@ -96,7 +96,7 @@ struct MergeResultTests {
     }
     for (isOwnWord, expected) in [(false, MergeResult.unreachable), (true, .newcomer)] {
       let merge = MergeResult(
-        Self.record(.alive, 2), over: nil, isOwnWord: isOwnWord, ceiling: 9, isReachable: false)
+        Self.record(.alive, 2), over: nil, isFirstHand: isOwnWord, ceiling: 9, isReachable: false)
       #expect(merge == expected)
     }
   }

@@ -40,8 +40,8 @@ struct RoundTripTests {
 
   @Test func `the first answer counts, even if it was held up`() {
     var trip = RoundTrip()
-    trip.interrupted(at: Instant(microseconds: 1_000_000))
-    let counted = (0..<2).map { _ in trip.measured(.seconds(1), at: Instant(microseconds: 1_000_000)) }
+    trip.recordInterruption(at: Instant(microseconds: 1_000_000))
+    let counted = (0..<2).map { _ in trip.addMeasurement(.seconds(1), at: Instant(microseconds: 1_000_000)) }
     #expect(counted == [true, false])
     #expect(trip.estimate != nil)
   }
@@ -49,8 +49,8 @@ struct RoundTripTests {
   /// Only answers that waited together count once.
   @Test func `a slow answer counts, although a quick one came after its request`() {
     var trip = RoundTrip()
-    trip.measured(.milliseconds(50), at: Instant(microseconds: 1_000_000))
-    let counts = trip.measured(.milliseconds(100), at: Instant(microseconds: 1_050_000))
+    trip.addMeasurement(.milliseconds(50), at: Instant(microseconds: 1_000_000))
+    let counts = trip.addMeasurement(.milliseconds(100), at: Instant(microseconds: 1_050_000))
     #expect(counts)
   }
 
@@ -88,16 +88,16 @@ struct RoundTripTests {
     var fixture = NodeFixture.settled(2)
     let index = fixture.node.context.members.index(of: Peer(1).address)!
     for second in 1...50 {
-      fixture.node.context.members.answered(
-        at: index, after: .milliseconds(400), at: fixture.node.context.time + .seconds(second))
+      fixture.node.context.members.ackReceived(
+        fromMemberAt: index, after: .milliseconds(400), at: fixture.node.context.time + .seconds(second))
     }
     let unverifiedPeer = MemberEntry(record: Peer(9).record(), since: start)
     #expect(fixture.node.context.timeoutMultiplier(for: unverifiedPeer) > 2)
     // The node also waits longer for a page from a slow member.
     var antiEntropy = AntiEntropy(at: start, fixture.node.settings)
     var outbox = Outbox()
-    antiEntropy.met(Peer(1).address, fixture.node.context, into: &outbox)
-    let wait = antiEntropy.pull.map { $0.due - fixture.node.context.time } ?? .zero
+    antiEntropy.joinAcknowledged(by: Peer(1).address, fixture.node.context, into: &outbox)
+    let wait = antiEntropy.pull.map { $0.deadline - fixture.node.context.time } ?? .zero
     #expect(wait > .milliseconds(400), "\(wait)")
   }
 }

@@ -20,7 +20,7 @@ struct TombstonePolicyTests {
     var settings = Settings()
     settings.maximumMembers = capacity
     settings.tombstoneLifetime = lifetime
-    return TombstonePolicy(ourselves: Peer(0).address, settings, ceiling: ceiling)
+    return TombstonePolicy(localAddress: Peer(0).address, settings, ceiling: ceiling)
   }
 
   private static func names(_ members: Membership) -> [String] { (0..<members.count).map { members[$0].name } }

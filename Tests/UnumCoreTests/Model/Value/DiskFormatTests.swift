@@ -131,7 +131,9 @@ struct DiskFormatTests {
       let unsynced = killed.next(stamp(image % 5), .unknown)
       var starting = killed
       var torn = file
-      for record in [unsynced, starting.again(identityLow: 1, identityHigh: 2)] { tear(record, in: &torn, &generator) }
+      for record in [unsynced, starting.repeatLast(identityLow: 1, identityHigh: 2)] {
+        tear(record, in: &torn, &generator)
+      }
       guard case .success(let found) = read(torn), [synced.last.stamp, killed.last.stamp].contains(found.stamp) else {
         return "image \(image): \(read(torn))"
       }
@@ -176,7 +178,7 @@ struct DiskFormatTests {
     var (store, file) = store(records)
     let before = store.last
     for identity in [10, 20] as [UInt64] {
-      write(store.again(identityLow: identity, identityHigh: 7), to: &file)
+      write(store.repeatLast(identityLow: identity, identityHigh: 7), to: &file)
       let found = try read(file).get()
       #expect(found == store.last)
       #expect(found.votes == VoterRecord(identity: identity + 1))
@@ -189,7 +191,7 @@ struct DiskFormatTests {
     var votes = store.last.votes
     votes.promised = Ballot(counter: 1, proposer: 0)
     write(store.next(.initial, .unknown, votes: votes), to: &file)
-    write(store.again(identityLow: 10, identityHigh: 7), to: &file)
+    write(store.repeatLast(identityLow: 10, identityHigh: 7), to: &file)
     #expect(try read(file).get().votes == votes)
   }
 

@@ -16,7 +16,7 @@ struct GenerationCeilingTests {
     for (earlier, later) in zip(Self.walls, Self.walls.dropFirst()) {
       #expect(ceiling(earlier).forUnverifiedPeers <= ceiling(later).forUnverifiedPeers)
       #expect(ceiling(earlier).forMembers <= ceiling(later).forMembers)
-      #expect(ceiling(earlier).forHearsay <= ceiling(later).forHearsay)
+      #expect(ceiling(earlier).forSecondHandIncarnations <= ceiling(later).forSecondHandIncarnations)
     }
     // A million a second is faster than anyone writes.
     #expect(

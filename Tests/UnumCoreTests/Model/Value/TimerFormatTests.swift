@@ -68,7 +68,7 @@ struct TimerFormatTests {
     var votes = store.last.votes
     votes.state = largestState
     _ = store.next(stamp, .unknown, timeLeft: .seconds(5), votes: votes)
-    _ = store.again(identityLow: 5, identityHigh: 6)
+    _ = store.repeatLast(identityLow: 5, identityHigh: 6)
     let read = try DiskFormat.reading(store.image, cluster: 1).store.last
     #expect(read.stamp == stamp)
     #expect(read.timeLeft == .seconds(5))

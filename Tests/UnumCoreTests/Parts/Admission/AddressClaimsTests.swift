@@ -35,7 +35,7 @@ struct AddressClaimsTests {
     let source = Peer(9).address
     let effects = Self.sendJoin(&fixture, claiming: claimed, from: source) + fixture.pass(.seconds(2))
     #expect(effects.sent.allSatisfy { $0.to != claimed })
-    #expect(fixture.status.counters.dropped(.address) == 1)
+    #expect(fixture.status.counters.dropCount(.address) == 1)
     #expect(fixture.status.members.count == 2)
     // The node answers at once, with the nonce of its join.
     let notices = effects.sent(.notice)

@@ -15,39 +15,43 @@ struct AmplificationLimitTests {
   ) -> AmplificationLimit {
     var message = unverifiedPeer.message(body, nonce: 7, rumours: rumours)
     message.sender.wantsIntroduction = wantsIntroduction
-    return AmplificationLimit(message, size: size, isListed: isListed, ourselves: Peer(0).address)
+    return AmplificationLimit(message, size: size, isListed: isListed, localAddress: Peer(0).address)
   }
 
   @Test func `only a long join pays for a notice`() {
     let notice = Wire.encode(Peer(0).message(.notice(.unreachable)), cluster: 1).count
     #expect(Self.budget(.join, size: Self.long).credit(after: 0) == Self.long - notice)
-    #expect(Self.budget(.join, size: Self.long).join == 7)
-    #expect(Self.budget(.join, size: Self.long - 1).join == nil)
-    #expect(Self.budget(Self.ping, size: Self.long).join == nil)
+    #expect(Self.budget(.join, size: Self.long).joinNonce == 7)
+    #expect(Self.budget(.join, size: Self.long - 1).joinNonce == nil)
+    #expect(Self.budget(Self.ping, size: Self.long).joinNonce == nil)
   }
 
   @Test func `a long datagram reserves a ping that asks for the sender's record, or else for the largest one`() {
     let own = Self.unverifiedPeer.record()
-    for (rumours, size) in [([Peer(300).record(), own], Wire.size(of: own)), ([Peer(3).record()], Wire.largestRecord)] {
+    for (rumours, size) in [
+      ([Peer(300).record(), own], Wire.size(of: own)), ([Peer(3).record()], Wire.maximumRecordSize),
+    ] {
       let budget = Self.budget(Self.ping, size: Self.long, rumours: rumours)
-      #expect(budget.expectedRecord == size)
-      #expect(budget.credit(after: budget.answer) == Wire.answerSize(from: Self.unverifiedPeer.address) + size)
+      #expect(budget.expectedRecordSize == size)
+      #expect(
+        budget.credit(after: budget.maximumResponseSize) == Wire.emptyMessageSize(from: Self.unverifiedPeer.address)
+          + size)
       #expect(budget.credit(after: 100) == Self.long - 100)
     }
   }
 
   @Test func `a short datagram from an unknown address pays only for its answer`() {
     let budget = Self.budget(Self.ping, size: Self.long - 1)
-    #expect(budget.answer == Self.long - 1)
-    #expect(budget.expectedRecord == nil)
+    #expect(budget.maximumResponseSize == Self.long - 1)
+    #expect(budget.expectedRecordSize == nil)
     #expect(!budget.paysForPing(after: 0))
   }
 
   @Test func `a short datagram in a member's name reserves a ping to that member, unless it asks who we are`() {
     let budget = Self.budget(Self.ping, size: 200, isListed: true)
-    #expect(budget.answer == 200 - Self.barePing)
-    #expect(budget.paysForPing(after: budget.answer))
-    #expect(!budget.paysForPing(after: budget.answer + 1))
-    #expect(Self.budget(Self.ping, size: 200, isListed: true, wantsIntroduction: true).answer == 200)
+    #expect(budget.maximumResponseSize == 200 - Self.barePing)
+    #expect(budget.paysForPing(after: budget.maximumResponseSize))
+    #expect(!budget.paysForPing(after: budget.maximumResponseSize + 1))
+    #expect(Self.budget(Self.ping, size: 200, isListed: true, wantsIntroduction: true).maximumResponseSize == 200)
   }
 }

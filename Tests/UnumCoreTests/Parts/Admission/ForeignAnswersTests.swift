@@ -19,7 +19,7 @@ struct ForeignAnswersTests {
     for bytes in [Self.longOtherVersion, Self.otherCluster] {
       let answers = Self.datagrams(fixture.handle(.received(bytes, from: unverifiedPeer)), to: unverifiedPeer)
       #expect(answers == [[Wire.version, 0] + NodeFixture.cluster.bigEndianBytes + Hash.of(bytes).bigEndianBytes])
-      #expect(fixture.handle(.received(Header(cluster: 1).answer(to: bytes), from: unverifiedPeer)) == [])
+      #expect(fixture.handle(.received(Header(cluster: 1).response(to: bytes), from: unverifiedPeer)) == [])
     }
     for header in [
       Header(version: 9, cluster: NodeFixture.cluster), Header(cluster: 1), Header(cluster: NodeFixture.cluster),
@@ -27,16 +27,16 @@ struct ForeignAnswersTests {
       #expect(fixture.handle(.received(header.bytes, from: unverifiedPeer)) == [])
     }
     #expect(fixture.handle(.received(Array(Self.longOtherVersion.prefix(9)), from: unverifiedPeer)) == [])
-    #expect(fixture.status.counters.dropped(.version) == 2)
-    #expect(fixture.status.counters.dropped(.cluster) == 4)
-    #expect(fixture.status.counters.dropped(.malformed) == 2)
+    #expect(fixture.status.counters.dropCount(.version) == 2)
+    #expect(fixture.status.counters.dropCount(.cluster) == 4)
+    #expect(fixture.status.counters.dropCount(.malformed) == 2)
   }
 
   @Test func `a member at whose address another version starts gets a header, and one that understands us ignores it`()
   {
     var fixture = NodeFixture.settled(2)
     let member = Peer(1).address
-    let header = Header(cluster: NodeFixture.cluster).answer(to: Self.longOtherVersion)
+    let header = Header(cluster: NodeFixture.cluster).response(to: Self.longOtherVersion)
     #expect(Self.datagrams(fixture.handle(.received(Self.longOtherVersion, from: member)), to: member) == [header])
     #expect(fixture.handle(.received(header, from: member)) == [])
     #expect(fixture.member(Peer(1))?.status == .alive)

@@ -10,7 +10,7 @@ struct HandshakeTests {
 
   /// What the node answers when the newcomer verifies it, with a ping that pays for so many bytes more than the record.
   private static func answer(_ fixture: inout NodeFixture, source: Address? = nil, spare: Int = 8) throws -> Sent {
-    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: fixture.own) + spare
+    let size = Wire.emptyMessageSize(from: Peer(0).address) + Wire.size(of: fixture.own) + spare
     let sent = fixture.receive(ping, from: newcomer, source: source, nonce: 5, wantsIntroduction: true, padded: size)
       .sent
     try #require(sent.count == 1 && sent[0].size <= size && sent[0].message.rumours == [fixture.own])
@@ -28,7 +28,7 @@ struct HandshakeTests {
     #expect(fixture.node.recognizes(Self.newcomer.cookie, of: Self.newcomer.address))
     // The second copy of that answer is a race, and no mistake.
     fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
-    #expect(fixture.status.counters.dropped(.unsolicited) == 1)
+    #expect(fixture.status.counters.dropCount(.unsolicited) == 1)
   }
 
   @Test func `an unverified peer that asks nothing, and a member that we have reached, get no challenge`() {

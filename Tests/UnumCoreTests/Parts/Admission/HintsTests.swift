@@ -207,11 +207,12 @@ struct HintsTests {
     var loopback = Peer(9)
     loopback.address = Address(ipv4: 0x7F00_0009, port: 7946)
     var effects = fixture.receive(from: Peer(1), rumours: [loopback.record()])
-    #expect(fixture.node.outbox.counters.dropped(.address) == 1)
+    #expect(fixture.node.outbox.counters.dropCount(.address) == 1)
     // The second drop reason: no clock can have reached this incarnation.
     effects += fixture.receive(from: Peer(1), rumours: [loopback.record(incarnation: Wire.maximumIncarnation)])
     #expect(
-      fixture.node.outbox.counters.dropped(.address) == 2 && fixture.node.outbox.counters.dropped(.incarnation) == 1)
+      fixture.node.outbox.counters.dropCount(.address) == 2 && fixture.node.outbox.counters.dropCount(.incarnation) == 1
+    )
     #expect(!effects.sent.contains { $0.to == loopback.address })
   }
 

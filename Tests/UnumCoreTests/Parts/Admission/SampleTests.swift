@@ -66,7 +66,7 @@ struct SampleTests {
     let pinged = Self.toCrowd(effects).map(\.to)
     let sample = try #require(Self.crowd.first { $0.address == pinged.first })
     #expect(Set(pinged).count == 30)
-    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: fixture.own) + Wire.challengeSize
+    let size = Wire.emptyMessageSize(from: Peer(0).address) + Wire.size(of: fixture.own) + Wire.challengeSize
     effects = fixture.receive(
       .ping(target: Peer(0).address), from: sample, nonce: 5, wantsIntroduction: true, padded: size)
     let challenge = try #require(effects.sent.first?.message.challenge)
@@ -133,7 +133,7 @@ struct SampleTests {
   @Test func `a presumed member that verifies us is verified by our challenge`() throws {
     var fixture = Self.told().fixture
     let peer = try #require(Self.presumed(fixture).first)
-    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: fixture.own) + Wire.challengeSize
+    let size = Wire.emptyMessageSize(from: Peer(0).address) + Wire.size(of: fixture.own) + Wire.challengeSize
     let sent = fixture.receive(
       .ping(target: Peer(0).address), from: peer, nonce: 5, wantsIntroduction: true, padded: size)
     fixture.receive(.ack, from: peer, nonce: try #require(sent.sent.first?.message.challenge), rumours: [peer.record()])
@@ -195,7 +195,7 @@ struct SampleTests {
     fixture.answering = fixture.answering.filter { $0 != peer }
     fixture.elsewhere = [peer]
     fixture.pass(.seconds(100))
-    #expect(fixture.node.context.isUnreached(peer.address))
+    #expect(fixture.node.context.isIndirectOnly(peer.address))
   }
 
   @Test func `a presumed suspect that only helpers reach is not declared dead`() throws {

@@ -23,7 +23,8 @@ struct SecondedTests {
   @Test func `a ping that has waited for its turn is repeated only in the next turn`() {
     func context(at time: Duration) -> Context { .withPeers(79, at: time) { $0.turnSpacing = .milliseconds(100) } }
     var (verifier, outbox) = (AddressVerifier(), Outbox())
-    verifier.verify(Self.newcomer.address, because: .told(by: Peer(1).address), after: .seconds(1), context(at: .zero))
+    verifier.verify(
+      Self.newcomer.address, because: .reported(by: Peer(1).address), after: .seconds(1), context(at: .zero))
     let turn = context(at: .seconds(1))
     _ = verifier.advance(turn, into: &outbox)
     #expect(verifier.deadline == turn.time + .seconds(8))
@@ -66,8 +67,8 @@ struct SecondedTests {
   func `only a newcomer whose ping waits for our turn can be seconded`(delay: Duration, isSeconded: Bool) {
     let context = Self.fixture().node.context
     var verifier = AddressVerifier()
-    verifier.verify(Self.newcomer.address, because: .told(by: Peer(1).address), after: delay, context)
-    #expect(verifier.isSeconded(Self.newcomer.record(), by: Peer(2).address, context) == isSeconded)
+    verifier.verify(Self.newcomer.address, because: .reported(by: Peer(1).address), after: delay, context)
+    #expect(verifier.isCorroborated(Self.newcomer.record(), by: Peer(2).address, context) == isSeconded)
   }
 
   @Test func `an address that has missed our ping is not listed on the word of two`() {
@@ -92,7 +93,7 @@ struct SecondedTests {
   @Test func `a fake gets only pings, and is dead after three windows, although nobody probes it`() {
     var fixture = Self.fixture()
     Self.name([Self.newcomer.record()], to: &fixture)
-    var effects = fixture.pass(fixture.node.context.window * 3 + .seconds(3))
+    var effects = fixture.pass(fixture.node.context.spreadWindow * 3 + .seconds(3))
     #expect(effects.changes(of: Self.newcomer) == [.suspect, .dead])
     effects += fixture.pass(.seconds(600))
     let sent = effects.sent.filter { $0.to == Self.newcomer.address }
@@ -250,7 +251,7 @@ struct SecondedTests {
       fixture.pass(.milliseconds(500))
     }
     fixture.pass(.seconds(10))
-    let unreached = fixture.elsewhere.count { fixture.node.context.isUnreached($0.address) }
+    let unreached = fixture.elsewhere.count { fixture.node.context.isIndirectOnly($0.address) }
     #expect((20...32).contains(unreached), "\(unreached)")
   }
 

@@ -14,7 +14,7 @@ struct SourceRateLimiterTests {
 
   private func flood(_ fixture: inout NodeFixture) {
     for number in 0..<400 { fixture.receive(.join, from: Peer(20_000 + number), nonce: 1) }
-    #expect(fixture.node.outbox.counters.dropped(.flood) >= 200)
+    #expect(fixture.node.outbox.counters.dropCount(.flood) >= 200)
   }
 
   private func sendJoin(_ fixture: inout NodeFixture, from peer: Peer, source: Address? = nil, nonce: UInt64 = 5)
@@ -35,7 +35,7 @@ struct SourceRateLimiterTests {
     let nonce = try #require(asked.first).message.nonce
     fixture.receive(.ack, from: Peer(1), nonce: nonce, rumours: [Peer(1).record()])
     #expect(fixture.member(Peer(1))?.status == .alive)
-    #expect(fixture.node.outbox.counters.dropped(.unsolicited) == 0)
+    #expect(fixture.node.outbox.counters.dropCount(.unsolicited) == 0)
   }
 
   @Test func `a challenge goes to the claimed address, and never to where the claim came from`() {
@@ -52,7 +52,7 @@ struct SourceRateLimiterTests {
     fixture.receive(.ack, from: Peer(1), nonce: nonce &+ 1, rumours: [Peer(1).record()])
     fixture.receive(.gossip, from: Peer(1), nonce: nonce, rumours: [Peer(1).record()])
     #expect(fixture.status.members.count == 1)
-    #expect(fixture.node.outbox.counters.dropped(.unsolicited) == 2)
+    #expect(fixture.node.outbox.counters.dropCount(.unsolicited) == 2)
     for (time, isValid) in [(Duration.seconds(4), true), (.seconds(9), false)] {
       var later = fixture
       later.pass(time)
@@ -118,7 +118,7 @@ struct SourceRateLimiterTests {
         #expect(fixture.receive(body, from: Peer(20_000 + number), nonce: 9).sent.isEmpty)
       }
     }
-    #expect(fixture.node.outbox.counters.dropped(.unsolicited) == 5000)
+    #expect(fixture.node.outbox.counters.dropCount(.unsolicited) == 5000)
     #expect(fixture.receive(.join, from: Peer(1), nonce: 1).sent(.ack).count == 1)
   }
 

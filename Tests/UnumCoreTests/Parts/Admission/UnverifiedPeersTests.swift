@@ -59,14 +59,14 @@ struct UnverifiedPeersTests {
   @Test(arguments: [(source: 90, claimed: 99), (1, 99), (90, 1), (1, 1)])
   func `a join draws no more bytes in all than it brought`(source: Int, claimed: Int) {
     var gone = Peer(1)
-    gone.name = String(repeating: "g", count: Wire.maximumName)
+    gone.name = String(repeating: "g", count: Wire.maximumNameLength)
     var worst = 0
-    for ownName in stride(from: 1, through: Wire.maximumName, by: 9) {
+    for ownName in stride(from: 1, through: Wire.maximumNameLength, by: 9) {
       var settled = NodeFixture(name: String(repeating: "o", count: ownName))
       settled.join([gone], answering: false)
       settled.receive(from: gone, rumours: [gone.record(.left)])
       settled.pass(.seconds(2))
-      for name in 1...Wire.maximumName {
+      for name in 1...Wire.maximumNameLength {
         var fixture = settled
         var unverifiedPeer = Peer(claimed)
         unverifiedPeer.name = String(repeating: "s", count: name)
@@ -107,7 +107,7 @@ struct UnverifiedPeersTests {
       fixture.receive(body, from: Peer(10 + number % 200), nonce: 1, padded: padded)
     }
     #expect(effects.sent(.ack).count == 100)
-    #expect(fixture.node.outbox.counters.dropped(.flood) == 900)
+    #expect(fixture.node.outbox.counters.dropCount(.flood) == 900)
     #expect(fixture.node.admission.verifications.count <= 160)
     fixture.time += 1_000_000
     #expect(fixture.receive(.join, from: Peer(5), nonce: 1).sent(.ack).count == 1)
@@ -161,7 +161,7 @@ struct UnverifiedPeersTests {
     let effects = fixture.receive(
       from: teller, rumours: [peer.record(state, accuser: state == .alive ? nil : teller.address)])
     #expect(effects.sent(.ping, to: address).isEmpty == !isTaken)
-    #expect(fixture.node.outbox.counters.dropped(.address) == (isTaken ? 0 : 1))
+    #expect(fixture.node.outbox.counters.dropCount(.address) == (isTaken ? 0 : 1))
     // Nor does the node ask it because of an incarnation that no clock can have reached.
     fixture.pass(.seconds(5))
     let absurd = peer.record(incarnation: 1 << 60)
@@ -184,7 +184,7 @@ struct UnverifiedPeersTests {
     var fixture = NodeFixture()
     fixture.join([Peer(1)], answering: false)
     let victim = Peer(50).address
-    let refused = fixture.node.outbox.counters.dropped(.notMember)
+    let refused = fixture.node.outbox.counters.dropCount(.notMember)
     let byUnverifiedPeer = fixture.receive(
       .pingRequest(target: Peer(1).address, deadline: 100), from: Peer(9), nonce: 1)
     #expect(byUnverifiedPeer.sent(.ping, to: Peer(1).address).isEmpty)
@@ -192,7 +192,7 @@ struct UnverifiedPeersTests {
     #expect(ofUnverifiedPeer.sent.filter { $0.to == victim }.isEmpty)
     // The node tells the member that asked, or that would take our silence for its own fault.
     #expect(ofUnverifiedPeer.sent(.nack, to: Peer(1).address).map(\.message.nonce) == [1])
-    #expect(fixture.node.outbox.counters.dropped(.notMember) == refused + 1)
+    #expect(fixture.node.outbox.counters.dropCount(.notMember) == refused + 1)
   }
 
   @Test func `a ping meant for another process is answered as misdirected`() {

@@ -56,7 +56,7 @@ struct VerificationTests {
   {
     var verifications = AddressVerifier()
     var outbox = Outbox()
-    verifications.verify(Peer(9).address, because: .told(by: Peer(1).address), Context.withPeers(2))
+    verifications.verify(Peer(9).address, because: .reported(by: Peer(1).address), Context.withPeers(2))
     for time in 0...after { _ = verifications.advance(Context.withPeers(2, at: .milliseconds(time)), into: &outbox) }
     verifications.verify(Peer(9).address, because: .known, Context.withPeers(2, at: .milliseconds(after)))
     #expect(verifications.deadline == start + .milliseconds(after + wait))
@@ -67,10 +67,10 @@ struct VerificationTests {
     var outbox = Outbox()
     let context = Context.withPeers(2)
     verifications.verify(Peer(1).address, because: .known, context)
-    _ = verifications.answered(by: Peer(1).message(.ack).sender, context, into: &outbox)
+    _ = verifications.ackReceived(from: Peer(1).message(.ack).sender, context, into: &outbox)
     _ = verifications.advance(context, into: &outbox)
     #expect(outbox.sent.count == 1)
-    _ = verifications.answered(by: Peer(1).message(.ack).sender, context, into: &outbox)
+    _ = verifications.ackReceived(from: Peer(1).message(.ack).sender, context, into: &outbox)
     #expect(verifications.count == 0)
   }
 
@@ -193,9 +193,9 @@ struct VerificationTests {
 
   /// Our record and the accusation could use up all the bytes that its join pays for.
   @Test func `a member that restarts is pinged at its first join, however long the names are`() {
-    var fixture = NodeFixture(name: String(repeating: "s", count: Wire.maximumName))
+    var fixture = NodeFixture(name: String(repeating: "s", count: Wire.maximumNameLength))
     var peer = Peer(1)
-    peer.name = String(repeating: "p", count: Wire.maximumName)
+    peer.name = String(repeating: "p", count: Wire.maximumNameLength)
     fixture.join([peer], answering: false)
     #expect(fixture.pass(atMost: .seconds(20)) { $0.member(peer)?.status == .dead })
     peer.incarnation = peer.incarnation + 1
@@ -291,12 +291,12 @@ struct VerificationTests {
     var context = Context.withPeers(3)
     let index = context.members.index(of: Peer(1).address)!
     for second in 1...50 {
-      context.members.answered(
-        at: index, after: .milliseconds(roundTrip), at: Instant(microseconds: Int64(second) * 1_000_000))
+      context.members.ackReceived(
+        fromMemberAt: index, after: .milliseconds(roundTrip), at: Instant(microseconds: Int64(second) * 1_000_000))
     }
     var verifications = AddressVerifier()
     var pings = [Int]()
-    verifications.verify(Peer(9).address, because: .told(by: Peer(1).address), context)
+    verifications.verify(Peer(9).address, because: .reported(by: Peer(1).address), context)
     for millisecond in 0..<1_500 {
       context.now.monotonic = Instant(microseconds: Int64(millisecond) * 1_000)
       var outbox = Outbox()

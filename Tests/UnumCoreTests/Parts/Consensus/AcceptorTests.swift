@@ -122,7 +122,7 @@ struct AcceptorTests {
     [
       .prepare(higher), .accept(higher, next), .vote(VoterFixture.record(102, promised: higher)), .commit(next),
       .submit(identity: 7, Batch(id: 1, after: 0, operations: [])), .poll(nonce: 1),
-      .pollAnswer(VoterFixture.answer(2, next)),
+      .pollResponse(VoterFixture.answer(2, next)),
     ]
   }
 
@@ -145,7 +145,7 @@ struct AcceptorTests {
     let before = voting.fixture.node.consensus?.voter
     #expect(everything.flatMap { voting.hear($0, from: VoterFixture.follower) }.published.isEmpty)
     #expect(voting.fixture.node.consensus?.voter == before)
-    #expect(voting.fixture.node.counters.dropped(.notMember) == UInt64(everything.count))
+    #expect(voting.fixture.node.counters.dropCount(.notMember) == UInt64(everything.count))
   }
 
   @Test func `another process at a voter's address has no say until we know its name`() {
@@ -171,17 +171,17 @@ struct AcceptorTests {
       [.accept(higher, $0), .commit($0), .vote(VoterFixture.record(102, promised: higher, $0))]
     }
     var answer = VoterFixture.answer(2)
-    answer.highest = tooHigh
+    answer.highestBallot = tooHigh
     let view = VoterView(states: [.voting], proposer: nil)
     wrong += [
-      .pollAnswer(answer), .submit(identity: 102, Batch(id: 1, after: above, operations: [])),
+      .pollResponse(answer), .submit(identity: 102, Batch(id: 1, after: above, operations: [])),
       .token(ForwardingToken(process: 1, expires: .distantFuture), view),
     ]
     let before = voting.fixture.node.consensus?.voter
     for message in wrong { voting.hear(message, from: 2) }
     #expect(voting.fixture.node.consensus?.voter == before)
     #expect(voting.fixture.node.stamp == VoterFixture.stamp)
-    #expect(voting.fixture.node.counters.dropped(.stamp) == UInt64(wrong.count))
+    #expect(voting.fixture.node.counters.dropCount(.stamp) == UInt64(wrong.count))
   }
 
   @Test func `a ballot at the ceiling is not the last`() throws {

@@ -231,7 +231,7 @@ struct BatchSubmitterTests {
     var voting = VoterFixture()
     let ballot = try (0..<12).map { _ in try depose(&voting) }[11]
     var (first, second) = (VoterFixture.answer(1), VoterFixture.answer(2))
-    (first.highest, first.isProposing, second.heard) = (ballot, false, SeatSet(bits: 0b101))
+    (first.highestBallot, first.isProposing, second.responsiveSeats) = (ballot, false, SeatSet(bits: 0b101))
     voting.fixture.pollAnswers[Peer(1).address] = nil
     // Another voter still hears it.
     #expect(voting.pass(10_000).prepares.isEmpty)

@@ -13,9 +13,10 @@ struct ConsensusFormatTests {
   /// Five voters, and no word that is zero or like another.
   private static let fullest = VoterRecord(identity: 0xFEED, words: [9, 8, 7, 6, 99] + (10..<37).map { $0 })
 
-  private static let answer = PollAnswer(
-    nonce: 12, identity: 100, accepted: VoterFixture.ballot, round: 5, highest: ballot, disk: .hung, holdsSeat: true,
-    isProposing: false, heard: SeatSet(bits: 6), impasse: .belowKnown)
+  private static let answer = PollResponse(
+    nonce: 12, identity: 100, accepted: VoterFixture.ballot, round: 5, highestBallot: ballot, disk: .hung,
+    holdsSeat: true,
+    isProposing: false, responsiveSeats: SeatSet(bits: 6), impasse: .belowKnown)
 
   private static func forward(_ operations: [ConsensusOperation]) -> ForwardedBatch {
     ForwardedBatch(id: id, forwardingToken: forwardingToken, timeout: .seconds(2), operations: operations)
@@ -29,7 +30,7 @@ struct ConsensusFormatTests {
     let (forwardingTokenBytes, list) = (words(8, 9) + [3], [[0, 3, 0, 16, 14, 21, 1], words(3, 45)])
     let answerBytes = [[11], words(12, 100, 5, 3, 1 << 56), ballotBytes, [1, 1, 6, 6]]
     var measured = answer
-    measured.askedAt = Instant(microseconds: 13)
+    measured.pollSentAt = Instant(microseconds: 13)
     measured.quorumDistance = .milliseconds(2)
     return [
       (.prepare(ballot), [[1], ballotBytes]),
@@ -60,8 +61,8 @@ struct ConsensusFormatTests {
         [[9], words(6, 1), [2, 5], words(0, 0), forwardingTokenBytes]
       ),
       (.poll(nonce: 12, sentAt: Instant(microseconds: 13)), [[10], words(12, 13)]),
-      (.pollAnswer(answer), answerBytes + [words(.max / 2), [255, 255, 255, 255]]),
-      (.pollAnswer(measured), answerBytes + [words(13), [0, 0, 7, 208]]),
+      (.pollResponse(answer), answerBytes + [words(.max / 2), [255, 255, 255, 255]]),
+      (.pollResponse(measured), answerBytes + [words(13), [0, 0, 7, 208]]),
     ]
   }()
 
@@ -107,7 +108,7 @@ struct ConsensusFormatTests {
     let full =
       Array(repeating: ConsensusOperation(.add(.min), if: VoterFixture.stamp), count: 12)
       + Array(repeating: ConsensusOperation(.read), count: 6)
-    #expect(Wire.size(of: full) == Wire.batchRoom)
+    #expect(Wire.size(of: full) == Wire.maximumBatchSize)
     let longest: [ConsensusMessage] = [
       .vote(Self.fullest), .accept(Self.ballot, Self.fullest.state), .commit(Self.fullest.state),
       .submit(identity: .max, Batch(id: .max, after: .max, operations: full)),
@@ -180,7 +181,7 @@ struct ConsensusFormatTests {
       (5, [seat, seat]), (5, Array(repeating: seat, count: 7)), (5, []), (0, [seat]),
       (5, [Seat(holder: 100, round: 0)]), (5, [Seat(holder: 100, round: 6)]),
     ]
-    let tooMany = Array(repeating: ConsensusOperation(.read), count: Wire.batchRoom + 1)
+    let tooMany = Array(repeating: ConsensusOperation(.read), count: Wire.maximumBatchSize + 1)
     let wrong: [ConsensusMessage] = [
       .vote(VoterRecord(identity: Seat.vacant)), .vote(VoterFixture.record(100, accepted: Self.ballot)),
       .submit(identity: Seat.vacant, Batch(id: 1, after: 0, operations: [])),
@@ -218,7 +219,7 @@ struct ConsensusFormatTests {
     var file = store.image
     for (offset, block) in [
       store.next(.initial, .unknown, votes: votes), store.next(VoterFixture.stamp, .unknown),
-      store.again(identityLow: 0xFEED, identityHigh: 2),
+      store.repeatLast(identityLow: 0xFEED, identityHigh: 2),
     ] {
       file.replaceSubrange(offset..<offset + block.count, with: block)
       #expect(try DiskFormat.reading(file, cluster: 1).store.last.votes == votes)

@@ -18,8 +18,8 @@ struct DistanceTests {
   /// A voter answers a poll that was sent 80 ms ago.
   private func answerLate(from seat: Int, to voting: inout VoterFixture) {
     var answer = VoterFixture.answer(seat)
-    answer.askedAt = Instant(microseconds: voting.fixture.time) - .milliseconds(80)
-    voting.hear(.pollAnswer(answer), from: seat)
+    answer.pollSentAt = Instant(microseconds: voting.fixture.time) - .milliseconds(80)
+    voting.hear(.pollResponse(answer), from: seat)
   }
 
   private let roundTrip = Duration.microseconds(2 * NodeFixture.delay)
@@ -28,7 +28,7 @@ struct DistanceTests {
     var distance = Distance()
     let values = [9, 3, 7, 7, 8, 8, 8, 8, 9].enumerated().map { second, milliseconds in
       let now = Instant(microseconds: 0) + .seconds(10 + second)
-      distance.addRoundTrip(sentAt: now - .milliseconds(milliseconds), answeredAt: now)
+      distance.addRoundTrip(sentAt: now - .milliseconds(milliseconds), receivedAt: now)
       return distance.value
     }
     #expect(values == [9, 3, 3, 3, 3, 3, 3, 3, 8].map { .milliseconds($0) })
@@ -37,7 +37,7 @@ struct DistanceTests {
   @Test(arguments: [Int64.min, 6_000_000, 10_000_001, .max])
   func `a time that we cannot have sent lately is no round trip`(sentAt: Int64) {
     var distance = Distance()
-    distance.addRoundTrip(sentAt: Instant(microseconds: sentAt), answeredAt: Instant(microseconds: 10_000_000))
+    distance.addRoundTrip(sentAt: Instant(microseconds: sentAt), receivedAt: Instant(microseconds: 10_000_000))
     #expect(distance.value == nil)
   }
 
@@ -45,7 +45,7 @@ struct DistanceTests {
     var voting = voter(proposersQuorum: .zero)
     let sentAt = Instant(microseconds: 77)
     let answer = voting.hear(.poll(nonce: 1, sentAt: sentAt), from: 1).pollAnswers.first
-    #expect(answer?.askedAt == sentAt)
+    #expect(answer?.pollSentAt == sentAt)
     #expect(answer?.quorumDistance == roundTrip)
     for seat in [1, 2] {
       var failed = VoterFixture.answer(seat)
@@ -73,7 +73,7 @@ struct DistanceTests {
     let ballot = try #require(voting.ask(.add(1), within: .seconds(60)).prepares.first)
     voting.hear(.prepare(Ballot(counter: ballot.counter + 1, seat: 1, random: 0)), from: 1)
     var answer = try #require(voting.fixture.pollAnswers[Peer(1).address])
-    answer.highest = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
+    answer.highestBallot = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
     voting.report(answer, from: Peer(1))
     #expect(voting.pass(9999).prepares.isEmpty)
     #expect(voting.pass(1).prepares.count == 1)
@@ -83,7 +83,7 @@ struct DistanceTests {
     var voting = voter(proposersQuorum: .zero)
     voting.ask(.add(1), within: .seconds(60))
     var answer = VoterFixture.answer(1)
-    answer.highest = Ballot(counter: try voting.takeOver().counter + 1, seat: 1, random: 0)
+    answer.highestBallot = Ballot(counter: try voting.takeOver().counter + 1, seat: 1, random: 0)
     answer.quorumDistance = .milliseconds(80)
     #expect(voting.report(answer, from: Peer(1)).prepares.count == 1)
   }

@@ -16,7 +16,7 @@ struct EffectOrderTests {
       case .publish: "publish"
       case .storeVotes: "store"
       case .send: "send"
-      case .answer: "answer"
+      case .complete: "answer"
       case .report(.valueChanged): "report"
       default: nil as String?
       }

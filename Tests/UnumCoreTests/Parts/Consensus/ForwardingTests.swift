@@ -316,7 +316,9 @@ struct ForwarderTests {
   @Test func `a late answer to an earlier question does not choose the voter`() throws {
     var voting = VoterFixture(name: "follower")
     let first = try #require(voting.ask(.add(1)).tokenQuestions.first)
-    let answer = { (time: Instant) in ConsensusMessage.forwardingToken(forwardingToken(1), .healthy, askedAt: time) }
+    let answer = { (time: Instant) in
+      ConsensusMessage.forwardingToken(forwardingToken(1), .healthy, requestSentAt: time)
+    }
     let forward = try #require(voting.hear(answer(first), from: 1).forwards.first)
     voting.hear(.verdict(forward.id, .applied(before: VoterFixture.stamp), forwardingToken(2)), from: 1)
     voting.pass(80)
@@ -332,7 +334,7 @@ struct ForwarderTests {
     let first = try #require(voting.ask(.add(1), within: .milliseconds(hasEnded ? 50 : 1000)).tokenQuestions.first)
     try #require(!voting.pass(80).tokenQuestions.isEmpty)
     voting.ask(.add(1))
-    let effects = voting.hear(.forwardingToken(forwardingToken(1), .healthy, askedAt: first), from: 1)
+    let effects = voting.hear(.forwardingToken(forwardingToken(1), .healthy, requestSentAt: first), from: 1)
     #expect(effects.forwards.isEmpty == hasEnded)
   }
 

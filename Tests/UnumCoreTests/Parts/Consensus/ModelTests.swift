@@ -145,7 +145,7 @@ private final class ReplayedVoter {
 
   private func accept(_ input: String, _ words: inout Words, into output: inout ConsensusOutput) -> [Decision] {
     if input == "synced" {
-      acceptor.stored(at: Self.start, into: &output)
+      acceptor.storeCompleted(at: Self.start, into: &output)
       // The model answers in the order of the seats, which means nothing on a network.
       output.messages.sort {
         if case (.seat(let one), .seat(let other)) = ($0.to, $1.to) { one < other } else { false }
@@ -165,11 +165,11 @@ private final class ReplayedVoter {
     let shown = words.stamp()
     let sender: Int = words.number()
     if input == "vote" {
-      proposer?.voted(words.record(), in: sender, at: Self.start, into: &output)
+      proposer?.voteReceived(words.record(), from: sender, at: Self.start, into: &output)
     } else {
       let identity: UInt64 = words.number()
       let batch = Batch(id: words.number(), after: words.number(), operations: words.list { $0.operation() })
-      proposer?.submitted(batch, by: identity, in: sender)
+      proposer?.batchReceived(batch, from: identity, in: sender)
     }
     let blocker = proposer?.advance(activeVoters, shown: shown, hasQuorum: true, at: Self.start, into: &output)
     return blocker == .overtaken ? [.overtaken] : []
@@ -214,9 +214,9 @@ private final class ReplayedVoter {
     var output = ConsensusOutput()
     let nonce = nonces[words.number()] ?? .max
     let sender: Int = words.number()
-    let answer = PollAnswer(
-      nonce: nonce, identity: words.number(), accepted: words.ballot(), round: words.number(), highest: .zero,
-      disk: .working, holdsSeat: true, isProposing: false, heard: SeatSet())
+    let answer = PollResponse(
+      nonce: nonce, identity: words.number(), accepted: words.ballot(), round: words.number(), highestBallot: .zero,
+      disk: .working, holdsSeat: true, isProposing: false, responsiveSeats: SeatSet())
     _ = poller.receive(answer, from: sender, of: seats.count, at: pollTime, into: &output)
     return output.verdicts.compactMap { if case .applied(let stamp) = $0.verdict { .read(stamp) } else { nil } }
   }

@@ -20,9 +20,9 @@ struct PollTests {
   @Test func `a read is answered once a majority holds our state, without a round or a sync`() throws {
     var (voting, nonce) = try reading(size: 5)
     let state = VoterFixture.state(size: 5)
-    let first = [1, 1].flatMap { voting.hear(.pollAnswer(VoterFixture.answer($0, nonce: nonce, state)), from: $0) }
+    let first = [1, 1].flatMap { voting.hear(.pollResponse(VoterFixture.answer($0, nonce: nonce, state)), from: $0) }
     #expect(first.answers.isEmpty)
-    let second = voting.hear(.pollAnswer(VoterFixture.answer(2, nonce: nonce, state)), from: 2)
+    let second = voting.hear(.pollResponse(VoterFixture.answer(2, nonce: nonce, state)), from: 2)
     #expect(second.answers == [.done(VoterFixture.stamp)])
     let all = first + second + voting.pass(3000)
     #expect(all.messages.isEmpty)
@@ -32,12 +32,12 @@ struct PollTests {
   @Test func `a read does not join a poll that began before it, and an old answer does not count`() throws {
     var (voting, nonce) = try reading()
     #expect(voting.ask(.read).polls.isEmpty)
-    let first = voting.hear(.pollAnswer(VoterFixture.answer(1, nonce: nonce, state)), from: 1)
+    let first = voting.hear(.pollResponse(VoterFixture.answer(1, nonce: nonce, state)), from: 1)
     let next = try #require(first.polls.first)
     #expect(first.answers.count == 1)
     #expect(next != nonce)
-    #expect(voting.hear(.pollAnswer(VoterFixture.answer(2, nonce: nonce, state)), from: 2).answers.isEmpty)
-    #expect(voting.hear(.pollAnswer(VoterFixture.answer(2, nonce: next, state)), from: 2).answers.count == 1)
+    #expect(voting.hear(.pollResponse(VoterFixture.answer(2, nonce: nonce, state)), from: 2).answers.isEmpty)
+    #expect(voting.hear(.pollResponse(VoterFixture.answer(2, nonce: next, state)), from: 2).answers.count == 1)
   }
 
   @Test func `two processes use different nonces`() {
@@ -57,7 +57,7 @@ struct PollTests {
       case ("disk", 1): answer.identity = 777
       default: answer.round -= 1
       }
-      effects = voting.hear(.pollAnswer(answer), from: seat)
+      effects = voting.hear(.pollResponse(answer), from: seat)
     }
     #expect(effects.answers.isEmpty)
     #expect(effects.batches.map(\.operations) == [[.init(.read)]])
@@ -68,13 +68,13 @@ struct PollTests {
     var (voting, nonce) = try reading()
     if isGone { voting.bury(Peer(2)) }
     let differing = voting.hear(
-      .pollAnswer(VoterFixture.answer(1, nonce: nonce, VoterFixture.state(round: 4))), from: 1)
+      .pollResponse(VoterFixture.answer(1, nonce: nonce, VoterFixture.state(round: 4))), from: 1)
     #expect((isGone ? differing : voting.pass(10)).batches.map(\.operations) == [[.init(.read)]])
   }
 
   @Test func `a poll is sent again to those that have not answered`() throws {
     var (voting, nonce) = try reading(size: 5)
-    voting.hear(.pollAnswer(VoterFixture.answer(1, nonce: nonce, VoterFixture.state(size: 5))), from: 1)
+    voting.hear(.pollResponse(VoterFixture.answer(1, nonce: nonce, VoterFixture.state(size: 5))), from: 1)
     let again = voting.pass(10)
     #expect(again.polls == [nonce])
     #expect(again.allLetters.map(\.to) == [2, 3, 4].map { Peer($0).address })
@@ -115,10 +115,11 @@ struct PollTests {
     var voting = VoterFixture.seated()
     voting.fixture.syncsAtOnce = false
     voting.hear(.accept(VoterFixture.ballot, VoterFixture.state(round: 6)), from: 1)
-    let expected = PollAnswer(
-      nonce: 7, identity: VoterFixture.disk(0), accepted: VoterFixture.ballot, round: 5, highest: VoterFixture.ballot,
+    let expected = PollResponse(
+      nonce: 7, identity: VoterFixture.disk(0), accepted: VoterFixture.ballot, round: 5,
+      highestBallot: VoterFixture.ballot,
       disk: .working,
-      holdsSeat: true, isProposing: false, heard: SeatSet(bits: 0b111))
+      holdsSeat: true, isProposing: false, responsiveSeats: SeatSet(bits: 0b111))
     #expect(voting.hear(.poll(nonce: 7), from: 2).pollAnswers == [expected])
   }
 
@@ -234,7 +235,7 @@ struct PollTests {
     var voting = VoterFixture.seated()
     var answers = [VoterFixture.answer(1), VoterFixture.answer(2)]
     for index in answers.indices {
-      (answers[index].highest, answers[index].impasse) = (VoterFixture.ballot, .belowKnown)
+      (answers[index].highestBallot, answers[index].impasse) = (VoterFixture.ballot, .belowKnown)
     }
     voting.report(answers[1], from: Peer(2))
     #expect(voting.status?.problem == nil)
@@ -247,7 +248,7 @@ struct PollTests {
   @Test func `a proposer learns from a poll that it has been replaced`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing()
     var answer = VoterFixture.answer(1)
-    answer.highest = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
+    answer.highestBallot = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
     voting.report(answer, from: Peer(1))
     #expect(voting.status?.proposer == "p1")
     #expect(voting.ask(.add(1)).proposals.isEmpty)

@@ -29,7 +29,7 @@ struct ProposerTests {
     #expect(promised.published.isEmpty)
     let stored = voting.store(state, in: ballot, from: 2)
     let shown = try #require(stored.firstIndex(of: .publish(state.stamp)))
-    #expect(stored[shown...].contains(.answer(RequestID(1), .done(state.stamp))))
+    #expect(stored[shown...].contains(.complete(RequestID(1), .done(state.stamp))))
     #expect(stored.commits == [state])
     #expect(stored.consensusReports == [.proposing(ballot: 4)])
     #expect(voting.status?.proposer == "p0")

@@ -25,7 +25,7 @@ struct VotingClusterTests {
     return effects(harness)
   }
 
-  private func done(_ generation: UInt64) -> Answer {
+  private func done(_ generation: UInt64) -> RequestResult {
     .done(Stamp(generation: generation, value: 42 + Int64(generation)))
   }
 

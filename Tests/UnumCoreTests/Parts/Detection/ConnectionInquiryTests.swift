@@ -10,7 +10,7 @@ struct ConnectionInquiryTests {
   private func inquiry(isOpen: Bool?) throws -> (pings: Int, ConnectionMonitor.Decisions) {
     var monitoredMembers = ConnectionMonitor.monitoring()
     let member = try #require(monitoredMembers.monitored.first)
-    monitoredMembers.lostConnection(to: member, Context.withPeers(5, at: .seconds(1)))
+    monitoredMembers.connectionEnded(to: member, Context.withPeers(5, at: .seconds(1)))
     var pings = 0
     for millisecond in 1000..<3000 {
       var outbox = Outbox()
@@ -18,7 +18,7 @@ struct ConnectionInquiryTests {
       let decisions = monitoredMembers.advance(pingsNeeded: 4, context, into: &outbox)
       pings += outbox.sent.count { $0.to == member }
       if outbox.effects.contains(where: { if case .dial = $0 { true } else { false } }), let isOpen {
-        monitoredMembers.portAnswered(member, isOpen: isOpen)
+        monitoredMembers.dialCompleted(to: member, isOpen: isOpen)
       }
       if !decisions.accused.isEmpty || !decisions.silent.isEmpty {
         #expect(decisions.accused + decisions.silent == [member])
@@ -47,8 +47,8 @@ struct ConnectionInquiryTests {
     let member = try #require(monitoredMembers.monitored.first)
     let index = try #require(context.members.index(of: member))
     context.members.observe(at: index) { for _ in 1...4 { $0.answered(after: .milliseconds(80)) } }
-    monitoredMembers.lostConnection(to: member, context)
-    monitoredMembers.portAnswered(member, isOpen: false)
+    monitoredMembers.connectionEnded(to: member, context)
+    monitoredMembers.dialCompleted(to: member, isOpen: false)
     while monitoredMembers.advance(pingsNeeded: 4, context, into: &outbox).accused.isEmpty, outbox.sent.count < 9 {
       context.now.monotonic = monitoredMembers.deadline
     }
@@ -60,9 +60,9 @@ struct ConnectionInquiryTests {
     var monitoredMembers = ConnectionMonitor.monitoring()
     let context = Context.withPeers(5, at: .seconds(1))
     let member = try #require(monitoredMembers.monitored.last)
-    monitoredMembers.lostConnection(to: member, context)
+    monitoredMembers.connectionEnded(to: member, context)
     #expect(monitoredMembers.deadline == context.time)
-    monitoredMembers.answered(member)
+    monitoredMembers.ackReceived(from: member)
     var outbox = Outbox()
     _ = monitoredMembers.advance(pingsNeeded: 4, context, into: &outbox)
     #expect(outbox.sent.isEmpty)

@@ -44,7 +44,7 @@ struct ConnectionMonitorTests {
     #expect(monitors.values.allSatisfy { $0 == min(3, count - 1) }, "\(monitors.values)")
   }
 
-  @Test(arguments: [(.sampled, true), (.seconded, true), (.indirect, false)] as [(MemberEntry.Verification, Bool)])
+  @Test(arguments: [(.sampled, true), (.corroborated, true), (.indirect, false)] as [(MemberEntry.Verification, Bool)])
   func `a presumed member is monitored, but not one that only helpers reach`(
     verification: MemberEntry.Verification, isChosen: Bool
   ) {
@@ -107,7 +107,7 @@ struct ConnectionMonitorTests {
     #expect(Self.dials(effects) == [victim.address])
     // Again, while it is asked.
     #expect(fixture.handle(.connectionEnded(victim.address)).isEmpty)
-    #expect(fixture.handle(.portAnswered(victim.address, isOpen: false)).isEmpty)
+    #expect(fixture.handle(.dialCompleted(victim.address, isOpen: false)).isEmpty)
     #expect(fixture.pass(.seconds(3)).changes(of: victim) == [])
   }
 
@@ -117,7 +117,7 @@ struct ConnectionMonitorTests {
     fixture.answering.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
     fixture.pass(.milliseconds(1))
-    _ = fixture.handle(.portAnswered(victim.address, isOpen: false))
+    _ = fixture.handle(.dialCompleted(victim.address, isOpen: false))
     let line = fixture.timeline(.milliseconds(200))
     let changes = line.filter { ![$0.effect].changes(of: victim).isEmpty }
     #expect(changes.map { [$0.effect].changes(of: victim) } == [[.suspect], [.dead]])
@@ -131,7 +131,7 @@ struct ConnectionMonitorTests {
       changes.last?.effect
         == .report(
           .memberChanged(
-            name: victim.name, victim.address, from: .suspect, to: .dead, because: .portRefused(unansweredPings: 4))))
+            name: victim.name, victim.address, from: .suspect, to: .dead, because: .portRefused(missedPings: 4))))
   }
 
   @Test(arguments: [true, nil] as [Bool?])
@@ -140,7 +140,7 @@ struct ConnectionMonitorTests {
     let victim = try Self.victim(of: fixture)
     fixture.answering.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
-    if let isOpen { _ = fixture.handle(.portAnswered(victim.address, isOpen: isOpen)) }
+    if let isOpen { _ = fixture.handle(.dialCompleted(victim.address, isOpen: isOpen)) }
     let start = fixture.time
     #expect(fixture.pass(atMost: .seconds(5)) { $0.member(victim)?.status == .dead })
     #expect(fixture.time - start > 800_000)
@@ -152,10 +152,10 @@ struct ConnectionMonitorTests {
     fixture.answering.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
     for dials in [1, 1, 0] {
-      _ = fixture.handle(.portAnswered(victim.address, isOpen: true))
+      _ = fixture.handle(.dialCompleted(victim.address, isOpen: true))
       #expect(Self.dials(fixture.pass(.milliseconds(11))).count == dials)
     }
-    _ = fixture.handle(.portAnswered(victim.address, isOpen: false))
+    _ = fixture.handle(.dialCompleted(victim.address, isOpen: false))
     #expect(fixture.pass(.milliseconds(100)).changes(of: victim) == [.suspect, .dead])
   }
 
@@ -184,7 +184,7 @@ struct ConnectionMonitorTests {
     let effects = fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
     #expect(Self.dials(effects) == [Peer(1).address])
     #expect(effects.sent(.ping, to: Peer(1).address).count == 1)
-    _ = fixture.handle(.portAnswered(Peer(1).address, isOpen: false))
+    _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: false))
     let line = fixture.timeline(.milliseconds(100))
     #expect(Self.dials(line.map(\.effect)).isEmpty)
     #expect(line.first { [$0.effect].changes(of: Peer(1)) == [.dead] }?.at == 40)
@@ -193,7 +193,7 @@ struct ConnectionMonitorTests {
   @Test func `a suspect that answers once is judged in the usual time, whatever its port does`() {
     var fixture = Self.fixture()
     fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
-    _ = fixture.handle(.portAnswered(Peer(1).address, isOpen: false))
+    _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: false))
     fixture.pass(.milliseconds(5))
     fixture.answering.removeAll { $0 == Peer(1) }
     let effects = fixture.pass(.milliseconds(400))
@@ -206,7 +206,7 @@ struct ConnectionMonitorTests {
     let victim = try Self.victim(of: fixture)
     fixture.answering.removeAll { $0 == victim }
     _ = fixture.handle(.connectionEnded(victim.address))
-    _ = fixture.handle(.portAnswered(victim.address, isOpen: false))
+    _ = fixture.handle(.dialCompleted(victim.address, isOpen: false))
     fixture.pass(.milliseconds(25))
     let other = try #require((1...5).map { Peer($0) }.first { $0 != victim })
     fixture.receive(from: other, rumours: [victim.record(incarnation: victim.incarnation + 1)])
@@ -217,10 +217,10 @@ struct ConnectionMonitorTests {
     var context = Context.withPeers(5)
     let index = try #require(context.members.index(of: Peer(1).address))
     for second in 1...4 {
-      context.members.answered(at: index, after: .milliseconds(80), at: context.time + .seconds(second))
+      context.members.ackReceived(fromMemberAt: index, after: .milliseconds(80), at: context.time + .seconds(second))
     }
     for _ in 0..<40 {
-      context.members.answered(at: index + 1, after: .milliseconds(1), at: context.time + .seconds(5))
+      context.members.ackReceived(fromMemberAt: index + 1, after: .milliseconds(1), at: context.time + .seconds(5))
     }
     #expect(context.evidenceTimeout(for: context.members[index]) == .milliseconds(100))
     // One slow answer may have come in a busy moment.
@@ -235,7 +235,7 @@ struct ConnectionMonitorTests {
     var record = Peer(1).record(.dead, accuser: Peer(2).address)
     record.hasEvidence = true
     #expect(Self.dials(fixture.receive(from: Peer(2), rumours: [record])) == [Peer(1).address])
-    _ = fixture.handle(.portAnswered(Peer(1).address, isOpen: false))
+    _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: false))
     #expect(fixture.pass(.milliseconds(45)).changes(of: Peer(1)) == [.dead])
   }
 
@@ -252,7 +252,7 @@ struct ConnectionMonitorTests {
       var fixture = Self.fixture()
       if isOpen { fixture.answering.removeAll { $0 == Peer(1) } }
       fixture.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
-      _ = fixture.handle(.portAnswered(Peer(1).address, isOpen: isOpen))
+      _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: isOpen))
       #expect(fixture.pass(.milliseconds(450)).changes(of: Peer(1)) == [])
     }
   }
@@ -264,7 +264,7 @@ struct ConnectionMonitorTests {
     // No answer from the port: the pings soon become as rare as usual.
     let pings = fixture.pass(.milliseconds(400)).sent(.ping, to: Peer(1).address).count
     #expect((16...21).contains(pings), "\(pings)")
-    _ = fixture.handle(.portAnswered(Peer(1).address, isOpen: false))
+    _ = fixture.handle(.dialCompleted(Peer(1).address, isOpen: false))
     #expect(fixture.pass(.milliseconds(11)).changes(of: Peer(1)) == [.dead])
   }
 

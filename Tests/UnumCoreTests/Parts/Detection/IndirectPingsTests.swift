@@ -43,9 +43,9 @@ struct IndirectPingsTests {
     fixture.answering.removeAll { $0 == Peer(2) }
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 100)
     func isServed(_ asker: Peer = Peer(1)) -> Bool {
-      let before = fixture.status.counters.dropped(.flood)
+      let before = fixture.status.counters.dropCount(.flood)
       let pings = fixture.receive(request, from: asker, nonce: 7).sent(.ping, to: Peer(2).address)
-      return !pings.isEmpty && fixture.status.counters.dropped(.flood) == before
+      return !pings.isEmpty && fixture.status.counters.dropCount(.flood) == before
     }
     // More is a flood. It takes nothing from others, and the node keeps nothing of it for longer than a few seconds.
     let served = (1...400).count { _ in isServed() }
@@ -85,7 +85,7 @@ struct IndirectPingsTests {
     }
     #expect(ask(1, for: 1) == .notMember)
     let accepted = (1...100).count { _ in ask(1, for: 2) == nil }
-    #expect(accepted == IndirectPings.perMember)
+    #expect(accepted == IndirectPings.maximumPerRequester)
     #expect(ask(3, for: 2) == nil)
     #expect(ask(1, for: 3) == .flood)
   }

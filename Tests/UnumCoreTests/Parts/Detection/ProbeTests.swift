@@ -211,10 +211,10 @@ struct ProbeTests {
   @Test func `a dozen answers that waited in the socket of a stopped process count as one`() {
     var roundTrip = RoundTrip()
     for second in 0..<20 {
-      roundTrip.measured(.milliseconds(1), at: Instant(microseconds: Int64(second) * 1_000_000))
+      roundTrip.addMeasurement(.milliseconds(1), at: Instant(microseconds: Int64(second) * 1_000_000))
     }
     let resumed = Instant(microseconds: 30_000_000)
-    for late in 0..<12 { roundTrip.measured(.milliseconds(1300 - 100 * late), at: resumed) }
+    for late in 0..<12 { roundTrip.addMeasurement(.milliseconds(1300 - 100 * late), at: resumed) }
     #expect(roundTrip.bound < 200_000)
   }
 
@@ -313,8 +313,8 @@ struct ProbeTests {
     _ = Self.course(of: &probe, 0..<1)
     let target = try #require(probe.attempt?.target)
     let other = try #require((1...5).map { Peer($0).address }.first { $0 != target })
-    #expect(probe.anotherAnswered(for: other, context) == nil)
-    #expect(probe.anotherAnswered(for: target, context) == Probe.Failure(target: target, pings: 1))
+    #expect(probe.pingMisdirected(to: other, context) == nil)
+    #expect(probe.pingMisdirected(to: target, context) == Probe.Failure(target: target, pings: 1))
     _ = Self.course(of: &probe, 400..<402)
     #expect(probe.attempt?.target == other)
   }

@@ -15,7 +15,7 @@ struct SuspicionTableTests {
       // Few different times, so that many are equal.
       let now = Instant(microseconds: Int64(generator.below(8)))
       let suspicion = Suspicion(
-        of: address, incarnation: generator.next(), accuser: nil, isConfirmed: false, unanswered: 0,
+        of: address, incarnation: generator.next(), accuser: nil, isConfirmed: false, missedPings: 0,
         timeoutMultiplier: 1, firstPing: .zero, at: now)
       model[address] = generator.chance(0.4) ? nil : suspicion
       table[address] = model[address]

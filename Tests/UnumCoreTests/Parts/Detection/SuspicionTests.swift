@@ -5,16 +5,16 @@ import Testing
 struct SuspicionTests {
   private static func suspicion(accusers: Int, isConfirmed: Bool = false, multiplier: Double = 1) -> Suspicion {
     var suspicion = Suspicion(
-      of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isConfirmed: isConfirmed, unanswered: 0,
+      of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isConfirmed: isConfirmed, missedPings: 0,
       timeoutMultiplier: multiplier, firstPing: .zero, at: start)
     for number in 1..<max(accusers, 1) {
-      _ = suspicion.confirm(by: Peer(2 + number).address, wanted: 8, at: Instant(microseconds: 0))
+      _ = suspicion.confirm(by: Peer(2 + number).address, confirmationsNeeded: 8, at: Instant(microseconds: 0))
     }
     return suspicion
   }
 
   private static func milliseconds(_ suspicion: Suspicion, wanted: Int = 2) -> Int64 {
-    (suspicion.expiry(wanted: wanted, Settings()) - start).microseconds / 1000
+    (suspicion.expiry(confirmationsNeeded: wanted, Settings()) - start).microseconds / 1000
   }
 
   @Test func `the time to refute shrinks with the logarithm of the confirmations`() {
@@ -35,7 +35,8 @@ struct SuspicionTests {
     var context = Context.withPeers(9)
     func answer(_ number: Int, after wait: Duration, at second: Double) throws -> Double {
       let index = try #require(context.members.index(of: Peer(number).address))
-      context.members.answered(at: index, after: wait, at: context.time + .microseconds(Int64(second * 1_000_000)))
+      context.members.ackReceived(
+        fromMemberAt: index, after: wait, at: context.time + .microseconds(Int64(second * 1_000_000)))
       return context.timeoutMultiplier(for: context.members[index])
     }
     for number in 1...8 { #expect(try answer(number, after: .microseconds(300), at: 0.1) == 1) }
@@ -57,7 +58,8 @@ struct SuspicionTests {
     let index = try #require(context.members.index(of: Peer(9).address))
     var second = 0.0
     func answer(after wait: Duration) {
-      context.members.answered(at: index, after: wait, at: context.time + .microseconds(Int64(second * 1_000_000)))
+      context.members.ackReceived(
+        fromMemberAt: index, after: wait, at: context.time + .microseconds(Int64(second * 1_000_000)))
     }
     for _ in 0..<10 { answer(after: .microseconds(300)) }
     // It moves. We wrongly declare it dead, its answers tell us better, and then we probe it again.
@@ -85,27 +87,27 @@ struct SuspicionTests {
 
   @Test func `only the first distinct accusers are news`() {
     var suspicion = Self.suspicion(accusers: 1)
-    #expect(suspicion.confirm(by: Peer(2).address, wanted: 2, at: Instant(microseconds: 0)) == false)
-    #expect(suspicion.confirm(by: Peer(3).address, wanted: 2, at: Instant(microseconds: 0)) == true)
-    #expect(suspicion.confirm(by: Peer(3).address, wanted: 2, at: Instant(microseconds: 0)) == false)
-    #expect(suspicion.confirm(by: Peer(4).address, wanted: 2, at: Instant(microseconds: 0)) == true)
-    #expect(suspicion.confirm(by: Peer(5).address, wanted: 2, at: Instant(microseconds: 0)) == false)
+    #expect(suspicion.confirm(by: Peer(2).address, confirmationsNeeded: 2, at: Instant(microseconds: 0)) == false)
+    #expect(suspicion.confirm(by: Peer(3).address, confirmationsNeeded: 2, at: Instant(microseconds: 0)) == true)
+    #expect(suspicion.confirm(by: Peer(3).address, confirmationsNeeded: 2, at: Instant(microseconds: 0)) == false)
+    #expect(suspicion.confirm(by: Peer(4).address, confirmationsNeeded: 2, at: Instant(microseconds: 0)) == true)
+    #expect(suspicion.confirm(by: Peer(5).address, confirmationsNeeded: 2, at: Instant(microseconds: 0)) == false)
     #expect(suspicion.accusers == [2, 3, 4].map { Peer($0).address })
   }
 
   @Test func `a ping counts as unanswered when its time is over, and any answer forgives all`() {
     var suspicion = Self.suspicion(accusers: 1)
-    suspicion.pingWentUnanswered()
-    #expect(suspicion.unanswered == 0)
+    suspicion.ackDeadlinePassed()
+    #expect(suspicion.missedPings == 0)
     for expected in 1...3 {
-      suspicion.pinged(interval: .milliseconds(100), needed: 4, Settings(), at: start)
-      suspicion.pingWentUnanswered()
-      #expect(suspicion.unanswered == expected)
+      suspicion.pingSent(interval: .milliseconds(100), pingsNeeded: 4, Settings(), at: start)
+      suspicion.ackDeadlinePassed()
+      #expect(suspicion.missedPings == expected)
     }
-    suspicion.pinged(interval: .milliseconds(100), needed: 4, Settings(), at: start)
-    suspicion.answered()
-    suspicion.pingWentUnanswered()
-    #expect(suspicion.unanswered == 0)
+    suspicion.pingSent(interval: .milliseconds(100), pingsNeeded: 4, Settings(), at: start)
+    suspicion.ackReceived()
+    suspicion.ackDeadlinePassed()
+    #expect(suspicion.missedPings == 0)
   }
 
   /// Five peers that answer. Then the first falls silent.
@@ -268,21 +270,23 @@ struct SuspicionTests {
   @Test(arguments: [(3, 399, 10), (3, 400, 100), (2, 400, 10), (6, 0, 10), (7, 0, 100)])
   func `with evidence, only a ping that may decide gets the whole timeout`(missed: Int, elapsed: Int, wait: Int) {
     var suspicion = Suspicion(
-      of: Peer(1).address, incarnation: 1, accuser: nil, isConfirmed: false, unanswered: missed, timeoutMultiplier: 1,
-      firstPing: .zero, evidence: .seen, evidenceTimeout: .milliseconds(100), at: start)
+      of: Peer(1).address, incarnation: 1, accuser: nil, isConfirmed: false, missedPings: missed, timeoutMultiplier: 1,
+      firstPing: .zero, evidence: .refused, evidenceTimeout: .milliseconds(100), at: start)
     let now = start + .milliseconds(elapsed)
-    suspicion.pinged(interval: .seconds(1), needed: 8, Settings(), at: now)
+    suspicion.pingSent(interval: .seconds(1), pingsNeeded: 8, Settings(), at: now)
     #expect(suspicion.nextPing == now + .milliseconds(wait))
   }
 
   @Test func `forty confirmations neither trap nor shorten a suspicion below the minimum`() {
     let settings = Settings()
     var suspicion = Suspicion(
-      of: Peer(1).address, incarnation: 1, accuser: Peer(1).address, isConfirmed: false, unanswered: 0,
+      of: Peer(1).address, incarnation: 1, accuser: Peer(1).address, isConfirmed: false, missedPings: 0,
       timeoutMultiplier: 1,
       firstPing: .zero, at: start)
-    for number in 2...40 { _ = suspicion.confirm(by: Peer(number).address, wanted: 100, at: Instant(microseconds: 0)) }
-    #expect(suspicion.expiry(wanted: 100, settings) >= start + settings.suspicionMinimum)
+    for number in 2...40 {
+      _ = suspicion.confirm(by: Peer(number).address, confirmationsNeeded: 100, at: Instant(microseconds: 0))
+    }
+    #expect(suspicion.expiry(confirmationsNeeded: 100, settings) >= start + settings.suspicionMinimum)
   }
 
   @Test func `each of eight confirmations shortens a suspicion logarithmically`() {
@@ -290,14 +294,14 @@ struct SuspicionTests {
     settings.suspicionMaximum = .seconds(10)
     settings.suspicionMinimum = .seconds(1)
     var suspicion = Suspicion(
-      of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isConfirmed: false, unanswered: 0,
+      of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isConfirmed: false, missedPings: 0,
       timeoutMultiplier: 1, firstPing: .zero, at: start)
     var ends: [Double] = []
     for confirmation in 0...8 {
       if confirmation > 0 {
-        _ = suspicion.confirm(by: Peer(2 + confirmation).address, wanted: 8, at: Instant(microseconds: 0))
+        _ = suspicion.confirm(by: Peer(2 + confirmation).address, confirmationsNeeded: 8, at: Instant(microseconds: 0))
       }
-      ends.append((suspicion.expiry(wanted: 8, settings) - start).inSeconds)
+      ends.append((suspicion.expiry(confirmationsNeeded: 8, settings) - start).inSeconds)
     }
     // The logarithms to base 2 of 1 to 9.
     let logarithms = [0, 1, 1.585, 2, 2.322, 2.585, 2.807, 3, 3.170]

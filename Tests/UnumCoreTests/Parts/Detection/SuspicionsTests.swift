@@ -42,7 +42,7 @@ struct SuspicionsTests {
       let reasons = told.reports.compactMap {
         if case .memberChanged(_, Peer(2).address, _, .suspect, let reason) = $0 { reason } else { nil }
       }
-      #expect(reasons == [.told(by: teller)])
+      #expect(reasons == [.reported(by: teller)])
     }
   }
 }

@@ -90,7 +90,7 @@ struct WitnessTests {
   @Test func `three accusers make a bystander check, and a later verdict needs no second ping`() {
     var fixture = Self.bystander()
     fixture.receive(from: Peer(1), rumours: (1...3).map { Self.claim(.suspect, by: $0) })
-    #expect(fixture.pass(atMost: .seconds(1)) { $0.node.detector.suspicions[Self.suspect.address]?.unanswered == 1 })
+    #expect(fixture.pass(atMost: .seconds(1)) { $0.node.detector.suspicions[Self.suspect.address]?.missedPings == 1 })
     #expect(fixture.member(Self.suspect)?.status == .suspect)
     let effects = fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)]) + fixture.pass(.milliseconds(150))
     #expect(effects.changes(of: Self.suspect) == [.dead])
@@ -112,7 +112,8 @@ struct WitnessTests {
   func `if all answers are slow, a large cluster probes less often`(members: Int, period: Int) {
     var fixture = NodeFixture.crowded(members)
     for second in 1...200 {
-      fixture.node.context.members.answered(at: 1, after: .microseconds(124_445), at: start + .seconds(second))
+      fixture.node.context.members.ackReceived(
+        fromMemberAt: 1, after: .microseconds(124_445), at: start + .seconds(second))
     }
     let pings = fixture.timeline(.milliseconds(1300)).filter { ![$0.effect].sent(.ping).isEmpty }.map(\.at)
     #expect(pings.count > 1 && abs(pings[1] - pings[0] - period) <= 1, "\(pings)")
@@ -122,7 +123,8 @@ struct WitnessTests {
   func `if all answers are slow, a large cluster waits longer between pulls`(roundTrip: Int, wait: Int) {
     var fixture = Self.bystander()
     for second in 1...200 {
-      fixture.node.context.members.answered(at: 1, after: .microseconds(roundTrip), at: start + .seconds(second))
+      fixture.node.context.members.ackReceived(
+        fromMemberAt: 1, after: .microseconds(roundTrip), at: start + .seconds(second))
     }
     fixture.node.gossip.membersChanged(byArrival: false, fixture.node.context)
     fixture.receive(from: Peer(1), digest: 1)

@@ -213,15 +213,15 @@ struct AntiEntropyTests {
     var now = Instant(microseconds: 0)
     var waits: [Int64] = []
     for _ in 0..<9 {
-      machine.ended(learnt: false, at: now, Settings())
+      machine.endPull(didChangeList: false, at: now, Settings())
       waits.append((machine.notBefore - now).microseconds / 1_000_000)
       now = machine.notBefore
     }
     #expect(waits == [2, 4, 8, 16, 32, 60, 60, 60, 60])
-    machine.ended(learnt: false, at: now, Settings())
+    machine.endPull(didChangeList: false, at: now, Settings())
     machine.listChanged(at: now, Settings())
     #expect(machine.notBefore == now + .seconds(1))
-    machine.ended(learnt: true, at: now, Settings())
+    machine.endPull(didChangeList: true, at: now, Settings())
     #expect(machine.notBefore == now + .seconds(1))
   }
 
@@ -252,7 +252,7 @@ struct AntiEntropyTests {
     fixture.join([Peer(1), Peer(2), Peer(3)])
     fixture.meet([Peer(9)], toldBy: Peer(1))
     #expect(fixture.member(Peer(9)) == nil)
-    #expect(fixture.node.outbox.counters.dropped(.full) == 1)
+    #expect(fixture.node.outbox.counters.dropCount(.full) == 1)
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     fixture.pass(.milliseconds(10))
     fixture.receive(from: Peer(3), rumours: [Peer(3).record(.left)])
@@ -327,7 +327,7 @@ struct AntiEntropyTests {
 
   @Test func `an old mismatch does not shorten the backoff after fruitless pulls`() {
     var antiEntropy = AntiEntropy(at: start - .seconds(20), Settings())
-    for _ in 0..<5 { antiEntropy.ended(learnt: false, at: start, Settings()) }
+    for _ in 0..<5 { antiEntropy.endPull(didChangeList: false, at: start, Settings()) }
     _ = antiEntropy.isTimeToPull(from: Peer(1).address, isEqual: false, isOnRequest: false, at: start, Settings())
     #expect(antiEntropy.deadline(Settings()) == antiEntropy.notBefore)
     #expect(antiEntropy.notBefore > start + .seconds(10))
@@ -380,7 +380,7 @@ struct AntiEntropyTests {
 
   @Test func `a last page is complete, even if the asker's accusation takes some of its room`() throws {
     var asker = Peer(1)
-    asker.name = String(repeating: "a", count: Wire.maximumName)
+    asker.name = String(repeating: "a", count: Wire.maximumNameLength)
     var accusing = NodeFixture()
     accusing.join([asker] + (2...9).map { Peer($0) })
     accusing.accuse(asker, by: Peer(2))

@@ -55,12 +55,12 @@ struct DeadMemberNotifierTests {
   @Test func `the keys are the cause while a dead member's datagrams arrive with others`() throws {
     var fixture = Self.withDeadPeer(peers: 2)
     let dead = Peer(1).address
-    _ = fixture.handle(.dropped(.encrypted, from: dead))
+    _ = fixture.handle(.datagramDropped(.encrypted, from: dead))
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
     #expect(fixture.node.health.blockedMember?.unreadable == IncompatiblePeer(.otherKey, dead))
     fixture.pass(.seconds(31))
     // A stranger's datagram says nothing about the members.
-    _ = fixture.handle(.dropped(.encrypted, from: Peer(9).address))
+    _ = fixture.handle(.datagramDropped(.encrypted, from: Peer(9).address))
     for _ in 0..<2 { _ = fixture.handle(.notifyDelivered(dead)) }
     let blocked = try #require(fixture.node.health.blockedMember)
     #expect(blocked.unreadable == nil)

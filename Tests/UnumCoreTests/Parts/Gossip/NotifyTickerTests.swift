@@ -29,7 +29,9 @@ struct NotifyTickerTests {
     var fixture = NodeFixture.settled(2)
     var peer = Peer(1)
     peer.stamp = Stamp(generation: fixture.node.context.ceiling.forUnverifiedPeers + 60_000_000, value: 1)
-    func answers(to stamp: Stamp) -> [Answer] { fixture.handle(.notified(stamp, by: "it", RequestID(1))).answers }
+    func answers(to stamp: Stamp) -> [RequestResult] {
+      fixture.handle(.notified(stamp, by: "it", RequestID(1))).answers
+    }
     #expect(answers(to: peer.stamp) == [.aboveCeiling(fixture.node.context.ceiling.forUnverifiedPeers)])
     #expect(fixture.receive(from: peer).published == [peer.stamp])
     #expect(answers(to: peer.stamp) == [.done(peer.stamp)])

@@ -12,15 +12,15 @@ struct AddressBookTests {
       book.add(Peer(number).address, at: at(Int64(number) * 100), Self.settings)
     }
     #expect(book.count == 64)
-    #expect(book.gone.map(\.address) == (41...100).map { Peer($0).address })
+    #expect(book.lostMembers.map(\.address) == (41...100).map { Peer($0).address })
     book.add(Peer(50).address, at: at(20_000), Self.settings)
-    #expect(book.gone.last?.address == Peer(50).address)
+    #expect(book.lostMembers.last?.address == Peer(50).address)
     #expect(book.count == 64)
     book.remove(Peer(50).address)
     #expect(book.count == 63)
     var full = AddressBook(seeds: 64, at: at(0))
     full.add(Peer(1).address, at: at(0), Self.settings)
-    #expect(full.gone.isEmpty)
+    #expect(full.lostMembers.isEmpty)
   }
 
   @Test func `each entry gets its turn, and members lost an hour ago get a tenth as many`() {
@@ -234,7 +234,7 @@ struct AddressBookTests {
       let turned = Array(members[first...] + members[..<first])
       for list in [turned, turned.reversed()] {
         book.restore(list, except: Peer(0).address, at: now, Self.settings)
-        #expect(book.gone.map(\.address) == [7, 1, 9, 2].map { Peer($0).address })
+        #expect(book.lostMembers.map(\.address) == [7, 1, 9, 2].map { Peer($0).address })
       }
     }
   }
@@ -246,7 +246,7 @@ struct AddressBookTests {
       RememberedMember(address: Peer(2).address, lost: 9_000_000),
     ]
     book.restore(members, except: Peer(0).address, at: Now(monotonic: at(100), wall: 5_000_000), Self.settings)
-    #expect(book.gone.map(\.since) == [at(97), at(100)])
+    #expect(book.lostMembers.map(\.since) == [at(97), at(100)])
   }
 
   @Test func `a node with a disk remembers where each of many members was`() {
@@ -259,14 +259,14 @@ struct AddressBookTests {
     var fixture = NodeFixture.settled(2)
     fixture.answering.removeAll { $0 == Peer(1) }
     #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
-    #expect(fixture.node.lifecycle.book.gone.map(\.address) == [Peer(1).address])
+    #expect(fixture.node.lifecycle.book.lostMembers.map(\.address) == [Peer(1).address])
     var returned = Peer(1)
     returned.incarnation += 1_000
     returned.cookie += 1_000
     fixture.join([returned])
     fixture.pass(.seconds(3))
     #expect(fixture.member(returned)?.status == .alive)
-    #expect(fixture.node.lifecycle.book.gone.isEmpty)
+    #expect(fixture.node.lifecycle.book.lostMembers.isEmpty)
   }
 
   /// A node that joins again knows only Peer(1)'s address, and hears of it from a member. Peer(1) never answers.
@@ -284,6 +284,6 @@ struct AddressBookTests {
 
   @Test func `a seed that we cannot read is contacted once a second`() {
     var book = AddressBook(seeds: 1, at: start)
-    #expect([0, 999, 1000].map { book.contactsUnreadable(at: start + .milliseconds($0)) } == [true, false, true])
+    #expect([0, 999, 1000].map { book.takeUnreadableContact(at: start + .milliseconds($0)) } == [true, false, true])
   }
 }

@@ -31,25 +31,25 @@ struct ForeignTests {
   }
 
   @Test(arguments: [
-    (Self.otherVersion, IncompatiblePeer.Why.version(9)), (Header(version: 9, cluster: 0).bytes, .version(9)),
+    (Self.otherVersion, IncompatiblePeer.Reason.version(9)), (Header(version: 9, cluster: 0).bytes, .version(9)),
     (Header(cluster: Hash.of("other")).bytes, .cluster),
   ])
   func `a node whose seed cannot be understood is never ready, and takes no writes`(
-    _ bytes: [UInt8], _ why: IncompatiblePeer.Why
+    _ bytes: [UInt8], _ why: IncompatiblePeer.Reason
   ) {
     var fixture = Self.fixture()
     #expect(fixture.handle(.setRequested(1, RequestID(1))).answers.isEmpty, "it waits for the value")
     let effects = Self.receive(bytes, on: &fixture)
     #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(why, Self.seed.address))
     #expect(
-      effects.answers == [.notReady(.heldBack(IncompatiblePeer(why, Self.seed.address)))], "the write that waited")
-    #expect(effects.contains(.readiness(.heldBack(IncompatiblePeer(why, Self.seed.address)))))
+      effects.answers == [.notReady(.blockedByPeer(IncompatiblePeer(why, Self.seed.address)))], "the write that waited")
+    #expect(effects.contains(.readiness(.blockedByPeer(IncompatiblePeer(why, Self.seed.address)))))
     let later = Self.receive(bytes, on: &fixture, seconds: 100)
-    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(why, Self.seed.address)))
+    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(why, Self.seed.address)))
     #expect(!later.reports.contains { if case .ready = $0 { true } else { false } })
     #expect(
       fixture.handle(.setRequested(2, RequestID(2))).answers == [
-        .notReady(.heldBack(IncompatiblePeer(why, Self.seed.address)))
+        .notReady(.blockedByPeer(IncompatiblePeer(why, Self.seed.address)))
       ])
     let ack = fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.isAuthoritative) == [false], "its stamp is not authoritative")
@@ -123,11 +123,11 @@ struct ForeignTests {
     let asked = Self.datagrams(fixture.pass(.seconds(1)), to: Self.seed.address)
     let other = Header(cluster: Hash.of("other"))
     for request in [[1, 2, 3], []] as [[UInt8]] {
-      _ = fixture.handle(.received(other.answer(to: request), from: elsewhere))
+      _ = fixture.handle(.received(other.response(to: request), from: elsewhere))
     }
     #expect(fixture.node.readinessState == .starting, "these answer nothing")
-    _ = fixture.handle(.received(other.answer(to: asked[1]), from: elsewhere))
-    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.cluster, Self.seed.address)))
+    _ = fixture.handle(.received(other.response(to: asked[1]), from: elsewhere))
+    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.cluster, Self.seed.address)))
     // It is replaced by one that we understand, which advertises that other address.
     let contact = fixture.pass(.seconds(2)).sent(.join).last { $0.to == Self.seed.address }
     var replaced = Peer(2)
@@ -145,7 +145,7 @@ struct ForeignTests {
     damaged[0] = 3
     for _ in 0..<2 { _ = fixture.handle(.received(damaged, from: Self.seed.address)) }
     #expect(fixture.node.readinessState == .starting)
-    #expect(fixture.status.counters.dropped(.corrupted) == 2)
+    #expect(fixture.status.counters.dropCount(.corrupted) == 2)
   }
 
   @Test func `an obstacle counts for ten seconds, and its seed is asked every second meanwhile`() {
@@ -156,7 +156,7 @@ struct ForeignTests {
     fixture.pass(.milliseconds(2_900))
     Self.receive(Self.otherVersion, on: &fixture)
     #expect(fixture.pass(.milliseconds(9_999)).sent(.join, to: Self.seed.address).count >= 10)
-    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.version(9), Self.seed.address)))
+    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.version(9), Self.seed.address)))
     fixture.pass(.milliseconds(1))
     #expect(fixture.node.readinessState == .ready(.synchronised))
   }
@@ -164,7 +164,7 @@ struct ForeignTests {
   @Test func `a foreign seed is a fault of a ready node for ten seconds, or until it is a member`() {
     var fixture = Self.fixture()
     fixture.join([Peer(2)])
-    _ = fixture.handle(.dropped(.encrypted, from: Self.seed.address))
+    _ = fixture.handle(.datagramDropped(.encrypted, from: Self.seed.address))
     var mended = fixture
     mended.join([Self.seed])
     #expect(mended.node.health.incompatiblePeer == nil)
@@ -229,7 +229,7 @@ struct ForeignTests {
     for index in seeds.indices { seeds[index].isAuthoritative = false }
     fixture.join([seeds[0]])
     fixture.pass(.seconds(5))
-    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.version(9), Peer(2).address)))
+    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.version(9), Peer(2).address)))
     fixture.join([seeds[1]])
     #expect(fixture.node.readinessState == .starting)
     fixture.pass(.seconds(3))
@@ -243,7 +243,7 @@ struct ForeignTests {
     var replaced = Peer(2)
     replaced.isAuthoritative = false
     fixture.join([replaced])
-    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.version(9), Peer(1).address)))
+    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.version(9), Peer(1).address)))
   }
 
   @Test func `a node that waits for a held-back member goes on when that member is no longer held back`() {
@@ -252,14 +252,14 @@ struct ForeignTests {
     member.isAuthoritative = false
     member.isHeldBack = true
     let effects = fixture.join([member])
-    #expect(effects.contains(.readiness(.heldBack(IncompatiblePeer(.heldBack, member.address)))))
+    #expect(effects.contains(.readiness(.blockedByPeer(IncompatiblePeer(.blockedBySeed, member.address)))))
     fixture.pass(.seconds(10))
-    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.heldBack, member.address)))
-    #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.heldBack, member.address))
+    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.blockedBySeed, member.address)))
+    #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.blockedBySeed, member.address))
     // It saw no such seed itself, so it says nothing, or two would wait for each other for ever.
     member.isHeldBack = false
     let ack = fixture.receive(.ping(target: Peer(0).address), from: member, nonce: 1).sent(.ack)
-    #expect(ack.map(\.message.sender.isHeldBack) == [false])
+    #expect(ack.map(\.message.sender.isBlockedBySeed) == [false])
     fixture.answering = [member]
     fixture.pass(.seconds(3))
     #expect(fixture.node.readinessState == .ready(.synchronised))
@@ -269,9 +269,9 @@ struct ForeignTests {
     var held = Self.fixture()
     Self.receive(Self.otherVersion, on: &held)
     let ack = held.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
-    #expect(ack.map(\.message.sender.isHeldBack) == [true])
+    #expect(ack.map(\.message.sender.isBlockedBySeed) == [true])
     var forged = Peer(4).message(.gossip)
-    forged.sender.isHeldBack = true
+    forged.sender.isBlockedBySeed = true
     var other = Self.fixture()
     _ = other.handle(.received(Wire.encode(forged, cluster: NodeFixture.cluster), from: Peer(9).address))
     other.pass(.seconds(4))
@@ -304,7 +304,7 @@ struct ForeignTests {
     #expect(sent.count { $0.name == "b" } < 100)
     #expect(sent.count { $0.name == "a" } < 100)
     let headers = sent.filter {
-      if case .send(let bytes, _) = $0.effect { bytes.count == Wire.foreignAnswerSize } else { false }
+      if case .send(let bytes, _) = $0.effect { bytes.count == Wire.incompatibleResponseSize } else { false }
     }
     #expect(!headers.isEmpty)
     #expect(headers.allSatisfy { $0.name == "a" })

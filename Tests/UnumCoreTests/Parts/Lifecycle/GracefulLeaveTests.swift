@@ -100,7 +100,7 @@ struct GracefulLeaveTests {
     fixture.meet([Peer(9)], toldBy: Peer(1))
     #expect(fixture.own.state == .left)
     #expect(fixture.member(Peer(9)) == nil)
-    #expect(fixture.status.counters.dropped(.full) == 1)
+    #expect(fixture.status.counters.dropCount(.full) == 1)
   }
 
   @Test func `a node that accuses a member that said goodbye hears of the goodbye`() {

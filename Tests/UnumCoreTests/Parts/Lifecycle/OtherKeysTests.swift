@@ -14,32 +14,34 @@ struct OtherKeysTests {
     return fixture
   }
 
-  private static let reasons: [(DropReason, IncompatiblePeer.Why)] = [(.encrypted, .otherKey), (.unencrypted, .noKey)]
+  private static let reasons: [(DropReason, IncompatiblePeer.Reason)] = [
+    (.encrypted, .otherKey), (.unencrypted, .noKey),
+  ]
 
   @Test(arguments: reasons) func `a node that starts beside members with another key waits`(
-    _ reason: DropReason, _ why: IncompatiblePeer.Why
+    _ reason: DropReason, _ why: IncompatiblePeer.Reason
   ) {
     var fixture = Self.fixture()
     fixture.pass(.seconds(1))
-    _ = fixture.handle(.dropped(reason, from: Self.seed.address))
+    _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address))
     let obstacle = IncompatiblePeer(why, Self.seed.address)
-    #expect(fixture.node.readinessState == .heldBack(obstacle))
-    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.notReady(.heldBack(obstacle))])
+    #expect(fixture.node.readinessState == .blockedByPeer(obstacle))
+    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.notReady(.blockedByPeer(obstacle))])
     // The seed is there, and goes on.
     for _ in 0..<20 {
       fixture.pass(.seconds(9))
-      _ = fixture.handle(.dropped(reason, from: Self.seed.address))
+      _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address))
     }
-    #expect(fixture.node.readinessState == .heldBack(obstacle))
-    #expect(fixture.node.outbox.counters.dropped(reason) == 21)
+    #expect(fixture.node.readinessState == .blockedByPeer(obstacle))
+    #expect(fixture.node.outbox.counters.dropCount(reason) == 21)
   }
 
   @Test(arguments: reasons) func `a forged seed address cannot stop a node that already serves`(
-    _ reason: DropReason, _ why: IncompatiblePeer.Why
+    _ reason: DropReason, _ why: IncompatiblePeer.Reason
   ) {
     var fixture = Self.fixture()
     fixture.pass(.seconds(11))
-    for _ in 0..<100 { _ = fixture.handle(.dropped(reason, from: Self.seed.address)) }
+    for _ in 0..<100 { _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address)) }
     #expect(fixture.node.readinessState == .ready(.alone))
     #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.done(Stamp(generation: 1, value: 1))])
   }
@@ -48,15 +50,15 @@ struct OtherKeysTests {
   @Test(arguments: [false, true])
   func `a member ends the wait for a seed with another key only if it is authoritative`(isAuthoritative: Bool) {
     var fixture = Self.fixture()
-    _ = fixture.handle(.dropped(.encrypted, from: Self.seed.address))
+    _ = fixture.handle(.datagramDropped(.encrypted, from: Self.seed.address))
     var other = Peer(2)
     other.isAuthoritative = isAuthoritative
     fixture.join([other])
     for _ in 0..<20 {
       fixture.pass(.seconds(1))
-      _ = fixture.handle(.dropped(.encrypted, from: Self.seed.address))
+      _ = fixture.handle(.datagramDropped(.encrypted, from: Self.seed.address))
     }
-    let heldBack = DetailedReadiness.heldBack(IncompatiblePeer(.otherKey, Self.seed.address))
+    let heldBack = DetailedReadiness.blockedByPeer(IncompatiblePeer(.otherKey, Self.seed.address))
     #expect(fixture.node.readinessState == (isAuthoritative ? .ready(.synchronised) : heldBack))
   }
 
@@ -66,7 +68,7 @@ struct OtherKeysTests {
     fixture.pass(.seconds(11))
     func contacts(_ address: Address) -> Int {
       (0..<50).reduce(0) { count, _ in
-        count + fixture.handle(.dropped(.encrypted, from: address)).sent.count { $0.to == address }
+        count + fixture.handle(.datagramDropped(.encrypted, from: address)).sent.count { $0.to == address }
       }
     }
     #expect(contacts(Self.seed.address) == 1)
@@ -77,7 +79,7 @@ struct OtherKeysTests {
     var fixture = Self.fixture()
     fixture.join([Self.seed])
     fixture.pass(.seconds(2))
-    let unreadable = Event.dropped(.encrypted, from: Self.seed.address)
+    let unreadable = Event.datagramDropped(.encrypted, from: Self.seed.address)
     #expect(fixture.handle(unreadable).sent(.join).isEmpty)
     fixture.receive(from: Self.seed, rumours: [Self.seed.record(.left)])
     #expect(fixture.handle(unreadable).sent(.join, to: Self.seed.address).count == 1)

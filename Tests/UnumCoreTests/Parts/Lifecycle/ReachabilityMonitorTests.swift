@@ -145,7 +145,7 @@ struct ReachabilityMonitorTests {
       var fixture = Self.fixture()
       let contact = fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
       fixture.receive(.notice(why), from: Peer(2), nonce: contact.message.nonce)
-      #expect(fixture.node.health.addressComplaint?.by == (isBelieved ? Peer(2).address : nil))
+      #expect(fixture.node.health.addressComplaint?.reporter == (isBelieved ? Peer(2).address : nil))
       #expect(fixture.status.addressProblem == (isBelieved ? why : nil))
     }
   }
@@ -172,28 +172,28 @@ struct ReachabilityMonitorTests {
     var reachability = ReachabilityMonitor(at: Instant(microseconds: 0))
     func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
     for (second, member) in [(1, 1), (2, 2)] {
-      reachability.noticed(.unreachable, by: Peer(member).address, among: 2, at: at(Int64(second)))
+      reachability.noticeReceived(.unreachable, from: Peer(member).address, among: 2, at: at(Int64(second)))
     }
-    #expect(reachability.complaint?.by == Peer(2).address)
+    #expect(reachability.complaint?.reporter == Peer(2).address)
     for number in 1...3 {
-      reachability.answered(by: Peer(1).address)
-      let listing = reachability.listing()
+      reachability.ackReceived(from: Peer(1).address)
+      let listing = reachability.countConfirmation()
       #expect((listing != nil) == (number == 3))
-      reachability.checked(asking: true, at: at(5))
+      reachability.scheduleNextCheck(didContact: true, at: at(5))
     }
   }
 
   @Test func `a further notice makes the count of answers start over`() {
     var reachability = ReachabilityMonitor(at: start)
     for member in [1, 2, 1] {
-      reachability.noticed(.unreachable, by: Peer(member).address, among: 2, at: start)
+      reachability.noticeReceived(.unreachable, from: Peer(member).address, among: 2, at: start)
       for _ in 1...2 where member == 2 {
-        reachability.answered(by: Peer(1).address)
-        #expect(reachability.listing() == nil)
+        reachability.ackReceived(from: Peer(1).address)
+        #expect(reachability.countConfirmation() == nil)
       }
     }
-    reachability.answered(by: Peer(1).address)
-    #expect(reachability.listing() == nil)
+    reachability.ackReceived(from: Peer(1).address)
+    #expect(reachability.countConfirmation() == nil)
   }
 
   @Test func `a node that is alone or leaving does not check its address`() {
@@ -229,7 +229,7 @@ struct ReachabilityMonitorTests {
     var gaps: [Int64] = []
     for _ in 1...6 {
       let due = reachability.deadline
-      reachability.checked(asking: true, at: due)
+      reachability.scheduleNextCheck(didContact: true, at: due)
       gaps.append((reachability.deadline - due).microseconds / 1_000_000)
     }
     #expect(gaps == [1, 1, 1, 5, 5, 5])

@@ -186,10 +186,10 @@ struct ReadinessGateTests {
   @Test func `it waits without limit while a seed has another key, unless a majority has ours`() {
     var fixture = Self.lookedUp(restored: Self.stored) { $0.size = 3 }
     for _ in 0..<100 {
-      _ = fixture.handle(.dropped(.unencrypted, from: Self.seed.address))
+      _ = fixture.handle(.datagramDropped(.unencrypted, from: Self.seed.address))
       #expect(Self.readiness(fixture.pass(.seconds(2))) == [])
     }
-    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.noKey, Self.seed.address)))
+    #expect(fixture.node.readinessState == .blockedByPeer(IncompatiblePeer(.noKey, Self.seed.address)))
     var joined = fixture
     #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])
     // The seed has stopped.
@@ -296,7 +296,7 @@ struct ReadinessGateTests {
     let effects = fixture.handle(.resolved(seed: 0, [seed.address], failure: nil)) + fixture.pass(.milliseconds(10))
     seed.stamp = Stamp(generation: fixture.node.context.ceiling.forMembers + 60_000_000, value: 1)
     try answered(&fixture, effects)
-    #expect(fixture.node.outbox.counters.dropped(.stamp) == 1)
+    #expect(fixture.node.outbox.counters.dropCount(.stamp) == 1)
     #expect(fixture.node.readinessState == .starting)
     seed.stamp = Stamp(generation: 7, value: 70)
     fixture.receive(from: seed)

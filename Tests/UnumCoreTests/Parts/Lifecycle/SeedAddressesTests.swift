@@ -10,7 +10,7 @@ struct SeedAddressesTests {
   @Test func `every address is tried once before any is tried again, in shuffled order`() {
     var generator = Generator(seed: 1)
     var seed = SeedAddresses()
-    seed.learnt(addresses(1...40), using: &generator)
+    seed.replaceAddresses(with: addresses(1...40), using: &generator)
     let rounds = (0..<3).map { _ in (0..<10).flatMap { _ in seed.next(4, using: &generator) { _ in true } } }
     for round in rounds { #expect(round.sorted() == addresses(1...40)) }
     #expect(rounds[0] != rounds[1] && rounds[0] != addresses(1...40))
@@ -22,9 +22,9 @@ struct SeedAddressesTests {
   @Test func `an address that is learnt during a round is tried in that round`() {
     var generator = Generator(seed: 1)
     var seed = SeedAddresses()
-    seed.learnt(addresses(1...20), using: &generator)
+    seed.replaceAddresses(with: addresses(1...20), using: &generator)
     let before = seed.next(10, using: &generator) { _ in true }
-    seed.learnt(addresses(15...30), using: &generator)
+    seed.replaceAddresses(with: addresses(15...30), using: &generator)
     let waiting = addresses(15...30).filter { !before.contains($0) }
     #expect(seed.next(waiting.count, using: &generator) { _ in true }.sorted() == waiting)
   }
@@ -32,9 +32,9 @@ struct SeedAddressesTests {
   @Test func `a look-up keeps who has answered at an address`() {
     var generator = Generator(seed: 1)
     var seed = SeedAddresses()
-    seed.learnt(addresses(8...9), using: &generator)
-    seed.met(Peer(1).address, at: Peer(8).address)
-    seed.learnt(addresses(8...9), using: &generator)
+    seed.replaceAddresses(with: addresses(8...9), using: &generator)
+    seed.recordResponder(Peer(1).address, at: Peer(8).address)
+    seed.replaceAddresses(with: addresses(8...9), using: &generator)
     #expect(seed.missing(Context.withPeers(1)) == [Peer(9).address])
   }
 
@@ -44,7 +44,7 @@ struct SeedAddressesTests {
     let all = addresses(1...1500)
     var tried: Set<Address> = []
     for _ in 0..<1200 {
-      seed.learnt(all, using: &generator)
+      seed.replaceAddresses(with: all, using: &generator)
       tried.formUnion(seed.next(16, using: &generator) { _ in true })
     }
     #expect(tried.count == all.count)

@@ -78,7 +78,7 @@ struct ClocksTests {
     // The node now drops the other's stamp, and reports whose clock is off.
     #expect(differences(fixture.receive(from: wrong)).count == 1)
     #expect(fixture.node.stamp == right.stamp)
-    #expect(fixture.node.outbox.counters.dropped(.stamp) == 1)
+    #expect(fixture.node.outbox.counters.dropCount(.stamp) == 1)
     #expect(fixture.member(wrong)?.convergence != .current)
   }
 
@@ -147,7 +147,7 @@ struct ClocksTests {
     let effects = fixture.receive(from: one, rumours: [two.record(incarnation: NodeFixture.wall + ahead)])
     #expect(fixture.member(two) == nil)
     #expect(effects.sent(.ping, to: two.address).count == 1)
-    #expect(fixture.node.outbox.counters.dropped(.incarnation) == (isPlausible ? 0 : 1))
+    #expect(fixture.node.outbox.counters.dropCount(.incarnation) == (isPlausible ? 0 : 1))
   }
 
   @Test func `a node whose clock is far behind accepts claims about members that spoke for themselves`() {
@@ -158,7 +158,7 @@ struct ClocksTests {
     #expect(fixture.member(two)?.status == .suspect)
     fixture.receive(from: one, rumours: [two.record(.left)])
     #expect(fixture.member(two)?.status == .left)
-    #expect(fixture.node.outbox.counters.dropped(.incarnation) == 0)
+    #expect(fixture.node.outbox.counters.dropCount(.incarnation) == 0)
   }
 
   /// It gives 0 as the time.

@@ -96,7 +96,7 @@ struct ForcedWritesTests {
     ] as [(String, Receipt.Outcome)])
   func `its wait and the report agree on whether it is kept`(story: String, outcome: Receipt.Outcome) {
     var fixture = waiting(peers: 2)
-    let ours = fixture.node.replica.register.held
+    let ours = fixture.node.replica.register.current
     var (generation, last, effects) = (ours.generation, ours, [Effect]())
     for words in story.split(separator: ",").map({ $0.split(separator: " ") }) {
       last = words[0] == "ours" ? ours : .initial
@@ -115,7 +115,7 @@ struct ForcedWritesTests {
 
   @Test func `a member counts only if its own stamp keeps the write`() {
     var fixture = waiting(peers: 2)
-    let ours = fixture.node.replica.register.held
+    let ours = fixture.node.replica.register.current
     let rival = StampWithLineage.initial.forcing(Stamp(generation: ours.generation + 1, value: 2))
     #expect(results(show(rival.forcing(Stamp(generation: ours.generation + 2, value: 1)), by: 1, in: &fixture)) == [])
     var other = fixture
@@ -125,7 +125,7 @@ struct ForcedWritesTests {
 
   @Test func `a rival is no copy because a later write on top of ours has its value`() {
     var fixture = waiting(peers: 2)
-    let ours = fixture.node.replica.register.held
+    let ours = fixture.node.replica.register.current
     let rival = StampWithLineage.initial.forcing(Stamp(generation: ours.generation + 1, value: 2))
     let later = ours.forcing(Stamp(generation: ours.generation + 2, value: 2))
     #expect(results(show(later, by: 1, in: &fixture)) == [])
@@ -135,7 +135,7 @@ struct ForcedWritesTests {
 
   @Test(arguments: [1, 2] as [Int64]) func `a wait outlasts a notify without a lineage`(value: Int64) {
     var fixture = waiting(peers: 1)
-    let ours = fixture.node.replica.register.held
+    let ours = fixture.node.replica.register.current
     let next = ours.forcing(Stamp(generation: ours.generation + 50, value: value))
     notify(StampWithLineage(next.stamp), in: &fixture)
     #expect(results(fixture.pass(.milliseconds(30))) == [])
@@ -145,7 +145,7 @@ struct ForcedWritesTests {
 
   @Test(arguments: [true, false]) func `a waiting plain write is kept only by a forced one on top`(isOnTop: Bool) {
     var fixture = waiting(peers: 1, isForced: false)
-    let ours = fixture.node.replica.register.held
+    let ours = fixture.node.replica.register.current
     let forced = (isOnTop ? ours : .initial).forcing(Stamp(generation: clock(fixture), value: 1))
     #expect(results(show(forced, by: 1, in: &fixture)) == [isOnTop ? .copied : .overwritten])
   }
@@ -175,7 +175,7 @@ struct ForcedWritesTests {
   @Test func `without a majority it is refused if it needs the old value, or cannot be forced`() {
     var fixture = NodeFixture { $0.size = 3 }
     fixture.pass(.seconds(2))
-    let refusal = [Answer.notReady(.withoutMajority(met: 1, needed: 2))]
+    let refusal = [RequestResult.notReady(.withoutMajority(met: 1, needed: 2))]
     #expect(force(.setBit(0, to: true), in: &fixture).answers == refusal)
     #expect(force(.setTimed(1, for: .seconds(5), then: nil), in: &fixture).answers == refusal)
     var ahead = fixture
@@ -191,7 +191,7 @@ struct ForcedWritesTests {
     _ = fixture.handle(.notified(ahead, by: "other", RequestID(50)))
     let effects = force(in: &fixture)
     let written = Stamp(generation: ahead.generation + 1, value: 1)
-    let obstacle: ForcedWrite.ObstacleError? = lead > 1000 ? .stampAhead(milliseconds: lead) : nil
+    let obstacle: ForcedWrite.CannotForceError? = lead > 1000 ? .stampAhead(milliseconds: lead) : nil
     #expect(effects.answers == [.done(written, notForced: obstacle)])
   }
 

@@ -13,7 +13,7 @@ struct PendingWritesTests {
     fixture.time += 100_000
     let effects = fixture.handle(.setRequested(2, RequestID(2)))
     let answers = effects.compactMap {
-      if case .answer(let request, let answer) = $0 { (request, answer) } else { nil }
+      if case .complete(let request, let answer) = $0 { (request, answer) } else { nil }
     }
     #expect(answers.map(\.0) == [RequestID(1), RequestID(2)])
     #expect(fixture.node.stamp == Stamp(generation: 2, value: 2))

@@ -22,7 +22,7 @@ extension Register {
   @discardableResult
   mutating func hear(_ stamp: Stamp, _ lineage: Lineage = .unknown) -> OwnWriteOutcomes.Losses {
     _ = merge(StampWithLineage(stamp, lineage), at: Instant(microseconds: 0))
-    return judge()
+    return takeLosses()
   }
 
   @discardableResult
@@ -47,7 +47,7 @@ struct RegisterTests {
     var register = Register(after: [])
     let write = StampWithLineage(Stamp(generation: 3, value: 1))
     #expect([10, 20].map { register.merge(write, at: Instant(microseconds: $0)) } == [true, false])
-    #expect(register.changed == Instant(microseconds: 10))
+    #expect(register.changedAt == Instant(microseconds: 10))
   }
 
   @Test func `a restored node holds its stamp from the start, and writes on top of it`() {

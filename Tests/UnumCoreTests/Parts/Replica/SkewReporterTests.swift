@@ -9,8 +9,8 @@ struct SkewReporterTests {
     var reports = SkewReporter(at: start)
     let seconds = (0..<400).filter { second in
       var outbox = Outbox()
-      reports.differs(
-        from: Peer(1).address, at: .max, Context.withPeers(2, at: .seconds(second)), into: &outbox)
+      reports.skewDetected(
+        with: Peer(1).address, claimedTime: .max, Context.withPeers(2, at: .seconds(second)), into: &outbox)
       return !outbox.effects.isEmpty
     }
     #expect(seconds == [0, 10, 30, 70, 150, 310])

@@ -133,7 +133,7 @@ struct StatusPollerTests {
 
   @Test(arguments: [
     (Stamp(generation: 0, value: 43), Convergence.behind), (Stamp(generation: 1, value: 0), .current),
-    (Stamp(generation: Stamp.maximumGeneration, value: 0), .unheard), (.least, .unheard),
+    (Stamp(generation: Stamp.maximumGeneration, value: 0), .unheard), (.minimum, .unheard),
   ])
   func `only a stamp that we would take counts as a later one`(stamp: Stamp, expected: Convergence) throws {
     var fixture = Self.quiet(1)

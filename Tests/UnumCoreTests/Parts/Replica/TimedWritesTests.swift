@@ -135,7 +135,7 @@ struct TimedWritesTests {
   @Test func `a member that withholds its stamp does not count towards the majority`() {
     var fixture = NodeFixture { $0.size = 3 }
     var peer = Peer(1)
-    peer.stamp = .least
+    peer.stamp = .minimum
     peer.isAuthoritative = false
     fixture.join([peer], answering: false)
     // The fixture's own answers would adopt the node's stamp.

@@ -39,7 +39,7 @@ struct TwinValueTests {
     let before = twin
     let effects: [Effect]
     let isAccepted: Bool
-    var expected: [Answer] = []
+    var expected: [RequestResult] = []
     switch event {
     case .set(let value):
       isAccepted = twin.set(value, clock: Self.clock)
@@ -161,13 +161,13 @@ struct TwinValueTests {
     let stamp = Stamp(generation: UInt64(generation), value: 2)
     let answer = notified.handle(.notified(stamp, by: "client", RequestID(1)), at: now).answers
     #expect((answer == [.done(stamp)]) == twins[0].notified(generation, 2, clock: clock))
-    #expect((notified.outbox.counters.dropped(.notify) == 1) == (answer != [.done(stamp)]))
+    #expect((notified.outbox.counters.dropCount(.notify) == 1) == (answer != [.done(stamp)]))
     #expect(notified.stamp.generation == twins[0].generation)
     let accepted = written.handle(.setRequested(3, RequestID(1)), at: now).answers
     #expect((accepted == [.done(written.stamp)]) == twins[1].set(3, clock: clock))
     #expect(written.stamp.generation == twins[1].generation)
     receive(generation, &told)
-    #expect((told.outbox.counters.dropped(.stamp) == 0) == twins[2].heard(generation, 1, clock: clock))
+    #expect((told.outbox.counters.dropCount(.stamp) == 0) == twins[2].heard(generation, 1, clock: clock))
     #expect(told.stamp.generation == twins[2].generation)
   }
 }

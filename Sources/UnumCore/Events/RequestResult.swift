@@ -2,10 +2,10 @@
 // pure function of the stamp before it, so voters send only that stamp, and the client's node computes the result.
 
 /// The result of a client's request. Nothing was written unless a case says so.
-package enum Answer: Equatable, Sendable {
+package enum RequestResult: Equatable, Sendable {
   /// Success, with the stamp that was written, read or merged. A notify succeeds even if our stamp was greater.
   /// `notForced` says why a write that was to be forced is only a plain one.
-  case done(Stamp, notForced: ForcedWrite.ObstacleError? = nil)
+  case done(Stamp, notForced: ForcedWrite.CannotForceError? = nil)
   /// The wait for copies of a write is over: enough members hold it, it was overwritten, or it took too long.
   case copied(Receipt)
   /// The write's condition differs from this stamp, which is the present one.
@@ -32,7 +32,7 @@ package enum Answer: Equatable, Sendable {
 
 extension ConsensusOperation {
   /// Applies the operation to the stamp. Each write raises the generation by one.
-  package func apply(to stamp: inout Stamp) -> Answer {
+  package func apply(to stamp: inout Stamp) -> RequestResult {
     if let condition, condition != stamp { return .conditionFailed(stamp) }
     guard let change else { return .done(stamp) }
     guard stamp.generation < Stamp.maximumGeneration else { return .overflow(stamp) }

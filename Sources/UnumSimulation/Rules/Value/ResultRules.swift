@@ -3,7 +3,7 @@
 internal import UnumCore
 
 /// The rules of the results of one process.
-struct AnswerRules {
+struct ResultRules {
   private var outstanding: [(request: RequestID, change: Write.Change?)] = []
 
   var hasPendingRequest: Bool { !outstanding.isEmpty }
@@ -18,7 +18,7 @@ struct AnswerRules {
       // A node may give up its stamp and take a write in one step.
       if case .retract(let stamp) = effect { currentStamp = stamp }
       if case .store(let stamp, _, _) = effect { recordStore(of: stamp, in: step, &history) }
-      guard case .answer(let request, let result) = effect else { continue }
+      guard case .complete(let request, let result) = effect else { continue }
       guard let index = outstanding.firstIndex(where: { $0.request == request }) else {
         findings.broken(.answeredOnce, "an answer to \(request) that nobody waits for")
         continue
@@ -36,7 +36,7 @@ struct AnswerRules {
       // With a disk the result comes later than the write, and others may have written more meanwhile.
       let hasValidGeneration = stamp.generation > currentStamp.generation || step.event == .stored
       if !change.canMake(stamp) || !hasValidGeneration {
-        findings.broken(.answersAreTrue, "\(change.inWords) was accepted as \(stamp)")
+        findings.broken(.answersAreTrue, "\(change.description) was accepted as \(stamp)")
       }
     }
     if case .notified(_, _, _, let request) = step.event, outstanding.contains(where: { $0.request == request }) {
@@ -76,8 +76,9 @@ struct AnswerRules {
     case .notified(_, _, _, let request): outstanding.append((request, nil))
     case .copiesWanted(_, _, _, let request, _), .operationRequested(_, let request, _):
       outstanding.append((request, nil))
-    case .drainRequested, .leaveRequested, .timePassed, .received, .dropped, .resolved, .notifyDelivered,
-      .connectionEnded, .portAnswered, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed, .moved:
+    case .drainRequested, .leaveRequested, .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered,
+      .connectionEnded, .dialCompleted, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed,
+      .moved:
       break
     }
   }
